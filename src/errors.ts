@@ -10,6 +10,7 @@
  */
 const SHARED_NAME = Symbol.for('celeriac.errorClass');
 
+/** The base class of celeriac's errors. Each has a stable `code`. */
 export class CeleriacError extends Error {
   /** A stable error code, documented in docs/reference/errors.md. Match on this instead of the message. */
   readonly code: string;

@@ -39,6 +39,9 @@ const OPTIONS: TypeDocOptions & PluginOptions = {
   disableSources: true,
   router: 'module',
   flattenOutputFiles: true,
+  useHTMLAnchors: true,
+  // Without a prefix, an anchor could collide with the one that GitHub makes for another heading.
+  anchorPrefix: 'api-',
   hidePageHeader: true,
   hideBreadcrumbs: true,
   expandParameters: true,
@@ -115,6 +118,6 @@ function isRepeated(reflection: Reflection): boolean {
 /** Removes the sections that only repeat the signature above them. */
 function tidy(page: string): string {
   return page
-    .replaceAll(/^#+ (?:Implementation of|Inherited from|Overrides|Returns)\n\n.+\n(?:\n(?=#|\*\*\*)|$(?![^]))/gmu, '')
+    .replaceAll(/^#+ (?:Implementation of|Inherited from|Overrides|Returns)\n\n.+\n(?:\n(?=#|<a id|\*\*\*)|$(?![^]))/gmu, '')
     .replaceAll(/^#+ (?:Type )?Parameters\n\n\|(?!.*Description).+\n(?:\|.+\n)+\n?/gmu, '');
 }

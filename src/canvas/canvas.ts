@@ -50,6 +50,14 @@ export interface SignatureOptions extends SendOptions {
  * signature, it returns a copy.
  *
  * @throws InvalidSignatureError
+ * @example
+ * ```ts
+ * import { signature } from 'celeriac';
+ * import { app } from './tasks.js';
+ *
+ * const result = await signature('tasks.add', { args: [2, 2] }, app).applyAsync();
+ * console.log(await result.get({ timeout: 10 })); // 4
+ * ```
  */
 export function signature<Accepts extends readonly unknown[] = readonly unknown[], Result = unknown>(
   task: string,
@@ -88,6 +96,14 @@ export function maybeSignature(
 /**
  * Creates a chain: the tasks run in sequence, and each receives the previous result. `chain(a, b, c)` is
  * `a.pipe(b).pipe(c)`.
+ * @example
+ * ```ts
+ * import { chain } from 'celeriac';
+ * import { add } from './tasks.js';
+ *
+ * const result = await chain(add.s(2, 2), add.s(4)).applyAsync();
+ * console.log(await result.get({ timeout: 10 })); // 8
+ * ```
  */
 export function chain<const Tasks extends readonly AnySignature[]>(
   ...tasks: Linked<Tasks>
@@ -103,7 +119,17 @@ export function chain(...tasks: readonly unknown[]): unknown {
   return pipeAll(list);
 }
 
-/** Creates a group of tasks that run in parallel. */
+/**
+ * Creates a group of tasks that run in parallel.
+ * @example
+ * ```ts
+ * import { group } from 'celeriac';
+ * import { add } from './tasks.js';
+ *
+ * const results = await group(add.s(1, 1), add.s(2, 2)).applyAsync();
+ * console.log(await results.get({ timeout: 10 })); // [ 2, 4 ]
+ * ```
+ */
 export function group<const Tasks extends readonly AnySignature[]>(
   ...tasks: Tasks
 ): Group<AcceptedByAll<Tasks>, ResultsOf<Tasks>>;
@@ -116,7 +142,18 @@ export function group(...tasks: readonly unknown[]): Group {
   return new Group(only instanceof Group ? (only as Group).tasks : [only.clone()]);
 }
 
-/** Creates a chord: the header tasks run in parallel, then the body runs with the list of their results. */
+/**
+ * Creates a chord: the header tasks run in parallel, then the body runs with the list of their results.
+ * @example
+ * ```ts
+ * import { chord } from 'celeriac';
+ * import { add, app } from './tasks.js';
+ *
+ * const largest = app.task('tasks.largest', (numbers: number[]) => Math.max(...numbers));
+ * const result = await chord([add.s(1, 1), add.s(2, 2)], largest.s()).applyAsync();
+ * console.log(await result.get({ timeout: 10 })); // 4
+ * ```
+ */
 export function chord<Accepts extends readonly unknown[], Results, Body extends AnySignature>(
   header: Group<Accepts, Results & readonly unknown[]>,
   body: Body & TakesResult<Results, Body>,

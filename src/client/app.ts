@@ -63,6 +63,18 @@ import { uniqueSending } from './unique-sending.ts';
 import { UnservedQueues } from './unserved-queues.ts';
 import { Task, type ClientTask, type TaskPorts } from './task.ts';
 
+/**
+ * An application: its settings, its tasks and its connections. Celery: `Celery`.
+ * @example
+ * ```ts
+ * import { Celeriac } from 'celeriac';
+ *
+ * const app = new Celeriac('shop', { brokerUrl: 'redis://localhost:6379/0', resultBackend: 'redis://localhost:6379/1' });
+ * const result = await app.sendTask('tasks.add', { args: [2, 2] });
+ * console.log(await result.get({ timeout: 10 })); // 4
+ * await app.close();
+ * ```
+ */
 export class Celeriac {
   /**
    * Lets the CLI's `-A` option recognize this object as an app, even if another installed copy of this package created

@@ -20,6 +20,7 @@ export interface EagerEnding {
 
 const NO_BACKEND = noPorts(() => new IllegalStateError('an eager result has no result backend'));
 
+/** The result of a task that ran in this process, without a worker. */
 export class EagerResult<Result = unknown> extends AsyncResult<Result> {
   readonly #outcome: EagerEnding;
 

@@ -58,6 +58,17 @@ export interface TaskPorts {
   readonly runtime: TaskRuntime;
 }
 
+/**
+ * A registered task, as `app.task()` returns it. Use it to send calls and to make signatures.
+ * @example
+ * ```ts
+ * import { add } from './tasks.js';
+ *
+ * const result = await add.delay(2, 2);
+ * console.log(await result.get({ timeout: 10 })); // 4
+ * await add.applyAsync({ args: [2, 2], countdown: 60, queue: 'reports' });
+ * ```
+ */
 export class Task<
   // oxlint-disable-next-line typescript/no-explicit-any -- a bare `Task` must accept any task
   Args extends readonly unknown[] = any,

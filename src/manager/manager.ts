@@ -75,6 +75,20 @@ interface Components {
   readonly archive: JobArchive;
 }
 
+/**
+ * Creates, lists, pauses, resumes and cancels jobs. It needs a result backend in Redis.
+ * @example
+ * ```ts
+ * import { JobManager } from 'celeriac';
+ * import { app } from './tasks.js';
+ *
+ * const manager = new JobManager(app);
+ * const id = await manager.createJob('tasks.add', { args: [2, 2] });
+ * await app.asyncResult(id).get({ timeout: 10 });
+ * console.log((await manager.getJob(id)).status); // completed
+ * await manager.close();
+ * ```
+ */
 export class JobManager {
   readonly app: Celeriac;
   #components: Promise<Components> | undefined;

@@ -24,6 +24,18 @@ import { valueOf } from './value.ts';
 const DIAGNOSIS_LEAD_S = 1.5;
 const DIAGNOSIS_WAIT_MS = 500;
 
+/**
+ * The state and result of one task, read from the result backend.
+ * @example
+ * ```ts
+ * import { add, app } from './tasks.js';
+ *
+ * const { id } = await add.delay(2, 2);
+ * const result = app.asyncResult<number>(id); // the id is enough, also in another process
+ * console.log(await result.get({ timeout: 10 })); // 4
+ * console.log(await result.state()); // SUCCESS
+ * ```
+ */
 export class AsyncResult<Result = unknown> implements ResultBase<Result> {
   readonly id: string;
   /** The result of the previous task in a chain or of a chord's header, or null if there is none. */

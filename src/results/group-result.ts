@@ -6,6 +6,18 @@ import { ResultSet } from './result-set.ts';
 import { tupleOf } from './result-tuple.ts';
 import { valueOf } from './value.ts';
 
+/**
+ * The results of a group's tasks, under the group's id.
+ * @example
+ * ```ts
+ * import { group } from 'celeriac';
+ * import { add } from './tasks.js';
+ *
+ * const results = await group(add.s(1, 1), add.s(2, 2)).applyAsync();
+ * console.log(await results.get({ timeout: 10 })); // [ 2, 4 ]
+ * console.log(await results.completedCount()); // 2
+ * ```
+ */
 export class GroupResult<Results extends readonly unknown[] = readonly unknown[]>
   extends ResultSet<Results>
   implements ResultBase<Results>

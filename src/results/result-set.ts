@@ -10,6 +10,7 @@ import {
 } from './result-base.ts';
 import { Waits } from './waits.ts';
 
+/** Several results that can be awaited, revoked or forgotten together. */
 export class ResultSet<Results extends readonly unknown[] = readonly unknown[]> {
   readonly results: ResultBase[];
   /** @internal */

@@ -179,6 +179,15 @@ export interface LoggerPayload extends LoggingPayload {
   readonly logger: Logger;
 }
 
+/**
+ * Celery's signals, to which you can connect functions.
+ * @example
+ * ```ts
+ * import { signals } from 'celeriac';
+ *
+ * signals.taskFailure.connect(({ taskId, exception }) => console.error(taskId, exception));
+ * ```
+ */
 export const signals = Object.freeze({
   /** Sent before a task message is published. Receivers may modify the message. Celery: before_task_publish. */
   beforeTaskPublish: new Signal<BeforePublishPayload>('beforeTaskPublish'),

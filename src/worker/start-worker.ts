@@ -59,6 +59,14 @@ const OPTIONS: readonly string[] = [
 /**
  * Starts a worker in the current process. Resolves once it is consuming tasks.
  * @throws ConfigError, BrokerConnectionError
+ * @example
+ * ```ts
+ * import { startWorker } from 'celeriac';
+ * import { app } from './tasks.js';
+ *
+ * const worker = await startWorker(app, { concurrency: 10, queues: ['thumbnails'] });
+ * await worker.stop();
+ * ```
  */
 export async function startWorker(app: Celeriac, options: StartWorkerOptions = {}): Promise<StartedWorker> {
   checkArguments(app, options);

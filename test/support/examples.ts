@@ -21,7 +21,10 @@ const isFrom = (name: string, { code }: Example): boolean => code.includes(`from
 export const isTest = (example: Example): boolean =>
   isFrom('node:test', example) || isFrom('celeriac/testing', example);
 
-const MANUAL = ['start', 'write', 'run', 'reference'];
+/** The module that sets up tracing changes the whole process, so it has a test of its own. */
+export const isTracing = (example: Example): boolean => isFrom('@opentelemetry/sdk-trace-node', example);
+
+const MANUAL = ['start', 'write', 'run', 'reference', 'reference/api'];
 
 /** These pages have tests of their own: they show parts of files, or need other packages. */
 const PARTS = ['getting-started.md', 'django.md', 'nestjs.md'];
@@ -36,14 +39,14 @@ export function writeExamples(urlOf: (url: string) => string): {
   const folder = realpathSync(mkdtempSync(join(tmpdir(), 'celeriac-docs-')));
   mkdirSync(join(folder, 'node_modules', '@types'), { recursive: true });
   symlinkSync(root, join(folder, 'node_modules', 'celeriac'), 'dir');
-  for (const name of ['zod', 'tsx', 'postgres', 'winston', '@sentry', '@types/node'])
+  for (const name of ['zod', 'tsx', 'postgres', 'winston', '@sentry', '@opentelemetry', '@types/node'])
     symlinkSync(join(root, 'node_modules', name), join(folder, 'node_modules', name), 'dir');
   writeFileSync(join(folder, 'package.json'), '{ "type": "module" }');
 
   const local = (code: string): string => code.replaceAll(/redis:\/\/localhost:6379\/\d+/g, urlOf);
   const pages = MANUAL.flatMap((part) =>
     readdirSync(join(root, 'docs', part))
-      .filter((name) => name.endsWith('.md') && !PARTS.includes(name))
+      .filter((name) => name.endsWith('.md') && name !== 'README.md' && !PARTS.includes(name))
       .map((name) => join('docs', part, name)),
   );
   const examples = ['README.md', ...pages].flatMap((page) => {

@@ -36,6 +36,15 @@ export interface RedBeatEntryOptions {
  *     const redbeat = new RedBeat(app);
  *     await redbeat.save({ name: 'report-7', task: 'reports.make', schedule: crontab({ hour: 6 }), args: [7] });
  *     await redbeat.disable('report-7');
+ * @example
+ * ```ts
+ * import { RedBeat } from 'celeriac';
+ * import { app } from './tasks.js';
+ *
+ * const redbeat = new RedBeat(app);
+ * await redbeat.save({ name: 'every minute', task: 'tasks.add', schedule: 60, args: [2, 2] });
+ * await redbeat.close();
+ * ```
  */
 export class RedBeat {
   readonly #store: RedBeatStore;

@@ -31,8 +31,14 @@ export interface CrontabOptions {
 }
 
 /**
- * Creates a cron-style schedule in the time zone of the `timezone` setting. Example: `crontab({ minute: 30, hour: 7,
- * dayOfWeek: 'mon-fri' })`.
+ * Creates a cron-style schedule in the time zone of the `timezone` setting.
+ * @example
+ * ```ts
+ * import { crontab } from 'celeriac';
+ * import { add, app } from './tasks.js';
+ *
+ * app.addPeriodicTask(crontab({ minute: 30, hour: 7, dayOfWeek: 'mon-fri' }), add.s(2, 2));
+ * ```
  */
 export function crontab(options: CrontabOptions = {}): Schedule {
   const given = new Map<string, unknown>(Object.entries(options).filter(([, value]) => value !== undefined));

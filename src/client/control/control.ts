@@ -47,6 +47,16 @@ export interface ControlPorts extends MailboxPorts {
 
 type Replies = Promise<NodeReply[]>;
 
+/**
+ * Remote control of workers and queues, as `app.control`.
+ * @example
+ * ```ts
+ * import { app } from './tasks.js';
+ *
+ * await app.control.pauseQueue('mails');
+ * await app.control.resumeQueue('mails');
+ * ```
+ */
 export class Control {
   readonly #ports: ControlPorts;
   readonly #mailbox: Mailbox;

@@ -18,6 +18,7 @@ export interface InspectPorts {
   readonly logger: () => Logger;
 }
 
+/** Asks workers for their tasks, queues and statistics. `app.control.inspect()` returns it. */
 export class Inspect {
   readonly #ports: InspectPorts;
   readonly #options: InspectOptions;

@@ -66,6 +66,16 @@ interface Sources {
 
 const MAX_RELATIVES = 500;
 
+/**
+ * Lists past tasks and reruns failed ones, as `app.history`.
+ * @example
+ * ```ts
+ * import { app } from './tasks.js';
+ *
+ * const { tasks } = await app.history.list({ state: 'FAILURE', name: 'mails.*' });
+ * for (const { id } of tasks) await app.history.rerun(id);
+ * ```
+ */
 export class TaskHistory {
   readonly #ports: () => HistoryPorts;
   #opened: Sources | undefined;

@@ -8,6 +8,7 @@ import type { z } from 'zod';
 import { DateTime, Decimal, PlainDate, PlainTime, Uuid } from '../../protocol/values/typed-values.ts';
 import { zod } from '../../util/packages.cjs';
 
+/** Schemas for Python's typed values, for use in the schema of a task's arguments. */
 export const valueSchemas = lazily({
   dateTime: () => valueSchema(DateTime, (text) => new DateTime(text)),
   date: () => valueSchema(PlainDate, (text) => PlainDate.from(text)),

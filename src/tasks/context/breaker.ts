@@ -22,8 +22,16 @@ export interface CircuitBreaker {
 }
 
 /**
- * Creates a circuit breaker. The name appears in errors. Example:
- * `const llm = circuitBreaker('llm'); await llm.run(() => fetch(...))`
+ * Creates a circuit breaker. The name appears in errors.
+ * @example
+ * ```ts
+ * import { circuitBreaker } from 'celeriac';
+ * import { app } from './tasks.js';
+ *
+ * const bank = circuitBreaker('bank');
+ *
+ * app.task('rates.load', () => bank.run(async () => (await fetch('https://bank.example/rates')).json()));
+ * ```
  */
 export function circuitBreaker(name: string, options: CircuitBreakerOptions = {}): CircuitBreaker {
   const { failures = 5, resetAfter = 60, errors } = options;

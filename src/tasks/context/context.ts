@@ -90,6 +90,21 @@ export interface TaskIdentity {
   };
 }
 
+/**
+ * The running task: its request, its logger, and methods to retry, replace or report progress. A handler receives it as
+ * its first argument with `bind: true`.
+ * @example
+ * ```ts
+ * import { app } from './tasks.js';
+ *
+ * app.task('pages.fetch', { bind: true, maxRetries: 3 }, async (task, url: string) => {
+ *   const response = await fetch(url, { signal: task.signal });
+ *   if (response.status === 429) throw task.retry({ countdown: 60 });
+ *   task.logger.info('fetched', { attempt: task.request.retries + 1 });
+ *   return response.status;
+ * });
+ * ```
+ */
 export class TaskContext<App = unknown> {
   readonly request: TaskRequest;
   /** The trace headers that identify this run's span, or undefined if tracing is off. @internal */
@@ -467,7 +482,15 @@ export function runAsCurrent<Result>(context: TaskContext, work: () => Result): 
   return running.run(context, work);
 }
 
-/** Returns the running task in any code called by its handler, or undefined outside a task. */
+/**
+ * Returns the running task in any code called by its handler, or undefined outside a task.
+ * @example
+ * ```ts
+ * import { findCurrentTask } from 'celeriac';
+ *
+ * console.log(findCurrentTask()?.request.id ?? 'outside a task'); // outside a task
+ * ```
+ */
 export function findCurrentTask(): TaskContext | undefined {
   return running.getStore();
 }
@@ -476,6 +499,15 @@ export function findCurrentTask(): TaskContext | undefined {
  * Returns the running task in any code called by its handler.
  *
  * @throws IllegalStateError outside a task. Use {@link findCurrentTask} to get undefined instead.
+ * @example
+ * ```ts
+ * import { currentTask } from 'celeriac';
+ * import { app } from './tasks.js';
+ *
+ * const note = (text: string) => currentTask().logger.info(text);
+ *
+ * app.task('stock.count', () => note('counting'));
+ * ```
  */
 export function currentTask(): TaskContext {
   const context = running.getStore();

@@ -13,6 +13,19 @@ export interface CheckpointOptions {
   readonly given?: () => unknown;
 }
 
+/**
+ * Saves how far a task has come, so that a retry, a redelivery or a resumed job continues there.
+ * @example
+ * ```ts
+ * import { app } from './tasks.js';
+ *
+ * app.task('rows.copy', { bind: true, acksLate: true }, async (task, total: number) => {
+ *   const saved = await task.checkpoint.load<{ next: number }>();
+ *   for (let next = saved?.next ?? 0; next < total; next += 1) await task.checkpoint.save({ next: next + 1 });
+ *   await task.checkpoint.clear();
+ * });
+ * ```
+ */
 export class Checkpoint {
   /** True if the checkpoint should be deleted when the task succeeds. @internal */
   clearsOnSuccess = false;

@@ -10,7 +10,7 @@ import { promisify } from 'node:util';
 import ts from 'typescript';
 import { parseAllDocuments } from 'yaml';
 import { createProgram } from '../../../src/cli/program.ts';
-import { isTest, writeExamples, type Example } from '../../support/examples.ts';
+import { isTest, isTracing, writeExamples, type Example } from '../../support/examples.ts';
 import { findPython, startWorker, type RunningWorker } from '../../support/processes.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';
 
@@ -66,7 +66,7 @@ test('modules compile', () => {
 }, 120_000);
 
 test('modules do what they say', async () => {
-  const scripts = modules.filter((example) => !isTest(example));
+  const scripts = modules.filter((example) => !isTest(example) && !isTracing(example));
   const definitions = scripts.filter(({ code }) => /\bapp\.task\(/.test(code));
   const imports = definitions.map(({ file }) => `import './${relative(folder, file)}';`);
   writeFileSync(join(folder, 'all.ts'), [...imports, "export { app } from './readme/tasks.ts';"].join('\n'));
@@ -89,6 +89,18 @@ test('modules do what they say', async () => {
     options,
   );
 }, 300_000);
+
+test('the tracing sample puts the spans of a sender and a worker into one trace', async () => {
+  const env = { ...process.env, NODE_OPTIONS: `--import ${modules.find(isTracing)?.file}` };
+  const send = "import { add, app } from './readme/tasks.ts';\nawait (await add.applyAsync({ args: [2, 2], queue: 'traced' })).get();\nawait app.close();";
+  writeFileSync(join(folder, 'send.mjs'), send);
+  const app = join(folder, 'readme', 'tasks.ts');
+  const traced = await startWorker({ broker: urlOf('redis://localhost:6379/0') }, { app, env, args: ['-n', 'traced@%h', '-Q', 'traced'] });
+  const { stdout } = await run(process.execPath, ['--import', 'tsx', 'send.mjs'], { cwd: folder, env });
+  await traced.stop();
+  const [, traceId] = /^ {2}traceId: '(\w+)',(?:\n .*)*?\n {2}name: 'apply_async tasks\.add'/mu.exec(stdout) ?? [];
+  expect(traced.output()).toMatch(new RegExp(`^ {2}traceId: '${traceId}',(?:\\n .*)*?\\n {2}name: 'run tasks\\.add'`, 'mu'));
+}, 120_000);
 
 /** Runs each script in its page's folder, one after the other, and tells what each printed. */
 const RUN = `
@@ -143,7 +155,7 @@ const celeriac = await createProgram();
 
 /** Commands and options that there are not. */
 function unknownIn(line: string): string[] {
-  const words = [...line.matchAll(/'[^']*'|"[^"]*"|\S+/g)].map(([word]) => word);
+  const words = [...line.matchAll(/'[^']*'|"[^"]*"|\S+/g)].map(([word]) => word.replace(/^(['"])(.*)\1$/, '$2'));
   let [command, rest] = [celeriac, words.slice(words.indexOf('celeriac') + 1)];
   for (;;) {
     const { operands, unknown } = command.parseOptions(rest);
