@@ -149,9 +149,9 @@ export function group(...tasks: readonly unknown[]): Group {
  * import { chord } from 'celeriac';
  * import { add, app } from './tasks.js';
  *
- * const largest = app.task('tasks.largest', (numbers: number[]) => Math.max(...numbers));
- * const result = await chord([add.s(1, 1), add.s(2, 2)], largest.s()).applyAsync();
- * console.log(await result.get({ timeout: 10 })); // 4
+ * const sum = app.remote<[numbers: number[]], number>('tasks.sum');
+ * const result = await chord([add.s(1, 1), add.s(2, 2)], sum.s()).applyAsync();
+ * console.log(await result.get({ timeout: 10 })); // 6
  * ```
  */
 export function chord<Accepts extends readonly unknown[], Results, Body extends AnySignature>(

@@ -144,7 +144,7 @@ test('commands have the options they are given', () => {
       code
         .replaceAll('\\\n', ' ')
         .split('\n')
-        .map((line) => ({ title, line: line.replace(/\s#.*$/, '') })),
+        .map((line) => ({ title, line: line.replace(/\s(?:#|\| ).*$/, '') })),
     )
     .filter(({ line }) => /^(npx )?celeriac /.test(line));
   expect(lines.length).toBeGreaterThan(20);
@@ -162,6 +162,8 @@ function unknownIn(line: string): string[] {
     const name = operands[0];
     const next = command.commands.find((child) => child.name() === name);
     if (next === undefined) {
+      // `dev` passes the options that it does not know to the worker.
+      if (command.name() === 'dev') return unknownIn(`celeriac worker ${unknown.join(' ')}`);
       const isMissing = command.commands.length > 0 && name !== undefined;
       return [...(isMissing ? [name] : []), ...unknown.filter((word) => word.startsWith('-'))];
     }
