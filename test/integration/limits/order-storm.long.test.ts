@@ -12,6 +12,7 @@ import { until } from '../../support/until.ts';
 
 const APP = join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'ordered.mjs');
 const [DOCUMENTS, VERSIONS, ROUNDS, BURST] = [20, 250, 5, 5];
+const isRetried = (doc: number, version: number): boolean => (version + doc) % 61 === 0;
 let server: TestRedis;
 let folder: string;
 
@@ -43,7 +44,7 @@ test('none of 5,000 tasks on 20 keys is overtaken, on three workers that are kil
       for (const doc of upTo(DOCUMENTS)) {
         if (doc === DOCUMENTS / 2) ended = round === 2 ? victim.stop() : victim.kill();
         const send = (version: number): Promise<unknown> => {
-          const plan = (version + doc) % 61 === 0 ? { retryIn: doc % 2 === 0 ? 0 : 0.05 } : {};
+          const plan = isRetried(doc, version) ? { retryIn: doc % 2 === 0 ? 0 : 0.05 } : {};
           return client.sendTask('change', { args: [starts, `d${doc}`, version, plan], ignoreResult: true });
         };
         // One connection sends in the order of the calls.
@@ -54,9 +55,14 @@ test('none of 5,000 tasks on 20 keys is overtaken, on three workers that are kil
       workers.push(await start());
       await until('the round to be done', isDrained);
     }
-    expect(startsByDocument(starts)).toEqual(
-      Object.fromEntries(upTo(DOCUMENTS).map((doc) => [`d${doc}`, upTo(VERSIONS)])),
-    );
+    const found = startsByDocument(starts);
+    for (const doc of upTo(DOCUMENTS)) {
+      // If a worker dies between sending a retry and its ack, the retry finishes the task and the first attempt is
+      // delivered again later. No other task may start a second time after a later one.
+      const isRepeat = (version: number, i: number, all: number[]): boolean =>
+        isRetried(doc, version) && all.indexOf(version) < i;
+      expect(found[`d${doc}`]?.filter((...each) => !isRepeat(...each))).toEqual(upTo(VERSIONS));
+    }
     expect(await redis.command('EXISTS', 'celeriac:unsorted:celery', 'celeriac:quarantine')).toBe(0);
   } finally {
     await Promise.all([client.close(), redis.close()]);
