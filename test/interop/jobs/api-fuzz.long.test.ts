@@ -72,7 +72,7 @@ test('the page to try the API has all its files beside it, and its policy lets t
   }
 });
 
-const OF_OPERATORS = '^/api/v1/(history|cluster|dead-letters|schedules)';
+const OF_OPERATORS = '^/api/v1/(history|cluster|dead-letters|schedules|statistics|waiting)';
 
 test.each([
   ['jobs', 300, ['--exclude-path-regex', OF_OPERATORS]],
