@@ -27,6 +27,8 @@ const TYPE = /^(?:UnpickleableExceptionWrapper\('[^']*', '|<)?([\p{L}\w.$]{1,200
 /** A function name that V8 has made up, and that different functions of one file can share. */
 const UNNAMED = /<anonymous>|<lambda>|^Object\./u;
 
+const GENERIC_TYPES: ReadonlySet<string> = new Set(['Error', 'Exception']);
+
 /** Returns a task's error message, with each number and id replaced by `#`. */
 export function errorPatternOf({ exception = UNKNOWN_ERROR }: TaskRecord): string {
   return exception
@@ -44,7 +46,8 @@ function originOfTask({ origin, traceback }: TaskRecord): ErrorOrigin | undefine
 
 /**
  * Returns the id of a failed task's group. It leaves out what a deployment changes: the directory of the release and,
- * in a named function, the line. Otherwise every old error would look new afterwards.
+ * in a named function, the line. Otherwise every old error would look new afterwards. A generic type keeps its line,
+ * because nothing else tells the errors of one function apart.
  */
 export function groupIdOf(task: TaskRecord): string {
   const origin = originOfTask(task);
@@ -53,7 +56,7 @@ export function groupIdOf(task: TaskRecord): string {
       .split(/[/\\]/u)
       .slice(-2)
       .filter((part, at, parts) => at === parts.length - 1 || !/\d/u.test(part)),
-    origin.function === null || UNNAMED.test(origin.function) ? origin.line : origin.function,
+    origin.function === null || UNNAMED.test(origin.function) || GENERIC_TYPES.has(typeOf(task)) ? origin.line : origin.function,
   ];
   const key = JSON.stringify([typeOf(task), place ?? errorPatternOf(task)]);
   return createHash('sha256').update(key).digest('hex').slice(0, 16);

@@ -152,8 +152,10 @@ describe('the origin of an error', () => {
       failed('e', 8, "Error('no')", node('/srv/tasks.js:7:1')),
       failed('f', 9, "Error('no')", node('/srv/tasks.js:8:1')),
       failed('g', 10, 'TimeLimitExceeded(5)'),
+      failed('h', 11, "Error('card declined')", node('charge (/srv/bank.js:8:1)')),
+      failed('i', 12, "Error('gateway down')", node('charge (/srv/bank.js:9:1)')),
     ];
-    expect(groupFailures(tasks, () => true).map(({ count }) => count)).toEqual([2, 1, 1, 1, 1, 1]);
+    expect(groupFailures(tasks, () => true).map(({ count }) => count)).toEqual([2, 1, 1, 1, 1, 1, 1, 1]);
     const group = groupIdOf(tasks[0] as TaskRecord);
     expect(groupFailures(tasks, matcherOf({ group, since: new Date(2) }))).toMatchObject([
       { type: 'KeyError', count: 1, firstAtMs: 1, lastAtMs: 5, origin: { line: 12 }, names: [{ name: 'task.b' }] },
