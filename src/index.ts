@@ -1,4 +1,7 @@
-/** The public API of the package. Every export is listed explicitly by name. */
+/**
+ * The app, tasks, results, canvas, schedules, jobs and errors.
+ * @module
+ */
 export { RedBeat, type RedBeatEntryOptions } from './beat/redbeat/redbeat.ts';
 export type { RedBeatEntry } from './beat/redbeat/record.ts';
 export { crontab, type CrontabField, type CrontabOptions } from './beat/schedules/crontab.ts';

@@ -1,6 +1,7 @@
 /**
  * `celeriac/types` exports the supporting types that the public API refers to. Import them if you need their names.
  * TypeScript also needs them to emit declarations for modules that export celeriac objects.
+ * @module
  */
 export type { SearchProgress } from './broker/places/search.ts';
 export type { Chunks, ItemMap } from './canvas/maps.ts';

@@ -115,9 +115,10 @@ function isRepeated(reflection: Reflection): boolean {
   return parent.extendedTypes?.some((type) => type instanceof ReferenceType && type.reflection !== undefined) ?? false;
 }
 
-/** Removes the sections that only repeat the signature above them. */
+/** Names destructured parameters, and removes the sections that only repeat the signature above them. */
 function tidy(page: string): string {
   return page
+    .replaceAll('__namedParameters', 'options')
     .replaceAll(/^#+ (?:Implementation of|Inherited from|Overrides|Returns)\n\n.+\n(?:\n(?=#|<a id|\*\*\*)|$(?![^]))/gmu, '')
     .replaceAll(/^#+ (?:Type )?Parameters\n\n\|(?!.*Description).+\n(?:\|.+\n)+\n?/gmu, '');
 }

@@ -243,7 +243,11 @@ export class Signature<in Accepts extends Args = Args, out Result = unknown> {
     return this.addOption('link', callback);
   }
 
-  /** Adds an errback that runs if the task fails. @returns the errback, as in Celery. */
+  /**
+   * Adds an errback that runs if the task fails. It receives the failed task's id. If it has several parameters and is
+   * registered in the worker where the task failed, it receives the request, the error and the traceback instead.
+   * @returns the errback, as in Celery.
+   */
   linkError<Errback extends SignatureLike>(errback: Errback): Errback {
     this.addErrback(errback);
     return errback;

@@ -1,6 +1,7 @@
 /**
  * `celeriac/celery-node` implements the API of celery-node 0.5.9 on top of celeriac, so that migrating only takes
  * changing one import. docs/start/from-node.md lists the differences.
+ * @module
  */
 import type { Settings } from '../config/config.ts';
 import { Client } from './client.ts';

@@ -1,4 +1,7 @@
-/** `celeriac/express` mounts the job manager's HTTP API and web console in your own Express app. */
+/**
+ * `celeriac/express` mounts the job manager's HTTP API and web console in your own Express app.
+ * @module
+ */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { examine } from '../cli/doctor/examine.ts';
 import type { Celeriac } from '../client/app.ts';

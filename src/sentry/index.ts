@@ -1,4 +1,7 @@
-/** `celeriac/sentry` is the equivalent of the CeleryIntegration in Sentry's Python SDK. See docs/run/tracing.md. */
+/**
+ * `celeriac/sentry` is the equivalent of the CeleryIntegration in Sentry's Python SDK. See docs/run/tracing.md.
+ * @module
+ */
 import { registeredInstruments } from '../tasks/tracing/instrument.ts';
 import { findSentry } from '../tasks/tracing/sentry-sdk.ts';
 import { DeferredInstrument } from './deferred.ts';

@@ -1,3 +1,6 @@
-/** `celeriac/testing` provides helpers for testing your tasks. Every export is listed explicitly by name. */
+/**
+ * `celeriac/testing` provides helpers for testing your tasks.
+ * @module
+ */
 export { runTask, type LogLine, type RunTaskOptions, type StoredState, type TaskRun } from './run-task.ts';
 export { startTestWorker, type IdleOptions, type TestWorker, type TestWorkerOptions } from './test-worker.ts';

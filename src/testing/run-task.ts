@@ -43,7 +43,10 @@ export interface LogLine {
 }
 
 export interface TaskRun<Result = unknown> {
-  /** The outcome of the run. A retry is reported here but not executed. */
+  /**
+   * The outcome of the run. Its `kind` is, for example, `'success'`, `'failure'` or `'retry'`. A retry is not executed;
+   * its delay is in `plan.countdownSeconds`.
+   */
   readonly outcome: RunOutcome;
   /** The task's return value, or undefined if it did not succeed. */
   readonly result: Result | undefined;

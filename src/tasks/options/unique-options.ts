@@ -18,7 +18,7 @@ export interface UniqueOptions {
   readonly until?: 'done' | 'started';
   /**
    * What happens to a task whose key is in use. `'skip'` revokes it, `'join'` gives it the other task's outcome, and
-   * `'after'` runs it when the key is released.
+   * `'after'` runs it when the key is released, unless a newer call has replaced it by then.
    * @defaultValue 'skip'
    */
   readonly onDuplicate?: OnDuplicate;
