@@ -13,6 +13,9 @@ const DONE = 'celeriac_done';
 /** The end of the present step. A worker sets it for the handler, and it is never sent. */
 const STEP = 'celeriac_step';
 
+/** The built-in tasks that call another task for each item. */
+export const MAP_TASKS: ReadonlySet<string> = new Set(['celery.map', 'celery.starmap']);
+
 type Kwargs = Readonly<Record<string, unknown>>;
 
 export interface MapStep {
@@ -33,7 +36,7 @@ export interface MapCall {
 
 /** Reads a call of `celery.map` or `celery.starmap`. Returns null for another task, and for invalid arguments. */
 export function readMapCall(name: string, kwargs: Kwargs): MapCall | null {
-  if (name !== 'celery.map' && name !== 'celery.starmap') return null;
+  if (!MAP_TASKS.has(name)) return null;
   const { task: signature, it } = kwargs;
   if (!isPlainObject(signature) || typeof signature['task'] !== 'string' || !Array.isArray(it)) return null;
   const items = it as readonly unknown[];

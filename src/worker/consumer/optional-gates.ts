@@ -10,6 +10,7 @@ import type { Delivery } from '../../broker/holding/delivery.ts';
 import type { BrokerSettings } from '../../broker/base/settings.ts';
 import type { Config } from '../../config/config.ts';
 import type { Logger } from '../../log.ts';
+import { MAP_TASKS } from '../../tasks/map-steps.ts';
 import type { Background } from '../../util/async/background.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import type { Request } from '../request/request.ts';
@@ -155,6 +156,8 @@ function numberingRules(types: Consumer['types'], config: Config): NumberingRule
     if (definition.options.limits?.keepOrder === true) tasks.set(name, 'ordered');
     else if (definition.options.unique !== undefined) tasks.set(name, 'numbered');
   }
+  // Only its body shows whether a map calls an ordered task.
+  if ([...tasks.values()].includes('ordered')) for (const name of MAP_TASKS) tasks.set(name, 'ordered');
   const ordered = Object.entries(config.celeriacQueueLimits).filter(
     ([, limit]) => isObjectNotArray(limit) && limit['keepOrder'] === true,
   );

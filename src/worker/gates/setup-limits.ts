@@ -10,6 +10,7 @@ import { WaitLists, type WaitListsOptions } from '../../limits/wait-lists.ts';
 import type { Logger } from '../../log.ts';
 import { withUnlimitedRetries } from '../../redis/base/options.ts';
 import { openSubscriber } from '../../redis/connection/subscriber.ts';
+import { MAP_TASKS } from '../../tasks/map-steps.ts';
 import { parseLimitConfig, limitName, type QueueLimitOptions } from '../../tasks/options/limit-options.ts';
 import { nearestName } from '../../util/values/nearest.ts';
 import type { TaskType } from '../request/task-type.ts';
@@ -66,7 +67,9 @@ export async function setupLimits(options: SetupLimitsOptions): Promise<LimitGat
     ended: stale,
     fairQueues: [...queueLimits].filter(([, { fairBy }]) => fairBy !== undefined).map(([queue]) => queue),
     shownQueues: [...queueLimits.keys()],
-    isLimited: (task, queue) => queueLimits.has(queue) || types.get(task)?.definition.options.limits !== undefined,
+    // Only its body shows whether a map calls a task with limits.
+    isLimited: (task, queue) =>
+      queueLimits.has(queue) || MAP_TASKS.has(task) || types.get(task)?.definition.options.limits !== undefined,
     tasks: [...types.keys()],
     tokens: rateLimits,
     memorySeconds: options.memorySeconds,

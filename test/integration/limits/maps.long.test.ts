@@ -1,11 +1,12 @@
 /** The items of `map`, `starmap` and `chunks` obey the limits of their task, and no slot waits for a limit. */
 import { afterAll, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { Redis } from 'ioredis';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Celeriac, chain } from '../../../src/index.ts';
 import { deferred, type Deferred } from '../../../src/util/async/deferred.ts';
 import type { Worker } from '../../../src/worker/worker.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
-import { testRedis } from '../../support/redis.ts';
+import { ask, startServer, testRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 import { testWorker } from '../../support/worker.ts';
 
@@ -98,4 +99,36 @@ test('a rate counts each item', async () => {
   expect(starts).toEqual(['one']);
   await app.control.broadcast('limit', { name: 'hourly', what: 'rate', value: 'none' });
   expect(await result.get({ timeout: 60 })).toEqual(['ONE', 'TWO']);
+});
+
+test('a map of an ordered task gets a position, like a single call', async () => {
+  const first = await ordered.delay('a', 'blocks');
+  await until('the key to be taken', () => starts.length === 1);
+  const map = await ordered.starmap(pairs('a2')).applyAsync();
+  await until('the map to wait', async () => (await app.why(map.id, { timeout: 10 })).place === 'limited');
+  const redis = new Redis(url);
+  const entries = await redis.hvals('unacked').finally(() => redis.disconnect());
+  release.resolve(undefined);
+  await Promise.all([first.get({ timeout: 60 }), map.get({ timeout: 60 })]);
+  expect(entries.find((entry) => entry.includes(map.id))).toMatch(/^\[\{"celeriac_position": /u);
+});
+
+test('a map that reaches an idle worker asks for its permit only when its message is held', async () => {
+  // A new server must first load the script that claims a popped message, so a request for a permit would overtake it.
+  const fresh = await startServer();
+  const other = new Celeriac('idle', { brokerUrl: fresh.url, resultBackend: fresh.url });
+  other.configure({ logger: keepingLogger() });
+  const limited = other.task('limited', { limits: { concurrency: 1 } }, run);
+  const idle = testWorker(other, { concurrency: 2 });
+  try {
+    await idle.start();
+    await (await limited.delay('a', 'a1')).get({ timeout: 60 });
+    const clients = async (): Promise<string> => (await ask(fresh.port, '127.0.0.1', [['CLIENT', 'LIST']])).join();
+    await until('the worker to be idle', async () => (await clients()).includes('cmd=blmove'));
+    expect(await (await limited.starmap(pairs('a2')).applyAsync()).get({ timeout: 15 })).toEqual(['A2']);
+  } finally {
+    await idle.stop();
+    await other.close();
+    await fresh.stop();
+  }
 });
