@@ -74,7 +74,7 @@ const FIND_DEBOUNCED = defineScript({
     keys: keysOf(keys, call.name),
     args: argsOf(keys, call, time),
   }),
-  reply: reply.record({ now: reply.decimal, state: reply.text, id: reply.text, queue: reply.text }),
+  reply: reply.record({ now: reply.decimal, state: reply.text, id: reply.text, tag: reply.text, queue: reply.text }),
 });
 
 const DEBOUNCE = defineScript({
@@ -128,10 +128,10 @@ export class Debounced {
     const calledAtMs = performance.now();
     let time: CallTime = { sender: this.#sender, number: (this.#calls += 1), at: null };
     for (;;) {
-      const { now, state, id, queue } = await FIND_DEBOUNCED.run(this.#redis, this.#settings.keys, call, time);
+      const { now, state, id, tag, queue } = await FIND_DEBOUNCED.run(this.#redis, this.#settings.keys, call, time);
       if (state === 'newer') return id;
       if (time.at === null) time = { ...time, at: await this.#timeOf(calledAtMs, now) };
-      const waiting = state === 'requeued' ? await this.#search(id, queue) : state === 'waiting' ? { id } : null;
+      const waiting = state === 'requeued' ? await this.#search(id, tag, queue) : state === 'waiting' ? { id } : null;
       const sent = await send({ ...call, time, waiting });
       if (sent !== null) return sent;
     }
@@ -154,12 +154,12 @@ export class Debounced {
     return Math.min(replied, Number(seconds) + Number(micros) / 1e6 - elapsedMs / 1000);
   }
 
-  async #search(id: string, queue: string): Promise<PendingCall | null> {
+  async #search(id: string, tag: string, queue: string): Promise<PendingCall | null> {
     const { keys, prioritySteps } = this.#settings;
     const places = new Places(this.#redis, this.#settings);
     const { found } = await places.find([id], { queues: [queue], places: ['queued', 'arriving'] });
-    // A Python worker may have run the call. Its retry has the same id, but is no debounced call.
-    const message = found.find(({ envelope }) => !envelope.headers['retries']);
+    // A Python worker may have run the call. Its retry or replacement has the same id, but another tag.
+    const message = found.find(({ envelope }) => envelope.properties['delivery_tag'] === tag);
     if (message?.place === 'queued') return { id, listed: { lists: [message.list], raw: message.raw } };
     if (message?.place !== 'arriving' || !(await this.#closesRecords(message.instance))) return null;
     const lists = prioritySteps.map((step) => keys.inbox(message.instance, keys.list(queue, step)));
