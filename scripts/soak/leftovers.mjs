@@ -5,7 +5,7 @@
 
 /** What may stay for ever: docs/reference/redis-keys.md. Bindings are looked at one by one. */
 const LASTING =
-  /^(?:_kombu\.binding(?:\.|_permanent\.|_deadlines$)|celeriac:quarantine$|celeriac:(?:members$|expiry$|python-queues$|failed(?:-index)?$|consumers:))/u;
+  /^(?:_kombu\.binding(?:\.|_permanent\.|_deadlines$)|celeriac:quarantine$|celeriac:(?:members$|expiry$|python-queues$|revoke(?:-checks|-log|d-messages)$|failed(?:-index)?$|consumers:))/u;
 /** What a member has, until it leaves or is recovered. */
 const OF_MEMBER = /^celeriac:(?:member|held):(.+)$/u;
 const MAILBOX = '.celery.pidbox';

@@ -17,7 +17,7 @@ import { shrink } from './shrink.ts';
 import { scenarioOf, type Scenario } from './steps.ts';
 
 const { CELERIAC_TEST_MODEL_RUNS: runs, CELERIAC_TEST_MODEL_SEED: firstSeed } = process.env;
-/** Between them, the scenarios of these seeds reach each kind of step, two workers, and delayed and dropped replies. */
+/** These reach order, replace, rerun, debounce, tokens, time limits, kills, Python, two workers and dropped replies. */
 const CHOSEN_SEEDS = [8, 33, 254];
 const SEEDS =
   firstSeed === undefined ? CHOSEN_SEEDS : Array.from({ length: Number(runs ?? 1) }, (_, i) => Number(firstSeed) + i);

@@ -38,7 +38,8 @@ describe('with one worker', () => {
   afterAll(async () => {
     expect(await worker.stop()).toBe(0);
     // A clean stop leaves nothing but results, bindings, and what is remembered for a while: revokes, and who runs what.
-    const left = await traces();
+    // Only the bounded record of revokes has no time to live.
+    const left = (await traces()).filter((key) => !/^celeriac:revoke(?:-checks|-log|d-messages)$/u.test(key));
     expect(left.filter((key) => !/^celeriac:(?:expiry$|failed|revoked$|tasks|workers)/u.test(key))).toEqual([]);
     expect(await Promise.all(left.map((key) => redis.command('TTL', key)))).not.toContain(-1);
   });
