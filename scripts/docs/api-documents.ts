@@ -119,6 +119,9 @@ function isRepeated(reflection: Reflection): boolean {
 function tidy(page: string): string {
   return page
     .replaceAll('__namedParameters', 'options')
-    .replaceAll(/^#+ (?:Implementation of|Inherited from|Overrides|Returns)\n\n.+\n(?:\n(?=#|<a id|\*\*\*)|$(?![^]))/gmu, '')
+    .replaceAll(
+      /^#+ (?:Implementation of|Inherited from|Overrides|Returns)\n\n.+\n(?:\n(?=#|<a id|\*\*\*)|$(?![^]))/gmu,
+      '',
+    )
     .replaceAll(/^#+ (?:Type )?Parameters\n\n\|(?!.*Description).+\n(?:\|.+\n)+\n?/gmu, '');
 }

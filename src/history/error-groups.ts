@@ -56,7 +56,9 @@ export function groupIdOf(task: TaskRecord): string {
       .split(/[/\\]/u)
       .slice(-2)
       .filter((part, at, parts) => at === parts.length - 1 || !/\d/u.test(part)),
-    origin.function === null || UNNAMED.test(origin.function) || GENERIC_TYPES.has(typeOf(task)) ? origin.line : origin.function,
+    origin.function === null || UNNAMED.test(origin.function) || GENERIC_TYPES.has(typeOf(task))
+      ? origin.line
+      : origin.function,
   ];
   const key = JSON.stringify([typeOf(task), place ?? errorPatternOf(task)]);
   return createHash('sha256').update(key).digest('hex').slice(0, 16);

@@ -53,7 +53,7 @@ test('30 days are compared with the 30 before, and anything older is not stored'
     ['new', 0, 100],
   ]);
   const { rows, all, total } = await app.history.taskStatistics({ period: '30d', sort: 'trend' });
-  expect([rows.map(({ name }) => name), total, all.count]).toEqual([['report', 'mail', 'gone', 'new'], 4, 5]);
+  expect([rows.map(({ name }) => name), total, all.count]).toEqual([['report', 'mail', 'new', 'gone'], 4, 5]);
   expect(rows[0]).toMatchObject({
     ...{ count: 3, failureRate: 1 / 3, p95: expect.closeTo(8, 0), wait: null },
     previous: { count: 1, p50: expect.closeTo(2, 0) },

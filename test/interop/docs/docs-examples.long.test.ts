@@ -92,14 +92,20 @@ test('modules do what they say', async () => {
 
 test('the tracing sample puts the spans of a sender and a worker into one trace', async () => {
   const env = { ...process.env, NODE_OPTIONS: `--import ${modules.find(isTracing)?.file}` };
-  const send = "import { add, app } from './readme/tasks.ts';\nawait (await add.applyAsync({ args: [2, 2], queue: 'traced' })).get();\nawait app.close();";
+  const send =
+    "import { add, app } from './readme/tasks.ts';\nawait (await add.applyAsync({ args: [2, 2], queue: 'traced' })).get();\nawait app.close();";
   writeFileSync(join(folder, 'send.mjs'), send);
   const app = join(folder, 'readme', 'tasks.ts');
-  const traced = await startWorker({ broker: urlOf('redis://localhost:6379/0') }, { app, env, args: ['-n', 'traced@%h', '-Q', 'traced'] });
+  const traced = await startWorker(
+    { broker: urlOf('redis://localhost:6379/0') },
+    { app, env, args: ['-n', 'traced@%h', '-Q', 'traced'] },
+  );
   const { stdout } = await run(process.execPath, ['--import', 'tsx', 'send.mjs'], { cwd: folder, env });
   await traced.stop();
   const [, traceId] = /^ {2}traceId: '(\w+)',(?:\n .*)*?\n {2}name: 'apply_async tasks\.add'/mu.exec(stdout) ?? [];
-  expect(traced.output()).toMatch(new RegExp(`^ {2}traceId: '${traceId}',(?:\\n .*)*?\\n {2}name: 'run tasks\\.add'`, 'mu'));
+  expect(traced.output()).toMatch(
+    new RegExp(`^ {2}traceId: '${traceId}',(?:\\n .*)*?\\n {2}name: 'run tasks\\.add'`, 'mu'),
+  );
 }, 120_000);
 
 /** Runs each script in its page's folder, one after the other, and tells what each printed. */
