@@ -114,6 +114,19 @@ test("a manager finds redbeat's entries without a setting, and knows its beat by
   expect((await overview()).beat.state).toBe('unknown');
 });
 
+test("with adopt's settings, a manager finds redbeat under its prefix, and does not miss a lock that is off", async () => {
+  const [url, settings] = [redis.freshDb(), { redbeat_key_prefix: 'shop:', redbeat_lock_key: null }];
+  api = await startJobApi(url, settings);
+  const redbeat = new RedBeat(beatApp(url, settings));
+  cleanups.push(() => redbeat.close());
+  await redbeat.save({ name: 'bill', task: 'bill', schedule: 3600 });
+  expect(await overview()).toMatchObject({
+    schedules: [{ name: 'bill', source: 'redbeat' }],
+    beat: { state: 'unknown' },
+  });
+  expect(await warnings()).toEqual([]);
+});
+
 test("Python's schedule is shown, but is never overdue and never sent", async () => {
   const celeriacPythonBeatSchedule = {
     nightly: { task: 'report', schedule: { __type__: 'crontab', minute: '0', hour: '4' } },

@@ -105,3 +105,12 @@ def add(x, y): pass`;
   });
   expect(Object.keys(found).filter((name) => name.startsWith('beat_'))).toEqual([]);
 });
+
+test("redbeat's settings are read as redbeat reads them: also in uppercase, and None turns the lock off", () => {
+  const more =
+    "app.conf.update(beat_scheduler='redbeat.RedBeatScheduler', REDBEAT_KEY_PREFIX='shop:', redbeat_lock_key=None)";
+  expect(adopted('', 'redis://127.0.0.1:1/0', more)).toMatchObject({
+    redbeat_key_prefix: 'shop:',
+    redbeat_lock_key: null,
+  });
+});

@@ -230,7 +230,11 @@ def beat_settings(app, known):
         for name, entry in beat_entries(app).items()
     }
     settings = {"celeriac_python_beat_schedule": entries} if entries else {}
-    settings.update({name: plain(app.conf.get(name)) for name in known if name.startswith("redbeat_") and app.conf.get(name) is not None})
+    # redbeat also reads its settings in uppercase, and a lock key that is set to None turns the lock off.
+    given = {name: app.conf.first(name, name.upper()) for name in known if name.startswith("redbeat_")}
+    settings.update({name: plain(value) for name, value in given.items() if value is not None})
+    if any(str(key).lower() == "redbeat_lock_key" for key in app.conf.keys()):
+        settings.setdefault("redbeat_lock_key", None)
     if "redbeat" in str(app.conf.beat_scheduler).lower():
         settings.setdefault("redbeat_key_prefix", "redbeat:")
     return settings
