@@ -595,6 +595,7 @@ export class Celeriac {
       logger: this.logger,
       backend: () => this.backend(),
       past: () => this.history.past(),
+      pastAbout: (id) => this.history.pastAbout(id),
       followUps: async () => ({
         app: this,
         backend: await this.backend(),

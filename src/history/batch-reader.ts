@@ -10,11 +10,14 @@ const timeOf = (entryId: string): number => Number.parseInt(entryId, 10);
 export class BatchReader {
   readonly #redis: RedisPort;
   readonly #key: string;
+  readonly #aboutId: string | undefined;
   #lastEntry: string | null = null;
 
-  constructor(redis: RedisPort, key: string) {
+  /** @param aboutId - as for `decodeBatch` */
+  constructor(redis: RedisPort, key: string, aboutId?: string) {
     this.#redis = redis;
     this.#key = key;
+    this.#aboutId = aboutId;
   }
 
   /** Returns the time of the oldest entry in Unix milliseconds, or null if the stream is empty. */
@@ -28,7 +31,7 @@ export class BatchReader {
     for (let isMore = true; isMore;) {
       const entries = await this.#read(this.#lastEntry === null ? '-' : `(${this.#lastEntry}`, PAGE);
       for (const { id, bytes } of entries) {
-        add(decodeBatch(bytes), timeOf(id));
+        add(decodeBatch(bytes, this.#aboutId), timeOf(id));
         this.#lastEntry = id;
       }
       isMore = entries.length === PAGE;

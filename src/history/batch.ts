@@ -3,7 +3,7 @@
  * events or of failed tasks, as compressed JSON.
  */
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
-import type { Change, TaskRecord } from './record.ts';
+import type { Change, TaskFacts, TaskRecord } from './record.ts';
 import type { SecretNames } from './secret-names.ts';
 
 /** A period during which no events were recorded. Both times are in Unix milliseconds. */
@@ -28,13 +28,29 @@ export function encodeBatch(batch: Partial<Batch>): Buffer {
   return deflateRawSync(JSON.stringify(batch), { level: 3 });
 }
 
+const EMPTY: Batch = { changes: [], gaps: [] };
+
 /**
  * Decodes a stream entry. A corrupt entry is read as an empty batch, so that the rest of the history stays readable.
+ * @param aboutId - if given, only the gaps are returned, and the changes and failures that name this id
  */
-export function decodeBatch(bytes: Buffer): Batch {
+export function decodeBatch(bytes: Buffer, aboutId?: string): Batch {
   try {
-    return { changes: [], gaps: [], ...(JSON.parse(inflateRawSync(bytes).toString()) as Partial<Batch>) };
+    const json = inflateRawSync(bytes);
+    if (aboutId !== undefined && !json.includes(JSON.stringify(aboutId)) && !json.includes('"gaps":[{')) return EMPTY;
+    const batch = { ...EMPTY, ...(JSON.parse(json.toString()) as Partial<Batch>) };
+    return aboutId === undefined ? batch : excerptOf(batch, aboutId);
   } catch {
-    return { changes: [], gaps: [] };
+    return EMPTY;
   }
+}
+
+function excerptOf({ changes, failed = [], ...rest }: Batch, aboutId: string): Batch {
+  const namesIt = (id: string, { rootId, groupId, bodyId }: TaskFacts = {}): boolean =>
+    [id, rootId, groupId, bodyId].includes(aboutId);
+  return {
+    ...rest,
+    changes: changes.filter(([id, , , , facts]) => namesIt(id, facts)),
+    failed: failed.filter((record) => namesIt(record.id, record)),
+  };
 }

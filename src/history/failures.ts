@@ -66,9 +66,12 @@ export class Failures {
   readonly #redis: RedisPort;
   readonly #keys: HistoryKeys;
   readonly #secretNames: SecretNames;
+  readonly #onlyId: string | undefined;
   #known: ReadonlyMap<string, Failure> = new Map();
 
-  constructor(redis: RedisPort, keys: HistoryKeys, secretNames: SecretNames) {
+  /** @param onlyId - if given, `all` has only the failure of this task */
+  constructor(redis: RedisPort, keys: HistoryKeys, secretNames: SecretNames, onlyId?: string) {
+    this.#onlyId = onlyId;
     this.#secretNames = secretNames;
     this.#redis = redis;
     this.#keys = keys;
@@ -80,9 +83,8 @@ export class Failures {
   }
 
   async refresh(maxAgeSeconds: number): Promise<void> {
-    const { failed, failedIndex } = this.#keys;
-    const oldest = Date.now() - maxAgeSeconds * 1000;
-    const index = (await this.#redis.command('ZRANGEBYSCORE', failedIndex, oldest, '+inf', 'WITHSCORES')) as string[];
+    const { failed } = this.#keys;
+    const index = await this.#readIndex(Date.now() - maxAgeSeconds * 1000);
     const known = new Map<string, Failure>();
     const fresh: { id: string; failedAtMs: number }[] = [];
     for (let at = 0; at < index.length; at += 2) {
@@ -106,6 +108,15 @@ export class Failures {
       }
     }
     this.#known = known;
+  }
+
+  /** Returns ids and failure times in turn. */
+  async #readIndex(sinceMs: number): Promise<string[]> {
+    const [key, id] = [this.#keys.failedIndex, this.#onlyId];
+    if (id === undefined)
+      return (await this.#redis.command('ZRANGEBYSCORE', key, sinceMs, '+inf', 'WITHSCORES')) as string[];
+    const time = (await this.#redis.command('ZSCORE', key, id)) as string | null;
+    return time !== null && Number(time) >= sinceMs ? [id, time] : [];
   }
 
   /** Reads one failure and its message from Redis, bypassing the cache. Returns null if the failure is not stored. */

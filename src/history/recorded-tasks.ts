@@ -22,9 +22,10 @@ export class RecordedTasks {
   #gaps: readonly Gap[] = [];
   #sinceMs: number | null = null;
 
-  constructor(redis: RedisPort, keys: HistoryKeys, secretNames: SecretNames) {
-    this.#events = new BatchReader(redis, keys.events);
-    this.#failures = new BatchReader(redis, keys.recordedFailures);
+  /** @param aboutId - if given, the view has only the events that name this id */
+  constructor(redis: RedisPort, keys: HistoryKeys, secretNames: SecretNames, aboutId?: string) {
+    this.#events = new BatchReader(redis, keys.events, aboutId);
+    this.#failures = new BatchReader(redis, keys.recordedFailures, aboutId);
     this.#secretNames = secretNames;
   }
 

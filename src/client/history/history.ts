@@ -17,12 +17,13 @@ import {
   type QueueStatisticsQuery,
 } from '../../history/statistics/queue-statistics.ts';
 import {
-  readTaskStatistics,
+  TaskStatisticsReader,
   type TaskStatistics,
   type TaskStatisticsQuery,
 } from '../../history/statistics/task-statistics.ts';
 import { suggestionsOf, type SuggestionQuery, type Suggestions } from '../../history/suggestions.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
+import { TokenBucket } from '../../util/async/token-bucket.ts';
 import type { Past } from '../operations/past.ts';
 import { WorkflowGraph } from '../operations/workflow-graph.ts';
 import type { Workflow } from '../operations/workflow-types.ts';
@@ -62,9 +63,12 @@ interface Sources {
   readonly recorded: RecordedTasks;
   readonly failures: Failures;
   readonly states: TaskStates;
+  readonly statistics: TaskStatisticsReader;
 }
 
 const MAX_RELATIVES = 500;
+/** An excerpt transfers all events again, so a process that needs more than this is better off with a whole copy. */
+const EXCERPTS_PER_MINUTE = 10;
 
 /**
  * Lists past tasks and reruns failed ones, as `app.history`.
@@ -78,12 +82,17 @@ const MAX_RELATIVES = 500;
  */
 export class TaskHistory {
   readonly #ports: () => HistoryPorts;
+  /** Set in an excerpt, which has only what the history says about this id. */
+  readonly #aboutId: string | undefined;
+  readonly #excerpts = new TokenBucket(EXCERPTS_PER_MINUTE / 60, performance.now(), EXCERPTS_PER_MINUTE);
+  #isLoaded = false;
   #opened: Sources | undefined;
   #refreshing: Promise<unknown> = Promise.resolve();
 
   /** @internal */
-  constructor(ports: () => HistoryPorts) {
+  constructor(ports: () => HistoryPorts, aboutId?: string) {
     this.#ports = ports;
+    this.#aboutId = aboutId;
   }
 
   /**
@@ -172,6 +181,19 @@ export class TaskHistory {
   }
 
   /**
+   * Returns a function like `past` for one operation. Unless this process has a copy of the history, the function reads
+   * only the task with this id and the events that name it, so that no copy stays in memory.
+   * @internal
+   */
+  pastAbout(id: string): () => Promise<Past> {
+    let source: TaskHistory | undefined;
+    return () => {
+      source ??= !this.#isLoaded && this.#excerpts.take(performance.now()) ? new TaskHistory(this.#ports, id) : this;
+      return source.past();
+    };
+  }
+
+  /**
    * Returns what a manager needs to check the quiet tasks for all readers, until the signal aborts.
    * @internal
    */
@@ -191,8 +213,7 @@ export class TaskHistory {
    * @throws InputError if the period is unknown
    */
   taskStatistics(query: TaskStatisticsQuery = {}): Promise<TaskStatistics> {
-    const { redis, keys } = this.#sources();
-    return readTaskStatistics(redis, keys, query);
+    return this.#sources().statistics.read(query);
   }
 
   /**
@@ -293,6 +314,7 @@ export class TaskHistory {
     });
     this.#refreshing = refreshed.catch(() => undefined);
     await refreshed;
+    this.#isLoaded = true;
     return sources;
   }
 
@@ -307,10 +329,11 @@ export class TaskHistory {
     const readers = {
       redis,
       keys,
-      recorded: new RecordedTasks(redis, keys, config.celeriacSecretNames),
-      failures: new Failures(redis, keys, config.celeriacSecretNames),
+      recorded: new RecordedTasks(redis, keys, config.celeriacSecretNames, this.#aboutId),
+      failures: new Failures(redis, keys, config.celeriacSecretNames, this.#aboutId),
     };
-    return (this.#opened = { ...readers, states: new TaskStates(this.#ports, readers) });
+    const states = new TaskStates(this.#ports, readers);
+    return (this.#opened = { ...readers, states, statistics: new TaskStatisticsReader(redis, keys) });
   }
 }
 

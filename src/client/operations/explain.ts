@@ -1,6 +1,6 @@
 /** Turns the facts that `app.why()` collected into two sentences: where the task is, and what the user can do. */
 import type { SearchProgress } from '../../broker/places/search.ts';
-import { FAILURE } from '../../protocol/states.ts';
+import { FAILURE, PENDING } from '../../protocol/states.ts';
 import { describeNeeded } from './needed-worker.ts';
 import type { Facts, WaitsFor, Whereabouts } from './task-location.ts';
 
@@ -10,9 +10,14 @@ type Of<Kind> = Extract<WaitsFor, { kind: Kind }>;
 const MAX_LISTED_PARTS = 5;
 const MAX_LISTED_HOLDERS = 3;
 
-export function explain(facts: Facts): Pick<Whereabouts, 'summary' | 'advice'> {
+export function explain(facts: Facts, hasUnsentRerun: boolean): Pick<Whereabouts, 'summary' | 'advice'> {
   const { taskId, taskName, willBeDiscarded } = facts;
   const subject = `Task ${taskName === null ? taskId : `${taskName}[${taskId}]`}`;
+  if (hasUnsentRerun)
+    return {
+      summary: `${subject} has failed, and a client has begun a rerun but has not sent it.`,
+      advice: `Run it again: celeriac tasks rerun ${taskId}`,
+    };
   if (willBeDiscarded === null)
     return { summary: `${subject} ${where(facts)}${reason(facts)}.`, advice: advice(facts) };
   const fate = willBeDiscarded === 'revoked' ? 'was revoked' : 'has expired';
@@ -175,6 +180,9 @@ function advice(facts: Facts): string | null {
   }
   if (deadLetter !== null) return `Remove the cause, then: celeriac dead-letter requeue ${deadLetter.id}`;
   if (resumedAs !== null) return whyAdvice(resumedAs);
+  // A rerun of a kept message leaves no mark, so the result may also have been ignored, or have expired.
+  if (place === 'ended' && taskState === FAILURE && state === PENDING)
+    return `See the error: celeriac tasks show ${taskId}. If a rerun was interrupted, repeat it: celeriac tasks rerun ${taskId}`;
   if (place === 'ended' && taskState === FAILURE)
     return `See the error: celeriac ${state === FAILURE ? 'result' : 'tasks show'} ${taskId}`;
   if (place !== 'unknown') return null;

@@ -18,6 +18,8 @@ export interface OperationsPorts {
   readonly backend: () => Promise<Backend>;
   /** Reads the task history. The first call loads all of it. */
   readonly past: () => Promise<Past>;
+  /** Returns a cheaper `past`, which may lack all tasks but this one and those that name it. */
+  readonly pastAbout: (id: string) => () => Promise<Past>;
   readonly followUps: () => Promise<FollowUpPorts>;
   readonly broadcast: (
     method: string,

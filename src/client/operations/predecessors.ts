@@ -2,6 +2,7 @@
 import type { Found } from '../../broker/places/place.ts';
 import type { SearchOptions } from '../../broker/places/search.ts';
 import type { Fleet } from './fleet.ts';
+import type { Past } from './past.ts';
 import type { OperationsPorts } from './ports.ts';
 import { Survey, type Surveyed } from './survey.ts';
 import type { TaskPlace, WaitsFor } from './task-location.ts';
@@ -19,15 +20,17 @@ const PLACE_OF_MESSAGE: Readonly<Record<Found['place'], TaskPlace>> = {
 /**
  * Returns what an unsent task is waiting for, or null if nothing is found.
  * @param id - the id of the task, or the group id of a chord's header
+ * @param excerpt - what the history says about this id
  */
 export async function predecessorsOf(
   ports: OperationsPorts,
   fleet: Fleet,
   options: SearchOptions,
   id: string,
+  excerpt: Past,
 ): Promise<WaitsFor | null> {
   const search = new WorkflowSearch(ports, fleet, options);
-  await search.run(id);
+  await search.run(id, excerpt);
   const { graph } = search;
   const chord = [...graph.groups].find(([groupId, { bodyIds }]) => groupId === id || bodyIds.has(id));
   const ids =

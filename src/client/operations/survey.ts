@@ -41,6 +41,7 @@ export class Survey {
    * newly found nowhere is searched for a second time, in all queues.
    */
   async of(ids: readonly string[]): Promise<Map<string, Surveyed>> {
+    if (ids.length === 0) return new Map();
     const first = await this.#collect(ids, false);
     const missed = [...first.values()].filter(
       ({ verdict, evidence: { id, past } }) =>

@@ -7,16 +7,17 @@ import { PausedQueues } from '../../broker/places/paused-queues.ts';
 import type { ArrivingMessage, DeferredMessage, Found, HeldMessage, QueuedMessage } from '../../broker/places/place.ts';
 import { Places } from '../../broker/places/places.ts';
 import type { SearchOptions, SearchProgress } from '../../broker/places/search.ts';
+import { HistoryKeys } from '../../history/keys.ts';
 import { waitPositionOf } from '../../limits/wait-position.ts';
 import { blockerOf } from '../../limits/unique/uniques.ts';
-import { REVOKED, SUCCESS } from '../../protocol/states.ts';
+import { PENDING, REVOKED, SUCCESS } from '../../protocol/states.ts';
 import { parseIso8601 } from '../../protocol/values/iso8601.ts';
 import { pause } from '../../util/async/sleep.ts';
 import { explain } from './explain.ts';
 import { Fleet } from './fleet.ts';
 import { neededWorker } from './needed-worker.ts';
 import { openRunOf, type Run } from './open-run.ts';
-import { ABSENT_STATES, NO_PAST } from './past.ts';
+import { ABSENT_STATES, NO_PAST, type Past } from './past.ts';
 import type { OperationsPorts } from './ports.ts';
 import { predecessorsOf } from './predecessors.ts';
 import { nearestReport, queryWorkers, schedulerOf, type WorkerReport } from './worker-reports.ts';
@@ -58,7 +59,13 @@ export async function why(ports: OperationsPorts, taskId: string, options: WhyOp
   const locator = new TaskLocator(ports, await Fleet.open(ports, timeout), taskId, { ...options, maxMessages });
   const located = await locator.locate();
   const facts = { taskId, ...NO_FACTS, ...located, gaveUp: located.place === 'unknown' ? locator.gaveUp : [] };
-  return { ...facts, ...explain(facts) };
+  return { ...facts, ...explain(facts, await hasUnsentRerun(ports, facts)) };
+}
+
+/** True if a client has reset the task's result for a rerun, and has not sent the task. */
+async function hasUnsentRerun({ redis, settings }: OperationsPorts, { taskId, place, state }: Facts): Promise<boolean> {
+  if (state !== PENDING || (place !== 'ended' && place !== 'unknown')) return false;
+  return (await redis.command('EXISTS', new HistoryKeys(settings.keys).unsentRerun(taskId))) === 1;
 }
 
 class TaskLocator {
@@ -68,6 +75,7 @@ class TaskLocator {
   readonly #fleet: Fleet;
   readonly #id: string;
   readonly #options: WhyOptions;
+  readonly #past: () => Promise<Past>;
   #search: SearchOptions;
 
   constructor(ports: OperationsPorts, fleet: Fleet, id: string, options: WhyOptions) {
@@ -76,6 +84,7 @@ class TaskLocator {
     this.#fleet = fleet;
     this.#id = id;
     this.#options = options;
+    this.#past = ports.pastAbout(id);
     const { queues, maxMessages, onProgress } = options;
     this.#search = {
       queues: queues ?? fleet.knownQueues,
@@ -110,7 +119,7 @@ class TaskLocator {
     const { all, replied } = isWaiting ? { all: [], replied: new Set<string>() } : await queryWorkers(fleet, id);
     const [report, stored] = [nearestReport(all, id), await storedState(this.#ports, id)];
     // Loading the history takes time, so it is read only if it can change the answer.
-    const past = isWaiting || report !== undefined || stored.outcome === SUCCESS ? NO_PAST : await this.#ports.past();
+    const past = isWaiting || report !== undefined || stored.outcome === SUCCESS ? NO_PAST : await this.#past();
     const evidence = { id, stored, report, replied, message, isSearchComplete: gaveUp.length === 0, fleet, past };
     const verdict = deriveState(evidence);
     const run = openRunOf(past.task(id), stored.startedBy, evidence);
@@ -238,7 +247,7 @@ class TaskLocator {
     }
     // A task that replaced itself with a workflow runs again as the last task of that workflow.
     const mayFollow = verdict === null || verdict.state === 'IGNORED' || verdict.state === 'UNKNOWN';
-    const waitsFor = mayFollow ? await predecessorsOf(this.#ports, this.#fleet, this.#search, this.#id) : null;
+    const waitsFor = mayFollow ? await predecessorsOf(this.#ports, this.#fleet, this.#search, this.#id, past) : null;
     const isSender = waitsFor?.kind === 'task' && waitsFor.taskId === recorded?.parentId;
     if (waitsFor !== null && !isSender) return { place: 'scheduled', waitsFor };
     if (verdict?.state === 'IGNORED' || verdict?.state === 'REJECTED') return { place: 'ended' };

@@ -48,14 +48,19 @@ export class WorkflowSearch {
     this.#search = search;
   }
 
-  /** @param id - of a task, or of a group */
-  async run(id: string): Promise<void> {
+  /**
+   * @param id - of a task, or of a group
+   * @param excerpt - what the history says about this id. The rest is read only once the id has led to something else.
+   */
+  async run(id: string, excerpt: Past): Promise<void> {
     const { graph } = this;
-    const past = await this.#ports.past();
+    let whole: Past | undefined;
     graph.add({ id });
     await this.#readCounters(id);
-    const rootId = past.task(id)?.rootId ?? id;
+    const rootId = excerpt.task(id)?.rootId ?? id;
+    const isRecorded = excerpt.tasks()[Symbol.iterator]().next().done !== true;
     for (let round = 0, before = -1; round < MAX_ROUNDS; round += 1) {
+      const past = isRecorded || graph.size > 1 ? (whole ??= await this.#ports.past()) : excerpt;
       graph.addRecorded(() => past.tasks());
       await this.#readResults([...graph.nodes.keys()]);
       const groupIds = [...graph.groups.keys()].slice(0, MAX_GROUPS);

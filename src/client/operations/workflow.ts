@@ -17,7 +17,7 @@ export async function workflow(ports: OperationsPorts, id: string): Promise<Work
   const [fleet, past] = await Promise.all([Fleet.open(ports, REPLY_SECONDS), ports.past()]);
   const queues = await fleet.allQueues();
   const search = new WorkflowSearch(ports, fleet, { queues, otherQueues: true, maxCount: MAX_MESSAGES });
-  await search.run(id);
+  await search.run(id, past);
   const { graph } = search;
   const isDone = ({ id: taskId, groupId }: Node): number =>
     Number(past.task(taskId)?.state === 'SUCCESS' || graph.groups.get(groupId ?? '')?.counted.has(taskId) === true);

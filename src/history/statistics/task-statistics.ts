@@ -1,10 +1,11 @@
 /** Answers how often the tasks of each name or queue ran, failed and how long they took, in a period and the one before. */
 import type { RedisPort } from '../../redis/base/port.ts';
+import { SingleFlight } from '../../util/async/single-flight.ts';
 import type { HistoryKeys } from '../keys.ts';
 import { ACCURACY, quantile } from './histogram.ts';
-import { resolutionOf, TASK_RESOLUTIONS, type Period } from './periods.ts';
+import { resolutionOf, TASK_RESOLUTIONS, type Period, type Resolution } from './periods.ts';
 import { RUNS_BY_NAME, RUNS_BY_QUEUE, UNKNOWN, type Runs } from './runs.ts';
-import { bucketAt, readBuckets, rowOf } from './table.ts';
+import { bucketAt, readBuckets, rowOf, type Bucket, type Table } from './table.ts';
 
 export const SORT_KEYS = ['count', 'failed', 'failure_rate', 'p50', 'p95', 'wait', 'trend', 'name'] as const;
 
@@ -66,57 +67,102 @@ export interface TaskStatistics {
   readonly withoutWait: number;
 }
 
-export async function readTaskStatistics(
-  redis: RedisPort,
-  keys: HistoryKeys,
-  { period = '24h', by = 'name', search = '', sort = 'count', order, limit = 100 }: TaskStatisticsQuery,
-  nowMs = Date.now(),
-): Promise<TaskStatistics> {
-  const [table, resolution] = [by === 'name' ? RUNS_BY_NAME : RUNS_BY_QUEUE, resolutionOf(TASK_RESOLUTIONS, period)];
-  const { steps, stepMs } = resolution;
-  const first = bucketAt(nowMs, resolution) - steps;
-  const read = (from: number, count: number) => readBuckets(redis, keys, table, resolution, { first: from, count });
+/** The runs of a period and of the one before, by name. */
+interface Totals {
+  readonly current: ReadonlyMap<string, Runs>;
+  readonly previous: ReadonlyMap<string, Runs>;
+  readonly all: Runs;
+  /** The runs that had no room for their names. */
+  readonly rest: Runs;
+}
 
-  const [current, previous] = [new Map<string, Runs>(), new Map<string, Runs>()];
-  const [all, rest] = [table.empty(), table.empty()];
-  for await (const bucket of read(first, steps + 1)) {
-    for (const [name, runs] of bucket?.rows ?? []) table.add(rowOf(table, current, name), runs);
-    if (bucket !== null) table.add(rest, bucket.rest);
+/** The buckets of one period. The last of them is the current one. */
+interface Window {
+  readonly table: Table<Runs>;
+  readonly resolution: Resolution;
+  readonly first: number;
+}
+
+type Series = TaskStatisticsRow['series'];
+type Summary = Omit<TaskStatisticsRow, 'series'>;
+
+/** With 10,000 names, decoding the buckets takes seconds, so concurrent queries share that work. */
+export class TaskStatisticsReader {
+  readonly #redis: RedisPort;
+  readonly #keys: HistoryKeys;
+  readonly #totals = new SingleFlight<Totals>();
+  readonly #series = new SingleFlight<ReadonlyMap<string, Series>>();
+
+  constructor(redis: RedisPort, keys: HistoryKeys) {
+    this.#redis = redis;
+    this.#keys = keys;
   }
-  for (const runs of [rest, ...current.values()]) table.add(all, runs);
-  for await (const bucket of read(first - steps, steps))
-    for (const [name, runs] of bucket?.rows ?? []) table.add(rowOf(table, previous, name), runs);
 
-  // A name that ran only in the period before is listed too, because its absence can be the incident.
-  const matching = [...new Set([...current.keys(), ...previous.keys()])]
-    .filter((name) => name !== UNKNOWN && name.toLowerCase().includes(search.toLowerCase()))
-    .map((name): TaskStatisticsRow => {
-      const before = previous.get(name);
-      return {
-        name,
-        ...figuresOf(current.get(name) ?? table.empty()),
-        previous: before === undefined ? null : figuresOf(before),
-        series: { count: [], failed: [], p95: [] },
-      };
-    });
-  const rows = matching.sort(comparatorOf(sort, order ?? (sort === 'name' ? 'asc' : 'desc'))).slice(0, limit);
+  async read(query: TaskStatisticsQuery): Promise<TaskStatistics> {
+    const { period = '24h', by = 'name', search = '', sort = 'count', order, limit = 100 } = query;
+    const [table, resolution] = [by === 'name' ? RUNS_BY_NAME : RUNS_BY_QUEUE, resolutionOf(TASK_RESOLUTIONS, period)];
+    const [{ steps, stepMs }, nowMs] = [resolution, Date.now()];
+    const first = bucketAt(nowMs, resolution) - steps;
+    const [window, key] = [{ table, resolution, first }, `${table.name}:${period}:${first}`];
+    const { current, previous, all, rest } = await this.#totals.run(key, () => this.#readTotals(window));
 
-  // Reading the buckets again costs less than keeping the series of all names until the rows are chosen.
-  for await (const bucket of read(first, rows.length === 0 ? 0 : steps + 1)) {
-    for (const { name, series } of rows) {
-      const runs = bucket?.rows.get(name) ?? table.empty();
-      series.count.push(finished(runs));
-      series.failed.push(runs.failed);
-      series.p95.push(quantile(runs.runtimes, 0.95));
+    // A name that ran only in the period before is listed too, because its absence can be the incident.
+    const matching = [...new Set([...current.keys(), ...previous.keys()])]
+      .filter((name) => name !== UNKNOWN && name.toLowerCase().includes(search.toLowerCase()))
+      .map((name): Summary => {
+        const before = previous.get(name);
+        return {
+          name,
+          ...figuresOf(current.get(name) ?? table.empty()),
+          previous: before === undefined ? null : figuresOf(before),
+        };
+      });
+    const chosen = matching.sort(comparatorOf(sort, order ?? (sort === 'name' ? 'asc' : 'desc'))).slice(0, limit);
+    const names = chosen.map(({ name }) => name);
+    const series = await this.#series.run(key + JSON.stringify(names), () => this.#readSeries(window, names));
+    return {
+      ...{ fromMs: first * stepMs, toMs: nowMs, previousFromMs: (first - steps) * stepMs, stepMs, accuracy: ACCURACY },
+      rows: chosen.map((row) => ({ ...row, series: structuredClone(series.get(row.name) as Series) })),
+      total: matching.length,
+      all: figuresOf(all),
+      unattributed: finished(current.get(UNKNOWN) ?? table.empty()),
+      overflow: finished(rest),
+      withoutWait: Math.max(0, all.started - all.waited),
+    };
+  }
+
+  async #readTotals(window: Window): Promise<Totals> {
+    const { table, resolution, first } = window;
+    const [current, previous] = [new Map<string, Runs>(), new Map<string, Runs>()];
+    const [all, rest] = [table.empty(), table.empty()];
+    for await (const bucket of this.#buckets(window, first, resolution.steps + 1)) {
+      for (const [name, runs] of bucket?.rows ?? []) table.add(rowOf(table, current, name), runs);
+      if (bucket !== null) table.add(rest, bucket.rest);
     }
+    for (const runs of [rest, ...current.values()]) table.add(all, runs);
+    for await (const bucket of this.#buckets(window, first - resolution.steps, resolution.steps))
+      for (const [name, runs] of bucket?.rows ?? []) table.add(rowOf(table, previous, name), runs);
+    return { current, previous, all, rest };
   }
-  return {
-    ...{ fromMs: first * stepMs, toMs: nowMs, previousFromMs: (first - steps) * stepMs, stepMs, accuracy: ACCURACY },
-    ...{ rows, total: matching.length, all: figuresOf(all) },
-    unattributed: finished(current.get(UNKNOWN) ?? table.empty()),
-    overflow: finished(rest),
-    withoutWait: Math.max(0, all.started - all.waited),
-  };
+
+  /** Reading the buckets again costs less than keeping the series of all names until the rows are chosen. */
+  async #readSeries(window: Window, names: readonly string[]): Promise<Map<string, Series>> {
+    const { table, resolution, first } = window;
+    const byName = new Map<string, Series>(names.map((name) => [name, { count: [], failed: [], p95: [] }]));
+    for await (const bucket of this.#buckets(window, first, names.length === 0 ? 0 : resolution.steps + 1)) {
+      for (const [name, series] of byName) {
+        const runs = bucket?.rows.get(name) ?? table.empty();
+        series.count.push(finished(runs));
+        series.failed.push(runs.failed);
+        series.p95.push(quantile(runs.runtimes, 0.95));
+      }
+    }
+    return byName;
+  }
+
+  #buckets({ table, resolution }: Window, first: number, count: number): AsyncGenerator<Bucket<Runs> | null> {
+    return readBuckets(this.#redis, this.#keys, table, resolution, { first, count });
+  }
 }
 
 const finished = ({ succeeded, failed }: Runs): number => succeeded + failed;
@@ -133,14 +179,11 @@ function figuresOf(runs: Runs): Figures {
   };
 }
 
-function comparatorOf(
-  sort: (typeof SORT_KEYS)[number],
-  order: 'asc' | 'desc',
-): (a: TaskStatisticsRow, b: TaskStatisticsRow) => number {
+function comparatorOf(sort: (typeof SORT_KEYS)[number], order: 'asc' | 'desc'): (a: Summary, b: Summary) => number {
   const sign = order === 'asc' ? 1 : -1;
-  const byName = (a: TaskStatisticsRow, b: TaskStatisticsRow): number => (a.name < b.name ? -1 : 1);
+  const byName = (a: Summary, b: Summary): number => (a.name < b.name ? -1 : 1);
   if (sort === 'name') return (a, b) => sign * byName(a, b);
-  const valueOf = (row: TaskStatisticsRow): number | null => {
+  const valueOf = (row: Summary): number | null => {
     if (sort !== 'trend') return row[sort === 'failure_rate' ? 'failureRate' : sort];
     const before = row.previous?.p95 ?? null;
     return row.p95 === null || before === null ? null : row.p95 / before;

@@ -93,6 +93,9 @@ test.each(SOURCE_NAMES)('%s: wherever a client stalls, another one sends the tas
     const holding = proxy.hold('command', calls(script));
     const stalled = client.history.rerun(id).catch((error: unknown) => error);
     const held = await holding;
+    const { advice } = await app.why(id);
+    if (script === SEND_RERUN) expect(advice).toContain(source === 'dead letter' ? 'requeue' : `tasks rerun ${id}`);
+    else expect(advice).not.toContain('tasks rerun');
     await app.broker.command('DEL', historyKeys.rerunLock(id));
     await app.history.rerun(id);
     expect(await outcome(id)).toBe(script.name);

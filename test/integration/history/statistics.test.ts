@@ -1,5 +1,5 @@
 /** The storage of statistics and the sampling of queues, with a real Redis and without workers. */
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { afterAll, afterEach, beforeAll, beforeEach, expect, jest, test } from '@jest/globals';
 import { createHash } from 'node:crypto';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { HistoryKeys } from '../../../src/history/keys.ts';
@@ -79,6 +79,27 @@ test('10,000 names each have a row; in too little space the busy and failing one
   expect(rows).toContainEqual(expect.objectContaining({ name: 'rare', failed: 1 }));
   expect([all.count, total + 49 + overflow]).toEqual([10_051, 10_051]);
   expect(overflow).toBeGreaterThan(9000);
+});
+
+test('concurrent queries share their reads, and a later query sees what was stored since', async () => {
+  await store([
+    ['mail', 0, 1],
+    ['report', 0, 8],
+  ]);
+  const reads = jest.spyOn(app.broker, 'commandBuffers');
+  const query = () => app.history.taskStatistics({ period: '30d' });
+  const { rows } = await query();
+  const readsOfOne = reads.mock.calls.length;
+  const [first, second] = await Promise.all([query(), query(), query()]);
+  expect([readsOfOne > 0, reads.mock.calls.length, first.rows, second.rows]).toEqual([
+    true,
+    2 * readsOfOne,
+    rows,
+    rows,
+  ]);
+  expect(first.rows[0]?.series).not.toBe(second.rows[0]?.series);
+  await store([['mail', 0, 1]]);
+  expect((await query()).all.count).toBe(3);
 });
 
 test('a corrupt bucket costs only its own figures', async () => {
