@@ -15,15 +15,21 @@ export function hasOwnEntries({ config, periodicTasks }: Celeriac): boolean {
   return Object.keys(config.beatSchedule).length + periodicTasks.entries.size > 0;
 }
 
+/** True if the settings say that redbeat is used. Then they also say which lock it uses. */
+export function namesRedBeat(app: Celeriac): boolean {
+  // `celeriac adopt` writes the prefix instead of `beat_scheduler`, which would let our beat send Python's entries.
+  return (
+    app.config.beatScheduler.startsWith('redbeat') || (!hasOwnEntries(app) && isGiven(app.config, 'redbeat_key_prefix'))
+  );
+}
+
 /**
- * True if `beat_scheduler` names redbeat, or if the app has no entries of its own and Redis has entries of redbeat. The
+ * True if the settings name redbeat, or if the app has no entries of its own and Redis has entries of redbeat. The
  * latter finds the schedule of a Python project for a manager that knows only the broker's URL.
  */
 export async function usesRedBeat(app: Celeriac): Promise<boolean> {
-  if (app.config.beatScheduler.startsWith('redbeat')) return true;
+  if (namesRedBeat(app)) return true;
   if (hasOwnEntries(app)) return false;
-  // `celeriac adopt` writes this setting instead of `beat_scheduler`, which would let our beat send Python's entries.
-  if (isGiven(app.config, 'redbeat_key_prefix')) return true;
   try {
     return (await withRedBeat(app, (redbeat) => redbeat.dueTimes(1))).length > 0;
   } catch (error) {

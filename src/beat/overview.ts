@@ -9,7 +9,7 @@ import { textOrNull } from '../util/values/text-or-null.ts';
 import { scheduleContext } from './context.ts';
 import { readEntries, readEntry } from './entries.ts';
 import type { EntryRuns } from './entry.ts';
-import { hasOwnEntries, usesRedBeat, withRedBeat } from './manage.ts';
+import { hasOwnEntries, namesRedBeat, usesRedBeat, withRedBeat } from './manage.ts';
 import type { RedBeat } from './redbeat/redbeat.ts';
 import { readReports, type BeatReport } from './reports.ts';
 import { peekRuns } from './runs-file.ts';
@@ -51,12 +51,14 @@ const GRACE_MS = 60_000;
 
 /** Lists the periodic tasks. With redbeat, returns only the 1,000 entries that are due first. */
 export async function describeSchedule(app: Celeriac): Promise<ScheduleOverview> {
-  const { entries, beat } = (await usesRedBeat(app)) ? await withRedBeat(app, fromRedBeat) : await fromSettings(app);
+  const { entries, beat } = (await usesRedBeat(app))
+    ? await withRedBeat(app, (redbeat) => fromRedBeat(app, redbeat))
+    : await fromSettings(app);
   const listed = new Set(entries.map(({ name }) => name));
   return { entries: [...entries, ...pythonEntries(app).filter(({ name }) => !listed.has(name))], beat };
 }
 
-async function fromRedBeat(redbeat: RedBeat): Promise<ScheduleOverview> {
+async function fromRedBeat(app: Celeriac, redbeat: RedBeat): Promise<ScheduleOverview> {
   const overviews = (await redbeat.dueTimes(MAX_ENTRIES)).map(async ({ name, dueAt }): Promise<EntryOverview[]> => {
     const entry = await redbeat.load(name).catch(() => undefined);
     if (entry === null) return [];
@@ -67,14 +69,19 @@ async function fromRedBeat(redbeat: RedBeat): Promise<ScheduleOverview> {
     return [{ name, task, schedule: schedule.toString(), source: 'redbeat', isEnabled: enabled, canRun, ...times }];
   });
   const entries = (await Promise.all(overviews)).flat().sort((a, b) => a.name.localeCompare(b.name));
-  return { entries, beat: statusOfLock(await redbeat.isLocked(), entries) };
+  return { entries, beat: statusOfLock(app, await redbeat.isLocked(), entries) };
 }
 
-function statusOfLock(isLocked: boolean | null, entries: readonly EntryOverview[]): BeatStatus {
+function statusOfLock(app: Celeriac, isLocked: boolean | null, entries: readonly EntryOverview[]): BeatStatus {
   if (isLocked === null) return unknown('With redbeat_lock_key turned off, a beat leaves no sign of life in Redis.');
+  const isOverdue = entries.some(({ overdueSeconds }) => overdueSeconds !== null);
+  if (!isLocked && !isOverdue && !namesRedBeat(app))
+    return unknown(
+      "No beat holds redbeat's default lock, but no entry is overdue. The beat may have another redbeat_lock_key.",
+    );
   if (!isLocked) return { state: 'stopped', detail: "No beat holds redbeat's lock." };
   // The lock outlives a beat that was killed, with Python's defaults by up to 25 minutes.
-  return entries.some(({ overdueSeconds }) => overdueSeconds !== null)
+  return isOverdue
     ? unknown("A beat holds redbeat's lock, but entries are overdue. It may be stuck, or have been killed.")
     : { state: 'running', detail: "A beat holds redbeat's lock." };
 }

@@ -103,6 +103,8 @@ test("a manager finds redbeat's entries without a setting, and knows its beat by
   expect((await overview()).beat.state).toBe('running');
   expect(await warnings()).toEqual([]);
   await beat.stop();
+  // Without the beat's settings, a missing lock alone proves nothing.
+  expect([(await overview()).beat.state, await warnings()]).toEqual(['unknown', []]);
 
   await redbeat.disable('off');
   for (const name of ['bill', 'never-ran', 'off']) await makeLate(name);
