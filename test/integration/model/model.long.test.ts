@@ -18,7 +18,7 @@ import { scenarioOf, type Scenario } from './steps.ts';
 
 const { CELERIAC_TEST_MODEL_RUNS: runs, CELERIAC_TEST_MODEL_SEED: firstSeed } = process.env;
 /** These reach order, replace, rerun, debounce, tokens, time limits, kills, Python, two workers and dropped replies. */
-const CHOSEN_SEEDS = [8, 33, 254];
+const CHOSEN_SEEDS = [23, 33, 225, 254];
 const SEEDS =
   firstSeed === undefined ? CHOSEN_SEEDS : Array.from({ length: Number(runs ?? 1) }, (_, i) => Number(firstSeed) + i);
 /** Longer than the slowest check for a waiting task. */
