@@ -28,8 +28,11 @@ interface Confirmation {
 export type Values = Readonly<Record<string, string | undefined>>;
 
 const NOTICE_MS = 8000;
+const MAX_REFUSALS_SHOWN = 3;
 const notice = new Store<Notice | null>(null);
 const confirmation = new Store<Confirmation | null>(null);
+
+addEventListener('hashchange', () => notice.value?.isError && notice.set(null));
 
 interface ActionProps {
   readonly label: string;
@@ -93,7 +96,12 @@ const messageOf = (error: unknown): string => (error as Error).message;
 
 /** Returns the distinct notes of an action's result, and the first few reasons for refusals. */
 export function detailsOf({ sent = [], refused = [] }: ActionResult): string[] {
-  return [...new Set(sent.flatMap(({ notes }) => notes)), ...refused.slice(0, 3).map(({ reason }) => reason)];
+  const more = refused.length - MAX_REFUSALS_SHOWN;
+  return [
+    ...new Set(sent.flatMap(({ notes }) => notes)),
+    ...refused.slice(0, MAX_REFUSALS_SHOWN).map(({ reason }) => reason),
+    ...(more > 0 ? [`Further refusals: ${more}.`] : []),
+  ];
 }
 
 /**
@@ -123,8 +131,8 @@ export async function forEach<Item>(
 export const Warning = ({ children }: { children: ComponentChildren }) => <p class="hint">{children}</p>;
 
 /**
- * Displays a notice. It disappears after `NOTICE_MS`, except that errors and multi-line notices stay until they are
- * closed.
+ * Displays a notice. It disappears after `NOTICE_MS`, except that multi-line notices stay until they are closed,
+ * and errors until then or until the user opens another page.
  */
 function show(activeNotice: Notice): void {
   notice.set(activeNotice);

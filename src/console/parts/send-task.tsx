@@ -1,16 +1,31 @@
+import type { ComponentChildren } from 'preact';
+import { useState } from 'preact/hooks';
 import { post, useApi } from '../api.ts';
 import type { ActionResult, Api } from '../documents.ts';
 import { jsonBody } from '../json-body.ts';
 import { link } from '../route.ts';
 import { Action, Warning, type Values } from './action.tsx';
 import { Suggestions } from './filters.tsx';
-import { useState } from 'preact/hooks';
 
 /** Sends a new task and opens its page. */
-export function SendTask({ queue = '' }: { queue?: string }) {
+export function SendTask({
+  name = '',
+  queue = '',
+  children,
+}: {
+  name?: string;
+  queue?: string;
+  children?: ComponentChildren;
+}) {
   return (
-    <Action label="Send a task" on={queue || 'any queue'} asks="The task is sent like any other call." run={send}>
-      <Fields initialQueue={queue} />
+    <Action
+      label="Send a task"
+      on={name || queue || 'any queue'}
+      asks="The task is sent like any other call."
+      run={send}
+    >
+      {children}
+      <Fields initialName={name} initialQueue={queue} />
     </Action>
   );
 }
@@ -22,10 +37,10 @@ async function send({ name, queue, countdown, args, kwargs }: Values): Promise<A
   return { message: [sent.message, ...sent.warnings].join(' ') };
 }
 
-function Fields({ initialQueue }: { initialQueue: string }) {
+function Fields({ initialName, initialQueue }: { initialName: string; initialQueue: string }) {
   const names = useApi<Api<'TasksDocument'>>('tasks', 60_000).data?.tasks;
   const queues = useApi<Api<'QueueList'>>('cluster/queues', 60_000).data?.queues;
-  const [name, setName] = useState('');
+  const [name, setName] = useState(initialName);
   const [queue, setQueue] = useState(initialQueue);
   const isConsumed = queues?.some((each) => each.name === queue && each.consumers.length > 0);
   return (
@@ -37,7 +52,8 @@ function Fields({ initialQueue }: { initialQueue: string }) {
           required
           list="task-names"
           autocomplete="off"
-          onInput={({ currentTarget }) => setName(currentTarget.value.trim())}
+          value={name}
+          onInput={({ currentTarget }) => setName(currentTarget.value)}
         />
         <Suggestions id="task-names" values={names} />
       </label>
@@ -65,7 +81,7 @@ function Fields({ initialQueue }: { initialQueue: string }) {
         <input name="countdown" type="number" min={0} step="any" />
       </label>
       <div class="stack" aria-live="polite">
-        {name !== '' && names?.some((known) => known.startsWith(name)) === false && (
+        {name !== '' && names?.some((known) => known.startsWith(name.trim())) === false && (
           <Warning>No responding worker has a task of this name.</Warning>
         )}
         {queue !== '' && isConsumed === false && <Warning>No responding worker consumes this queue.</Warning>}

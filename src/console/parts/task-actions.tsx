@@ -22,7 +22,7 @@ export function Rerun({ task, on }: { task: Pick<Task, 'id' | 'args' | 'kwargs'>
       asks="The task runs again under its id. Leave the fields empty to keep its arguments."
       run={async (values) => post('history/rerun', jsonBody(choice, values))}
     >
-      <RerunWarnings choice={choice} />
+      <RerunWarnings choice={choice} total={1} />
       {argumentsOf(task) !== '' && (
         <p>
           Its arguments: <code>{argumentsOf(task)}</code>
@@ -49,24 +49,38 @@ export function RerunMany({ choice, total, label }: { choice: TaskSelection; tot
       asks="The tasks run again under their ids, with their arguments."
       run={() => post('history/rerun', choice)}
     >
-      <RerunWarnings choice={choice} />
+      <RerunWarnings choice={choice} total={total} />
     </Action>
   );
 }
 
-/** Asks the manager what a rerun would leave out or refuse. */
-function RerunWarnings({ choice }: { choice: TaskSelection }) {
-  const [warnings, setWarnings] = useState<readonly string[]>();
+/** Asks the manager how many of the tasks would run, and what a rerun would leave out or refuse. */
+function RerunWarnings({ choice, total }: { choice: TaskSelection; total: number }) {
+  const [outcome, setOutcome] = useState<ActionResult>();
   useEffect(() => {
-    preview<ActionResult>('history/rerun', { ...choice, dry_run: true }).then(
-      (result) => setWarnings(detailsOf(result)),
-      (error: unknown) => setWarnings([(error as Error).message]),
+    preview<ActionResult>('history/rerun', { ...choice, dry_run: true }).then(setOutcome, (error: unknown) =>
+      setOutcome({ message: (error as Error).message }),
     );
   }, []);
+  // The manager checks only the first tasks of a long list.
+  const checked = (outcome?.sent?.length ?? 0) + (outcome?.refused?.length ?? 0);
   return (
     <div class="stack" aria-live="polite">
-      {warnings?.map((text) => <Warning>{text}</Warning>) ?? <p class="quiet loading">Checking…</p>}
-      {warnings?.length === 0 && <p class="quiet">The check found no obstacle.</p>}
+      {outcome === undefined ? (
+        <p class="quiet loading">Checking…</p>
+      ) : (
+        <>
+          <p>
+            <strong>
+              {checked > 0 && checked < total && `Of the first ${checked}: `}
+              {outcome.message}
+            </strong>
+          </p>
+          {detailsOf(outcome).map((text) => (
+            <Warning>{text}</Warning>
+          ))}
+        </>
+      )}
     </div>
   );
 }

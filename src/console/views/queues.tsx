@@ -26,7 +26,13 @@ function QueueTable({ queues, trends }: { queues: readonly Queue[]; trends: read
   const waiting = (title: string, state: 'queued' | 'limited' | 'scheduled' | 'reserved'): Column<Queue> => ({
     title,
     kind: 'number',
-    cell: (queue) => <Count of={queue[state]} href={link('waiting', { queue: queue.name, state })} />,
+    // `reserved` counts all that workers hold, which includes Python's scheduled tasks. They come first without a filter.
+    cell: (queue) => (
+      <Count
+        of={queue[state]}
+        href={link('waiting', { queue: queue.name, state: state === 'reserved' ? '' : state })}
+      />
+    ),
     sortBy: (queue) => queue[state],
   });
   return (

@@ -7,9 +7,10 @@ import { Card, Code, DetailList, Loaded, Page, State, toneOf, Unknown } from '..
 import { Canvas } from '../parts/canvas.tsx';
 import { Unknowns } from '../parts/coverage.tsx';
 import { QueueLink } from '../parts/queue-parts.tsx';
+import { SendTask } from '../parts/send-task.tsx';
 import { Sentence } from '../parts/sentence.tsx';
 import { isRevocable, Rerun, Revoke, RevokeWaiting, StartNow } from '../parts/task-actions.tsx';
-import { TaskLink } from '../parts/task-link.tsx';
+import { argumentsOf, TaskLink } from '../parts/task-link.tsx';
 import { link, type Route } from '../route.ts';
 
 /** The routes `why` and `workflow` scan the queues in Redis for messages, so they are polled rarely. */
@@ -19,27 +20,18 @@ const MAX_BLOCKING_SHOWN = 10;
 export function TaskView({ id }: Route) {
   const recorded = useApi<Api<'PastTaskDocument'>>(path`history/tasks/${id}`);
   const task = recorded.data?.task;
-  // A change of the recorded state makes both searches run again at once.
-  const why = useApi<Whereabouts>(path`tasks/${id}/why`, SEARCH_EVERY_MS, task?.state);
-  const workflow = useApi<Api<'WorkflowDocument'>>(path`tasks/${id}/workflow`, SEARCH_EVERY_MS, task?.state).data;
+  // Both searches begin when the recorded state is known, and run again at once when it changes.
+  const searchRoute = (search: string) => ((recorded.data ?? recorded.error) ? path`tasks/${id}/${search}` : null);
+  const why = useApi<Whereabouts>(searchRoute('why'), SEARCH_EVERY_MS, task?.state);
+  const related = useApi<Api<'WorkflowDocument'>>(searchRoute('workflow'), SEARCH_EVERY_MS, task?.state);
+  const workflow = related.data;
   const name = task?.name ?? why.data?.task_name ?? workflow?.tasks.find((each) => each.id === id)?.name ?? 'Task';
   const state = why.data?.task_state ?? task?.state ?? null;
+  const queue = task?.queue ?? why.data?.queue ?? null;
   return (
     <Page
       title={name}
-      actions={
-        state === 'FAILURE' ? (
-          <Rerun task={task ?? { id, args: null, kwargs: null }} on={name} />
-        ) : (
-          state !== null &&
-          isRevocable(state) &&
-          (task === undefined ? (
-            <RevokeWaiting tasks={[{ id, queue: why.data?.queue ?? null }]} on={name} />
-          ) : (
-            <Revoke choice={{ ids: [id] }} on={name} />
-          ))
-        )
-      }
+      actions={state !== null && <Actions id={id} name={name} state={state} queue={queue} task={task} />}
     >
       <Card title="Where it is" aside={state !== null && <State of={state} />}>
         <Loaded from={why}>
@@ -52,6 +44,11 @@ export function TaskView({ id }: Route) {
       </Card>
       {workflow !== undefined && (workflow.tasks.length > 1 || workflow.chords.length > 0) && (
         <Workflow workflow={workflow} current={id} />
+      )}
+      {workflow === undefined && (
+        <p class={related.error ? 'quiet' : 'quiet loading'}>
+          {related.error?.message ?? 'Looking for a chain or chord…'}
+        </p>
       )}
       <div class="columns">
         <Card title="Details">
@@ -74,6 +71,26 @@ export function TaskView({ id }: Route) {
         </Card>
       )}
     </Page>
+  );
+}
+
+function Actions(props: { id: string; name: string; state: string; queue: string | null; task: Task | undefined }) {
+  const { id, name, state, queue, task } = props;
+  if (state === 'FAILURE') return <Rerun task={task ?? { id, args: null, kwargs: null }} on={name} />;
+  if (state === 'LOST' && task !== undefined)
+    return (
+      <SendTask name={task.name ?? ''} queue={queue ?? ''}>
+        <p>
+          The message of a lost task is gone, so enter its arguments again. They were recorded as{' '}
+          <code>{argumentsOf(task) || '()'}</code>.
+        </p>
+      </SendTask>
+    );
+  if (!isRevocable(state)) return null;
+  return state === 'STARTED' || state === 'PAUSED' ? (
+    <Revoke choice={{ ids: [id] }} on={name} />
+  ) : (
+    <RevokeWaiting tasks={[{ id, queue }]} on={name} />
   );
 }
 

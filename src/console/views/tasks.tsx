@@ -64,7 +64,11 @@ export function Tasks({ params }: Route) {
                 <TaskTable tasks={tasks} filter={filter} />
                 <div class="card-foot">
                   <p class="prose quiet">
-                    {reachOf((state === 'FAILURE' ? coverage.failures_since : null) ?? coverage.since)}
+                    {reachOf((state === 'FAILURE' ? coverage.failures_since : null) ?? coverage.since)}{' '}
+                    {state !== undefined &&
+                      since !== undefined &&
+                      'This lists tasks by their present state, while charts and statistics also count earlier runs.'}{' '}
+                    {search !== undefined && 'Long arguments are stored and searched only in part.'}
                   </p>
                   <Pager cursor={cursor} next={next_cursor} />
                 </div>

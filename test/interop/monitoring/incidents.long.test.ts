@@ -255,6 +255,10 @@ const reach = (state: string, ids: readonly string[]): Promise<void> =>
     await operator.inspect('incident-workers');
     await operator.act('Dismiss: python@doomed', 'is no longer listed', yes);
     await operator.table('Tasks of python@doomed').waitFor({ state: 'hidden' });
+    await operator.follow('videos.encode', operator.table('Tasks of celeriac@doomed'));
+    await operator.button('Send a task: videos.encode').click();
+    expect(await operator.page.getByRole('dialog').getByLabel('Queue').inputValue()).toBe('videos');
+    await operator.page.keyboard.press('Escape');
   });
 
   test("a periodic task did not run: the entry is overdue, and no beat is running until Python's starts", async () => {
@@ -319,6 +323,7 @@ const reach = (state: string, ids: readonly string[]): Promise<void> =>
     await operator.page.getByRole('img', { name: /^Latest wait unknown/u }).waitFor();
     await operator.open(`tasks/${id}`);
     await operator.button('Run again').click();
+    await operator.sees('0 tasks would be sent again, 1 refused.', operator.page.getByRole('dialog'));
     await operator.sees('result_extended', operator.page.getByRole('dialog'));
     await operator.page.keyboard.press('Escape');
   });
