@@ -58,6 +58,8 @@ export class Gates {
   readonly #onArrival: readonly ((request: Request) => GateResult | typeof LATER)[] = [
     (request) => this.#ports.jobs?.complete(request) ?? true,
     (request) => this.#ports.debounce.received(request),
+    // A debounced call that was replaced on its way here must not store its expiry under the id that it shares.
+    (request) => !request.isExpired || this.#ports.debounce.begin(request),
     (request) => this.#checkOnArrival(request),
     (request) => request.hasFutureEta || this.#hasRoomUnderRateLimit(request),
     (request) => this.#reportReceived(request),

@@ -176,6 +176,12 @@ test.each<[string, Instant, number]>([
   await proxy.close();
 });
 
+test('a call that has expired ends as revoked, and the next one is a new task', async () => {
+  const expired = await call('plain', 'expired', { expires: new Date(0) });
+  await expect(expired.get({ timeout: 60 })).rejects.toThrow('expired');
+  expect((await call('plain', 'next', FOR_AN_HOUR)).id).not.toBe(expired.id);
+});
+
 test('of calls that one process makes without waiting, the last one runs', async () => {
   const calls = await Promise.all(Array.from({ length: 20 }, (_, i) => call('plain', `call ${i}`, FOR_AN_HOUR)));
   await makeDue(redis);
