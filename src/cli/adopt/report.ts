@@ -35,7 +35,7 @@ const ADVICE: Readonly<Record<Finding['kind'], readonly [title: string, advice: 
   ],
   base: [
     'Methods of task classes',
-    "These methods do not run for a moved task. Add the hooks of the same names to it, such as `onFailure`. Python's `apply_async` still runs in Python callers, but not when a celeriac worker sends the task.",
+    "These methods do not run for a moved task. Move the code of `__call__` into its handler, and that of a hook such as `on_failure` into the option `onFailure`. The skeleton from `--task` lists what its task needs. Python's `apply_async` still runs in Python callers, but not when a celeriac worker sends the task.",
   ],
   signal: [
     'Signal handlers',
@@ -80,13 +80,32 @@ const ADVICE: Readonly<Record<Finding['kind'], readonly [title: string, advice: 
 /** The kinds of findings with which a celeriac worker would not start, get no calls, or lose results. */
 const BLOCKERS: ReadonlySet<Finding['kind']> = new Set(['broker', 'eager', 'results', 'table', 'store']);
 
-/** Maximum number of tasks or handlers named on one line of the report. The rest is summarized as "and N more". */
+/** Maximum number of tasks or handlers named on one line of the printed report. The file has all of them. */
 const MAX_DETAILS = 5;
 
+/** Returns the complete report, for adopt-report.md. */
 export function report(adoption: Adoption): string {
+  return format(adoption, (details) => details.join(', '));
+}
+
+/** Returns the report with long lists cut short. @param moved - the names of the tasks that are never cut. */
+export function shortReport(adoption: Adoption, moved: readonly string[]): string {
+  return format(adoption, (details) => {
+    const shown = details.filter((detail, i) => i < MAX_DETAILS || moved.includes(detail));
+    const more = details.length - shown.length;
+    return `${shown.join(', ')}${more > 0 ? ` and ${more} more (see adopt-report.md)` : ''}`;
+  });
+}
+
+type FormatList = (details: readonly string[]) => string;
+
+function format(adoption: Adoption, list: FormatList): string {
   const { name, celery, tasks, findings } = adoption;
-  const blockers = sections(findings.filter(isBlocker));
-  const notes = sections(findings.filter((finding) => !isBlocker(finding)));
+  const blockers = sections(findings.filter(isBlocker), list);
+  const notes = sections(
+    findings.filter((finding) => !isBlocker(finding)),
+    list,
+  );
   const steps = setupSteps(adoption);
   return `${[
     `# ${name}: ${tasks.length} ${tasks.length === 1 ? 'task' : 'tasks'}, Celery ${celery}`,
@@ -108,9 +127,12 @@ export function oneLine({ kind, subject, details }: Finding): string {
   return `${subject}${details.length === 0 ? '' : ` (${details.join(', ')})`}: ${ADVICE[kind][1].replaceAll('`', '')}`;
 }
 
-function sections(findings: readonly Finding[]): string[] {
+function sections(findings: readonly Finding[], list: FormatList): string[] {
   return Object.entries(ADVICE).flatMap(([kind, [title, advice]]) => {
-    const lines = formatFindings(findings.filter((finding) => finding.kind === kind));
+    const lines = formatFindings(
+      findings.filter((finding) => finding.kind === kind),
+      list,
+    );
     return lines.length === 0 ? [] : [`### ${title}\n\n${lines.join('\n')}\n\n${advice}`];
   });
 }
@@ -125,13 +147,12 @@ function setupSteps({ variables, driver }: Adoption): string[] {
 }
 
 /** Formats findings as a Markdown list. Findings with the same subject are merged into one line. */
-function formatFindings(findings: readonly Finding[]): string[] {
+function formatFindings(findings: readonly Finding[], list: FormatList): string[] {
   const subjects = new Map<string, Set<string>>();
   for (const { subject, details } of findings) {
     subjects.set(subject, new Set([...(subjects.get(subject) ?? []), ...details]));
   }
-  return [...subjects].map(([subject, details]) => {
-    const more = details.size > MAX_DETAILS ? ` and ${details.size - MAX_DETAILS} more` : '';
-    return `- \`${subject}\`${details.size === 0 ? '' : `: ${[...details].slice(0, MAX_DETAILS).join(', ')}${more}`}`;
-  });
+  return [...subjects].map(
+    ([subject, details]) => `- \`${subject}\`${details.size === 0 ? '' : `: ${list([...details])}`}`,
+  );
 }

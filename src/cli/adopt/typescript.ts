@@ -5,7 +5,7 @@
 import { camelCase } from '../../config/table.ts';
 import { SHARED_OPTIONS } from '../../tasks/python-tasks.ts';
 import { snakeCase } from '../../util/values/snake-case.ts';
-import { pythonObjectsIn, type PythonParameter, type PythonTask } from './python-app.ts';
+import { pythonObjectsIn, type PythonApp, type PythonParameter, type PythonTask } from './python-app.ts';
 
 /**
  * Names that generated identifiers must avoid: JavaScript's reserved words, and names that the generated modules use.
@@ -21,6 +21,14 @@ const RESERVED_NAMES: ReadonlySet<string> = new Set(
  * TypeScript must also declare them in its own code.
  */
 const EXECUTION_OPTIONS: ReadonlySet<string> = new Set(['timeLimit', 'softTimeLimit', 'ignoreResult']);
+
+/** What a moved task needs in place of each method that Python's task class overrides. */
+const REPLACEMENTS: ReadonlyMap<string, string> = new Map([
+  ['__call__', 'it wraps each run, so do the same in the handler below'],
+  ['apply_async', 'it still runs in Python callers, so accept any arguments that it adds'],
+  ['retry', 'do the same wherever the handler calls task.retry()'],
+  ['on_replace', 'do the same wherever the handler calls task.replace()'],
+]);
 
 export function appModule(name: string): string {
   return `import { existsSync } from 'node:fs';
@@ -56,9 +64,17 @@ export function remoteTasksModule(tasks: readonly PythonTask[], appFile: string)
   return [head + imports(tasks, `./${appFile}`, helpers), ...remotes].join('\n');
 }
 
-/** Returns the file name and source code of a task skeleton for the user to implement. */
-export function skeleton(task: PythonTask, all: readonly PythonTask[], appFile: string): [string, string] {
-  const name = exportNames(all).get(task.name) ?? '';
+/**
+ * Returns the file name and source code of a task skeleton for the user to implement. It registers no task until the
+ * user says so, because a worker would take Python's calls from a shared queue and fail them.
+ */
+export function skeleton(
+  task: PythonTask,
+  { tasks, findings }: Pick<PythonApp, 'tasks' | 'findings'>,
+  appFile: string,
+): [string, string] {
+  const name = exportNames(tasks).get(task.name) ?? '';
+  const flag = unusedName('isWritten', new Set([name]));
   const { parameters, params } = handlerParameters(task);
   const options = Object.entries(task.options).map(([option, value]) => [camelCase(option), value] as const);
   const isShared = ([option]: readonly [string, unknown]): boolean =>
@@ -70,7 +86,10 @@ export function skeleton(task: PythonTask, all: readonly PythonTask[], appFile: 
     ...options.filter((each) => !isShared(each)).map(([option, value]) => `${option}: ${literal(value)},`),
   ];
   const code = `${imports([task], `../${appFile}`)}
-${comment(task.doc)}export const ${name} = app.task(
+// Set this to true when the task is written. Until then it is not registered, and workers leave its calls to Python.
+const ${flag} = false;
+
+${overriddenMethods(task, findings)}${comment(task.doc)}export const ${name} = ${flag} && app.task(
   ${literal(task.name)},${lines.length === 0 ? '' : `\n  {\n${lines.map((line) => `    ${line}\n`).join('')}  },`}
   async (${parameters.join(', ')}): Promise<${task.result === 'null' ? 'void' : task.result}> => {
     throw new Error(${literal(`${task.name} is not written yet`)});
@@ -78,6 +97,21 @@ ${comment(task.doc)}export const ${name} = app.task(
 );
 `;
   return [`${snakeCase(name).replaceAll('_', '-').replace(/^-+/u, '')}.ts`, code];
+}
+
+/** Returns a comment that lists the methods of the task's Python classes which the skeleton must replace. */
+function overriddenMethods(task: PythonTask, findings: PythonApp['findings']): string {
+  const lines = findings
+    .filter(({ kind, details }) => kind === 'base' && details.includes(task.name))
+    .flatMap(({ subject }) => {
+      // The subject is `module.Class (a, b)`, or `a, b` for the methods of the task itself.
+      const [, owner, methods = subject] = /^(.*) \((.*)\)$/su.exec(subject) ?? [];
+      return methods.split(', ').map((method) => {
+        const advice = REPLACEMENTS.get(method) ?? `add the option ${camelCase(method)}`;
+        return `// - ${escapeComment(owner === undefined ? method : `${owner}.${method}`)}: ${advice}\n`;
+      });
+    });
+  return lines.length === 0 ? '' : `// These Python methods do not run in a celeriac worker:\n${lines.join('')}\n`;
 }
 
 /**

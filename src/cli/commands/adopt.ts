@@ -11,7 +11,7 @@ import { nearestName } from '../../util/values/nearest.ts';
 import { AdoptedFolder } from '../adopt/folder.ts';
 import { inspectPythonApp, type PythonTask } from '../adopt/python-app.ts';
 import { defaultPython } from '../adopt/python-program.ts';
-import { report } from '../adopt/report.ts';
+import { report, shortReport } from '../adopt/report.ts';
 import { adopt, type Adoption } from '../adopt/settings.ts';
 import { appModule, remoteTasksModule, skeleton } from '../adopt/typescript.ts';
 import type { GlobalOptions } from '../base/app-option.ts';
@@ -104,11 +104,10 @@ function write(folder: AdoptedFolder, adoption: Adoption, moved: readonly Python
   const { name, settings, tasks } = adoption;
   const ownApp = folder.appFile;
   const appFile = ownApp === 'tasks.mjs' ? ownApp : 'tasks.js';
-  const reportText = report(adoption);
   const generated = {
     'settings.json': `${JSON.stringify(settings, null, 2)}\n`,
     'python-tasks.ts': remoteTasksModule(tasks, appFile),
-    'adopt-report.md': reportText,
+    'adopt-report.md': report(adoption),
   };
   const isFirst = !folder.has('adopt.lock');
   const lines = folder.update(generated, adoption);
@@ -118,8 +117,12 @@ function write(folder: AdoptedFolder, adoption: Adoption, moved: readonly Python
   if (!folder.has('package.json'))
     lines.push(folder.create('package.json', '{\n  "private": true,\n  "type": "module"\n}\n'));
   for (const task of moved) {
-    const [file, code] = skeleton(task, tasks, appFile);
+    const [file, code] = skeleton(task, adoption, appFile);
+    const isNew = !folder.has(`moved/${file}`);
     lines.push(folder.create(`moved/${file}`, code));
+    if (isNew) lines.push(`        ${task.name} is not registered until you write it and set isWritten to true there.`);
   }
-  print(`${reportText}\n${lines.join('\n')}`);
+  lines.push('', 'Start a celeriac worker with -n node@%h, so that its name differs from that of a Python worker.');
+  const names = moved.map((task) => task.name);
+  print(`${shortReport(adoption, names)}\n${lines.join('\n')}`);
 }

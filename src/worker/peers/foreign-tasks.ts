@@ -233,7 +233,7 @@ export class ForeignTasks {
     this.#reported.add(id);
     this.#options.logger.warn(
       `Task ${task} waits for a Python worker in queue "${queue}": no responding worker of that queue has it. ` +
-        `Start a Python worker with -Q ${queue}. If you have moved the task, load its module in this worker`,
+        `Start a Python worker with -Q ${queue}. If you have moved the task, load its module in this worker, and set isWritten in its skeleton`,
     );
   }
 

@@ -72,7 +72,12 @@ CELERY_RESULT_BACKEND = "django-db"
   expect(await type(project, block(/--verify/u))).toContain('16 checks passed');
 
   const [, path = '', moved = ''] = /^\/\/ (\S+)\n([^]*)$/u.exec(block(/^\/\/ worker/u)) ?? [];
-  expect(project.read(path).replace(/throw .*/u, '')).toBe(moved.replace(/return .*/u, ''));
+  expect(
+    project
+      .read(path)
+      .replace(/throw .*/u, '')
+      .replace('= false', '= true'),
+  ).toBe(moved.replace(/return .*/u, ''));
   project.write(path, moved);
 
   const start = `cd "${project.folder}" && exec ${inShell(block(/ worker -Q/u))}`;

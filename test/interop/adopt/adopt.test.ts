@@ -173,11 +173,17 @@ test('the modules compile, and their types are those of the hints', () => {
   expect(faults).toEqual([]);
 });
 
-test("a skeleton has the task's options, and takes the arguments that Python takes", async () => {
+test("a skeleton has the task's options, is registered once it is written, and takes Python's arguments", async () => {
   expect(project.read('from-today/moved/resize.ts')).toBe(`import { app } from '../tasks.js';
 
+// Set this to true when the task is written. Until then it is not registered, and workers leave its calls to Python.
+const isWritten = false;
+
+// These Python methods do not run in a celeriac worker:
+// - store.Audited.on_success: add the option onSuccess
+
 /** Scales an image. *\\/ is no end. */
-export const resize = app.task(
+export const resize = isWritten && app.task(
   'store.resize',
   {
     bind: true,
@@ -193,16 +199,44 @@ export const resize = app.task(
 );
 `);
   const skeleton = 'from-today/moved/mail-delete.ts';
-  project.write(skeleton, project.read(skeleton).replace(/throw .*/u, 'return [defaultValue, task, rest, keywords];'));
+  project.write(
+    skeleton,
+    project
+      .read(skeleton)
+      .replace('isWritten = false', 'isWritten = true')
+      .replace(/throw .*/u, 'return [defaultValue, task, rest, keywords];'),
+  );
   project.write(
     'from-today/call.ts',
     `import { runTask } from 'celeriac/testing';
      import { mailDelete } from './moved/mail-delete.js';
+     import './moved/resize.js';
+     import { app } from './tasks.js';
+     console.log([...app.registry].map(({ name }) => name).filter((name) => name.startsWith('store.')).join());
      const calls = [{ args: [1, true, 'a'], kwargs: { new: 2, x_y: 3 } }, { kwargs: { default: 4 } }];
      for (const call of calls) console.log(JSON.stringify((await runTask(mailDelete, call)).result));`,
   );
   const { stdout, stderr } = await project.run(process.execPath, ['--import', 'tsx', 'from-today/call.ts']);
-  expect(stdout + stderr).toBe('[1,true,["a"],{"new":2,"x_y":3}]\n[4,false,[],{}]\n');
+  expect(stdout + stderr).toBe('store.mail.delete\n[1,true,["a"],{"new":2,"x_y":3}]\n[4,false,[],{}]\n');
+});
+
+test('the report file names every task of a class, and the output and the skeleton those that matter', async () => {
+  project.write(
+    'many.py',
+    `from celery import Celery, Task
+class Scoped(Task):
+    def __call__(self): pass
+app = Celery('many', broker='redis://127.0.0.1:1/0')
+for i in range(9):
+    @app.task(name=f't{i}', base=Scoped)
+    def run(): pass
+`,
+  );
+  const { stdout } = await adopt(['many', '--out', 'many-out', '--task', 't8']);
+  expect(project.read('many-out/adopt-report.md')).toContain(': t0, t1, t2, t3, t4, t5, t6, t7, t8\n');
+  expect(stdout).toContain(': t0, t1, t2, t3, t4, t8 and 3 more (see adopt-report.md)\n');
+  expect(stdout).toMatch(/t8 is not registered until[^]*-n node@%h/u);
+  expect(project.read('many-out/moved/t8.ts')).toContain('// - many.Scoped.__call__: it wraps each run');
 });
 
 describe('a second time', () => {
