@@ -3,6 +3,7 @@ import type { Queues } from '../broker/routing/queues.ts';
 import type { Logger } from '../log.ts';
 import { setTimeout } from '../util/async/timers.ts';
 import type { Control } from './control/control.ts';
+import type { QueueInfo } from './control/replies.ts';
 import { destinationOf, type Destination, type Route } from './destination.ts';
 
 export interface UnservedQueuesPorts {
@@ -123,8 +124,10 @@ export class UnservedQueues {
 
   async #queryConsumedQueues(): Promise<ReadonlySet<string> | null> {
     try {
-      const replies = await this.#ports.control().inspect({ timeout: REPLY_TIMEOUT_SECONDS }).activeQueues();
-      return replies && new Set(Object.values(replies).flatMap((queues) => queues.map(({ name }) => name)));
+      const options = { reply: true, timeout: REPLY_TIMEOUT_SECONDS };
+      const replies = await this.#ports.control().broadcast('active_queues', {}, options);
+      const queues = replies.flatMap((reply) => Object.values(reply).flat()) as QueueInfo[];
+      return replies.length === 0 ? null : new Set(queues.map(({ name }) => name));
     } finally {
       this.#pendingQuery = undefined;
     }

@@ -9,6 +9,7 @@
  *   until then.
  * - `leave` sends `worker-offline` as the last event.
  */
+import { randomUUID } from 'node:crypto';
 import { Requesters } from '../broker/control/requesters.ts';
 import { BackgroundRunner } from '../broker/background-runner.ts';
 import { QueuedRevokes } from '../broker/control/queued-revokes.ts';
@@ -51,7 +52,7 @@ export interface PeerFlags {
 
 export interface PeerServicesOptions extends Omit<
   RemoteControlOptions,
-  'subscriber' | 'revokes' | 'election' | 'requesters'
+  'subscriber' | 'revokes' | 'election' | 'ticketPrefix' | 'hasNamesake' | 'requesters'
 > {
   readonly backend: Backend;
   readonly events: EventDispatcher;
@@ -81,7 +82,9 @@ export class PeerServices {
   readonly #subscriber: SubscriberPort | undefined;
   readonly #stopController = new AbortController();
   readonly #runner: BackgroundRunner;
+  readonly #ticketPrefix = `${randomUUID()}.`;
   #backgroundTasks: Promise<unknown> = Promise.resolve();
+  #hasWarnedOfNamesake = false;
 
   constructor(options: PeerServicesOptions) {
     this.#options = options;
@@ -118,13 +121,15 @@ export class PeerServices {
     });
     this.#requesters = new Requesters(channel.redis, keys);
     const memorySeconds = config.celeriacNeighbourMemory;
-    const requestOptions = { nodename, config, broker, redis: channel.redis, clock, accept, maxBodyBytes, logger };
+    const ticketPrefix = this.#ticketPrefix;
+    const requestOptions = { ticketPrefix, config, broker, redis: channel.redis, clock, accept, maxBodyBytes, logger };
     const memory = new PeerRegistry(channel.redis, keys, memorySeconds);
     const shared = { channel, memory, memorySeconds, signal: this.#stopController.signal };
     this.#discovery = new TaskDiscovery({
       ...shared,
       nodename,
       ask: (method, args) => broadcastRequest(requestOptions, method, args),
+      onNamesake: () => this.#warnOfNamesake(),
     });
     this.otherTasks = new ForeignTasks({
       ...shared,
@@ -157,7 +162,8 @@ export class PeerServices {
         accept,
         maxBodyBytes,
         logger,
-        joined: () => {
+        joined: (name) => {
+          if (name === nodename) this.#warnOfNamesake();
           this.otherTasks.joined();
           return this.#discovery.joined();
         },
@@ -171,6 +177,8 @@ export class PeerServices {
         subscriber,
         revokes: this.#revokes,
         requesters: this.#requesters,
+        ticketPrefix,
+        hasNamesake: () => this.#hasNamesake,
         election: (id, topic, action) => this.#gossip?.election(id, topic, action),
       });
     }
@@ -178,7 +186,12 @@ export class PeerServices {
 
   /** Whether this is the only known worker on its queues. */
   get isAlone(): boolean {
-    return this.#discovery.isAlone;
+    return this.#discovery.isAlone && !this.#hasNamesake;
+  }
+
+  /** Whether another worker has this worker's node name. */
+  get #hasNamesake(): boolean {
+    return this.#discovery.hasNamesake || this.#gossip?.peers.has(this.#options.nodename) === true;
   }
 
   /** Loads revoked IDs and runs mingle. Never rejects, because the worker can run without these steps. */
@@ -188,6 +201,7 @@ export class PeerServices {
     if (flags.withoutMingle === true) return;
     await mingle({
       ...rest,
+      ticketPrefix: this.#ticketPrefix,
       config: app.config,
       clock: app.clock,
       logger: app.logger,
@@ -227,6 +241,16 @@ export class PeerServices {
     this.#stopController.abort();
     this.#gossip?.stop();
     this.#subscriber?.destroy();
+  }
+
+  #warnOfNamesake(): void {
+    if (this.#hasWarnedOfNamesake) return;
+    this.#hasWarnedOfNamesake = true;
+    const { app, nodename } = this.#options;
+    app.logger.warn(
+      `Another worker is also named ${nodename}, so monitors show the two as one, and a command for one reaches both. ` +
+        'Give each its own name, such as -n node@%h',
+    );
   }
 
   async #connect(): Promise<void> {

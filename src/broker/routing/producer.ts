@@ -73,8 +73,8 @@ export class Producer {
   }
 
   /** Publishes to the current subscribers of a channel. */
-  async publishFanout(envelope: Envelope, channel: string): Promise<void> {
-    await this.#pushes.add(['PUBLISH', channel, encodeEnvelope(envelope)]);
+  async publishFanout(envelope: Envelope, channel: string): Promise<number> {
+    return Number(await this.#pushes.add(['PUBLISH', channel, encodeEnvelope(envelope)]));
   }
 
   /** Resolves when all messages published so far have been sent to Redis. */

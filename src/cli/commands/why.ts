@@ -18,6 +18,8 @@ interface WhyFlags {
 }
 
 const PROGRESS_MS = 500;
+/** A search that has read fewer messages was slow for another reason, such as the wait for the workers' replies. */
+const PROGRESS_MIN_MESSAGES = 1000;
 
 export function whyCommand(): Command {
   return new Command('why')
@@ -45,10 +47,10 @@ export function formatLocation({ summary, advice }: Whereabouts): string {
 }
 
 /** Returns a throttled callback that prints search progress to stderr. A short search prints nothing. */
-function showProgress(): (progress: SearchProgress) => void {
+export function showProgress(): (progress: SearchProgress) => void {
   let shownAt = performance.now();
   return (progress) => {
-    if (performance.now() - shownAt < PROGRESS_MS) return;
+    if (progress.looked < PROGRESS_MIN_MESSAGES || performance.now() - shownAt < PROGRESS_MS) return;
     shownAt = performance.now();
     warn(printable(`Still searching, ${describeProgress(progress)}`));
   };

@@ -1,18 +1,28 @@
 /** Finds tasks that wait in a queue whose workers do not have them, usually because the Python worker is down. */
 import { readMessage } from '../../broker/places/place.ts';
 import type { Places } from '../../broker/places/places.ts';
-import { describeNeeded, neededWorker, type NeededWorkerPorts } from '../../client/operations/needed-worker.ts';
+import {
+  describeNeeded,
+  neededWorker,
+  type NeededWorker,
+  type NeededWorkerPorts,
+} from '../../client/operations/needed-worker.ts';
 import { linked, type Finding } from './finding.ts';
 
 export interface AwaitedTaskPorts extends NeededWorkerPorts {
   readonly places: Places;
-  /** Returns these workers' replies to `registered`, by node name. */
-  readonly registered: (nodes: readonly string[]) => Promise<Readonly<Record<string, unknown>> | null>;
+  /** Returns the workers' replies to `registered`, by node name. */
+  readonly registered: () => Promise<ReadonlyMap<string, unknown>>;
 }
 
+/** Maximum number of messages that are counted in each list. */
+const MAX_MESSAGES = 1000;
+/** Maximum number of task names that are reported for each queue. */
+const MAX_NAMES = 20;
+
 /**
- * Examines the first message of each list. That is enough, because workers take their own tasks from behind the others,
- * which therefore collect at the front.
+ * Reads a queue only if the first message of one of its lists waits for a worker. That is enough, because workers take
+ * their own tasks from behind the others, which therefore collect at the front.
  *
  * @param consumers - the responding workers of each queue that has messages
  */
@@ -20,20 +30,42 @@ export async function awaitedTaskFindings(
   ports: AwaitedTaskPorts,
   consumers: ReadonlyMap<string, readonly string[]>,
 ): Promise<Finding[]> {
-  const nodes = [...new Set([...consumers.values()].flat())];
-  const registered = nodes.length === 0 ? null : await ports.registered(nodes);
-  if (registered === null) return [];
+  if ([...consumers.values()].flat().length === 0) return [];
+  const registered = await ports.registered();
   const findings: Finding[] = [];
   for (const [queue, workers] of consumers) {
-    const replies = workers.map((node) => registered[node]);
-    const heads = await ports.places.heads(queue);
-    for (const task of new Set(heads.flatMap(({ raw }) => readMessage(raw)?.taskName ?? []))) {
-      const needed = await neededWorker(ports, { queue, task }, replies);
-      if (needed === null) continue;
-      const summary = `Task ${task} in queue "${queue}" waits for ${describeNeeded(needed)}`;
-      const fix = `no responding worker of the queue has it. Start one with -Q ${queue}`;
-      findings.push(linked('delays', 'unconsumed-queue', { subject: queue, summary, fix }));
-    }
+    const replies = workers.map((node) => registered.get(node));
+    findings.push(...(await findingsOf(ports, queue, replies)));
   }
   return findings;
+}
+
+async function findingsOf(ports: AwaitedTaskPorts, queue: string, replies: readonly unknown[]): Promise<Finding[]> {
+  const neededBy = (task: string): Promise<NeededWorker | null> => neededWorker(ports, { queue, task }, replies);
+  const heads = (await ports.places.heads(queue)).flatMap(({ raw }) => readMessage(raw)?.taskName ?? []);
+  if ((await Promise.all(heads.map(neededBy))).every((needed) => needed === null)) return [];
+
+  const counts = new Map(heads.map((task) => [task, 0]));
+  const search = ports.places.scan({ queues: [queue], places: ['queued'], maxCount: MAX_MESSAGES });
+  for await (const { taskName } of search) if (taskName !== null) counts.set(taskName, (counts.get(taskName) ?? 0) + 1);
+  const atLeast = search.gaveUp.length > 0 ? 'at least ' : '';
+
+  const awaited: { task: string; count: number; needed: NeededWorker }[] = [];
+  for (const [task, count] of counts) {
+    const needed = await neededBy(task);
+    // The search begins with the newest messages, so it may not have reached the first one.
+    if (needed !== null) awaited.push({ task, count: Math.max(count, 1), needed });
+  }
+  return [...new Set(awaited.map(({ needed }) => needed))].map((needed) => {
+    const tasks = awaited.filter((each) => each.needed === needed).sort((a, b) => b.count - a.count);
+    const total = tasks.reduce((sum, { count }) => sum + count, 0);
+    const names = tasks.slice(0, MAX_NAMES).map(({ task, count }) => `${count} of ${task}`);
+    const more = tasks.length > MAX_NAMES ? `, and calls of ${tasks.length - MAX_NAMES} more` : '';
+    const waits = total === 1 ? 'task waits' : 'tasks wait';
+    return linked('delays', 'unconsumed-queue', {
+      subject: queue,
+      summary: `In queue "${queue}", ${atLeast}${total} ${waits} for ${describeNeeded(needed)} (${names.join(', ')}${more})`,
+      fix: `no responding worker of the queue has ${total === 1 ? 'it' : 'them'}. Start one with -Q ${queue}`,
+    });
+  });
 }

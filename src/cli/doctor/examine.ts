@@ -9,6 +9,9 @@ import { explainError } from '../../broker/base/error-hints.ts';
 import { brokerSettings, type BrokerSettings } from '../../broker/base/settings.ts';
 import { Places } from '../../broker/places/places.ts';
 import type { Celeriac } from '../../client/app.ts';
+import type { NodeReply } from '../../client/control/mailbox.ts';
+import { mergeReplies } from '../../client/control/merge-replies.ts';
+import type { ByNode, QueueInfo, WorkerStats } from '../../client/control/replies.ts';
 import { BrokerConnectionError, ConfigError, RedisReplyError } from '../../errors.ts';
 import { openRedis } from '../../redis/connection/connection.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
@@ -19,6 +22,7 @@ import { awaitedTaskFindings } from './awaited-tasks.ts';
 import { clusterFindings } from './cluster.ts';
 import { loses, type Finding } from './finding.ts';
 import { machineFacts, machineFindings } from './machine.ts';
+import { byWorker, nodeNameFindings } from './node-names.ts';
 import { otherBackendFindings } from './other-backend.ts';
 import { countWaiting, queueFindings } from './queues.ts';
 import { subscribeFindings, resultPermissionFindings, permissionFindings } from './permissions.ts';
@@ -95,21 +99,20 @@ async function writableBrokerFindings(
   const subscribeIssues = await subscribeFindings(subscriber, commands, redis.displayUrl, keys);
   if (subscribeIssues.length > 0) return subscribeIssues;
   try {
-    const inspect = app.control.inspect({ timeout: replyTimeoutSeconds });
-    const stats = await inspect.stats();
-    const activeQueues = await inspect.activeQueues();
+    const ask = (method: string, args = {}): Promise<NodeReply[]> =>
+      app.control.broadcast(method, args, { reply: true, timeout: replyTimeoutSeconds });
+    const stats = await ask('stats');
+    const consumed = [...mergeReplies(await ask('active_queues'))].map(
+      ([node, of]) => [node, Array.isArray(of) ? (of as QueueInfo[]).map(({ name }) => name) : []] as const,
+    );
     const queues = [...new Set([...own, ...(await boundQueues(redis, settings.keys, app.config))])];
-    const served =
-      activeQueues &&
-      new Set(Object.values(activeQueues).flatMap((of) => (Array.isArray(of) ? of.map(({ name }) => name) : [])));
+    const served = consumed.length === 0 ? null : new Set(consumed.flatMap(([, names]) => names));
     const places = new Places(redis, settings);
     const waiting = await countWaiting(places, queues);
     const consumersOf = (queue: string): string[] =>
-      Object.entries(activeQueues ?? {}).flatMap(([node, of]) =>
-        Array.isArray(of) && of.some(({ name }) => name === queue) ? [node] : [],
-      );
-    const registered = (destination: readonly string[]): Promise<Readonly<Record<string, unknown>> | null> =>
-      app.control.inspect({ timeout: replyTimeoutSeconds, destination }).request('registered', { builtins: true });
+      consumed.flatMap(([node, names]) => (names.includes(queue) ? [node] : []));
+    const registered = async (): Promise<Map<string, unknown>> =>
+      mergeReplies(await ask('registered', { builtins: true }));
     return [
       ...queueFindings({ waiting, served }),
       ...(await awaitedTaskFindings(
@@ -117,7 +120,8 @@ async function writableBrokerFindings(
         new Map([...waiting].flatMap(([queue, count]) => (count > 0 ? [[queue, consumersOf(queue)]] : []))),
       )),
       ...unackedFindings(await unackedFacts(redis, settings)),
-      ...visibilityFindings(visibilityTimeouts(stats ?? {}), visibilityTimeoutSeconds),
+      ...visibilityFindings(visibilityTimeouts(byWorker(stats) as ByNode<WorkerStats>), visibilityTimeoutSeconds),
+      ...nodeNameFindings(stats),
     ];
   } catch (error) {
     if (error instanceof RedisReplyError) return [loses(`${redis.displayUrl}: ${explainError(error, keys)}`)];

@@ -43,6 +43,12 @@ export interface BroadcastOptions {
   /** Stops waiting after this many replies. @defaultValue the number of workers in `destination` */
   readonly limit?: number | null;
   /**
+   * The number of node names in use. If more workers than that receive the command, some share a name, and `limit` is
+   * raised by the difference.
+   * @internal
+   */
+  readonly nameCount?: number;
+  /**
    * Called with each reply as it arrives. `text` is the raw JSON (null for other formats), which preserves Python's
    * number formatting.
    */
@@ -67,7 +73,7 @@ const RETRY_MS = 100;
 
 interface Call {
   readonly options: BroadcastOptions;
-  readonly limit: number;
+  limit: number;
   readonly replies: NodeReply[];
   readonly settle: (error?: unknown) => void;
   /** Estimated network time for the request and its reply, which is added to the timeout. */
@@ -135,9 +141,12 @@ export class Mailbox {
   ): Promise<NodeReply[]> {
     const ticket = randomUUID();
     const done = deferred<undefined>();
+    const { nameCount } = options;
+    const limit = options.limit ?? (options.destination?.length || Infinity);
     const call: Call = {
       options,
-      limit: options.limit ?? (options.destination?.length || Infinity),
+      // A reply can arrive before the number of recipients is known.
+      limit: nameCount === undefined ? limit : Infinity,
       replies: [],
       settle: (error) => (error === undefined ? done.resolve(undefined) : done.reject(asError(error))),
       latencyMs: 0,
@@ -150,7 +159,9 @@ export class Mailbox {
     try {
       const [queue, openingMs] = await this.#serialize(() => this.#open());
       const publishedAt = performance.now();
-      await this.#publish(method, args, options, { ticket, queue });
+      const recipients = await this.#publish(method, args, options, { ticket, queue });
+      if (nameCount !== undefined) call.limit = limit + Math.max(0, recipients - nameCount);
+      if (call.replies.length >= call.limit) call.settle();
       // Estimate the network latency, which is added to the reply timeout. Opening the reply queue and publishing each
       // took a round trip to Redis. Use the shorter one, because a brief Redis stall may have inflated the other.
       call.latencyMs = ROUND_TRIPS * Math.min(openingMs, performance.now() - publishedAt);
@@ -263,12 +274,13 @@ export class Mailbox {
     else this.#restartTimeout(call);
   }
 
+  /** Resolves to the number of subscribers that received the command. */
   async #publish(
     method: string,
     args: Readonly<Record<string, unknown>>,
     options: BroadcastOptions,
     replyTo: { readonly ticket: string; readonly queue: ReplyQueue } | null,
-  ): Promise<void> {
+  ): Promise<number> {
     const { config, broker } = this.#ports;
     const { controlExchange, taskSerializer } = config();
     const { settings, producer } = broker();
@@ -289,7 +301,7 @@ export class Mailbox {
             reply_to: { exchange: `reply.${exchange}`, routing_key: replyTo.queue.routingKey },
           }),
     };
-    await producer.publishFanout(
+    return producer.publishFanout(
       encodeControlRequest(message, {
         exchange,
         serializer: taskSerializer,

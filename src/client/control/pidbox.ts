@@ -51,6 +51,8 @@ export interface PidboxOptions {
    * @defaultValue false
    */
   readonly ignoresUnknown?: boolean;
+  /** The prefix of the tickets of this node's own requests, to which it replies with None. */
+  readonly ticketPrefix?: string;
   readonly reply: (to: ReplyTo, envelope: Envelope) => Promise<boolean>;
   /**
    * Called for every command that expects replies, even if it is addressed to other nodes, with its reply address and
@@ -119,8 +121,9 @@ export class Pidbox {
     if (reply !== NO_REPLY && message.replyTo !== null) await this.#reply(message, reply);
   }
 
-  async #execute({ method, args }: ControlMessage): Promise<unknown> {
-    const { commands, logger, ignoresUnknown = false } = this.#options;
+  async #execute({ method, args, ticket }: ControlMessage): Promise<unknown> {
+    const { commands, logger, ticketPrefix, ignoresUnknown = false } = this.#options;
+    if (ticketPrefix !== undefined && ticket?.startsWith(ticketPrefix) === true) return null;
     const isKnown = Object.hasOwn(commands, method);
     if (!isKnown && ignoresUnknown) return NO_REPLY;
     if (!isObjectNotArray(args))

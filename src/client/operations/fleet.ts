@@ -8,6 +8,7 @@ import { readMembers, type Member } from '../../broker/places/members.ts';
 import { parseBinding } from '../../broker/routing/bindings.ts';
 import { RedisReplyError } from '../../errors.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
+import { mergeReplies, sharedNames } from '../control/merge-replies.ts';
 import type { QueueInfo } from '../control/replies.ts';
 import type { OperationsPorts } from './ports.ts';
 
@@ -20,6 +21,7 @@ export class Fleet {
    * which leave their binding behind.
    */
   readonly mailboxes: readonly string[];
+  readonly #sharedNames = new Set<string>();
   #queuesByNode: Promise<Map<string, QueueInfo[]>> | undefined;
 
   private constructor(ports: OperationsPorts, timeout: number, members: readonly Member[], mailboxes: string[]) {
@@ -56,18 +58,28 @@ export class Fleet {
     return this.mailboxes.includes(node);
   }
 
+  /** True if no celeriac worker has this name, or if the replies so far show that several workers have it. */
+  mayBePython(name: string): boolean {
+    return this.#sharedNames.has(name) || !this.members.some(({ node }) => node === name);
+  }
+
   /**
-   * Broadcasts a command and returns the replies by node name. Resolves early once every addressed node has replied.
+   * Broadcasts a command and returns the replies by node name, merging those of workers with the same name. Resolves
+   * early once every addressed worker has replied.
    */
   async request(
     method: string,
     args: Readonly<Record<string, unknown>> = {},
     destination?: readonly string[],
   ): Promise<Map<string, unknown>> {
-    const limit = (destination ?? this.mailboxes).length;
+    // The binding of a killed worker can hide a namesake in the number of recipients, so count the known ones too.
+    const namesakes = destination?.filter((node) => this.#sharedNames.has(node)) ?? [];
+    const limit = (destination ?? this.mailboxes).length + namesakes.length;
     if (limit === 0) return new Map();
     const options = { reply: true, timeout: this.#timeout, limit, destination: destination ?? null };
-    return new Map((await this.#ports.broadcast(method, args, options)).flatMap((reply) => Object.entries(reply)));
+    const replies = await this.#ports.broadcast(method, args, { ...options, nameCount: this.mailboxes.length });
+    for (const node of sharedNames(replies)) this.#sharedNames.add(node);
+    return mergeReplies(replies);
   }
 
   /** Returns the queues of each worker that replies. The workers are queried once, and the result is cached. */

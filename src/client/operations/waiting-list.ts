@@ -161,8 +161,7 @@ async function askHolders({ redis, settings }: OperationsPorts, fleet: Fleet): P
     fleet.queuesByNode(),
     redis.command('ZCOUNT', settings.keys.unackedIndex, '-inf', Date.now() / 1000 + 60),
   ]);
-  const isPython = (node: string): boolean => !fleet.members.some((member) => member.node === node);
-  const asked = Number(taken) > MAX_INSPECTED ? [] : [...replying.keys()].filter(isPython);
+  const asked = Number(taken) > MAX_INSPECTED ? [] : [...replying.keys()].filter((node) => fleet.mayBePython(node));
   const waiting = await Promise.all(['scheduled', 'reserved'].map((command) => fleet.request(command, {}, asked)));
   const leased = fleet.members.filter(({ isAlive }) => isAlive).map(({ node }) => node);
   const running = new Map(workersByTask(active));

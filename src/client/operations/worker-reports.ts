@@ -58,7 +58,7 @@ export function nearestReport(reports: readonly WorkerReport[], id: string): Wor
 
 /** Returns the ids of the tasks that are running on workers other than celeriac's. */
 export async function activeTasks(fleet: Fleet): Promise<string[]> {
-  const others = fleet.mailboxes.filter((name) => !fleet.members.some(({ node }) => node === name));
+  const others = fleet.mailboxes.filter((name) => fleet.mayBePython(name));
   const items = [...(await fleet.request('active', { safe: true }, others)).values()].flat();
   return items.flatMap((item) => (isObjectNotArray(item) && textOrNull(idString(item['id']))) || []);
 }

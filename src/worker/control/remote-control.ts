@@ -48,6 +48,9 @@ export interface RemoteControlOptions {
   readonly accept: ReadonlySet<string>;
   readonly maxBodyBytes: number;
   readonly readPauses: () => void;
+  readonly ticketPrefix: string;
+  /** Returns true if another worker has the same node name, and therefore the same mailbox binding. */
+  readonly hasNamesake: () => boolean;
 }
 
 /**
@@ -86,6 +89,7 @@ export function openRemoteControl(options: RemoteControlOptions): Pidbox {
     serializer: config.taskSerializer,
     maxBodyBytes,
     logger,
+    ticketPrefix: options.ticketPrefix,
     onConnected: () => revokes.load(),
     commands: commandTable({
       ...options,
@@ -110,9 +114,9 @@ export function openRemoteControl(options: RemoteControlOptions): Pidbox {
     }),
     reply: (to, envelope) => sendReply(redis, keys, to.exchange, to.routingKey, envelope),
     onRequest: (to, expires) => options.requesters.track(to, expires),
-    remove: () => {
+    remove: async () => {
       loopDelay.stop();
-      return redis.command('SREM', bindingKey, member);
+      if (!options.hasNamesake()) await redis.command('SREM', bindingKey, member);
     },
   });
 }

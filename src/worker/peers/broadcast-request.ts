@@ -5,6 +5,8 @@
 import { randomUUID } from 'node:crypto';
 import { ReplyQueue } from '../../broker/control/reply-queue.ts';
 import type { BrokerSettings } from '../../broker/base/settings.ts';
+import type { NodeReply } from '../../client/control/mailbox.ts';
+import { mergeReplies } from '../../client/control/merge-replies.ts';
 import type { Config } from '../../config/config.ts';
 import type { Logger } from '../../log.ts';
 import { encodeControlRequest } from '../../protocol/control-request.ts';
@@ -14,7 +16,11 @@ import type { RedisPort } from '../../redis/base/port.ts';
 import type { LamportClock } from '../../util/values/lamport-clock.ts';
 
 export interface BroadcastRequestOptions {
-  readonly nodename: string;
+  /**
+   * Lets the worker's mailbox recognize the request as its own, and reply with None. The node name cannot tell that
+   * reply from the others, because a peer may have the same name.
+   */
+  readonly ticketPrefix: string;
   readonly config: Config;
   readonly broker: BrokerSettings;
   readonly redis: RedisPort;
@@ -25,7 +31,7 @@ export interface BroadcastRequestOptions {
 }
 
 export interface BroadcastReplies {
-  /** The replies by node name, excluding any with this worker's own name. */
+  /** The other workers' replies by node name. Those of workers with the same name are merged. */
   readonly replies: ReadonlyMap<string, unknown>;
   /** True if every worker that received the command has replied. */
   readonly isComplete: boolean;
@@ -57,14 +63,14 @@ export async function broadcastRequest(
 }
 
 async function collect(
-  { nodename, config, broker, redis, clock, accept, maxBodyBytes, logger }: BroadcastRequestOptions,
+  { ticketPrefix, config, broker, redis, clock, accept, maxBodyBytes, logger }: BroadcastRequestOptions,
   queue: ReplyQueue,
   exchange: string,
   method: string,
   args: Readonly<Record<string, unknown>>,
 ): Promise<BroadcastReplies> {
   const to = `${config.controlExchange}.pidbox`;
-  const ticket = randomUUID();
+  const ticket = ticketPrefix + randomUUID();
   const replyTo = { exchange, routing_key: queue.routingKey };
   const request = encodeControlRequest(
     { method, arguments: args, destination: null, pattern: null, matcher: null, ticket, reply_to: replyTo },
@@ -72,7 +78,7 @@ async function collect(
   );
   const subscribers = Number(await redis.command('PUBLISH', broker.fanout.channel(to), encodeEnvelope(request)));
   const deadline = performance.now() + TIMEOUT_SECONDS * 1000;
-  const replies = new Map<string, unknown>();
+  const replies: NodeReply[] = [];
   let received = 0;
   for (; received < subscribers; received += 1) {
     const remaining = (deadline - performance.now()) / 1000;
@@ -81,12 +87,11 @@ async function collect(
     try {
       const envelope = decodeEnvelope(raw);
       if (envelope.headers['ticket'] !== ticket) continue;
-      const body = (await readBody(envelope, { accept, maxBytes: maxBodyBytes })) as Readonly<Record<string, unknown>>;
-      for (const [node, reply] of Object.entries(body))
-        if (node !== nodename && reply !== null) replies.set(node, reply);
+      const body = (await readBody(envelope, { accept, maxBytes: maxBodyBytes })) as NodeReply;
+      if (!Object.values(body).includes(null)) replies.push(body);
     } catch (error) {
       logger.error(`A reply to "${method}" cannot be read: ${String(error)}`);
     }
   }
-  return { replies, isComplete: received === subscribers };
+  return { replies: mergeReplies(replies), isComplete: received === subscribers };
 }

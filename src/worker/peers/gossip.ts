@@ -33,7 +33,7 @@ export interface GossipOptions {
   readonly maxBodyBytes: number;
   readonly logger: Logger;
   /** Called when another worker joins. */
-  readonly joined: () => Promise<void>;
+  readonly joined: (name: string) => Promise<void>;
   /** Called when another worker announces that it is shutting down. */
   readonly left: (name: string) => Promise<void>;
   /** The function to call if this worker wins an election, by election topic. */
@@ -93,7 +93,7 @@ export class Gossip {
     this.#peers = new Peers({
       joined: (name) => {
         logger.debug(`${name} joined the party`);
-        logFailure(name, joined());
+        logFailure(name, joined(name));
       },
       left: (name) => {
         logger.debug(`${name} left`);
@@ -169,7 +169,8 @@ export class Gossip {
       return;
     }
     if (typeof type !== 'string' || !type.startsWith('worker-')) return;
-    if ((envelope.headers['hostname'] ?? hostname) === nodename) {
+    // An event with this worker's name from another process is a peer's.
+    if ((envelope.headers['hostname'] ?? hostname) === nodename && (event['pid'] ?? process.pid) === process.pid) {
       clock.forward();
       return;
     }

@@ -13,6 +13,7 @@ import type { LimitedSet } from '../../util/values/limited-set.ts';
 import { broadcastRequest, type BroadcastRequestOptions } from './broadcast-request.ts';
 
 export interface MingleOptions extends BroadcastRequestOptions {
+  readonly nodename: string;
   readonly revoked: LimitedSet;
   readonly learn: (revoked: ReadonlyMap<string, number>) => void;
 }

@@ -19,6 +19,8 @@ export interface TaskDiscoveryOptions {
   readonly memorySeconds: number;
   /** Broadcasts a remote control command to all workers and returns their replies. */
   readonly ask: (method: string, args: Readonly<Record<string, unknown>>) => Promise<BroadcastReplies>;
+  /** Called whenever another worker replies under this worker's node name. */
+  readonly onNamesake: () => void;
   readonly signal: AbortSignal;
 }
 
@@ -47,6 +49,7 @@ const UNRESPONSIVE = '?';
 export class TaskDiscovery {
   readonly #options: TaskDiscoveryOptions;
   #isAlone = false;
+  #hasNamesake = false;
   #joinCount = 0;
   #pendingQuery: Promise<void> | undefined;
 
@@ -59,11 +62,18 @@ export class TaskDiscovery {
     return this.#isAlone;
   }
 
+  /** True if another worker replied to the last query under this worker's node name, and has not left since. */
+  get hasNamesake(): boolean {
+    return this.#hasNamesake;
+  }
+
   /** Queries all workers for their queues and tasks, and stores the results in Redis. */
   async discover(): Promise<Discovered> {
-    const { ask, memory, channel } = this.#options;
-    const celeriacWorkers = await memory.celeriacWorkers();
+    const { ask, memory, channel, nodename, onNamesake } = this.#options;
+    const celeriacWorkers = await this.#otherCeleriacWorkers();
     const [registered, consumed] = await Promise.all([ask('registered', { builtins: true }), ask('active_queues', {})]);
+    this.#hasNamesake = consumed.replies.has(nodename);
+    if (this.#hasNamesake) onNamesake();
     const found = new Map<string, { workers: string[]; tasks: Set<string> }>();
     for (const [node, reply] of consumed.replies) {
       for (const queue of queueNames(reply)) {
@@ -86,9 +96,17 @@ export class TaskDiscovery {
     const { memory } = this.#options;
     const others = [...replies].filter(([node]) => !before.includes(node));
     if (others.length === 0) return;
-    const after = await memory.celeriacWorkers();
+    const after = await this.#otherCeleriacWorkers();
     const queues = others.flatMap(([node, reply]) => (after.includes(node) ? [] : queueNames(reply)));
     await memory.rememberPythonQueues([...new Set(queues)]);
+  }
+
+  /** Returns the names of the other celeriac workers, which include this worker's name if one of them shares it. */
+  async #otherCeleriacWorkers(): Promise<string[]> {
+    const { memory, nodename } = this.#options;
+    const names = await memory.celeriacWorkers();
+    const own = names.indexOf(nodename);
+    return names.filter((_name, i) => i !== own);
   }
 
   /**
@@ -137,7 +155,8 @@ export class TaskDiscovery {
    * shutdown.
    */
   async left(node: string): Promise<void> {
-    const { memory, channel } = this.#options;
+    const { memory, channel, nodename } = this.#options;
+    if (node === nodename) this.#hasNamesake = false;
     await memory.forget(channel.queues, node);
     await this.updateIsAlone();
   }

@@ -73,7 +73,7 @@ test('a listed task waits in the queue that Python routes it to, and fails in an
   });
   expect((await client.why(waiting.id)).waitsFor).toEqual({ kind: 'consumer', needs: 'other' });
   expect((await examine(adopted, 2)).map(({ text }) => text)).toContainEqual(
-    expect.stringContaining('Task py.only in queue "celery" waits for a Python worker:'),
+    expect.stringContaining('In queue "celery", 1 task waits for a Python worker (1 of py.only):'),
   );
 
   await startPython('celery');
@@ -95,6 +95,18 @@ test('it also waits in a queue that Python has consumed, after the memory of tha
   await fails(await client.sendTask('nobody.knows', { queue: 'other' }));
   await until('the log says why it waits', () => waits('other').length > 0);
   expect([await waiting.state(), await client.broker.command('LLEN', 'other')]).toEqual(['PENDING', 1]);
+});
+
+test('doctor counts the calls of each task that waits', async () => {
+  const settings = { celeriacPythonQueues: { celery: ['py.a', 'py.b'] } };
+  for (const task of ['py.a', 'py.b', 'py.b']) await client.sendTask(task);
+  await startNode(settings, ['celery']);
+  await until('both tasks are skipped', () => waits('celery').length === 2);
+  const adopted = newApp(settings);
+  workers.push({ stop: () => adopted.close() });
+  expect((await examine(adopted, 2)).map(({ text }) => text)).toContainEqual(
+    expect.stringContaining('3 tasks wait for a Python worker (2 of py.b, 1 of py.a)'),
+  );
 });
 
 test('with an explicit celeriac_neighbour_memory, a listed task fails like any other', async () => {

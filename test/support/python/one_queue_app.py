@@ -17,3 +17,13 @@ def only(self, seconds=0):
 @app.task(name='tasks.who', bind=True)
 def who(self):
     return self.request.hostname
+
+
+class CartError(Exception):
+    pass
+
+
+@app.task(name='py.error_class')
+def error_class(task_id):
+    found = type(app.AsyncResult(task_id).result)
+    return f'{found.__module__}.{found.__name__}'

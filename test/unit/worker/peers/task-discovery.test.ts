@@ -23,6 +23,7 @@ test('for workers that come together it asks once, when the last has had time to
       asked.push(method);
       return { replies: new Map(), isComplete: true };
     },
+    onNamesake: () => undefined,
     signal: new AbortController().signal,
   });
   const meetings = [];
@@ -48,13 +49,14 @@ test('a backlog that a worker reports beside its queue is no queue with workers'
     memory: {
       remember: async (queue: string) => void remembered.push(queue),
       forget: async () => undefined,
-      celeriacWorkers: async () => ['me'],
+      celeriacWorkers: async () => ['me', 'peer'],
     } as unknown as PeerRegistry,
     memorySeconds: 600,
     ask: async () => ({
-      replies: new Map([['me', [{ name: 'reports' }, { name: 'celeriac:backlog:reports' }]]]),
+      replies: new Map([['peer', [{ name: 'reports' }, { name: 'celeriac:backlog:reports' }]]]),
       isComplete: true,
     }),
+    onNamesake: () => undefined,
     signal: new AbortController().signal,
   });
   await census.discover();

@@ -1,0 +1,94 @@
+/** A celeriac worker and a Python worker with the same node name, as on one host without `-n`. */
+import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { join } from 'node:path';
+import { examine } from '../../../src/cli/doctor/examine.ts';
+import { Celeriac, PythonError, startWorker } from '../../../src/index.ts';
+import { startTestWorker } from '../../../src/testing/index.ts';
+import { findPython, killLeftovers, launch } from '../../support/processes.ts';
+import { keepingLogger } from '../../support/quiet-logger.ts';
+import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { until } from '../../support/until.ts';
+
+const PYTHONPATH = join(import.meta.dirname, '..', '..', 'support', 'python');
+const NAME = 'celery@h';
+const log: string[] = [];
+let server: TestRedis;
+let app: Celeriac;
+let worker: { stop(): Promise<unknown> };
+let running: string;
+let queued: string;
+
+async function startPython(url: string): Promise<void> {
+  const options = ['-n', NAME, '-l', 'info', '-P', 'threads', '-c', '1', '--prefetch-multiplier', '1'];
+  await launch(
+    findPython() as string,
+    ['-m', 'celery', '-A', 'one_queue_app', 'worker', ...options, '-Q', 'celery,python'],
+    { ...process.env, PYTHONPATH, INTEROP_BROKER: url, INTEROP_BACKEND: url },
+    / ready\./u,
+  );
+}
+
+beforeAll(async () => {
+  server = await testRedis();
+  const url = server.freshDb();
+  await startPython(url);
+  app = new Celeriac('shop', { brokerUrl: url, resultBackend: url });
+  app.configure({ logger: keepingLogger(log) });
+  app.task('cart.empty', (module: string | null) => {
+    throw module === null ? new Error('empty') : new PythonError('CartError', ['empty'], { module });
+  });
+  worker = await startTestWorker(app, { queues: ['celery', 'node'], hostname: NAME });
+});
+afterAll(async () => {
+  await killLeftovers();
+  await worker.stop();
+  await app.close();
+  await server.stop();
+});
+
+test("an error arrives as the application's class only if its module is given and imported", async () => {
+  const names = [];
+  for (const module of ['one_queue_app', 'not_imported', null]) {
+    const failed = await app.sendTask('cart.empty', { args: [module], queue: 'node' });
+    await expect(failed.get({ timeout: 60 })).rejects.toThrow(/empty/u);
+    const read = await app.sendTask('py.error_class', { args: [failed.id], queue: 'python' });
+    names.push(await read.get({ timeout: 60 }));
+  }
+  expect(names).toEqual(['one_queue_app.CartError', 'celery.exceptions.CartError', 'celery.exceptions.Error']);
+});
+
+test('the tasks of the busy Python worker wait for it, and the worker warns once of its name', async () => {
+  running = (await app.sendTask('py.only', { args: [300], queue: 'python' })).id;
+  await until('the task runs', async () => (await app.why(running, { timeout: 5 })).place === 'running');
+  // This fills the Python worker's prefetch, so the next messages stay in their queues.
+  await app.sendTask('py.only', { queue: 'python' });
+  await until('it is prefetched', async () => (await app.broker.command('LLEN', 'python')) === 0);
+  queued = (await app.sendTask('py.only', { queue: 'python' })).id;
+  const shared = await app.sendTask('py.only');
+  for (const task of ['nobody.knows', 'nobody.else'])
+    await expect((await app.sendTask(task)).get({ timeout: 60 })).rejects.toThrow(/NotRegistered/u);
+  expect([await shared.state(), await app.broker.command('LLEN', 'celery')]).toEqual(['PENDING', 1]);
+  expect(log.filter((line) => line.includes('also named'))).toEqual([expect.stringContaining('-n node@%h')]);
+});
+
+test('why and doctor count the replies of both, and doctor names the clash', async () => {
+  expect(await app.why(running, { timeout: 5 })).toMatchObject({ place: 'running', worker: { name: NAME } });
+  expect(await app.why(queued, { timeout: 5 })).toMatchObject({ consumers: [NAME], waitsFor: { kind: 'slot' } });
+  const texts = (await examine(app, 2)).map(({ text }) => text);
+  expect(texts.filter((text) => text.includes('-Q'))).toEqual([]);
+  expect(texts).toContainEqual(expect.stringContaining(`Several workers are named ${NAME}`));
+});
+
+test('the Python worker is still found after the celeriac worker has stopped', async () => {
+  await worker.stop();
+  expect(await app.why(running, { timeout: 5 })).toMatchObject({ place: 'running', worker: { name: NAME } });
+});
+
+test('a worker also warns of a namesake that starts after it', async () => {
+  const [url, lines] = [server.freshDb(), [] as string[]];
+  const first = new Celeriac('shop', { brokerUrl: url });
+  first.configure({ logger: keepingLogger(lines) });
+  worker = await startWorker(first, { hostname: NAME });
+  await startPython(url);
+  await until('it warns', () => lines.some((line) => line.includes(`also named ${NAME}`)));
+});
