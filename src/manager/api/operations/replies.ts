@@ -1,6 +1,7 @@
 /** Helpers for routes that send remote control commands. Any program can reply, so every field must be validated. */
 import type { Celeriac } from '../../../client/app.ts';
 import type { BroadcastOptions } from '../../../client/control/mailbox.ts';
+import { mergeReplies } from '../../../client/control/merge-replies.ts';
 import { isObjectNotArray } from '../../../util/values/objects.ts';
 
 /** Seconds to wait for workers to reply to an inspect command. */
@@ -18,7 +19,7 @@ export async function broadcast(
   options: BroadcastOptions = {},
 ): Promise<Map<string, unknown>> {
   const replies = await app.control.broadcast(command, args, { reply: true, timeout: INSPECT_TIMEOUT, ...options });
-  return new Map(replies.flatMap((reply) => Object.entries(reply)));
+  return mergeReplies(replies);
 }
 
 export const fieldsOf = (value: unknown): Fields => (isObjectNotArray(value) ? value : {});
