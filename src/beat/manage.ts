@@ -15,21 +15,20 @@ export function hasOwnEntries({ config, periodicTasks }: Celeriac): boolean {
   return Object.keys(config.beatSchedule).length + periodicTasks.entries.size > 0;
 }
 
+/** True if the app's own beat keeps its entries in redbeat. */
+export function runsRedBeat({ config }: Celeriac): boolean {
+  return config.beatScheduler.startsWith('redbeat');
+}
+
 /** True if the settings say that redbeat is used. Then they also say which lock it uses. */
 export function namesRedBeat(app: Celeriac): boolean {
   // `celeriac adopt` writes the prefix instead of `beat_scheduler`, which would let our beat send Python's entries.
-  return (
-    app.config.beatScheduler.startsWith('redbeat') || (!hasOwnEntries(app) && isGiven(app.config, 'redbeat_key_prefix'))
-  );
+  return runsRedBeat(app) || isGiven(app.config, 'redbeat_key_prefix');
 }
 
-/**
- * True if the settings name redbeat, or if the app has no entries of its own and Redis has entries of redbeat. The
- * latter finds the schedule of a Python project for a manager that knows only the broker's URL.
- */
+/** True if the app's beat or another one, such as that of a Python project on the same broker, uses redbeat. */
 export async function usesRedBeat(app: Celeriac): Promise<boolean> {
-  if (namesRedBeat(app)) return true;
-  if (hasOwnEntries(app)) return false;
+  if (runsRedBeat(app) || (namesRedBeat(app) && !hasOwnEntries(app))) return true;
   try {
     return (await withRedBeat(app, (redbeat) => redbeat.dueTimes(1))).length > 0;
   } catch (error) {
@@ -56,18 +55,25 @@ export async function setEntryEnabled(
   isEnabled: boolean,
   check: TaskCheck,
 ): Promise<boolean> {
-  if (!(await usesRedBeat(app)))
-    throw new InputError('only entries of redbeat can be enabled and disabled: see beat_scheduler');
-  return withRedBeat(app, async (redbeat) => {
+  const refusal = 'only entries of redbeat can be enabled and disabled: see beat_scheduler';
+  if (!(await usesRedBeat(app))) throw new InputError(refusal);
+  const isFound = await withRedBeat(app, async (redbeat) => {
     if (!isEnabled) return redbeat.disable(name);
     check((await redbeat.load(name).catch(() => null))?.task ?? '');
     return redbeat.enable(name);
   });
+  if (!isFound && entryInSettings(app, name) !== null) throw new InputError(refusal);
+  return isFound;
 }
 
 async function findEntry(app: Celeriac, name: string): Promise<EntryDefinition | null> {
-  if (await usesRedBeat(app)) return withRedBeat(app, (redbeat) => redbeat.load(name));
-  return readEntries(app).find((entry) => entry.name === name) ?? null;
+  const own = entryInSettings(app, name);
+  return own === null && (await usesRedBeat(app)) ? withRedBeat(app, (redbeat) => redbeat.load(name)) : own;
+}
+
+/** Returns null if the app's beat uses redbeat, where its entries may have been changed. */
+function entryInSettings(app: Celeriac, name: string): EntryDefinition | null {
+  return runsRedBeat(app) ? null : (readEntries(app).find((entry) => entry.name === name) ?? null);
 }
 
 export async function withRedBeat<T>(app: Celeriac, use: (redbeat: RedBeat) => Promise<T>): Promise<T> {

@@ -9,7 +9,7 @@ import { textOrNull } from '../util/values/text-or-null.ts';
 import { scheduleContext } from './context.ts';
 import { readEntries, readEntry } from './entries.ts';
 import type { EntryRuns } from './entry.ts';
-import { hasOwnEntries, namesRedBeat, usesRedBeat, withRedBeat } from './manage.ts';
+import { hasOwnEntries, namesRedBeat, runsRedBeat, usesRedBeat, withRedBeat } from './manage.ts';
 import type { RedBeat } from './redbeat/redbeat.ts';
 import { readReports, type BeatReport } from './reports.ts';
 import { peekRuns } from './runs-file.ts';
@@ -51,11 +51,33 @@ const GRACE_MS = 60_000;
 
 /** Lists the periodic tasks. With redbeat, returns only the 1,000 entries that are due first. */
 export async function describeSchedule(app: Celeriac): Promise<ScheduleOverview> {
-  const { entries, beat } = (await usesRedBeat(app))
-    ? await withRedBeat(app, (redbeat) => fromRedBeat(app, redbeat))
-    : await fromSettings(app);
+  const { entries, beat } = await fromSchedulers(app);
   const listed = new Set(entries.map(({ name }) => name));
   return { entries: [...entries, ...pythonEntries(app).filter(({ name }) => !listed.has(name))], beat };
+}
+
+/** During a migration, Python's beat may use redbeat while a celeriac beat sends the entries of its settings. */
+async function fromSchedulers(app: Celeriac): Promise<ScheduleOverview> {
+  if (!(await usesRedBeat(app))) return fromSettings(app);
+  const stored = await withRedBeat(app, (redbeat) => fromRedBeat(app, redbeat));
+  if (runsRedBeat(app)) return stored;
+  const configured = await fromSettings(app);
+  return hasOwnEntries(app) || configured.beat.state !== 'unknown' ? merge([configured, stored]) : stored;
+}
+
+/** Of entries with the same name, keeps the one that ran last. The state of the beats is that of the worst one. */
+function merge(sources: readonly [ScheduleOverview, ScheduleOverview]): ScheduleOverview {
+  const byName = new Map<string, EntryOverview>();
+  for (const entry of sources.flatMap(({ entries }) => entries)) {
+    const other = byName.get(entry.name);
+    if (other === undefined || (entry.lastRunAt ?? 0) > (other.lastRunAt ?? 0)) byName.set(entry.name, entry);
+  }
+  const needed = sources.filter(({ entries }) =>
+    entries.some((entry) => entry.isEnabled && byName.get(entry.name) === entry),
+  );
+  const beats = (needed.length > 0 ? needed : sources).map(({ beat }) => beat);
+  const state = (['stopped', 'unknown'] as const).find((bad) => beats.some((beat) => beat.state === bad)) ?? 'running';
+  return { entries: [...byName.values()], beat: { state, detail: beats.map(({ detail }) => detail).join(' ') } };
 }
 
 async function fromRedBeat(app: Celeriac, redbeat: RedBeat): Promise<ScheduleOverview> {

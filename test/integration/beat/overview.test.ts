@@ -129,6 +129,43 @@ test("with adopt's settings, a manager finds redbeat under its prefix, and does 
   expect(await warnings()).toEqual([]);
 });
 
+test("an app with an entry of its own still sees another beat's entries in redbeat, and that it has stopped", async () => {
+  const [url, prefix] = [redis.freshDb(), { redbeat_key_prefix: 'shop:' }];
+  const beatSchedule = { own: { task: 'mail', schedule: 3600 } };
+  const settings = { ...prefix, beatSchedule, beatScheduleFilename: join(folder, 'runs-beside') };
+  api = await startJobApi(url, settings);
+  const app = beatApp(url, settings);
+  run(new Beat(app, new FileScheduler(app)));
+  await beatIs('running');
+
+  const redbeat = new RedBeat(beatApp(url, prefix));
+  cleanups.push(() => redbeat.close());
+  await redbeat.save({ name: 'bill', task: 'bill', schedule: 3600 });
+  await redbeat.reschedule('bill', new Date(Date.now() - 2 * HOUR_MS));
+  const otherApp = beatApp(url, { ...prefix, beatScheduler: 'redbeat' });
+  const other = run(new Beat(otherApp, new RedBeatScheduler(otherApp)));
+  await until('the entry to run', async () => (await app.broker.command('LLEN', 'celery')) === 1);
+  expect((await overview()).beat.state).toBe('running');
+  await other.stop();
+  await app.broker.command('ZADD', 'shop::schedule', Date.now() / 1000 - 3600, 'shop:bill');
+
+  expect(await overview()).toMatchObject({
+    schedules: [
+      { name: 'own', source: 'settings' },
+      { name: 'bill', source: 'redbeat' },
+    ],
+    beat: { state: 'stopped', detail: expect.stringContaining("No beat holds redbeat's lock") },
+  });
+  expect(await warnings()).toMatchObject([
+    { kind: 'no-beat', summary: expect.stringContaining('A beat has stopped') },
+    { kind: 'overdue-schedule', subject: 'bill' },
+  ]);
+  const statuses = [];
+  for (const path of ['own/run', 'bill/run', 'own/disable', 'bill/disable', 'none/disable'])
+    statuses.push((await api.ask(root, 'POST', `/schedules/${path}`)).status);
+  expect(statuses).toEqual([200, 200, 400, 200, 404]);
+});
+
 test("Python's schedule is shown, but is never overdue and never sent", async () => {
   const celeriacPythonBeatSchedule = {
     nightly: { task: 'report', schedule: { __type__: 'crontab', minute: '0', hour: '4' } },

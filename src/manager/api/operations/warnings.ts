@@ -84,7 +84,10 @@ async function scheduleWarnings(app: Celeriac): Promise<Warning[]> {
   const late = (subject: string | null, summary: string): Warning =>
     warning('delays', 'overdue-schedule', subject, summary, 'check that beat is running');
   const isNeeded = entries.some(({ isEnabled }) => isEnabled);
-  const noBeat = 'No beat is running, so no periodic task is sent';
+  const hasTwoBeats = ['redbeat', 'settings'].every((source) => entries.some((entry) => entry.source === source));
+  const noBeat = hasTwoBeats
+    ? 'A beat has stopped, so its periodic tasks are not sent'
+    : 'No beat is running, so no periodic task is sent';
   return [
     ...(beat.state === 'stopped' && isNeeded ? [warning('delays', 'no-beat', null, noBeat, 'start beat')] : []),
     ...(overdue.length > MAX_OVERDUE
