@@ -96,7 +96,8 @@ export class TaskHistory {
   }
 
   /**
-   * Returns one page of the tasks that match the query, newest first.
+   * Returns one page of the tasks that match the query, newest first. If events are recorded but no manager checks the
+   * unfinished tasks, it first searches the queues and asks the workers for them, for at most 10 seconds.
    * @throws InputError if the state or cursor is invalid
    */
   async list({ limit = 100, cursor = null, queue, ...filter }: TaskQuery = {}): Promise<TaskPage> {
@@ -264,6 +265,20 @@ export class TaskHistory {
       }
     }
     return { sent, refused };
+  }
+
+  /**
+   * Makes the messages of revoked tasks expire, as `app.control.revokeWaiting` does. Tasks that are known to run or to
+   * have ended are left out, because the search for them would read every queue to its end.
+   * @internal
+   */
+  async expireMessages(taskIds: readonly string[]): Promise<void> {
+    const operations = this.#ports().operations();
+    const { states } = await this.#refresh();
+    const waiting = taskIds.filter((id) => !['STARTED', 'SUCCESS', 'FAILURE'].includes(states.get(id)?.state ?? ''));
+    if (waiting.length === 0) return;
+    const { expireWaiting } = await import('../operations/waiting-actions.ts');
+    await expireWaiting(operations, waiting);
   }
 
   #rerun(taskId: string, options: RerunOptions, sourceQueues: SourceQueues): Promise<Rerun> {

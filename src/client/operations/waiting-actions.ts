@@ -38,6 +38,7 @@ export interface StartReport {
 }
 
 const MAX_REVOKE_DELAY_SECONDS = 0.25;
+const SEARCH_SECONDS = 20;
 
 /**
  * Revokes tasks, and also makes their messages expire. Python workers keep revokes only in memory and for a limited
@@ -46,33 +47,46 @@ const MAX_REVOKE_DELAY_SECONDS = 0.25;
 export async function revokeWaiting(
   ports: OperationsPorts,
   ids: readonly string[],
-  { queue, timeout = 20 }: RevokeWaitingOptions = {},
+  options: RevokeWaitingOptions = {},
 ): Promise<RevokeReport> {
-  const { redis, settings } = ports;
-  const missing = new Set(ids);
-  if (missing.size === 0) return { found: [], notFound: [] };
-  const unique = [...missing];
+  if (ids.length === 0) return { found: [], notFound: [] };
+  const unique = [...new Set(ids)];
   // Search before revoking, because workers discard some messages as soon as they hear of the revoke, and those would
   // be reported as not found. Do not wait for the end of a long search, though: a task could start in the meantime.
   let revoked: Promise<unknown> | undefined;
   const revoke = (): Promise<unknown> =>
     (revoked ??= ports.broadcast('revoke', { task_id: unique, terminate: false, signal: 'SIGTERM' }, {}));
-  let startedAt: number | undefined;
   try {
-    for await (const hits of search(ports, unique, queue, BROWSED_PLACES)) {
-      for (const hit of hits) {
-        missing.delete(hit.message.taskId as string);
-        // A message of protocol 1 has its expiry time in the body.
-        if (hit.message.taskName !== null) await expire(redis, settings, hit);
-      }
-      const seconds = (performance.now() - (startedAt ??= performance.now())) / 1000;
-      if (missing.size === 0 || seconds >= timeout) break;
+    return await expireWaiting(ports, unique, options, async (seconds) => {
       if (seconds >= MAX_REVOKE_DELAY_SECONDS) await revoke();
-    }
+    });
   } finally {
     await revoke();
   }
-  return { found: unique.filter((id) => !missing.has(id)), notFound: [...missing] };
+}
+
+/**
+ * Makes the messages of these tasks expire, wherever they wait.
+ * @param onProgress - called between two pages of the search, with the time that it has taken
+ */
+export async function expireWaiting(
+  ports: OperationsPorts,
+  ids: readonly string[],
+  { queue, timeout = SEARCH_SECONDS }: RevokeWaitingOptions = {},
+  onProgress?: (seconds: number) => Promise<void>,
+): Promise<RevokeReport> {
+  const missing = new Set(ids);
+  let startedAt: number | undefined;
+  for await (const hits of search(ports, ids, queue, BROWSED_PLACES)) {
+    for (const { message } of hits) missing.delete(message.taskId as string);
+    // A message of protocol 1 has its expiry time in the body.
+    const editable = hits.filter(({ message }) => message.taskName !== null);
+    await Promise.all(editable.map((hit) => expire(ports.redis, ports.settings, hit)));
+    const seconds = (performance.now() - (startedAt ??= performance.now())) / 1000;
+    if (missing.size === 0 || seconds >= timeout) break;
+    await onProgress?.(seconds);
+  }
+  return { found: ids.filter((id) => !missing.has(id)), notFound: [...missing] };
 }
 
 /**

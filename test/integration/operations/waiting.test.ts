@@ -4,6 +4,7 @@ import type { WaitingQuery } from '../../../src/client/operations/waiting-list.t
 import { Celeriac } from '../../../src/index.ts';
 import { keyOf, startJobApi } from '../../support/job-api.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { until } from '../../support/until.ts';
 
 let redis: TestRedis;
 let url: string;
@@ -129,6 +130,28 @@ test('revoking changes only the expiry time of the selected messages', async () 
   expect((await app.control.listWaiting()).tasks.map(({ isRevoked }) => isRevoked)).toEqual([false, true, true, false]);
   expect(await idsOf({ cursor: nextCursor as string })).toEqual(['t3']);
 });
+
+test.each(['/history/revoke', '/waiting/revoke'])(
+  '%s expires the messages, for workers that start later',
+  async (path) => {
+    await send(range(0, 600));
+    await send(['elsewhere'], 'mail', { queue: 'unserved' });
+    const api = await startJobApi(url);
+    try {
+      const ids = [...range(1, 600), 'elsewhere'];
+      const { body } = await api.ask(keyOf('root'), 'POST', path, { ids });
+      expect(body['message']).toBe('600 tasks revoked.');
+      const unexpired = async (): Promise<string[]> => {
+        const lists = await Promise.all(['celery', 'unserved'].map((key) => app.broker.command('LRANGE', key, 0, -1)));
+        return (lists.flat() as string[]).filter((raw) => !raw.includes('"expires": "2000-'));
+      };
+      await until('the messages to expire', async () => (await unexpired()).length <= 1);
+      expect(await unexpired()).toEqual([expect.stringContaining('"id": "t0"')]);
+    } finally {
+      await api.stop();
+    }
+  },
+);
 
 test('a task that several callers start at once is queued once, and a revoked one not at all', async () => {
   await send(['first']);

@@ -5,8 +5,10 @@ import { taskDocument } from '../../../client/history/task-document.ts';
 import { ForbiddenError, InputError } from '../../../errors.ts';
 import { parseStates } from '../../../history/query.ts';
 import { HISTORY_STATES, OPEN_STATES } from '../../../history/record.ts';
+import { withTimeout } from '../../../util/async/with-timeout.ts';
 import { coverageOfTasks } from '../coverage.ts';
 import * as documents from '../documents.ts';
+import { rejectReservedFields } from '../reserved.ts';
 import { Filter, filterOf, text } from './history-filter.ts';
 import { NoInput, operation, pluralize } from './operation.ts';
 
@@ -14,6 +16,8 @@ import { NoInput, operation, pluralize } from './operation.ts';
 const MAX_BULK_TASKS = 5000;
 /** A dry run precedes a confirmation, so it must answer quickly. */
 const MAX_DRY_RUN_TASKS = 100;
+/** A revoke answers after this time, even if the search for the tasks' messages in long queues is still going on. */
+const MAX_EXPIRE_WAIT_MS = 2000;
 
 const TaskSelection = z.strictObject({
   ids: z.array(z.string().min(1)).min(1).max(1000).optional(),
@@ -73,6 +77,7 @@ export const HISTORY_OPERATIONS = [
     async handle({ app, input: { args, kwargs, dry_run: dryRun, ...selection }, maySend }) {
       if ((args ?? kwargs) !== undefined && selection.ids?.length !== 1)
         throw new InputError('args and kwargs require exactly one id');
+      rejectReservedFields({ kwargs });
       const ids = await selectTaskIds(app, selection, (taskState) => taskState === 'FAILURE');
       // `maySend` throws ForbiddenError for a task that `celeriac_manager_tasks` does not allow, which would fail the
       // whole request with 403. If several tasks are selected, throw InputError instead: `rerunAll` then lists that
@@ -110,7 +115,15 @@ export const HISTORY_OPERATIONS = [
         selection,
         (taskState) => OPEN_STATES.has(taskState) || taskState === 'UNKNOWN',
       );
-      if (ids.length > 0) await app.control.revoke(ids, { terminate });
+      if (ids.length > 0) {
+        await app.control.revoke(ids, { terminate });
+        const expiring = app.history.expireMessages(ids).catch((error: unknown) => {
+          app.logger.warn('Cannot expire revoked messages, so a Python worker that starts later may run them', {
+            error,
+          });
+        });
+        await withTimeout(MAX_EXPIRE_WAIT_MS, expiring);
+      }
       return { message: `${pluralize(ids.length, 'task')} revoked.` };
     },
   }),
