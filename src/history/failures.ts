@@ -4,19 +4,13 @@
  */
 import type { Config } from '../config/config.ts';
 import type { RedisPort } from '../redis/base/port.ts';
+import { parseFailureFacts, type FailureFacts } from './failure-facts.ts';
 import type { HistoryKeys } from './keys.ts';
 import { maskFacts } from './masking.ts';
-import type { TaskFacts } from './record.ts';
 import { KEEP_FAILURE, type Bounds } from './scripts.ts';
 import type { SecretNames } from './secret-names.ts';
 
-export interface FailureFacts extends TaskFacts {
-  readonly name: string;
-  readonly queue: string;
-  readonly worker: string;
-  /** The reason why the task's message was not stored. Absent if the message was stored. */
-  readonly withoutMessage?: 'dead-letter' | 'job' | 'too-large';
-}
+export type { FailureFacts };
 
 export interface Failure extends FailureFacts {
   readonly id: string;
@@ -61,13 +55,16 @@ export function storeFailure(
   );
 }
 
-/** Reads the stored failures. Their details are cached, so each refresh fetches only the new failures. */
+/** Reads the stored failures, except corrupt ones. Details are cached, so each refresh fetches only new failures. */
 export class Failures {
   readonly #redis: RedisPort;
   readonly #keys: HistoryKeys;
   readonly #secretNames: SecretNames;
   readonly #onlyId: string | undefined;
   #known: ReadonlyMap<string, Failure> = new Map();
+  /** The index as of the last refresh: ids and failure times in turn, oldest first. */
+  #index: readonly string[] = [];
+  #revision = 0;
 
   /** @param onlyId - if given, `all` has only the failure of this task */
   constructor(redis: RedisPort, keys: HistoryKeys, secretNames: SecretNames, onlyId?: string) {
@@ -82,9 +79,16 @@ export class Failures {
     return this.#known;
   }
 
+  /** Increases whenever `all` may have changed. */
+  get revision(): number {
+    return this.#revision;
+  }
+
   async refresh(maxAgeSeconds: number): Promise<void> {
     const { failed } = this.#keys;
-    const index = await this.#readIndex(Date.now() - maxAgeSeconds * 1000);
+    const sinceMs = Date.now() - maxAgeSeconds * 1000;
+    if (this.#onlyId === undefined && (await this.#isCurrent(sinceMs))) return;
+    const index = await this.#readIndex(sinceMs);
     const known = new Map<string, Failure>();
     const fresh: { id: string; failedAtMs: number }[] = [];
     for (let at = 0; at < index.length; at += 2) {
@@ -100,14 +104,26 @@ export class Failures {
         | null
       )[];
       for (const [position, entry] of page.entries()) {
-        const text = texts[position];
-        if (typeof text !== 'string') continue;
-        const failure = { ...(JSON.parse(text) as FailureFacts), ...entry };
+        const facts = parseFailureFacts(texts[position]);
+        if (facts === null) continue;
+        const failure = { ...facts, ...entry };
         maskFacts(failure, this.#secretNames);
         known.set(entry.id, failure);
       }
     }
-    this.#known = known;
+    [this.#known, this.#index] = [known, index];
+    this.#revision += 1;
+  }
+
+  /** A new failure changes the end of the index, and any other change lowers the count. */
+  async #isCurrent(sinceMs: number): Promise<boolean> {
+    const [key, index] = [this.#keys.failedIndex, this.#index];
+    if (index.length === 0) return (await this.#redis.command('ZCOUNT', key, sinceMs, '+inf')) === 0;
+    const [count, end] = (await this.#redis.transaction([
+      ['ZCOUNT', key, sinceMs, '+inf'],
+      ['ZRANGEBYSCORE', key, index.at(-1) as string, '+inf', 'WITHSCORES'],
+    ])) as [number, string[]];
+    return 2 * count === index.length && end.length > 0 && end.every((each, i) => each === index.at(i - end.length));
   }
 
   /** Returns ids and failure times in turn. */
@@ -119,13 +135,14 @@ export class Failures {
     return time !== null && Number(time) >= sinceMs ? [id, time] : [];
   }
 
-  /** Reads one failure and its message from Redis, bypassing the cache. Returns null if the failure is not stored. */
+  /** Reads one failure and its message from Redis, bypassing the cache. Returns null if it is missing or corrupt. */
   async read(id: string): Promise<{ failure: Failure; message: string | null } | null> {
-    const [time, [facts, message]] = (await this.#redis.transaction([
+    const [time, [text, message]] = (await this.#redis.transaction([
       ['ZSCORE', this.#keys.failedIndex, id],
       ['HMGET', this.#keys.failed, `f:${id}`, `m:${id}`],
     ])) as [string | null, [string | null, string | null]];
+    const facts = parseFailureFacts(text);
     if (time === null || facts === null) return null;
-    return { failure: { ...(JSON.parse(facts) as FailureFacts), id, failedAtMs: Number(time) }, message };
+    return { failure: { ...facts, id, failedAtMs: Number(time) }, message };
   }
 }

@@ -35,10 +35,16 @@ export class Findings {
   /** By task id, ordered by the time of the latest finding. */
   readonly #byTask = new Map<string, readonly Finding[]>();
   #lastEntry: string | null = null;
+  #revision = 0;
 
   constructor(redis: RedisPort, keys: HistoryKeys) {
     this.#redis = redis;
     this.#key = keys.findings;
+  }
+
+  /** Increases with each new finding. */
+  get revision(): number {
+    return this.#revision;
   }
 
   /** Returns the findings that are newer than the task's events, oldest first. */
@@ -54,6 +60,7 @@ export class Findings {
     const earlier = known.filter(({ basis }) => basis === finding.basis);
     const last = earlier.at(-1);
     if (last?.state === finding.state && last.note === finding.note && finding.note !== null) return;
+    this.#revision += 1;
     this.#byTask.delete(finding.id);
     this.#byTask.set(finding.id, [...earlier, finding].slice(-MAX_PER_TASK));
   }

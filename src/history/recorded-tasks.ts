@@ -21,6 +21,7 @@ export class RecordedTasks {
   readonly #failed: Tasks = new Map();
   #gaps: readonly Gap[] = [];
   #sinceMs: number | null = null;
+  #revision = 0;
 
   /** @param aboutId - if given, the view has only the events that name this id */
   constructor(redis: RedisPort, keys: HistoryKeys, secretNames: SecretNames, aboutId?: string) {
@@ -41,6 +42,11 @@ export class RecordedTasks {
   /** Time of the oldest copy of a failure in Unix milliseconds, or null if there is none. */
   get failuresSinceMs(): number | null {
     return this.#failed.values().next().value?.record.atMs ?? null;
+  }
+
+  /** Increases whenever the tasks change. */
+  get revision(): number {
+    return this.#revision;
   }
 
   get hasEvents(): boolean {
@@ -77,8 +83,7 @@ export class RecordedTasks {
   async refresh(): Promise<void> {
     const [sinceMs, failuresSinceMs] = await Promise.all([this.#events.oldestMs(), this.#failures.oldestMs()]);
     this.#sinceMs = sinceMs;
-    forgetBefore(this.#tasks, sinceMs);
-    forgetBefore(this.#failed, failuresSinceMs);
+    this.#revision += forgetBefore(this.#tasks, sinceMs) + forgetBefore(this.#failed, failuresSinceMs);
     // Drop the gaps (periods without recording) that ended before the oldest remaining stream entry. Allow 10 s of
     // slack: a gap is written shortly after it ends, so it is slightly older than the entry that contains it.
     this.#gaps = this.#gaps.filter(({ toMs }) => sinceMs !== null && toMs >= sinceMs - 10_000);
@@ -87,6 +92,7 @@ export class RecordedTasks {
   }
 
   #addEvents(batch: Batch, entryMs: number): void {
+    this.#revision += 1;
     const isMasked = this.#isMasked(batch);
     for (const change of batch.changes) {
       const [id, , , , facts] = change;
@@ -101,6 +107,7 @@ export class RecordedTasks {
   }
 
   #addFailures({ failed = [], resolved = [] }: Batch, entryMs: number): void {
+    this.#revision += 1;
     for (const id of resolved) this.#failed.delete(id);
     for (const record of failed) {
       for (const texts of [record, ...record.steps]) maskFacts(texts, this.#secretNames);
@@ -119,10 +126,13 @@ export class RecordedTasks {
 /**
  * Drops the tasks that were trimmed from a stream, so that the stream's limits also bound memory use.
  * @param sinceMs - time of the oldest stream entry, or null if the stream is empty
+ * @returns the number of tasks dropped
  */
-function forgetBefore(tasks: Tasks, sinceMs: number | null): void {
+function forgetBefore(tasks: Tasks, sinceMs: number | null): number {
+  const { size } = tasks;
   for (const [id, { entryMs }] of tasks) {
     if (sinceMs !== null && entryMs >= sinceMs) break;
     tasks.delete(id);
   }
+  return size - tasks.size;
 }

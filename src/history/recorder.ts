@@ -40,6 +40,8 @@ export interface RecorderPorts {
    * Creates the event receiver. `onListening` is called each time the subscription starts, including after a reconnect.
    */
   readonly receiver: (onEvent: (event: ReceivedEvent) => void, onListening: () => void) => EventReceiver;
+  /** Gets the events too, so that it need not decode them again. `setFed` tells it when a subscription starts and ends. */
+  readonly observer?: { observe(event: ReceivedEvent): void; setFed(isFed: boolean): void };
 }
 
 /** The state of one period in which this process holds the lease. */
@@ -114,7 +116,7 @@ export class Recorder {
    * are still unwritten then are lost, and the history shows that period as a gap.
    */
   async #record(token: string, recordedUntil: number): Promise<void> {
-    const { redis, keys, receiver: open } = this.#ports;
+    const { redis, keys, receiver: open, observer } = this.#ports;
     const maxBytes = await this.#maxBytesOnThisServer();
     const ended = new AbortController();
     [this.#pending, this.#gaps, this.#droppingSince] = [[], [], null];
@@ -128,10 +130,12 @@ export class Recorder {
       (event) => {
         lastEventAt = Date.now();
         this.#onEvent(event);
+        observer?.observe(event);
       },
       () => {
         if (listenedUntil > 0) this.#gaps.push({ fromMs: listenedUntil, toMs: Date.now(), reason });
         [listenedUntil, reason] = [Date.now(), 'disconnected'];
+        if (!ended.signal.aborted) observer?.setFed(true);
       },
     );
     // Unsubscribe from events as soon as the recorder is stopped, instead of relying on the `finally` below. If Redis
@@ -168,6 +172,7 @@ export class Recorder {
       }
     } finally {
       ended.abort();
+      observer?.setFed(false);
       this.#stopping.signal.removeEventListener('abort', stopListening);
       await receiver.stop();
     }

@@ -11,6 +11,7 @@ import { periodic } from '../util/async/periodic.ts';
 import { withTimeout } from '../util/async/with-timeout.ts';
 import { Watcher } from './watching/watcher.ts';
 import { BoundQueues } from './api/bound-queues.ts';
+import type { EventSenders } from './api/event-senders.ts';
 
 const REFRESH_SECONDS = 5;
 const STOP_MS = 2000;
@@ -18,7 +19,7 @@ const STOP_MS = 2000;
 const SCAN_CACHE_FACTOR = 500;
 
 /** Starts recording task events. Returns a function that stops the recording. */
-export function startRecording(app: Celeriac): () => Promise<void> {
+export function startRecording(app: Celeriac, eventSenders: EventSenders): () => Promise<void> {
   const { config, logger } = app;
   const places = brokerSettings(config, 'write');
   const recorder = new Recorder({
@@ -42,6 +43,7 @@ export function startRecording(app: Celeriac): () => Promise<void> {
     logger,
     receiver: (onEvent, onListening) =>
       app.events.receiver({ '*': onEvent }, { routingKey: 'task.#', wakeup: false, onListening }),
+    observer: eventSenders,
   });
   recorder.start();
 

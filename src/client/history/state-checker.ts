@@ -11,6 +11,8 @@ import { Survey, type Surveyed } from '../operations/survey.ts';
 
 export interface CheckerPorts {
   readonly operations: OperationsPorts;
+  /** The history's tasks as of its last refresh. `revision` changes whenever they do. */
+  readonly tasks: Iterable<TaskRecord> & { readonly revision: number };
   /** Returns the basis of a finding for the task's present events, or null if it has none. */
   readonly basisOf: (taskId: string) => string | null;
   readonly onFindings: (findings: readonly Finding[]) => Promise<void>;
@@ -36,17 +38,17 @@ export class StateChecker {
   readonly #others: Lane = { maxTasks: 5000, maxMessages: 20_000, notBefore: 0 };
   /** Time of the last check, by task id. */
   #checkedAt = new Map<string, number>();
+  #checkable: { readonly revision: number; readonly tasks: readonly TaskRecord[] } | undefined;
 
   constructor(ports: CheckerPorts) {
     this.#ports = ports;
   }
 
   /** Checks the tasks that are due. Each is checked less often the longer it has been quiet. */
-  async checkDue(tasks: Iterable<TaskRecord>): Promise<void> {
+  async checkDue(): Promise<void> {
     const now = Date.now();
     const [running, others, checkedAt] = [[] as string[], [] as string[], new Map<string, number>()];
-    for (const task of tasks) {
-      if (!isCheckable(task)) continue;
+    for (const task of this.#checkableTasks()) {
       const last = this.#checkedAt.get(task.id);
       if (last !== undefined) checkedAt.set(task.id, last);
       if (!isDue(task, last, now, maxPauseOf(task))) continue;
@@ -66,6 +68,16 @@ export class StateChecker {
   /** Makes tasks due at once, because their worker has left or returned. */
   expedite(ids: Iterable<string>): void {
     for (const id of ids) this.#checkedAt.set(id, 0);
+  }
+
+  /** Most tasks have ended, so the history is searched for the others only after it has changed. */
+  #checkableTasks(): readonly TaskRecord[] {
+    const { tasks: all } = this.#ports;
+    if (this.#checkable?.revision === all.revision) return this.#checkable.tasks;
+    const tasks: TaskRecord[] = [];
+    for (const task of all) if (isCheckable(task)) tasks.push(task);
+    this.#checkable = { revision: all.revision, tasks };
+    return tasks;
   }
 
   async #checkIn(lane: Lane, due: string[]): Promise<void> {

@@ -6,6 +6,7 @@ import type { TaskRecord } from '../../history/record.ts';
 import type { RecordedTasks } from '../../history/recorded-tasks.ts';
 import { Roster } from '../../history/roster.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
+import { withTimeout } from '../../util/async/with-timeout.ts';
 import type { Past } from '../operations/past.ts';
 import type { OperationsPorts } from '../operations/ports.ts';
 import { taskInRoster } from './departed-workers.ts';
@@ -24,12 +25,17 @@ export interface WatchPorts extends CheckerPorts {
   readonly keys: HistoryKeys;
 }
 
+/** Maximum time that a reader of the history waits for a check. */
+const MAX_CHECK_SECONDS = 10;
+
 export class TaskStates {
   readonly roster: Roster;
   readonly #ports: () => HistoryPorts;
   readonly #readers: Readers;
   readonly #findings: Findings;
   #checker: Promise<StateChecker> | undefined;
+  /** Number of readers that wait for a check. */
+  #waiting = 0;
   /** Set in a manager. Other processes only read, and keep their findings to themselves. */
   #watching: AbortSignal | undefined;
 
@@ -43,6 +49,11 @@ export class TaskStates {
   /** Reads the new findings. Call it after the events have been read. */
   refresh(): Promise<void> {
     return this.#findings.refresh((id) => this.#readers.recorded.get(id) !== undefined);
+  }
+
+  /** Increases whenever a task changes. */
+  get revision(): number {
+    return this.#readers.recorded.revision + this.#readers.failures.revision + this.#findings.revision;
   }
 
   get(id: string): TaskRecord | undefined {
@@ -75,7 +86,7 @@ export class TaskStates {
   async checkAll(): Promise<void> {
     const { redis, keys, recorded } = this.#readers;
     if (this.#isWatching() || recorded.sinceMs === null || (await redis.command('EXISTS', keys.watcher)) === 1) return;
-    await this.#check((checker) => checker.checkDue(this));
+    await this.#check((checker) => checker.checkDue());
   }
 
   async checkOne(id: string): Promise<void> {
@@ -109,20 +120,34 @@ export class TaskStates {
   /** Makes this process one that stores its findings for all readers, until the signal aborts. */
   watchPorts(signal: AbortSignal): WatchPorts {
     this.#watching = signal;
-    return { ...this.#checkerPorts(untilAborted(this.#ports().operations(), signal)), keys: this.#readers.keys };
+    const operations = withGuard(this.#ports().operations(), () => signal.throwIfAborted());
+    return { ...this.#checkerPorts(operations), keys: this.#readers.keys };
   }
 
-  /** The history stays readable if another source is not, such as the result backend. */
+  /** The history stays readable if another source fails or is slow, such as the result backend. */
   async #check(run: (checker: StateChecker) => Promise<void>): Promise<void> {
+    const throwIfAbandoned = (): void => {
+      if (this.#waiting === 0) throw new Error('nobody waits for this check');
+    };
     this.#checker ??= import('../operations/on-demand.ts').then(
-      ({ StateChecker }) => new StateChecker(this.#checkerPorts(this.#ports().operations())),
+      ({ StateChecker }) =>
+        new StateChecker(this.#checkerPorts(withGuard(this.#ports().operations(), throwIfAbandoned))),
     );
-    await this.#checker.then(run).catch((error: unknown) => this.#warn(error));
+    let problem: unknown = `checking them took more than ${MAX_CHECK_SECONDS} seconds`;
+    this.#waiting += 1;
+    const checking = this.#checker.then(run).then(
+      () => (problem = null),
+      (error: unknown) => (problem = error),
+    );
+    await withTimeout(MAX_CHECK_SECONDS * 1000, checking);
+    this.#waiting -= 1;
+    if (problem !== null) this.#warn(problem);
   }
 
   #checkerPorts(operations: OperationsPorts): CheckerPorts {
     return {
       operations,
+      tasks: this,
       basisOf: (id) => this.#basisOf(id),
       onFindings: async (findings) => {
         for (const finding of findings) this.#findings.remember(finding);
@@ -156,11 +181,11 @@ export class TaskStates {
 }
 
 /** These ports open connections on demand, which work that is still in progress must not do once the app has closed. */
-function untilAborted(ports: OperationsPorts, signal: AbortSignal): OperationsPorts {
+function withGuard(ports: OperationsPorts, throwIfEnded: () => void): OperationsPorts {
   const guarded =
     <Args extends unknown[], Result>(call: (...args: Args) => Promise<Result>) =>
     async (...args: Args): Promise<Result> => {
-      signal.throwIfAborted();
+      throwIfEnded();
       return call(...args);
     };
   return { ...ports, past: guarded(ports.past), backend: guarded(ports.backend), broadcast: guarded(ports.broadcast) };

@@ -160,9 +160,9 @@ function createLifecycle({ manager, hasJobs, system, eventSenders, sockets, stre
   return {
     async start() {
       if (hasJobs) await manager.start();
-      system.workers.start();
+      system.workers.start((event) => eventSenders.observe(event));
       eventSenders.start();
-      stopRecording = startRecording(manager.app);
+      stopRecording = startRecording(manager.app, eventSenders);
     },
     closeStreams() {
       sockets.close();

@@ -20,7 +20,7 @@ interface Observation {
 const TASK_EVENTS = ['task-received', 'task-started', 'task-succeeded', 'task-failed', 'task-retried'];
 /** How much earlier or later than the count of its task an event may arrive. */
 const SLACK_MS = 1500;
-/** Decoding every event is costly. So after a window with many events, the subscription pauses. */
+/** Decoding every event is costly. So after a window with many events, this class's own subscription pauses. */
 const WINDOW_MS = 10_000;
 const BUSY_EVENTS = 5000;
 const PAUSE_MS = 60_000;
@@ -35,6 +35,10 @@ export class EventSenders {
   readonly #stopping = new AbortController();
   readonly #byNode = new Map<string, Observation>();
   #isListening = false;
+  /** True while this process's recorder passes on the task events that it has decoded. */
+  #isFed = false;
+  /** Aborts to end this class's own subscription, or its pause. */
+  #period = new AbortController();
 
   constructor(app: Celeriac, keepsOn: boolean) {
     this.#app = app;
@@ -45,16 +49,30 @@ export class EventSenders {
     const { control, logger } = this.#app;
     const { signal } = this.#stopping;
     const log = (error: unknown): void => logger.debug(`Cannot watch or enable task events: ${String(error)}`);
-    const repeat = async (seconds: number, step: () => Promise<unknown>): Promise<void> => {
-      await step().catch(log);
-      await periodic(seconds, signal, step, log);
-    };
-    void repeat(PAUSE_MS / 1000, () => this.#listen());
-    if (this.keepsOn) void repeat(KEEP_ON_SECONDS, () => control.enableEvents());
+    void this.#listenUnlessFed(log);
+    const enable = (): Promise<unknown> => control.enableEvents().catch(log);
+    if (this.keepsOn) void enable().then(() => periodic(KEEP_ON_SECONDS, signal, enable, log));
   }
 
   stop(): void {
     this.#stopping.abort();
+    this.#period.abort();
+  }
+
+  /** Tells that the recorder's subscription has started, also after a reconnect, or that it has ended. */
+  setFed(isFed: boolean): void {
+    if (!isFed && !this.#isFed) return;
+    this.#isFed = isFed;
+    this.#setListening(isFed);
+    this.#period.abort();
+  }
+
+  /** Records an event of a task or a worker. */
+  observe({ type, hostname, processed }: ReceivedEvent): void {
+    if (TASK_EVENTS.includes(type)) this.heard(hostname);
+    // A worker that starts under a known name may have other options.
+    if (type === 'worker-online' || type === 'worker-offline') this.#byNode.delete(hostname);
+    if (type === 'worker-online' || type === 'worker-heartbeat') this.counted(hostname, processed);
   }
 
   /** Returns whether a worker sends task events, or null if it has run no task while this manager listened. */
@@ -82,23 +100,26 @@ export class EventSenders {
     observation.count = { accepted, at: now };
   }
 
-  /** Listens until the manager stops or the events are too many. */
-  async #listen(): Promise<void> {
-    const { signal } = this.#stopping;
+  /** Only one manager records. The others need a subscription of their own. */
+  async #listenUnlessFed(log: (error: unknown) => void): Promise<void> {
+    while (!this.#stopping.signal.aborted) {
+      const { signal } = (this.#period = new AbortController());
+      if (!this.#isFed) await this.#listen(signal).catch((error: unknown) => signal.aborted || log(error));
+      await sleep(PAUSE_MS, signal);
+    }
+  }
+
+  /** Listens until the signal aborts or the events are too many. */
+  async #listen(signal: AbortSignal): Promise<void> {
     let events = 0;
-    const onEvent = ({ type, hostname, processed }: ReceivedEvent): void => {
+    const onEvent = (event: ReceivedEvent): void => {
       events += 1;
-      if (TASK_EVENTS.includes(type)) this.heard(hostname);
-      // A worker that starts under a known name may have other options.
-      if (type === 'worker-online' || type === 'worker-offline') this.#byNode.delete(hostname);
-      if (type === 'worker-online' || type === 'worker-heartbeat') this.counted(hostname, processed);
+      this.observe(event);
     };
     const onListening = (): void => {
-      // Events may have been missed, so earlier counts prove nothing.
-      for (const observation of this.#byNode.values()) observation.count = null;
-      this.#isListening = true;
+      if (!signal.aborted) this.#setListening(true);
     };
-    const receiver = this.#app.events.receiver({ '*': onEvent }, { wakeup: false, onListening });
+    const receiver = this.#app.events.receiver({ '*': onEvent }, { routingKey: 'task.#', wakeup: false, onListening });
     const stop = (): void => void receiver.stop();
     signal.addEventListener('abort', stop);
     try {
@@ -108,10 +129,16 @@ export class EventSenders {
         await sleep(WINDOW_MS, signal);
       } while (events < BUSY_EVENTS && !signal.aborted);
     } finally {
-      this.#isListening = false;
+      this.#isListening = this.#isFed;
       signal.removeEventListener('abort', stop);
       await receiver.stop();
     }
+  }
+
+  #setListening(isListening: boolean): void {
+    // Events may have been missed, so earlier counts prove nothing.
+    for (const observation of this.#byNode.values()) observation.count = null;
+    this.#isListening = isListening;
   }
 
   #of(node: string): Observation {

@@ -6,7 +6,7 @@
 import { backlogOwner } from '../../broker/base/keys.ts';
 import { brokerSettings } from '../../broker/base/settings.ts';
 import type { Celeriac } from '../../client/app.ts';
-import type { EventReceiver } from '../../events/receiver.ts';
+import type { EventHandler, EventReceiver } from '../../events/receiver.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import { nearestName } from '../../util/values/nearest.ts';
@@ -52,29 +52,21 @@ export class Workers {
     this.#refresh = coalesce(() => this.#inspect());
   }
 
-  /** Listens for worker heartbeats until `stop` is called. */
-  start(): void {
-    const onHeartbeat = ({
-      hostname,
-      local_received: at,
-    }: {
-      readonly hostname: string;
-      readonly local_received: number;
-    }) => void this.#lastHeartbeat.set(hostname, at);
-    const onOnline = (event: Parameters<typeof onHeartbeat>[0]) => {
-      // A worker that has restarted under the same name may run new code. Forget its cached tasks and queues, so that
-      // they are fetched again.
-      this.#infoByNode.delete(event.hostname);
-      onHeartbeat(event);
+  /**
+   * Listens for worker heartbeats until `stop` is called.
+   * @param observe - also receives each event
+   */
+  start(observe: EventHandler): void {
+    const onEvent: EventHandler = (event) => {
+      const { type, hostname, local_received: at } = event;
+      // A worker that restarts under the same name may run new code. Forget its cached tasks and queues, so that they
+      // are fetched again.
+      if (type === 'worker-online' || type === 'worker-offline') this.#infoByNode.delete(hostname);
+      if (type === 'worker-online' || type === 'worker-heartbeat') this.#lastHeartbeat.set(hostname, at);
+      if (type === 'worker-offline') this.#lastHeartbeat.delete(hostname);
+      observe(event);
     };
-    const onOffline = ({ hostname }: { readonly hostname: string }) => {
-      this.#infoByNode.delete(hostname);
-      this.#lastHeartbeat.delete(hostname);
-    };
-    this.#receiver = this.#app.events.receiver(
-      { 'worker-online': onOnline, 'worker-heartbeat': onHeartbeat, 'worker-offline': onOffline },
-      { routingKey: 'worker.#' },
-    );
+    this.#receiver = this.#app.events.receiver({ '*': onEvent }, { routingKey: 'worker.#' });
     this.#receiver.start().catch((error: unknown) => {
       // If `stop` is called while the subscription is still being set up, the setup fails. That is expected, so log the
       // error only outside a shutdown.

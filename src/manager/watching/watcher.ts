@@ -141,7 +141,7 @@ export class Watcher {
       if (process.tasks === null) this.#checker.expedite(tasks.map(({ id }) => id));
       process.tasks = tasks;
     }
-    await this.#checker.checkDue(past.tasks());
+    await this.#checker.checkDue();
   }
 
   async #identify(names: readonly string[]): Promise<Identity[]> {
