@@ -302,7 +302,7 @@ const reach = (state: string, ids: readonly string[]): Promise<void> =>
     await operator.row('Workers', /python@plain.*unknown/su).waitFor();
     await inPython(`send('mails.send', 'python', 'ann@example.com')`);
     await operator.row('Workers', /python@plain.*sends no events/su).waitFor();
-    await operator.act('Turn on events: python@plain', /python@plain/u);
+    await operator.act('Turn on events: python@plain', '1 worker turned task events on');
     await operator.row('Workers', 'sends no events').waitFor({ state: 'hidden' });
     await operator.act('Resize: python@plain', /python@plain/u, async (dialog) => {
       expect(await dialog.getByLabel('Pool size').inputValue()).toBe('1');
