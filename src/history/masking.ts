@@ -4,6 +4,15 @@
 import { cutText } from '../util/values/cut-text.ts';
 import type { TaskFacts } from './record.ts';
 import { isSecretKey, isSecretLabel, type SecretNames } from './secret-names.ts';
+import {
+  closingQuotes,
+  endOfBare,
+  endOfElement,
+  endOfEncoded,
+  endOfHeader,
+  endOfLiteral,
+  type ValueContext,
+} from './value-ends.ts';
 
 const STARS = '********';
 const TEXTS = ['args', 'kwargs', 'result', 'exception', 'traceback'] as const;
@@ -15,7 +24,7 @@ interface Notation {
   /** A text without any of these strings cannot match, which is much faster to test than the pattern. */
   readonly signs: readonly string[];
   readonly isSecret: (name: string, secretNames: SecretNames) => boolean;
-  readonly endOf: (text: string, start: number) => number;
+  readonly endOf: (text: string, start: number, value: ValueContext) => number;
   readonly mask: string;
 }
 
@@ -26,8 +35,8 @@ const NOTATIONS: readonly Notation[] = [
     pattern: anyOf(
       // A quoted key of a dict, of JSON inside a string, or of a Map: `'token': ...`, `'token' => ...`.
       /['"]([\p{L}\w.-][\p{L}\w. -]{0,99})\\{0,2}['"](?:: ?| => )/u,
-      // A keyword argument or a dataclass field: `token=...`.
-      /(?<![\w.-])([\w.-]{1,100})=/u,
+      // A keyword argument or a dataclass field: `token='...'`, `token=Token(...)`.
+      /(?<![\w.-])([\w.-]{1,100})=(?=b?\\{0,2}['"`]|[\w.]{0,100}[([{])/u,
       // An unquoted key followed by a string, list or object. Does not match `KeyError: 'a'` or `bad token: expired`.
       /(?<![\w.-])([\w.-]{1,100})(?<!Error|Exception|Warning): ?(?=\\?['"`[{])/u,
       // An unquoted key followed by any value, inside an object as Node.js prints it: `{ token: 123 }`.
@@ -35,7 +44,7 @@ const NOTATIONS: readonly Notation[] = [
     ),
     signs: [':', '='],
     isSecret: isSecretKey,
-    endOf: endOfValue,
+    endOf: endOfLiteral,
     mask: `'${STARS}'`,
   },
   {
@@ -47,7 +56,7 @@ const NOTATIONS: readonly Notation[] = [
     ),
     signs: ["',", '",'],
     isSecret: isSecretLabel,
-    endOf: endOfValue,
+    endOf: endOfLiteral,
     mask: `'${STARS}'`,
   },
   {
@@ -63,15 +72,39 @@ const NOTATIONS: readonly Notation[] = [
     endOf: endOfHeader,
     mask: STARS,
   },
+  {
+    // An unquoted value, as in a query or a connection string: `?token=abc&page=2`, `host=db password=abc`.
+    pattern: /(?<![\w.-])([\w.-]{1,100})=(?!b?\\{0,2}['"`]|[\w.]{0,100}[([{])/gu,
+    signs: ['='],
+    isSecret: isSecretKey,
+    endOf: endOfBare,
+    mask: STARS,
+  },
+  {
+    // A parameter of a URL that is itself a parameter: `?next=%2Fa%3Ftoken%3Dabc`.
+    pattern: /(?<=^|[^\w.%-]|%(?:25|(?!25))[\dA-Fa-f]{2})([\w.-]{1,100})%(?:25)?3[Dd]/gu,
+    signs: ['%'],
+    isSecret: isSecretKey,
+    endOf: endOfEncoded,
+    mask: STARS,
+  },
+  {
+    // An XML element: `<password>abc</password>`, `<wsse:Password Type="text">abc</wsse:Password>`.
+    pattern: /<([\w.:-]{1,100})(?: [\w:-]{1,100}=[^<>]{0,300})?(?<!\/)>/gu,
+    signs: ['<'],
+    isSecret: isSecretLabel,
+    endOf: endOfElement,
+    mask: STARS,
+  },
 ];
 
-const URL_PASSWORD = /(:\/\/[^\s:/@'"]*:)[^\s/'"]+@/gu;
+/** A password can contain an unencoded `/`, unless it then reads as a port and a path: `https://host:8080/@ann`. */
+const URL_PASSWORD =
+  /(:\/\/[^\s:/@'"[]*:)(?:[^\s/'"]+|(?!\d{1,5}[/?#,;])[^\s/@'"]{0,256}\/[^\s@'"]{0,256}(?:@[^\s/'"]{0,256})?)@/gu;
 /** Secrets that are recognized without a name: a bearer token, and a JSON Web Token. */
 const TOKEN = /(?<=\bBearer )[\w.~+/=-]{16,}|\beyJ[\w-]{8,}\.eyJ[\w.-]*/gu;
-/** The value of a header. It can contain quotes after `=`, as in `Digest username="a", response="b"`. */
-const HEADER_VALUE = /(?:=\\?"[^"\n]*"?|\\[^nr]|[^'"\\\n\r])*/uy;
-/** A string of JSON that is itself inside a string, so that its quotes are escaped. */
-const ESCAPED_STRING = /(\\{1,2})".*?(?<!\\)\1"/uy;
+/** How often a text is scanned for nested values. Beyond that, all the rest is masked, which keeps the time linear. */
+const MAX_SCANS = 8;
 
 /**
  * Truncates a string to `maxLength` characters, and masks passwords in URLs, tokens, and values whose names look like
@@ -88,9 +121,7 @@ export function maskedText(input: string, maxLength: number, secretNames: Secret
   let done = 0;
   for (const { start, end, mask } of findSecrets(text, secretNames)) {
     if (start > done) masked += text.slice(done, start) + mask;
-    // `done` is the index up to which the text has been copied or masked, so moving it backward would reveal masked
-    // text. That could happen for a name inside a string (in a URL query, for example): `endOfValue` then takes the
-    // closing quote for an opening one, and can stop in the middle of another secret.
+    // A value can lie inside an earlier one. Moving `done` backward would then reveal the rest of the earlier value.
     done = Math.max(done, end);
   }
   masked += text.slice(done);
@@ -108,40 +139,22 @@ export function maskFacts(facts: Pick<TaskFacts, (typeof TEXTS)[number]>, secret
 /** Returns the positions of the values with secret names, ordered by their start. They can overlap. */
 function findSecrets(text: string, secretNames: SecretNames): { start: number; end: number; mask: string }[] {
   const found = [];
+  let closing: Uint32Array | undefined;
+  let budget = MAX_SCANS * text.length;
   for (const { pattern, signs, isSecret, endOf, mask } of NOTATIONS) {
     if (!signs.some((sign) => text.includes(sign))) continue;
     pattern.lastIndex = 0;
     for (let match = pattern.exec(text); match !== null; match = pattern.exec(text)) {
       const name = match[1] ?? match[2] ?? match[3] ?? match[4] ?? '';
+      if (!isSecret(name, secretNames)) continue;
       const start = pattern.lastIndex;
-      if (isSecret(name, secretNames)) found.push({ start, end: endOf(text, start), mask });
+      closing ??= closingQuotes(text);
+      const limit = closing[start] || text.length;
+      const isInString = limit < text.length;
+      const end = budget < 0 ? text.length : endOf(text.slice(0, limit), start, { name, isInString });
+      budget -= end - start;
+      if (end > start) found.push({ start, end, mask });
     }
   }
   return found.sort((a, b) => a.start - b.start);
-}
-
-function endOfHeader(text: string, start: number): number {
-  HEADER_VALUE.lastIndex = start;
-  return start + (HEADER_VALUE.exec(text)?.[0].length ?? 0);
-}
-
-/**
- * Returns the index at which the value at `start` ends: the next comma, line break or closing bracket of its container,
- * or the end of a truncated string.
- */
-function endOfValue(text: string, start: number): number {
-  let depth = 0;
-  let quote: string | null = null;
-  ESCAPED_STRING.lastIndex = start;
-  for (let at = start + (ESCAPED_STRING.exec(text)?.[0].length ?? 0); at < text.length; at += 1) {
-    const character = text.charAt(at);
-    if (quote !== null) {
-      if (character === '\\') at += 1;
-      else if (character === quote) quote = null;
-    } else if ('\'"`'.includes(character)) quote = character;
-    else if ('([{'.includes(character)) depth += 1;
-    else if (depth === 0 && ',)]}\n'.includes(character)) return at;
-    else if (')]}'.includes(character)) depth -= 1;
-  }
-  return text.length;
 }
