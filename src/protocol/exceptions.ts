@@ -214,3 +214,8 @@ export function pyStr(args: readonly unknown[]): string {
   if (args.length === 1) return typeof only === 'string' ? only : pyRepr(only);
   return pyRepr(new Tuple(args));
 }
+
+/** Returns the id of the part that a `ChordError` blames, or null for any other error. */
+export function failedPartOf(repr: string): string | null {
+  return /^ChordError\(['"]Dependency (\S+) raised /u.exec(repr)?.[1] ?? null;
+}

@@ -20,11 +20,12 @@ import { FAILURE, PENDING } from '../../protocol/states.ts';
 import { readTaskBody, type TaskBody } from '../../protocol/task-message.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
-import { storedResult, type HistoryPorts } from './ports.ts';
+import { whyNeverRan, type NeverRanPorts } from './never-ran.ts';
+import { storedResult } from './ports.ts';
 import { isChanged, replaceArguments, reprsOf, withOverrides, type ArgumentChanges } from './rerun-arguments.ts';
 import type { SourceQueues } from './source-queues.ts';
 
-export interface RerunPorts extends HistoryPorts {
+export interface RerunPorts extends NeverRanPorts {
   readonly historyKeys: HistoryKeys;
   readonly failures: Failures;
   readonly sourceQueues: SourceQueues;
@@ -132,6 +133,8 @@ async function fromResult(
   const hasFailed =
     stored?.status === FAILURE || (await ports.redis.command('EXISTS', ports.historyKeys.unsentRerun(taskId))) === 1;
   if (!hasFailed && failure === undefined) refuse(taskId, 'no failure of it is stored');
+  const neverRan = stored === null || failure !== undefined ? null : await whyNeverRan(ports, stored);
+  if (neverRan !== null) refuse(taskId, neverRan);
   const { name, args, kwargs, queue: routingKey } = stored?.extra ?? {};
   const taskName = textOrNull(name);
   if (taskName === null || !Array.isArray(args) || !isObjectNotArray(kwargs)) {

@@ -11,6 +11,7 @@ import type { Found } from '../../broker/places/place.ts';
 import { Places } from '../../broker/places/places.ts';
 import type { SearchOptions } from '../../broker/places/search.ts';
 import { DecodeError } from '../../errors.ts';
+import { failedPartOf } from '../../protocol/exceptions.ts';
 import { followersOf, type Follower } from '../../protocol/followers.ts';
 import { idString } from '../../protocol/typed-ids.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
@@ -90,8 +91,8 @@ export class WorkflowSearch {
       if (!graph.includes(id, null, groupId)) continue;
       graph.add({ id, name, groupId, after: parentId === null ? [] : [parentId] });
       // The body of a failed chord never had a message. Only its error names a part.
-      const [, partId] = /^ChordError\(['"]Dependency (\S+) raised /u.exec(exception ?? '') ?? [];
-      if (partId === undefined || partId === id) continue;
+      const partId = failedPartOf(exception ?? '');
+      if (partId === null || partId === id) continue;
       const part = this.#stored.get(partId) ?? (await storedStates(this.#ports, [partId])).get(partId);
       graph.add({ id: partId, groupId: part?.groupId ?? null });
       graph.add({ id, after: [partId], bodyOf: part?.groupId ?? null });

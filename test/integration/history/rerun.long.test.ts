@@ -195,3 +195,15 @@ test('a task that was not registered can be rerun at once', async () => {
   expect((await app.history.rerun(id)).taskName).toBe('missing');
   await until('its second failure', async () => (await app.asyncResult(id).state()) === 'FAILURE');
 });
+
+test('a task that never ran is refused, with the task that failed before it', async () => {
+  const { app, charge, echo, outcome } = await shop({ resultExtended: true });
+  await chain(charge.s('x').set({ taskId: 'first' }), echo.s().set({ taskId: 'second' })).applyAsync();
+  await Promise.all(['first', 'second'].map(outcome));
+  await until('the kept failure', async () => (await app.history.list({ search: 'first' })).total === 1);
+  await expect(app.history.rerun('second')).rejects.toThrow(/never ran.*See task first,/u);
+  const body = await chord([charge.s('y').set({ taskId: 'part' }), echo.s('z')], echo.s()).applyAsync();
+  await outcome(body.id);
+  await expect(app.history.rerun(body.id)).rejects.toThrow('part part failed, so it never ran');
+  expect(await app.asyncResult('second').state()).toBe('FAILURE');
+});

@@ -1,0 +1,48 @@
+/**
+ * Recognizes a task that is marked as failed because an earlier task of its chain or chord failed. It was never sent,
+ * and its stored arguments lack the earlier task's result, so it must not be rerun.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import { exceptionRepr, failedPartOf, readWireException } from '../../protocol/exceptions.ts';
+import type { TaskMeta } from '../../protocol/result-meta.ts';
+import { parseIso8601 } from '../../protocol/values/iso8601.ts';
+import { textOrNull } from '../../util/values/text-or-null.ts';
+import { storedResult, type HistoryPorts } from './ports.ts';
+
+export interface NeverRanPorts extends HistoryPorts {
+  /** Returns the ids of the tasks that failed at about this time, the nearest first. */
+  readonly failedAround: (atMs: number) => readonly string[];
+}
+
+const MAX_COMPARED = 20;
+const MAX_NAMED = 3;
+
+/** Returns why the task did not run and which task to look at, or null if its result does not show that. */
+export async function whyNeverRan(ports: NeverRanPorts, stored: TaskMeta): Promise<string | null> {
+  if (hasWorker(stored)) return null;
+  const error = readWireException(stored.result);
+  const part = error === null ? null : failedPartOf(exceptionRepr(error));
+  if (part !== null) return `it waited for a chord whose part ${part} failed, so it never ran. Send the chord again`;
+  // Only an extended result names the worker.
+  if (textOrNull(stored.extra['name']) === null) return null;
+  const reason = "it never ran, because an earlier task of its workflow failed, and it needs that task's result";
+  const ids = await withSameFailure(ports, stored);
+  if (ids.length === 0) return `${reason}. To find that task: celeriac tasks list --state failure`;
+  const named = `${ids.slice(0, MAX_NAMED).join(', ')}${ids.length > MAX_NAMED ? ' and others' : ''}`;
+  return `${reason}. See ${ids.length === 1 ? 'task' : 'tasks'} ${named}, which failed with this error at that time`;
+}
+
+function hasWorker({ extra }: TaskMeta): boolean {
+  return textOrNull(extra['worker']) !== null;
+}
+
+/** The result does not name the task that failed, but it has a copy of that task's error and traceback. */
+async function withSameFailure(ports: NeverRanPorts, { dateDone, result, traceback }: TaskMeta): Promise<string[]> {
+  const doneAtMs = parseIso8601(dateDone ?? '')?.epochMs;
+  const ids = doneAtMs === undefined ? [] : ports.failedAround(doneAtMs).slice(0, MAX_COMPARED);
+  const metas = await Promise.all(ids.map((id) => storedResult(ports, id)));
+  return ids.filter((_, at) => {
+    const meta = metas[at];
+    return meta != null && hasWorker(meta) && meta.traceback === traceback && isDeepStrictEqual(meta.result, result);
+  });
+}
