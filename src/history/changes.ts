@@ -42,6 +42,12 @@ const NAMES = {
   celeriac_chord_body: 'bodyId',
 } as const;
 
+const REVOKE_FLAGS = [
+  ['expired', 'expired'],
+  ['terminated', 'terminated'],
+  ['celeriac_duplicate', 'duplicate'],
+] as const;
+
 /** Returns the time of an event as the history stores it, in Unix milliseconds. */
 export function eventTimeMs({ timestamp, local_received: received }: ReceivedEvent): number {
   return Math.round(Math.max(0, Math.min(timestamp, received + MAX_SKEW_SECONDS)) * 1000);
@@ -75,6 +81,8 @@ export function changeOf(event: ReceivedEvent, hidesArguments: boolean, secretNa
   if (typeof sentAt === 'number' && sentAt > 0 && sentAt < 1e11) facts.sentAtMs = Math.round(sentAt * 1000);
   if (typeof runtime === 'number' && runtime >= 0 && runtime < 1e9) facts.runtime = Math.round(runtime * 1e4) / 1e4;
   if (typeof retries === 'number' && Number.isSafeInteger(retries) && retries > 0) facts.retries = retries;
+  const revokeReason = state === 'REVOKED' ? REVOKE_FLAGS.find(([flag]) => event[flag] === true)?.[1] : undefined;
+  if (revokeReason !== undefined) facts.revokeReason = revokeReason;
   return [...change, facts];
 }
 

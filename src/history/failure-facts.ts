@@ -2,7 +2,7 @@
 import { isObjectNotArray } from '../util/values/objects.ts';
 import type { TaskFacts } from './record.ts';
 
-export interface FailureFacts extends TaskFacts {
+export interface FailureFacts extends Omit<TaskFacts, 'revokeReason'> {
   readonly name: string;
   readonly queue: string;
   readonly worker: string;

@@ -1,4 +1,5 @@
 /** Defines the history's record of a task, and builds that record from events. */
+import { revokeNote } from './revoke-notes.ts';
 import { currentStep, withStep } from './step-order.ts';
 
 export const HISTORY_STATES = [
@@ -63,6 +64,8 @@ export interface TaskFacts {
   groupId?: string;
   /** If the task is a part of a chord, the id of the chord's body. */
   bodyId?: string;
+  /** Why the task is REVOKED, unless it was simply revoked. */
+  revokeReason?: 'expired' | 'terminated' | 'duplicate';
 }
 
 /** The innermost frame of the application in the traceback of a failure. */
@@ -96,7 +99,7 @@ export interface TaskRecord extends TaskFacts {
   readonly steps: TaskStep[];
   /** When the latest event was stored or confirmed, in Unix milliseconds. It does not depend on a worker's clock. */
   recordedAtMs?: number;
-  /** One sentence that explains a state which no event has reported. */
+  /** One sentence that explains a state which no event has reported, or why a task is REVOKED. */
   note?: string;
 }
 
@@ -140,5 +143,17 @@ export function applyChange(known: TaskRecord | undefined, change: Change, recor
     delete record.exception;
     delete record.traceback;
   }
+  if (record.revokeReason !== undefined) explainRevoke(record);
   return record;
+}
+
+function explainRevoke(record: TaskRecord): void {
+  const note = record.state === 'REVOKED' ? revokeNote(record.revokeReason) : null;
+  if (note !== null) {
+    record.note = note;
+    return;
+  }
+  // These belong to an earlier call with the same id.
+  delete record.revokeReason;
+  delete record.note;
 }

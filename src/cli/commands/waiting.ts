@@ -49,13 +49,15 @@ function printPage({ tasks, nextCursor, stoppedEarly, scanned, silentWorkers }: 
   else if (!stoppedEarly) print('No waiting task matches.');
   if (silentWorkers.length > 0)
     warn(`A reserved task may be running on a worker that did not reply: ${silentWorkers.join(', ')}.`);
+  if (tasks.some(({ isWorkerLost }) => isWorkerLost))
+    warn("A running worker returns a dead worker's tasks to their queue, at the latest after the visibility timeout.");
   const more = stoppedEarly ? `The search stopped after ${scanned} messages.` : 'There may be more.';
   if (nextCursor !== null) warn(`${more} Continue with --cursor ${nextCursor}`);
 }
 
 function taskRow(task: WaitingTask): string[] {
-  const { id, name, queue, state, eta, args, kwargs, isTruncated, isInWorker, worker, isRevoked } = task;
-  const where = isInWorker ? ` in ${worker ?? 'a worker'}` : '';
+  const { id, name, queue, state, eta, args, kwargs, isTruncated, isInWorker, worker, isWorkerLost, isRevoked } = task;
+  const where = isInWorker ? ` in ${worker ?? 'a worker'}${isWorkerLost ? ', which died' : ''}` : '';
   return [
     id ?? '-',
     queue,

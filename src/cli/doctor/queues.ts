@@ -19,7 +19,7 @@ export function queueFindings({ waiting, served }: QueueFacts): Finding[] {
   const findings = unconsumed.map(([queue, count]) =>
     linked('delays', 'unconsumed-queue', {
       subject: queue,
-      summary: `${count} tasks wait in queue "${queue}", which no worker consumes`,
+      summary: `${count === 1 ? '1 task waits' : `${count} tasks wait`} in queue "${queue}", which no worker consumes`,
       fix: `start one with -Q ${queue}`,
     }),
   );

@@ -6,7 +6,7 @@ export interface TaskDocument {
   readonly id: string;
   readonly name: string | null;
   readonly state: HistoryState;
-  /** How the state is known, unless an event has reported it. */
+  /** How the state is known, unless an event has reported it, or why the task is REVOKED. */
   readonly note: string | null;
   readonly time: string;
   readonly queue: string | null;
@@ -21,7 +21,13 @@ export interface TaskDocument {
   readonly eta: string | null;
   readonly root_id: string;
   readonly parent_id: string | null;
-  readonly steps: readonly { state: HistoryState; time: string; worker: string; exception: string | null }[];
+  readonly steps: readonly {
+    state: HistoryState;
+    time: string;
+    worker: string;
+    exception: string | null;
+    is_derived: boolean;
+  }[];
 }
 
 export function taskDocument(task: PastTask): TaskDocument {
@@ -43,11 +49,12 @@ export function taskDocument(task: PastTask): TaskDocument {
     eta: task.eta ?? null,
     root_id: task.rootId ?? task.id,
     parent_id: task.parentId ?? null,
-    steps: task.steps.map(({ state, atMs, worker, exception = null }) => ({
+    steps: task.steps.map(({ state, atMs, worker, exception = null, isDerived = false }) => ({
       state,
       time: new Date(atMs).toISOString(),
       worker,
       exception,
+      is_derived: isDerived,
     })),
   };
 }

@@ -6,13 +6,14 @@ import { DecodeError } from '../../errors.ts';
 import { MAX_TEXT_LENGTH } from '../../history/changes.ts';
 import { maskedText } from '../../history/masking.ts';
 import type { HistoryState } from '../../history/record.ts';
+import { revokeNote } from '../../history/revoke-notes.ts';
 import { factsOf } from '../../jobs/facts.ts';
 import { jobKeysAt } from '../../jobs/keys.ts';
 import { statusOf, type JobStatus } from '../../jobs/status.ts';
 import { JobStore, type StoredJob } from '../../jobs/store.ts';
 import { exceptionRepr, readWireException } from '../../protocol/exceptions.ts';
 import type { TaskMeta } from '../../protocol/result-meta.ts';
-import { FAILURE, IGNORED, READY_STATES, STARTED } from '../../protocol/states.ts';
+import { FAILURE, IGNORED, READY_STATES, REVOKED, STARTED } from '../../protocol/states.ts';
 import { parseIso8601 } from '../../protocol/values/iso8601.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
@@ -27,6 +28,8 @@ export interface StoredState {
   readonly doneAtMs: number | null;
   /** The error of a failed task, with secrets masked. */
   readonly exception: string | null;
+  /** Why the task is REVOKED, unless it was simply revoked. */
+  readonly revokeNote: string | null;
   readonly resumedAs: string | null;
   /** Node name of the worker that stored the STARTED state, if that is the current state. */
   readonly startedBy: string | null;
@@ -44,6 +47,7 @@ const NO_STATE: StoredState = {
   outcome: null,
   doneAtMs: null,
   exception: null,
+  revokeNote: null,
   resumedAs: null,
   startedBy: null,
   worker: null,
@@ -94,6 +98,7 @@ function stateOf(meta: TaskMeta, job: StoredJob | undefined, { config }: Ports):
     outcome: state === IGNORED ? 'IGNORED' : ((status === null ? null : JOB_OUTCOMES[status]) ?? ready),
     doneAtMs: dateDone === null ? null : (parseIso8601(dateDone)?.epochMs ?? null),
     exception: error === null ? null : maskedText(exceptionRepr(error), MAX_TEXT_LENGTH, config.celeriacSecretNames),
+    revokeNote: state === REVOKED ? revokeNote([readWireException(result)?.exc_message].flat()[0]) : null,
     resumedAs: job?.record?.resumedAs ?? null,
     startedBy: state === STARTED && isObjectNotArray(result) ? textOrNull(result['hostname']) : null,
     worker: textOrNull(extra['worker']),

@@ -4,6 +4,7 @@
  */
 import type { Found } from '../../broker/places/place.ts';
 import { OPEN_STATES, type HistoryState, type TaskRecord } from '../../history/record.ts';
+import { isRevokeNote } from '../../history/revoke-notes.ts';
 import type { Fleet } from './fleet.ts';
 import { openRunOf, type Run } from './open-run.ts';
 import { ABSENT_STATES, type Past } from './past.ts';
@@ -26,7 +27,7 @@ export interface Evidence {
 export interface Verdict {
   readonly state: HistoryState;
   readonly worker: string | null;
-  /** One sentence that says how the state is known. Null if an event has reported it. */
+  /** One sentence that says how the state is known, or why the task is REVOKED. Null if an event says it all. */
   readonly note: string | null;
 }
 
@@ -54,6 +55,8 @@ export function deriveState(evidence: Evidence): Verdict | null {
   const run = openRunOf(task, stored.startedBy, evidence);
   const known = task === undefined ? null : { state: task.state, worker: task.worker, note: task.note ?? null };
   const verdict = present(evidence, task, run) ?? absent(evidence, task, run);
+  // The stored result can have a reason that the event lacks.
+  if (isRevokeNote(verdict?.note) && !isRevokeNote(known?.note)) return verdict;
   const isKnown = verdict === null || (verdict.state === known?.state && !ABSENT_STATES.has(verdict.state));
   return isKnown ? known : verdict;
 }
@@ -91,7 +94,10 @@ function present(
 }
 
 /** Returns the outcome in the result backend, unless it belongs to an earlier run than the one in the history. */
-function endingOf({ outcome, doneAtMs, worker }: StoredState, task: TaskRecord | undefined): Verdict | null {
+function endingOf(
+  { outcome, doneAtMs, worker, revokeNote }: StoredState,
+  task: TaskRecord | undefined,
+): Verdict | null {
   if (outcome === null) return null;
   const hasRunSince =
     (outcome === 'FAILURE' || outcome === 'REVOKED') &&
@@ -100,7 +106,8 @@ function endingOf({ outcome, doneAtMs, worker }: StoredState, task: TaskRecord |
     task.steps.some(({ state }) => state === outcome) &&
     (doneAtMs ?? 0) <= task.atMs;
   if (hasRunSince) return null;
-  return { state: outcome, worker: worker ?? task?.worker ?? null, note: 'The result backend has this state.' };
+  const note = (outcome === 'REVOKED' ? revokeNote : null) ?? 'The result backend has this state.';
+  return { state: outcome, worker: worker ?? task?.worker ?? null, note };
 }
 
 /** Returns the state of a task that has no outcome, worker or message, or null if the history's state still holds. */

@@ -12,6 +12,8 @@ import { idString } from '../../protocol/typed-ids.ts';
 import { globToRegExp } from '../../util/values/glob.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import { Fleet } from './fleet.ts';
+import { openRunOf } from './open-run.ts';
+import type { Past } from './past.ts';
 import type { OperationsPorts } from './ports.ts';
 import { WAITING_STATES } from './task-places.ts';
 import { describeWaiting, type WaitingState, type WaitingTask } from './waiting-task.ts';
@@ -92,7 +94,7 @@ export async function listWaiting(ports: OperationsPorts, query: WaitingQuery = 
       const task = describeWaiting(message, config);
       if (!matches(task)) continue;
       if (message.place === 'held') holders ??= await askHolders(ports, fleet);
-      const located = message.place === 'held' ? holders?.locate(task, message) : task;
+      const located = message.place === 'held' ? await holders?.locate(task, message) : task;
       if (located) found.push({ ...hit, task: located });
     }
     [scanned, nextCursor] = [scanned + batch.scanned, batch.cursor];
@@ -151,27 +153,42 @@ function matcherOf({ state, name, search }: WaitingQuery): (task: WaitingTask) =
 interface Holders {
   readonly silent: readonly string[];
   /** Returns the task with the name of its worker, or null if it is running. */
-  locate(task: WaitingTask, message: HeldMessage): WaitingTask | null;
+  locate(task: WaitingTask, message: HeldMessage): Promise<WaitingTask | null>;
 }
 
-async function askHolders({ redis, settings }: OperationsPorts, fleet: Fleet): Promise<Holders> {
-  const nodeOf = new Map(fleet.members.map(({ instance, node }) => [instance, node]));
+async function askHolders(ports: OperationsPorts, fleet: Fleet): Promise<Holders> {
+  const { redis, settings } = ports;
+  const memberOf = new Map(fleet.members.map((member) => [member.instance, member]));
   const [active, replying, taken] = await Promise.all([
     fleet.request('active', { safe: true }),
     fleet.queuesByNode(),
     redis.command('ZCOUNT', settings.keys.unackedIndex, '-inf', Date.now() / 1000 + 60),
   ]);
-  const asked = Number(taken) > MAX_INSPECTED ? [] : [...replying.keys()].filter((node) => fleet.mayBePython(node));
+  const pythonNodes = [...replying.keys()].filter((node) => fleet.mayBePython(node));
+  const asked = Number(taken) > MAX_INSPECTED ? [] : pythonNodes;
   const waiting = await Promise.all(['scheduled', 'reserved'].map((command) => fleet.request(command, {}, asked)));
   const leased = fleet.members.filter(({ isAlive }) => isAlive).map(({ node }) => node);
   const running = new Map(workersByTask(active));
   const pythonWorkers = new Map(waiting.flatMap(workersByTask));
+  // A live worker that has not listed its tasks may have taken over those of a dead one.
+  const haveAllListed = pythonNodes.every((node) => waiting.every((replies) => replies.has(node)));
+  const replied = new Set(replying.keys());
+  let past: Promise<Past> | undefined;
   return {
     silent: [...new Set([...leased, ...(await fleet.silentNodes())])].filter((node) => !active.has(node)).sort(),
-    locate(task, { instance }) {
+    async locate(task, message) {
       // A scheduled retry has the id of the run that sent it, which may not have ended yet.
       if (task.state === 'reserved' && running.has(task.id)) return null;
-      return { ...task, worker: (instance === null ? pythonWorkers.get(task.id) : nodeOf.get(instance)) ?? null };
+      if (message.instance !== null) {
+        const member = memberOf.get(message.instance);
+        return { ...task, worker: member?.node ?? null, isWorkerLost: member?.isAlive === false };
+      }
+      const worker = pythonWorkers.get(task.id) ?? null;
+      if (worker !== null || task.id === null || !haveAllListed) return { ...task, worker };
+      // Redis does not say which Python worker holds a message. Only the history knows which one received it.
+      const history = await (past ??= ports.past());
+      const run = openRunOf(history.task(task.id), null, { past: history, fleet, replied, message });
+      return run?.status === 'lost' ? { ...task, worker: run.worker, isWorkerLost: true } : task;
     },
   };
 }

@@ -36,6 +36,8 @@ export interface WaitingTask {
   readonly isInWorker: boolean;
   /** The name of that worker, or null if it is not known. */
   readonly worker: string | null;
+  /** True if that worker is known to be dead. The task waits until another worker returns it to its queue. */
+  readonly isWorkerLost: boolean;
   /** A revoked task is listed until a worker discards it. */
   readonly isRevoked: boolean;
   /** True if the task waits for its ETA in Redis, so that `startWaiting` can start it now. */
@@ -76,6 +78,7 @@ export function describeWaiting(message: Browsed['message'], config: Config): Wa
     ahead: message.place === 'queued' ? message.ahead : null,
     isInWorker: message.place === 'held',
     worker: null,
+    isWorkerLost: false,
     isRevoked: headers['expires'] === LONG_EXPIRED,
     canStart,
   };

@@ -125,7 +125,8 @@ function unknownsOf(
   if (unidentified > 0)
     add(
       'task_track_started',
-      `${count(unidentified, 'part')} cannot be identified. Such a part may not have been sent yet, or have been purged. ` +
+      `${count(unidentified, 'part')} cannot be identified. Such a part may not have been sent yet, have been purged, ` +
+        'or have raised Ignore, which a chord never counts. ' +
         'If a Python worker runs it or died with it, only task_track_started shows which chord it belongs to.',
     );
   if (chords.some(({ bodyId }) => bodyId === null))

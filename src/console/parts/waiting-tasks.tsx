@@ -112,8 +112,22 @@ function WaitingTable({ tasks, empty }: { tasks: readonly WaitingTask[]; empty: 
   );
 }
 
-function WaitsFor({ task: { state, eta, ahead, worker, is_in_worker, is_revoked } }: { task: WaitingTask }) {
+function WaitsFor({
+  task: { state, eta, ahead, worker, is_in_worker, is_worker_lost, is_revoked },
+}: {
+  task: WaitingTask;
+}) {
   if (is_revoked) return <>a worker to discard it</>;
+  if (is_worker_lost)
+    return (
+      <>
+        another worker
+        <div class="quiet">
+          {worker ?? 'Its worker'} died. The task returns to its queue after the visibility timeout at the latest, if a
+          worker runs
+        </div>
+      </>
+    );
   if (state === 'limited') return <>a limit</>;
   if (state === 'reserved') return <>a slot of {worker ?? 'its worker'}</>;
   if (state === 'queued') return <>{ahead === 0 || ahead === null ? 'a worker' : `${count(ahead)} ahead of it`}</>;

@@ -198,12 +198,12 @@ function Timeline({ steps }: { steps: readonly Step[] }) {
   const elapsed = (time: string): string => `+${duration(Math.max(0, Date.parse(time) - start) / 1000)}`;
   return (
     <ol class="timeline">
-      {steps.map(({ state, time, worker, exception }, at) => (
+      {steps.map(({ state, time, worker, exception, is_derived }, at) => (
         <li class={toneOf(state)}>
           <time dateTime={time}>{at === 0 ? absolute(time) : elapsed(time)}</time>
           <span>
-            <strong>{state === 'PENDING' ? 'sent' : state.toLowerCase()}</strong> <span class="quiet">{worker}</span>{' '}
-            {exception !== null && <code>{exception}</code>}
+            <strong>{state === 'PENDING' && !is_derived ? 'sent' : state.toLowerCase()}</strong>{' '}
+            <span class="quiet">{worker}</span> {exception !== null && <code>{exception}</code>}
           </span>
         </li>
       ))}

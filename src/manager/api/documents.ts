@@ -237,7 +237,15 @@ const PastTask = z
     eta: nullableString,
     root_id: z.string(),
     parent_id: nullableString,
-    steps: z.array(z.object({ state, time: z.string(), worker: z.string(), exception: nullableString })),
+    steps: z.array(
+      z.object({
+        state,
+        time: z.string(),
+        worker: z.string(),
+        exception: nullableString,
+        is_derived: z.boolean().describe('No event has reported this step'),
+      }),
+    ),
   })
   .meta({ id: 'PastTask' });
 
@@ -422,6 +430,9 @@ const WaitingTask = z
     ahead: z.int().nullable().describe('For a queued task, the messages before it'),
     is_in_worker: z.boolean().describe('A worker keeps it in memory, as Python workers do until the ETA'),
     worker: nullableString.describe('That worker, if it is known'),
+    is_worker_lost: z
+      .boolean()
+      .describe('That worker is known to be dead. Another one will return the task to its queue'),
     is_revoked: z.boolean().describe('A revoked task is listed until a worker discards it'),
     can_start: z.boolean().describe('It waits in Redis for its ETA, and can be started now'),
   })

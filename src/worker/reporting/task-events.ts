@@ -130,7 +130,8 @@ export class TaskEvents {
   revoked(type: TaskType, id: string, reason: RevokeReason, signum: number | null): void {
     if (!this.isEnabled(type)) return;
     const fields = { terminated: reason === 'terminated', signum, expired: reason === 'expired' };
-    this.#events.send('task-revoked', { uuid: idToWrite(id), ...fields });
+    const duplicate = reason === 'duplicate' && { celeriac_duplicate: true };
+    this.#events.send('task-revoked', { uuid: idToWrite(id), ...fields, ...duplicate });
   }
 
   /** Sends `task-failed` for an unregistered task, which has no per-task event option to check. */

@@ -137,6 +137,15 @@ print('null')`,
     expect([ignored?.match(/ IGNORED .*Ignore or replace/gu)?.length, started]).toEqual([2, '']);
   }, 180_000);
 
+  test('an expired task says so everywhere', async () => {
+    for (const language of LANGUAGES) {
+      const id = await send('tasks.echo', `main@${language}`, [1], { expires: new Date(Date.now() - 1000) });
+      const why = await expectEverywhere(id, 'REVOKED');
+      const { task } = await get<'PastTaskDocument'>(`/history/tasks/${id}`);
+      expect([why.note, task.note]).toEqual(Array(2).fill('It expired before a worker started it.'));
+    }
+  }, 180_000);
+
   test('a paused job is paused, and then resumed; a rerun is pending at once', async () => {
     const id = await api.manager.createJob('incidents.job', { queue: 'main@node' });
     await listed(id, 'STARTED');
@@ -244,6 +253,10 @@ print('null')`,
       await send('incidents.late', `main@${language}`, [gates[language][1].path], { taskId: `late-${language}` });
       await Promise.all([listed(`early-${language}`, 'STARTED'), listed(`late-${language}`, 'STARTED')]);
     }
+    await listed(await send('tasks.echo', 'main@python', [1], { taskId: 'later-python', countdown: 900 }), 'RECEIVED');
+    const scheduled = async (): Promise<unknown> =>
+      (await get<'WaitingTaskList'>('/waiting?search=later-python')).tasks;
+    expect(await scheduled()).toMatchObject([{ is_in_worker: true, is_worker_lost: false }]);
     await Promise.all([...orderly.map((worker) => worker.stop()), workers.node.kill(), workers.python.kill()]);
     const killedAt = Date.now();
     // As a supervisor does, restart one of them at once under its name. It has not run the task that its name started.
@@ -259,6 +272,11 @@ print('null')`,
     await listed('late-node', 'SUCCESS');
     const [late, chord] = await Promise.all([expectEverywhere('late-python', 'PENDING'), workflow('dead-body')]);
     expect(late).toMatchObject({ waits_for: { kind: 'recovery' }, worker: { name: 'main@python', is_alive: false } });
+    await listed('later-python', 'PENDING');
+    expect(await scheduled()).toMatchObject([{ state: 'scheduled', worker: 'main@python', is_worker_lost: true }]);
+    expect(await celeriac('queues', 'tasks', '--search', 'later-python')).toContain('in main@python, which died');
+    const { steps } = (await get<'PastTaskDocument'>('/history/tasks/late-python')).task;
+    expect(steps.at(-1)).toMatchObject({ state: 'PENDING', is_derived: true });
     expect(chord.states).toEqual({ 'early-node': 'LOST!', 'dead-body': 'unsent' });
 
     await api.stop();
@@ -279,7 +297,7 @@ print('null')`,
         language: 'python',
         status: 'lost',
         isBack: false,
-        tasks: { 'early-python': 'LOST', 'late-python': 'PENDING' },
+        tasks: { 'early-python': 'LOST', 'late-python': 'PENDING', 'later-python': 'PENDING' },
       },
       'orderly@node': { language: 'node', status: 'stopped', isBack: false, tasks: {} },
       'orderly@python': { language: 'python', status: 'stopped', isBack: false, tasks: {} },
@@ -303,6 +321,10 @@ print('null')`,
         ['main@python', lost?.since],
       ],
     ]);
+    const { warnings } = await get<'WarningList'>('/cluster/warnings');
+    expect(warnings.map(({ summary }) => summary)).toContain(
+      `Worker main@python died, and 1 task was lost. It was last seen at ${lost?.since}`,
+    );
     const dismiss = (user: 'vera' | 'root') => api.ask(keyOf(user), 'POST', `/history/workers/${lost?.id}/dismiss`, {});
     expect([(await dismiss('vera')).status, (await dismiss('root')).status, (await dismiss('root')).status]).toEqual([
       403, 200, 404,

@@ -63,10 +63,10 @@ async function lostWorkerWarnings(app: Celeriac): Promise<Warning[]> {
     const isUnsettled = tasks.some(({ state }) => state === 'UNKNOWN' || state === 'PENDING');
     const [{ isBack, sinceMs }] = deaths as [(typeof deaths)[number]];
     if (isBack && lostTasks === 0 && !isUnsettled && deaths.every(({ unknowns }) => unknowns.length === 0)) return [];
-    const when = deaths.length === 1 ? 'at' : `${deaths.length} times, last at`;
+    const times = deaths.length === 1 ? '' : ` ${deaths.length} times`;
     const harm =
       lostTasks === 0 ? '' : `, and ${pluralize(lostTasks, 'task')} ${lostTasks === 1 ? 'was' : 'were'} lost`;
-    const summary = `Worker ${name} died ${when} ${isoTime(sinceMs)}${harm}`;
+    const summary = `Worker ${name} died${times}${harm}. It was last seen at ${isoTime(sinceMs)}`;
     const advice = lostTasks === 0 ? 'check its log and its tasks' : 'send what was lost again, and consider acks_late';
     return warning(lostTasks === 0 ? 'delays' : 'loses', 'lost-worker', name, summary, advice);
   });
