@@ -21,10 +21,7 @@ export interface WaitPosition extends PermitUse {
   readonly key: string | null;
   readonly concurrency: number | null;
   readonly rate: string | null;
-  /**
-   * Number of items ahead of the message in its wait list. Items of removed messages are counted until they reach the
-   * front.
-   */
+  /** Number of messages ahead of it in its wait list. Beyond the first 1,000 items, removed messages count too. */
   readonly ahead: number;
 }
 
@@ -34,13 +31,13 @@ const MAX_WAIT_LISTS = 100;
 
 const FIND_IN_WAIT_LISTS = defineScript({
   file: 'limits/lua/find-in-wait-lists.lua',
-  call: (unsorted: string, waitLists: readonly string[], field: string, first: number) => ({
-    keys: [unsorted, ...waitLists],
+  call: (keys: BrokerKeys, queue: string, waitLists: readonly string[], field: string, first: number) => ({
+    keys: [keys.unsorted(queue), keys.waiting(queue), ...waitLists],
     args: [field, first, MAX_POSITIONS],
   }),
   reply: reply.record({
     number: reply.integer,
-    index: reply.integer,
+    ahead: reply.integer,
     hasMore: reply.flag,
     isBehindUnsorted: reply.flag,
   }),
@@ -57,15 +54,16 @@ export async function waitPositionOf(
   for (let at = 0; at < names.length; at += MAX_WAIT_LISTS) {
     const waitLists = names.slice(at, at + MAX_WAIT_LISTS).map((name) => keys.waitList(queue, name));
     for (let first = 0; ; first += MAX_POSITIONS) {
-      const { number, index, hasMore, isBehindUnsorted } = await FIND_IN_WAIT_LISTS.run(
+      const { number, ahead, hasMore, isBehindUnsorted } = await FIND_IN_WAIT_LISTS.run(
         redis,
-        keys.unsorted(queue),
+        keys,
+        queue,
         waitLists,
         field,
         first,
       );
       if (number > 0)
-        return { ...(await limitOf(redis, keys, names[at + number - 1] as string, isBehindUnsorted)), ahead: index };
+        return { ...(await limitOf(redis, keys, names[at + number - 1] as string, isBehindUnsorted)), ahead };
       if (!hasMore) break;
     }
   }

@@ -131,7 +131,8 @@ function limitAdvice({ reason, name, concurrency, holders: [holder] }: Of<'limit
   if (reason === 'token') return `Wait, or raise the rate: celeriac control rate_limit ${taskName ?? 'TASK'} RATE`;
   if (reason === 'unsorted')
     return 'Wait. If that worker has died, another worker recovers the message within 30 seconds';
-  if (holder?.state === 'reserved' && holder.taskId !== null) return whyAdvice(holder.taskId);
+  // A concurrency of 1 keeps tasks apart or in order, which a higher one would not.
+  if (holder?.taskId != null && (holder.state === 'reserved' || concurrency === 1)) return whyAdvice(holder.taskId);
   return `Wait, or raise the limit: celeriac control limit ${name} ${concurrency === null ? 'rate' : 'concurrency'} VALUE`;
 }
 

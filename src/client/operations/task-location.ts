@@ -89,7 +89,7 @@ export interface Whereabouts {
   readonly ahead: number | null;
   /** The workers that consume the task's queue, or null if the task is not waiting for a worker. */
   readonly consumers: readonly string[] | null;
-  /** The worker that has the task. `isAlive` is null for a Python worker that does not reply. */
+  /** The worker that has the task. `isAlive` is null if it does not reply, and is not known to be dead. */
   readonly worker: { readonly name: string; readonly isAlive: boolean | null } | null;
   readonly waitsFor: WaitsFor | null;
   /** Set if the task's message still exists but will be discarded by the worker that receives it. */

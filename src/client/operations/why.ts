@@ -207,7 +207,8 @@ class TaskLocator {
   ): Promise<Located | null> {
     const member = this.#fleet.members.find(({ instance }) => instance === message.instance);
     if (member !== undefined) {
-      const worker = { name: member.node, isAlive: member.isAlive };
+      // A lease outlasts a killed worker, so only a reply shows that the worker is alive.
+      const worker = { name: member.node, isAlive: member.isAlive && (replied.has(member.node) || null) };
       if (!member.isAlive) return { place: 'reserved', worker, waitsFor: { kind: 'recovery' } };
       const place = run?.hasStarted === true && run.worker === member.node ? 'running' : 'reserved';
       return replied.has(member.node) && !isLast ? null : { place, worker };
@@ -230,14 +231,8 @@ class TaskLocator {
     run: Run | null,
     isLast: boolean,
   ): Promise<Located | null> {
-    if (run?.status === 'alive' || run?.status === 'silent') {
-      const hasLease = this.#fleet.members.some(({ node, isAlive }) => node === run.worker && isAlive);
-      if (verdict?.state !== 'IGNORED')
-        return {
-          place: run.hasStarted ? 'running' : 'reserved',
-          worker: { name: run.worker, isAlive: hasLease || null },
-        };
-    }
+    if ((run?.status === 'alive' || run?.status === 'silent') && verdict?.state !== 'IGNORED')
+      return { place: run.hasStarted ? 'running' : 'reserved', worker: workerOf(run) };
     const recorded = past.task(this.#id);
     if (!isLast) {
       // The task may have ended a moment ago, and its last event may still be on its way.

@@ -16,6 +16,8 @@
 local OPEN, DELAYED = 0, 1
 -- The message waits for a limit, or the worker no longer owns it.
 local CLOSED = false
+-- How many items of a wait list are searched for the earlier message of a resumed job.
+local MAX_SEARCHED = 10000
 
 local unacked_key, index_key, held_key, permits_key, owners_key = unpack(KEYS)
 local ledger, worker = open_ledger(ARGV[1]), cjson.decode(ARGV[2])
@@ -63,15 +65,46 @@ end
 local ordered_permits
 
 -- A replacement, a resumed job or a redelivered message can arrive before the permit of the earlier run is released.
--- Returns that permit, after changing it so that it will not be retained, or nil.
+-- Returns that permit, or nil. Its release will hand it to this message, instead of retaining it for the earlier run.
 local function take_over_permit(message)
   for _, id in ipairs(message.continued_ids) do
     ordered_permits = ordered_permits or read_ordered_permits()
     local found = ordered_permits[id .. ' ' .. message.item.ordered]
     if found then
-      found.permit.ordered = nil
+      message.item.position = found.permit.position or 0
+      found.permit.ordered, found.permit.heir = nil, { queue = message.queue, item = encode_item(message.item) }
       redis.call('HSET', found.key, found.name, encode_permit(found.permit))
       return found.permit
+    end
+  end
+  return nil
+end
+
+-- By wait list: its first items, by task id.
+local waiting_items = {}
+
+local function read_waiting_items(list_key)
+  local items = {}
+  for _, packed in ipairs(redis.call('LRANGE', list_key, 0, MAX_SEARCHED - 1)) do
+    local item = decode_item(packed)
+    if item.id then items[item.id] = item end
+  end
+  return items
+end
+
+-- A job can be paused and resumed while its message is in the wait list. That message can no longer run, so this
+-- deletes it. Returns its item, or nil.
+local function take_over_item(message)
+  local list_key = key_wait_list(ledger.prefix, message.queue, message.item.ordered)
+  local waiting_key = key_waiting(ledger.prefix, message.queue)
+  for _, id in ipairs(message.continued_ids) do
+    if id ~= message.item.id then
+      waiting_items[list_key] = waiting_items[list_key] or read_waiting_items(list_key)
+      local item = waiting_items[list_key][id]
+      if item and owns(index_key, waiting_key, item.field) then
+        delete_entries(unacked_key, index_key, waiting_key, item.field)
+        return item
+      end
     end
   end
   return nil
@@ -80,11 +113,12 @@ end
 -- Gives a `keepOrder` message the position of the attempt or task that it continues, also in `unacked`, so that it
 -- keeps it if it is redelivered. Returns true if a permit was retained for it.
 local function inherit_position(message)
-  local item = message.item
+  local item, own_position = message.item, message.item.position
   local retained = reclaim_permit(ledger, item, item.id)
   for _, id in ipairs(message.continued_ids) do retained = reclaim_permit(ledger, item, id) or retained end
-  local earlier = retained or take_over_permit(message)
-  if not earlier or earlier.position == item.position then return retained ~= nil end
+  local replaced = take_over_item(message)
+  local earlier = retained or take_over_permit(message) or replaced
+  if not earlier or earlier.position == own_position then return retained ~= nil end
   item.position = earlier.position or 0
   local entry = item.position > 0 and redis.call('HGET', unacked_key, item.field)
   if entry then redis.call('HSET', unacked_key, item.field, '[' .. with_position(string.sub(entry, 2), item.position)) end

@@ -35,9 +35,11 @@ end
 --   starts                    by limit key, what `undo_start` needs to refund a rate limit
 --   id                        the task's id
 --   ordered, queue, position  with `keepOrder`: the limit key, and where the message came from
+--   heir                      instead of `ordered`, once the message that continues the task waits for this permit: its
+--                             `queue` and its encoded `item`
 local function encode_permit(permit)
   local stored = { unpack(permit.limit_keys) }
-  stored.starts, stored.id = permit.starts, permit.id
+  stored.starts, stored.id, stored.heir = permit.starts, permit.id, permit.heir
   stored.ordered, stored.q, stored.at = permit.ordered, permit.queue, permit.position
   return cmsgpack.pack(stored)
 end
@@ -51,6 +53,7 @@ local function decode_permit(packed)
     ordered = stored.ordered,
     queue = stored.q,
     position = stored.at,
+    heir = stored.heir,
   }
 end
 

@@ -7,8 +7,7 @@
 --       of that delivery ('' for the same queue). If no permits are given, the first 500 are released with both flags.
 -- Returns { number of remaining permits, or -1 if the instance is alive; the queues with an unblocked wait list }.
 
---- @include "limits/lua/retained-permits.lua"
---- @include "limits/lua/wait-lists.lua"
+--- @include "limits/lua/permits.lua"
 --- @include "redis/lua/full-memory.lua"
 
 local permits_key, members_key, owners_key, dead = KEYS[1], KEYS[2], KEYS[3], ARGV[2]
@@ -23,10 +22,26 @@ local function is_at_front(permit)
   return packed and decode_item(packed).id == permit.id
 end
 
+local heirs_queues = {}
+
+-- Reserves a released permit for the message that continues its task. Being first in its wait list would not be enough,
+-- because the limit key can have a wait list in each queue.
+local function hand_over(heir)
+  local item, queue = decode_item(heir.item), heir.queue
+  if not redis.call('ZSCORE', key_waiting(ledger.prefix, queue), item.field) then return end
+  local list_key = key_wait_list(ledger.prefix, queue, item.ordered)
+  if redis.call('LREM', list_key, 1, heir.item) == 0 then return end
+  if redis.call('EXISTS', list_key) == 0 then remove_wait_list(ledger, queue, item.ordered) end
+  make_wait(ledger, queue, heir_list_of(item.ordered), item, true)
+  table.insert(heirs_queues, queue)
+end
+
 local function release(permit, use)
   for _, limit_key in ipairs(permit.limit_keys) do change_in_use(ledger, limit_key, -1) end
   for limit_key, start in pairs(not use.has_run and permit.starts or {}) do undo_start(ledger, limit_key, start) end
-  if use.comes_again and permit.ordered and not is_at_front(permit) then
+  if permit.heir then
+    hand_over(permit.heir)
+  elseif use.comes_again and permit.ordered and not is_at_front(permit) then
     local queue = use.queue ~= '' and use.queue or permit.queue
     retain_permit(ledger, permit.id, { limit_key = permit.ordered, queue = queue, position = permit.position })
   end
@@ -46,5 +61,6 @@ if #names > 0 then
 end
 
 local opened, left = commit(ledger), redis.call('HLEN', permits_key)
+for _, queue in ipairs(heirs_queues) do table.insert(opened, queue) end
 if left == 0 and dead ~= '' then redis.call('SREM', owners_key, dead) end
 return { left, opened }

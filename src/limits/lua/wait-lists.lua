@@ -29,6 +29,13 @@ end
 
 local function is_token_list(name) return string.sub(name, 1, 10) == 'rateLimit/' end
 
+-- Returns the name of the wait list for a message that has been handed the permit of a `keepOrder` limit key. It lacks
+-- only a worker, so this list is always open.
+local function heir_list_of(limit_key) return 'next/' .. limit_key end
+
+-- Returns the limit key of such a list, or nil for any other list.
+local function inherited_limit_of(name) return string.match(name, '^next/(.*)$') end
+
 -- Returns the score in `lines:<queue>` for a wait list whose next message may start at time `at`. If that is now, the
 -- score sorts after those of all other ready lists, which results in round-robin order.
 local function wait_list_score(ledger, at)
@@ -123,7 +130,7 @@ local function blocking_limit(ledger, queue, item, from, is_next)
     local is_new = not from and not is_next
     if is_new and (has_wait_list(ledger, ordered) or is_behind_unsorted(ledger, queue, item)) then return ordered end
   end
-  local needs_turn = not from or from == ordered or is_token_list(from)
+  local needs_turn = not from or from == ordered or is_token_list(from) or inherited_limit_of(from)
   for _, limit_key in ipairs(item.limit_keys) do
     if limit_key == from then
       needs_turn = true

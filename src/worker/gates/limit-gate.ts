@@ -138,7 +138,7 @@ export class LimitGate implements CleanupHook {
   left(request: Request): void {
     const { delivery, end, startedAt } = request;
     const { permit } = delivery;
-    const comesAgain = !delivery.isGone || request.isShelved;
+    const comesAgain = !delivery.isGone || request.isShelved || request.isResumed;
     delivery.permit = null;
     if (permit !== null && permit !== '')
       this.#ports.waitLists.permits.release(permit, { hasRun: startedAt !== null, comesAgain });

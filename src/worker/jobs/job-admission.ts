@@ -9,6 +9,7 @@
 import type { Backend } from '../../backend/backend.ts';
 import type { Delivery } from '../../broker/holding/delivery.ts';
 import { RedisReplyError, WorkerShutdownError } from '../../errors.ts';
+import { currentJob } from '../../jobs/current-job.ts';
 import { RESUMES_HEADER } from '../../jobs/message.ts';
 import { writeJobStatus } from '../../jobs/status-writer.ts';
 import { recordOf, type MessageRecord } from '../../jobs/record.ts';
@@ -192,13 +193,16 @@ export class JobAdmission {
     }
     const shelving = await this.#ports.shelve(request);
     if (shelving === 'runs on') return this.#start(request);
+    if (shelving === 'copy') return this.#drop(request, shelving);
     logger.info(jobStopMessage(shelving, request), request.logFields);
     return 'over';
   }
 
   async #drop(request: Request, reason: 'cancelled' | 'copy'): Promise<'over'> {
-    const { id, headers, body, deliveryInfo, logFields } = request;
+    const { id, headers, body, delivery, deliveryInfo, logFields } = request;
     if (reason === 'cancelled') await this.#ports.cancel(id, recordOf(headers, body, deliveryInfo));
+    // With `keepOrder`, the job that resumes this one inherits its permit, and may not have arrived yet.
+    else if (delivery.permit !== null) request.isResumed = (await currentJob(this.#ports.store, id)) !== null;
     this.#ports.logger.info(jobStopMessage(reason, request), logFields);
     return 'over';
   }

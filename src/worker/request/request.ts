@@ -69,6 +69,8 @@ export class Request {
   continues: readonly string[] | null = null;
   /** True once the job is paused, and its message is stored until it is resumed. */
   isShelved = false;
+  /** True if the job is dropped with a permit, because it was resumed as another job that has not finished. */
+  isResumed = false;
   /** The number of the process signal that terminated the task, or null if it was not terminated. */
   signum: number | null = null;
   /**

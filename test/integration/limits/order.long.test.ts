@@ -65,11 +65,23 @@ async function start(brokerUrl = url, settings: object = {}): Promise<Worker> {
       await gates.get(`${doc} replaced`)?.promise;
     }
   });
+  app.task('moves', { bind: true, limits }, async (task, label: string, doc: string) => {
+    await note(label);
+    try {
+      return await task.replace(app.signature('change', { args: [`${label}+`, doc] }).set({ queue: 'other' }));
+    } finally {
+      await gates.get(`${doc} replaced`)?.promise;
+    }
+  });
   app.task('job', { bind: true, job: true, limits }, async (task, label: string, doc: string) => {
     await note(label);
     await task.pausePoint({ doc });
   });
-  const worker = testWorker(app, { nodename: `w${workers.length}@h`, concurrency: 4 });
+  const worker = testWorker(app, {
+    nodename: `w${workers.length}@h`,
+    concurrency: 4,
+    queues: app.queues.select({ include: ['celery', 'other'], nodename: 'w@h' }),
+  });
   workers.push(worker);
   await worker.start();
   return worker;
@@ -86,6 +98,7 @@ const close = (label: string): (() => void) => {
 const untilStarts = (count: number): Promise<void> => until(`${count} starts`, () => starts.length >= count);
 const untilWaiting = (count: number): Promise<void> =>
   until(`${count} to wait`, async () => (await redis.command('ZCARD', 'celeriac:waiting:celery')) === count);
+const isRetained = async (id: string): Promise<boolean> => (await redis.command('HEXISTS', 'celeriac:kept', id)) === 1;
 const waitsFor = async ({ id }: { id: string }) => (await client.why(id, { timeout: 0.5 })).waitsFor;
 
 describe('a message keeps its position', () => {
@@ -218,6 +231,22 @@ describe('a replacement', () => {
     },
   );
 
+  test.each([
+    ['a limit', {}],
+    ['fairBy and a limit of its queue', { celeriacQueueLimits: { other: { fairBy: 'doc', concurrency: 2 } } }],
+  ])('in another queue goes first under %s, if it arrives before the task ends', async (_, settings) => {
+    await start(url, settings);
+    const [open, end] = [close('a'), close('d replaced')];
+    await send('moves', 'a');
+    await send('change', 'b');
+    await untilWaiting(1);
+    open();
+    await until('it to wait', async () => (await redis.command('ZCARD', 'celeriac:waiting:other')) === 1);
+    end();
+    await untilStarts(3);
+    expect([starts, await redis.command('HLEN', 'celeriac:kept')]).toEqual([['a', 'a+', 'b'], 0]);
+  });
+
   test('with another key is a new call there, and frees the permit', async () => {
     await start();
     const open = close('e1');
@@ -244,7 +273,7 @@ test.each([
   const next = await send('change', 'next');
   await manager.pauseJob(id);
   open();
-  await until('the permit to be retained', async () => (await redis.command('HEXISTS', 'celeriac:kept', id)) === 1);
+  await until('the permit to be retained', () => isRetained(id));
   const check = async (): Promise<unknown> => redis.command('ZADD', 'celeriac:kept-checks', 'XX', 0, id);
   await check();
   await until('it to be checked', async () => (await redis.command('ZSCORE', 'celeriac:kept-checks', id)) !== '0');
@@ -255,6 +284,118 @@ test.each([
   await untilStarts(expected.length);
   expect(starts).toEqual(expected);
   await manager.close();
+});
+
+describe('a job that is paused and resumed in the wait list', () => {
+  let manager: JobManager;
+  let open: () => void;
+  let id: string;
+  let next: AsyncResult;
+  // A manager that does not know the task only withdraws the pause, and sends no new message.
+  const managerOf = (app: Celeriac): JobManager => {
+    app.task('job', { job: true }, (label: string, doc: string) => [label, doc]);
+    return new JobManager(app);
+  };
+  beforeEach(async () => {
+    await start();
+    manager = managerOf(client);
+    open = close('first');
+    await send('change', 'first');
+    id = await manager.createJob('job', { args: ['job', 'd'] });
+    next = await send('change', 'next');
+    await untilWaiting(2);
+    await manager.pauseJob(id);
+  });
+  afterEach(() => manager.close());
+
+  test('keeps its position, and counts once', async () => {
+    for (let resumes = 0; resumes < 2; resumes += 1) {
+      if (resumes > 0) await manager.pauseJob(id);
+      const old = id;
+      id = await manager.resumeJob(old);
+      expect(id).not.toBe(old);
+      await until('it to wait', async () => (await client.why(id, { timeout: 0.5 })).place === 'limited');
+    }
+    const ahead = await Promise.all([id, next.id].map(async (each) => (await client.why(each)).ahead));
+    open();
+    await untilStarts(3);
+    expect([ahead, starts]).toEqual([
+      [0, 1],
+      ['first', 'job', 'next'],
+    ]);
+  });
+
+  test('keeps its position if its turn comes before the new message arrives', async () => {
+    const sent = proxy.hold('command', (command) => String(command).includes('delivery_tag'));
+    const slowClient = new Celeriac('slow', { brokerUrl: proxy.url, resultBackend: url });
+    const slowManager = managerOf(slowClient);
+    const resumed = slowManager.resumeJob(id);
+    const late = await sent;
+    open();
+    await until('the old message to be dropped', async () => starts.length > 1 || (await isRetained(id)));
+    late.pass();
+    await Promise.all([resumed, untilStarts(3)]);
+    await slowManager.close().finally(() => slowClient.close());
+    expect(starts).toEqual(['first', 'job', 'next']);
+  });
+
+  test('gives up its position at once if it is restarted instead', async () => {
+    await manager.restartJob(id);
+    await untilWaiting(3);
+    const nextEnds = close('next');
+    open();
+    await until('the old message to be dropped', async () => starts.length > 1 || (await isRetained(id)));
+    expect(starts).toEqual(['first', 'next']);
+    nextEnds();
+    await untilStarts(3);
+  });
+});
+
+test('a map of one key is not overtaken on two workers', async () => {
+  await start(proxy.url);
+  const open = close('1');
+  await send('change', '1');
+  await untilStarts(1);
+  const asked = proxy.hold('command', calls(ADMIT));
+  const it = ['2', '3'].map((label) => [label, 'd']);
+  await client.sendTask('celery.starmap', {
+    kwargs: { task: { task: 'change', args: [], kwargs: {}, options: {} }, it },
+  });
+  const late = await asked;
+  await start();
+  await send('change', '4');
+  await untilWaiting(1);
+  open();
+  late.pass();
+  await untilStarts(4);
+  expect(starts).toEqual(['1', '2', '3', '4']);
+});
+
+test('why and inspect limits do not count calls that a debounce has replaced', async () => {
+  await start();
+  close('first');
+  const first = await send('change', 'first');
+  for (const label of ['1', '2', '3']) {
+    await client.sendTask('change', { args: [label, 'd'], debounce: { key: 'k', wait: 0.01 } });
+    await untilWaiting(1);
+  }
+  const last = await send('change', 'last');
+  await untilWaiting(2);
+  expect(await client.why(last.id)).toMatchObject({ ahead: 1, advice: `Look at that task: celeriac why ${first.id}` });
+  const reply = await client.control.inspect({ destination: ['w0@h'], timeout: 10 }).request('limits');
+  expect(reply).toMatchObject({ 'w0@h': { docs: { waiting: { d: 2 } } } });
+});
+
+test('why does not take the lease of a worker for a sign of life', async () => {
+  await start(proxy.url, { taskAcksLate: true, taskTrackStarted: true });
+  close('first');
+  const { id } = await send('change', 'first');
+  await untilStarts(1);
+  proxy.refuse(true);
+  const { worker, summary } = await client.why(id, { timeout: 0.2 });
+  proxy.refuse(false);
+  expect(worker).toEqual({ name: 'w0@h', isAlive: null });
+  expect(summary).toContain('was started by worker w0@h, which does not reply');
 });
 
 describe('waiting does not count as running', () => {
