@@ -75,8 +75,12 @@ export function refuse(taskId: string, reason: string): never {
   throw new InputError(`task ${taskId} cannot run again: ${reason}`);
 }
 
-function keptFailure({ name, queue, failedAtMs }: Failure, raw: string): KeptMessage {
-  return { taskName: name, envelope: decodeEnvelope(raw), queues: [queue], source: { kind: 'failure', failedAtMs } };
+function keptFailure({ id, name, queue, failedAtMs }: Failure, raw: string): KeptMessage {
+  try {
+    return { taskName: name, envelope: decodeEnvelope(raw), queues: [queue], source: { kind: 'failure', failedAtMs } };
+  } catch {
+    return refuse(id, 'the message that was kept for it is corrupt');
+  }
 }
 
 async function deadLetterOf(

@@ -13,6 +13,7 @@ import type { Settings } from '../../../src/config/config.ts';
 import { mountManager } from '../../../src/express/index.ts';
 import { HistoryKeys } from '../../../src/history/keys.ts';
 import { Recorder } from '../../../src/history/recorder.ts';
+import { ORIGINAL_KEYWORD } from '../../../src/jobs/message.ts';
 import { startTestWorker } from '../../../src/testing/index.ts';
 import { API_KEYS, keyOf, startJobApi, type JobApi } from '../../support/job-api.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
@@ -87,6 +88,24 @@ describe('without a manager', () => {
     expect(await result(id)).toEqual(['good', 'hunter2']);
     await expect(app.history.rerun(id)).rejects.toThrow('its state is SUCCESS');
     expect(await app.broker.command('EXISTS', 'celeriac:failed', 'celeriac:failed-index')).toBe(0);
+  });
+
+  test('a corrupt failure costs only its own entry, in listings and in a rerun of all', async () => {
+    const { app, url, fail } = await shop();
+    const ids: string[] = [];
+    for (let order = 0; order < 6; order += 1) ids.push(await fail('charge', order));
+    const odd = { name: 'charge', queue: 'celery', worker: 'w', exception: 5, origin: null, sentAtMs: 1e99 };
+    for (const [at, text] of ['{"name": "cha', 'null', '{"name": 7}', JSON.stringify(odd)].entries())
+      await app.broker.command('HSET', 'celeriac:failed', `f:${ids[at]}`, text);
+    await app.broker.command('HSET', 'celeriac:failed', `m:${ids[4]}`, 'no message');
+
+    const api = await manager(url);
+    const { body } = await api.ask(keyOf('root'), 'GET', '/history/tasks?search=charge');
+    expect((body['tasks'] as { id: string }[]).map(({ id }) => id).sort()).toEqual(ids.slice(3).sort());
+    expect((await api.ask(keyOf('root'), 'GET', '/history/error-groups')).status).toBe(200);
+    const { sent, refused } = await api.app.history.rerunAll(ids);
+    expect(sent.map(({ taskId }) => taskId)).toEqual([ids[3], ids[5]]);
+    expect(refused.at(-1)).toEqual({ taskId: ids[4], reason: expect.stringContaining('corrupt') });
   });
 
   test('arguments that the sender has hidden stay hidden in a rerun from an extended result', async () => {
@@ -328,6 +347,16 @@ describe('with managers', () => {
       body: '{"task_name": "job", "args": [1]}',
     });
     expect(job.headers.get('location')).toMatch(/^\/ops\/api\/v1\/jobs\/[\w-]+$/u);
+  });
+
+  test('a rerun over HTTP cannot set the keywords that continue a job', async () => {
+    const { url, fail, state } = await shop();
+    const ids = [await fail('charge', 1)];
+    const api = await manager(url);
+    const rerun = (kwargs: object) => api.ask(keyOf('root'), 'POST', '/history/rerun', { ids, kwargs });
+    const { status, text } = await rerun({ [ORIGINAL_KEYWORD]: 'another-job' });
+    expect([status, text, state.runs]).toEqual([403, expect.stringContaining('is reserved'), 1]);
+    expect((await rerun({ password: 'other' })).body['sent']).toHaveLength(1);
   });
 
   test('a rerun over HTTP obeys celeriac_manager_tasks, and leaves an audit entry without arguments', async () => {
