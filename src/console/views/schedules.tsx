@@ -20,7 +20,7 @@ export function Schedules() {
       <Loaded from={entries}>
         {({ schedules, beat }) => (
           <>
-            <Card title={BEAT[beat.state]} aside={<State of={beat.state} />}>
+            <Card title={titleOf(beat.state, schedules)} aside={<State of={beat.state} />}>
               <p class="prose">
                 <Sentence>{beat.detail}</Sentence>
               </p>
@@ -33,6 +33,12 @@ export function Schedules() {
       </Loaded>
     </Page>
   );
+}
+
+/** Entries from different sources are sent by different beats, and `stopped` may then apply to only one. */
+function titleOf(state: keyof typeof BEAT, schedules: readonly Schedule[]): string {
+  const hasSeveralBeats = new Set(schedules.map(({ source }) => source)).size > 1;
+  return state === 'stopped' && hasSeveralBeats ? 'A beat is not running' : BEAT[state];
 }
 
 const stateOf = ({ enabled, overdue_seconds }: Schedule): string =>
