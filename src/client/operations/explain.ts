@@ -1,5 +1,6 @@
 /** Turns the facts that `app.why()` collected into two sentences: where the task is, and what the user can do. */
 import type { SearchProgress } from '../../broker/places/search.ts';
+import { isRevokeNote } from '../../history/revoke-notes.ts';
 import { FAILURE, PENDING } from '../../protocol/states.ts';
 import { describeNeeded } from './needed-worker.ts';
 import type { Facts, WaitsFor, Whereabouts } from './task-location.ts';
@@ -49,12 +50,17 @@ function where(facts: Facts): string {
       return `is a dead letter${queue === null ? '' : ` of queue "${queue}"`}: ${deadLetter?.reason ?? ''}`;
     case 'ended':
       if (resumedAs !== null) return `was resumed as job ${resumedAs}`;
+      if (isRevokeNote(facts.note)) return `has ended with state REVOKED: ${asClause(facts.note)}`;
       return taskState === 'IGNORED'
         ? 'has ended without an outcome, as after Ignore or replace'
         : `has ended with state ${taskState ?? 'unknown'}`;
     case 'unknown':
       return notFound(facts);
   }
+}
+
+function asClause(sentence: string): string {
+  return sentence.charAt(0).toLowerCase() + sentence.slice(1, -1);
 }
 
 function health(worker: Facts['worker']): string {

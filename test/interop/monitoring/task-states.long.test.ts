@@ -332,6 +332,25 @@ print('null')`,
     expect(await named()).toEqual([['main@node loses'], [['main@node', null]]]);
   }, 240_000);
 
+  test('a step that Python has marked as failed without running it cannot be rerun', async () => {
+    const args = ['-E', '-n', 'extended@python', '-Q', 'extended', '-P', 'threads'];
+    const worker = await startPythonWorker(
+      { broker: url },
+      { app: 'incidents_app', args, settings: { result_extended: true } },
+    );
+    await python(
+      { broker: url },
+      `first = app.signature('tasks.fail', ['declined'], task_id='charge', queue='extended')
+(first | echo.s().set(task_id='receipt')).apply_async()
+print('null')`,
+    );
+    await listed('charge', 'FAILURE');
+    await until('the later step', async () => (await app.asyncResult('receipt').state()) === 'FAILURE');
+    await expect(app.history.rerun('receipt')).rejects.toThrow(/never ran.*See task charge,/u);
+    expect(await app.history.rerun('charge', { dryRun: true })).toMatchObject({ taskName: 'tasks.fail' });
+    await worker.stop();
+  }, 180_000);
+
   test('a task that ends while nothing is recorded ends in the history too, also without a manager', async () => {
     const gate = closedGate();
     await listed(await send('tasks.echo', 'main@node', [0]), 'SUCCESS');
