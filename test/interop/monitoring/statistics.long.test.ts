@@ -75,7 +75,11 @@ async function run(sender: Celeriac, name: string, queue: string, calls: unknown
   await Promise.allSettled(sent.map((result) => result.get({ timeout: 60 })));
   const ids = sent.map(({ id }) => id);
   const last = ids.at(-1) ?? '';
-  await until('the events', async () => ((await api.app.history.get(last))?.steps.length ?? 0) >= 3);
+  // With so few tasks in the history, the first steps of a task can be trimmed before its success arrives.
+  await until('the events', async () => {
+    const { steps = [], result } = (await api.app.history.get(last)) ?? {};
+    return steps.length >= 3 || result !== undefined;
+  });
   return ids;
 }
 
@@ -216,7 +220,7 @@ const isReleased = (await whyNotReleased('a1af68a')) === undefined;
     ({ id } = await client.sendTask('tasks.add', { args: [{ Cookie: 'hunter2' }, 1], queue: 'legacy' }));
     await until('the failure', async () => (await client.history.get(id))?.state === 'FAILURE');
     const { stdout } = await promisify(execFile)(process.execPath, [...main, 'tasks', 'list', '--json'], { env });
-    expect(stdout).toMatch(/hunter2.*mails\.send/su);
+    expect(stdout).toMatch(/hunter2.*sent to ann/su);
   } finally {
     old.kill();
     await ended;
