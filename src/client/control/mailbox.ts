@@ -96,7 +96,8 @@ export class Mailbox {
   #queue: ReplyQueue | undefined;
   /** Promise chain that serializes opening and closing the reply queue. */
   #lastStep: Promise<unknown> = Promise.resolve();
-  #isReading = false;
+  /** The reply queue that a `#read` loop serves. After `close`, an old loop may still be ending. */
+  #reading: ReplyQueue | undefined;
   /** The error of the last blocking pop on the reply queue, or null if that pop succeeded. */
   #readError: unknown = null;
 
@@ -204,8 +205,8 @@ export class Mailbox {
     this.#queue ??= new ReplyQueue({ exchange, keys, redis, blocking: this.#reader });
     const startedAt = performance.now();
     const opened = this.#queue.open().then(() => performance.now() - startedAt);
-    const [ms] = await Promise.all([opened, this.#isReading ? undefined : ensureConnected(this.#reader)]);
-    if (!this.#isReading) void this.#read(this.#queue);
+    const [ms] = await Promise.all([opened, this.#reading === this.#queue ? undefined : ensureConnected(this.#reader)]);
+    if (this.#reading !== this.#queue) void this.#read(this.#queue);
     return [this.#queue, ms];
   }
 
@@ -217,9 +218,9 @@ export class Mailbox {
 
   /** Reads replies until no calls are pending. Never rejects. */
   async #read(queue: ReplyQueue): Promise<void> {
-    this.#isReading = true;
+    this.#reading = queue;
     let openedAt = Date.now();
-    while (this.#calls.size > 0) {
+    while (this.#calls.size > 0 && this.#queue === queue) {
       try {
         const raw = await queue.take(BLOCK_SECONDS);
         this.#readError = null;
@@ -235,11 +236,11 @@ export class Mailbox {
           });
         }
       } catch (error) {
-        this.#readError = error;
+        if (this.#queue === queue) this.#readError = error;
         await pause(RETRY_MS);
       }
     }
-    this.#isReading = false;
+    if (this.#reading === queue) this.#reading = undefined;
   }
 
   async #receive(raw: string): Promise<void> {

@@ -171,6 +171,15 @@ describe('waiting for answers', () => {
     await app.close();
     expect(await replies).toEqual([{ a: pong }]);
   });
+
+  test('works again right after the app was closed', async () => {
+    onAsked = (asked) => void answer(asked, { a: pong });
+    const heard: unknown[] = [];
+    const first = app.control.ping({ timeout: 600, callback: (reply) => heard.push(reply) });
+    await until('an answer', () => heard.length === 1);
+    await Promise.all([app.close(), first]);
+    expect(await app.control.ping({ limit: 1, timeout: 30 })).toEqual([{ a: pong }]);
+  });
 });
 
 describe('what is no good answer', () => {
