@@ -32,8 +32,9 @@ export class Scanner {
   /** @throws DecodeError if the data is not a pickle of a supported protocol */
   constructor(data: Buffer) {
     this.#data = data;
-    this.#advance(2);
-    const protocol = data[0] === Op.PROTO ? data.readUInt8(1) : 0;
+    const hasProtocol = data[0] === Op.PROTO;
+    this.#advance(hasProtocol ? 2 : 1);
+    const protocol = hasProtocol ? data.readUInt8(1) : 0;
     if (protocol < 2 || protocol > 5) this.fail('it does not begin as protocols 2 to 5 do');
   }
 
