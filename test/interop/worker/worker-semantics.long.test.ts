@@ -72,8 +72,12 @@ describe('with one worker', () => {
     expect(await worker.stop()).toBe(0);
     const left = (await redis.command('KEYS', '*')) as string[];
     const own = left.filter((key) => key.startsWith('unacked') || key.startsWith('celeriac:') || key === 'celery');
-    // What was revoked is remembered for hours, failures for days, and who runs what for minutes.
-    expect(own.filter((key) => !/^celeriac:(?:expiry$|failed|tasks|workers)/u.test(key))).toEqual(['celeriac:revoked']);
+    // What was revoked is remembered in bounded sets, failures for days, and who runs what for minutes.
+    expect(
+      own
+        .filter((key) => !/^celeriac:(?:expiry$|failed|tasks|workers|revoke-checks$|revoked-messages$)/u.test(key))
+        .sort(),
+    ).toEqual(['celeriac:revoke-log', 'celeriac:revoked']);
   });
 
   test('a rate-limited task starts at its rate, and holds up no other', async () => {
