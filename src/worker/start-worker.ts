@@ -61,9 +61,9 @@ const OPTIONS: readonly string[] = [
  * @throws ConfigError, BrokerConnectionError
  * @example
  * ```ts
- * import { startWorker } from 'celeriac';
- * import { app } from './tasks.js';
+ * import { Celeriac, startWorker } from 'celeriac';
  *
+ * const app = new Celeriac('images', { brokerUrl: 'redis://localhost:6379/0' });
  * const worker = await startWorker(app, { concurrency: 10, queues: ['thumbnails'] });
  * await worker.stop();
  * ```
