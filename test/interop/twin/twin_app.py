@@ -276,6 +276,8 @@ heard = []
 plays = itertools.count(1)
 #: Fields of replies and events that differ from run to run, as whether they are there.
 OF_THE_RUN = {'clock', 'local_received', 'pid', 'runtime', 'time_start', 'timestamp', 'traceback', 'utcoffset', 'worker_pid'}
+#: The field that a celeriac worker adds to an event; see docs/reference/compat.md.
+ONLY_OURS = ('task-received', 'queue')
 ENDS = {'task-failed', 'task-revoked', 'task-succeeded'}
 
 
@@ -316,7 +318,8 @@ def listen():
 
 def events(task_id):
     """Fields in their order, but for those of the receiver."""
-    return [list(steady(event).items()) for event in list(heard) if event.get('uuid') == task_id]
+    return [[(key, value) for key, value in steady(event).items() if (event['type'], key) != ONLY_OURS]
+            for event in list(heard) if event.get('uuid') == task_id]
 
 
 def pass_through():
