@@ -35,7 +35,8 @@ try {
   lifetime.defer(async () => redis.disconnect());
   const manager = await startManager(url);
 
-  await waitFor(async () => (await redis.pubsub('NUMPAT')) >= 3);
+  // The recorder writes this key once it has subscribed to the events.
+  await waitFor(async () => (await redis.exists('celeriac:history:statistics')) === 1);
   const recorded = async () => Number(await redis.hget('celeriac:history:recorder', 'tasks'));
   const [startedAt, cpuBefore] = [performance.now(), cpuSecondsOf(manager.pid)];
   for (let sent = 0; sent < TASKS; sent += TASKS_PER_MESSAGE) {
