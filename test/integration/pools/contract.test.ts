@@ -251,6 +251,8 @@ describe.each(POOLS)('pool %s', (title, args) => {
         /pools\.ignore\[.*ignored/.test(worker.output()) &&
         /pools\.reject\[.*reject requeue=False/.test(worker.output()),
     );
+    // A rejection is logged before its failure is stored.
+    await until('the failure to be stored', () => rejected.ready());
     expect([await ignored.state(), await rejected.state()]).toEqual(['PENDING', 'FAILURE']);
   });
 });
