@@ -1,5 +1,6 @@
--- Claims messages: removes them from the inboxes (a worker's private BLMOVE destinations) after the worker has received
--- them (holding/claim.ts). A message that is already acknowledged is deleted. Any other message moves into `unacked`.
+-- Claims messages: removes them from the inboxes (a worker's private lists for blocking pops) after the worker has
+-- received them (holding/claim.ts). A message that is already acknowledged is deleted. Any other message moves into
+-- `unacked`.
 --
 -- KEYS  1 answers, 2 unacked, 3 unacked_index, 4 held, 5 member, then each message's inbox, then the consumed lists
 -- ARGV  1 and 2 for `once`, 3 number of messages, 4... for each: the message, its queue name as JSON, its field ('' if

@@ -1,4 +1,4 @@
--- Moves messages from inboxes (a worker's private BLMOVE destinations) back to the front of their source lists, in
+-- Moves messages from inboxes (a worker's private lists for blocking pops) back to the front of their source lists, in
 -- order. They are not marked as redelivered, because no task has seen them.
 --
 -- KEYS  pairs: inbox, list
