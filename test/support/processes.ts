@@ -86,7 +86,10 @@ export async function startWorker(
     ...(options.args ?? []),
   ];
   const env = environment(urls, { INTEROP_SETTINGS: JSON.stringify(options.settings ?? {}), ...options.env });
-  return launch(process.execPath, args, env, options.awaitReady === false ? null : / ready\./);
+  const worker = await launch(process.execPath, args, env, options.awaitReady === false ? null : / ready\./);
+  if (options.args?.includes('-n') === true) return worker;
+  // All workers without a name of their own get the same one from this function, and warn of it when they meet.
+  return { ...worker, output: () => worker.output().replace(/^.*Another worker is also named node@.*\n/mu, '') };
 }
 
 /** A Python worker, ready. */
