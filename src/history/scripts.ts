@@ -57,7 +57,7 @@ export const KEEP_FAILURE = defineScript({
   reply: reply.ignored,
 });
 
-/** What a rerun's message is made from. The kept failure of `failedAtMs` is deleted along with any source. */
+/** The source of a rerun's message. The kept failure of `failedAtMs` is deleted along with any source. */
 export type RerunSource =
   | { readonly kind: 'failure'; readonly failedAtMs: number }
   | { readonly kind: 'dead-letter'; readonly letterId: string; readonly failedAtMs: number | undefined }

@@ -62,7 +62,7 @@ export interface StartingWorker extends CallingWorker {
   readonly maxCount: number;
   /** The script takes no more messages once it has this many bytes. */
   readonly maxBytes: number;
-  /** What the worker does with a task, by name. Tasks that are not listed stay in their wait lists. */
+  /** The worker's handling of each task, by name. Tasks that are not listed stay in their wait lists. */
   readonly tasks: Readonly<Record<string, 'runs' | 'rejects'>>;
 }
 

@@ -22,7 +22,7 @@ const RESERVED_NAMES: ReadonlySet<string> = new Set(
  */
 const EXECUTION_OPTIONS: ReadonlySet<string> = new Set(['timeLimit', 'softTimeLimit', 'ignoreResult']);
 
-/** What a moved task needs in place of each method that Python's task class overrides. */
+/** The replacement, in a moved task, for each method that Python's task class overrides. */
 const REPLACEMENTS: ReadonlyMap<string, string> = new Map([
   ['__call__', 'it wraps each run, so do the same in the handler below'],
   ['apply_async', 'it still runs in Python callers, so accept any arguments that it adds'],

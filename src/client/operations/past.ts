@@ -1,4 +1,4 @@
-/** What the operations need from the task history. */
+/** The interface through which operations read the task history. */
 import type { TaskRecord } from '../../history/record.ts';
 import type { WorkerProcess } from '../../history/roster.ts';
 

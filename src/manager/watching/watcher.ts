@@ -40,7 +40,7 @@ export class Watcher {
   /** Null while another manager has the lock. */
   #tracker: WorkerTracker | null = null;
   #events: ReceivedEvent[] = [];
-  /** What is stored for each process, apart from the fields that every heartbeat changes. */
+  /** The stored record of a process, without the fields that every heartbeat changes. */
   readonly #stored = new WeakMap<WorkerProcess, string>();
   #storedAllAt = -Infinity;
   #roundAt = 0;

@@ -12,7 +12,7 @@ import { eventTimeMs } from '../../history/changes.ts';
 import { ROSTER_MAX_AGE_MS, type Departure, type WorkerProcess } from '../../history/roster.ts';
 import type { Fleet } from '../../client/operations/fleet.ts';
 
-/** What a worker's reply to `stats` says about its process. */
+/** Process details from a worker's reply to `stats`. */
 export interface Identity {
   readonly name: string;
   readonly pid: number;
