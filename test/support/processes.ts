@@ -61,7 +61,10 @@ function environment({ broker, backend }: Urls, more: NodeJS.ProcessEnv = {}): N
   return { ...own, INTEROP_BROKER: broker, INTEROP_BACKEND: backend ?? broker, ...more };
 }
 
-/** A celeriac worker from the build in dist/, or in that of another checkout, ready. */
+/**
+ * Starts a celeriac worker from the build in dist/, or in that of another checkout, and waits until it is ready. It is
+ * named `node@%h` unless `args` has `-n`. Workers that share a broker and a name log a warning when they meet.
+ */
 export async function startWorker(
   urls: Urls,
   options: {
@@ -86,10 +89,7 @@ export async function startWorker(
     ...(options.args ?? []),
   ];
   const env = environment(urls, { INTEROP_SETTINGS: JSON.stringify(options.settings ?? {}), ...options.env });
-  const worker = await launch(process.execPath, args, env, options.awaitReady === false ? null : / ready\./);
-  if (options.args?.includes('-n') === true) return worker;
-  // All workers without a name of their own get the same one from this function, and warn of it when they meet.
-  return { ...worker, output: () => worker.output().replace(/^.*Another worker is also named node@.*\n/mu, '') };
+  return launch(process.execPath, args, env, options.awaitReady === false ? null : / ready\./);
 }
 
 /** A Python worker, ready. */

@@ -156,7 +156,7 @@ describe('a body of 64 MB', () => {
   const body = `[["${'x'.repeat(64 * 1024 * 1024)}"], {}, {}]`;
 
   test('runs where it is within the limit', async () => {
-    const large = await startWorker({ broker: url }, { args: ['-Q', 'large'] });
+    const large = await startWorker({ broker: url }, { args: ['-n', 'large@%h', '-Q', 'large'] });
     await redis.command('LPUSH', 'large', message('m1', { bodyText: body, headers: { task: 'tasks.size' } }));
     expect(await client.asyncResult('m1').get({ timeout: 60 })).toBe(64 * 1024 * 1024);
     expect(await large.stop()).toBe(0);
@@ -166,7 +166,7 @@ describe('a body of 64 MB', () => {
   test('is kept in the quarantine where it is beyond celeriac_max_message_bytes, and nothing else suffers', async () => {
     await redis.command('DEL', 'celeriac:quarantine');
     const settings = { celeriac_max_message_bytes: 1_000_000 };
-    const small = await startWorker({ broker: url }, { args: ['-Q', 'small'], settings });
+    const small = await startWorker({ broker: url }, { args: ['-n', 'small@%h', '-Q', 'small'], settings });
     const raw = message('m2', { bodyText: body, headers: { task: 'tasks.size' } });
     await redis.command('LPUSH', 'small', raw, message('m3'));
     expect(await client.asyncResult('m3').get({ timeout: 60 })).toBe(4);
@@ -211,7 +211,7 @@ test('malformed messages that a worker took just before it died do not harm a Py
 describe('a key of another type', () => {
   test("at a queue's name is told once; the other queues go on, and so does it once the key is gone", async () => {
     await redis.command('SET', 'blocked', 'x');
-    const own = await startWorker({ broker: url }, { args: ['-Q', 'blocked,free'] });
+    const own = await startWorker({ broker: url }, { args: ['-n', 'blocked@%h', '-Q', 'blocked,free'] });
     await redis.command('LPUSH', 'free', message('t1'));
     expect(await client.asyncResult('t1').get({ timeout: 60 })).toBe(4);
     await redis.command('DEL', 'blocked');
@@ -228,7 +228,7 @@ describe('a key of another type', () => {
   test.each(['unacked', 'unacked_index'])(
     'at %s stops the taking, with the reason and growing pauses, until it is gone',
     async (key) => {
-      const own = await startWorker({ broker: url }, { args: ['-Q', 'own', '-l', 'debug'] });
+      const own = await startWorker({ broker: url }, { args: ['-n', 'own@%h', '-Q', 'own', '-l', 'debug'] });
       await redis.command('DEL', key);
       await redis.command('SET', key, 'x');
       await redis.command('LPUSH', 'own', message(`t-${key}`));

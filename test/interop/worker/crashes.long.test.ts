@@ -88,11 +88,12 @@ async function holders(): Promise<number> {
 }
 
 test(`${KILLS} SIGKILLs at random instants under load lose nothing; the survivors recover it within the lease`, async () => {
-  const start = (): Promise<RunningWorker> =>
-    startWorker({ broker: url }, { args: ['-c', '20', '-l', 'error'], settings, awaitReady: false });
+  const start = (name: string): Promise<RunningWorker> =>
+    startWorker({ broker: url }, { args: ['-n', name, '-c', '20', '-l', 'error'], settings, awaitReady: false });
+  const startVictims = (): Promise<RunningWorker[]> => Promise.all(['a@%h', 'b@%h', 'c@%h', 'd@%h'].map(start));
   const lines: string[] = [];
   const survivor = await startWorker({ broker: url }, { args: ['-c', '1'], settings });
-  let victims = await Promise.all([start(), start(), start(), start()]);
+  let victims = await startVictims();
   let roundsThatHeld = 0;
   let rounds = 0;
   // And on until enough of them held something: else the kills came too late or too early to prove anything.
@@ -105,10 +106,10 @@ test(`${KILLS} SIGKILLs at random instants under load lose nothing; the survivor
     await Promise.all(victims.map((victim) => victim.kill()));
     rounds += 1;
     if ((await holders()) > 1) roundsThatHeld += 1;
-    victims = await Promise.all([start(), start(), start(), start()]);
+    victims = await startVictims();
   }
   await Promise.all(victims.map((victim) => victim.kill()));
-  const helper = await startWorker({ broker: url }, { args: ['-c', '50'], settings });
+  const helper = await startWorker({ broker: url }, { args: ['-n', 'helper@%h', '-c', '50'], settings });
   await until('every task ran', () => lines.every((line) => marked().has(line)), 300_000);
   await until('nothing is held any more', async () => (await heldNow()) === 0);
   const states = await Promise.all(lines.map((line) => client.asyncResult(idOf(line)).state()));
