@@ -1,36 +1,46 @@
 /**
  * Keeps a worker's shutdown from hanging on Redis. A cleanup step is skipped if it fails, or if Redis has been
  * unreachable for too long. Other workers recover anything that is left in Redis.
+ *
+ * A lost connection may be in a backoff delay that is longer than the shutdown waits, although Redis is back. The guard
+ * therefore has it try again while the shutdown waits.
  */
+import { reconnectNow } from '../redis/connection/open-links.ts';
+import { deferred, type Deferred } from '../util/async/deferred.ts';
 import { setInterval } from '../util/async/timers.ts';
 
 const CHECK_INTERVAL_MS = 100;
+const RECONNECT_INTERVAL_MS = 1000;
 
 export class ShutdownGuard {
-  readonly #unreachable: Promise<'away'>;
-  readonly #timer: NodeJS.Timeout;
+  readonly #isReady: () => boolean;
+  readonly #timeoutMs: number;
   readonly #onError: (error: unknown) => void;
+  readonly #timer: NodeJS.Timeout;
+  /** The current outage: when it was first seen, and when connections were last told to try again. */
+  #outage: { readonly since: number; reconnectedAt: number } | null = null;
   #isUnreachable = false;
+  /** Resolves when Redis counts as unreachable. It is replaced if Redis returns while running tasks finish. */
+  #unreachable: Deferred<void> = deferred();
+  #pendingSteps = 0;
   #hasFailed = false;
 
   /** @param onError - called with the error of the first step that fails. */
   constructor(isReady: () => boolean, timeoutMs: number, onError: (error: unknown) => void) {
+    this.#isReady = isReady;
+    this.#timeoutMs = timeoutMs;
     this.#onError = onError;
-    let unreachableSince: number | null = null;
-    let resolveUnreachable: (status: 'away') => void = () => undefined;
-    this.#unreachable = new Promise((resolve) => (resolveUnreachable = resolve));
-    this.#timer = setInterval(() => {
-      unreachableSince = isReady() ? null : (unreachableSince ?? performance.now());
-      if (unreachableSince === null || performance.now() - unreachableSince < timeoutMs) return;
-      this.#isUnreachable = true;
-      clearInterval(this.#timer);
-      resolveUnreachable('away');
-    }, CHECK_INTERVAL_MS);
+    this.#timer = setInterval(() => this.#check(), CHECK_INTERVAL_MS);
+    reconnectNow();
   }
 
   /** Resolves when the step has completed or failed, or when Redis has been unreachable for too long. */
   async run(step: Promise<unknown> | undefined): Promise<void> {
-    await Promise.race([step?.catch((error: unknown) => this.#failed(error)), this.#unreachable]);
+    if (step === undefined) return;
+    this.#check();
+    this.#pendingSteps += 1;
+    const settled = step.catch((error: unknown) => this.#failed(error)).finally(() => (this.#pendingSteps -= 1));
+    await Promise.race([settled, this.#unreachable.promise]);
   }
 
   /**
@@ -39,12 +49,31 @@ export class ShutdownGuard {
    */
   end(): 'done' | 'away' | 'refused' {
     clearInterval(this.#timer);
+    this.#isUnreachable ||= this.#pendingSteps > 0;
     if (this.#isUnreachable) return 'away';
     return this.#hasFailed ? 'refused' : 'done';
   }
 
+  #check(): void {
+    if (this.#isReady()) {
+      if (this.#isUnreachable) this.#unreachable = deferred();
+      this.#isUnreachable = false;
+      this.#outage = null;
+      return;
+    }
+    const now = performance.now();
+    const outage = (this.#outage ??= { since: now, reconnectedAt: now });
+    if (now - outage.since >= this.#timeoutMs) {
+      this.#isUnreachable = true;
+      this.#unreachable.resolve();
+    } else if (now - outage.reconnectedAt >= RECONNECT_INTERVAL_MS) {
+      outage.reconnectedAt = now;
+      reconnectNow();
+    }
+  }
+
   #failed(error: unknown): void {
-    // Report only the first failed shutdown step, and none once Redis counts as unreachable. The steps that were then
+    // Report only the first failed shutdown step, and none while Redis counts as unreachable. The steps that were then
     // abandoned all fail when the connection is closed, and their errors add nothing.
     if (this.#isUnreachable || this.#hasFailed) return;
     this.#hasFailed = true;

@@ -15,6 +15,7 @@ import { type Socket } from 'node:net';
 import { type Redis } from 'ioredis';
 import { BrokerConnectionError } from '../../errors.ts';
 import { deferred, type Deferred } from '../../util/async/deferred.ts';
+import { pause } from '../../util/async/sleep.ts';
 import { setTimeout } from '../../util/async/timers.ts';
 import { type RedisServer, type RedisTarget } from '../address/url.ts';
 import { explain, isReplyError, isStaleServer, replyCode, withoutArguments } from '../base/errors.ts';
@@ -68,6 +69,8 @@ export class RedisLink implements OpenLink {
   #outcome: Deferred<void> | null = null;
   readonly #ended: Deferred<void> = deferred();
   #closing = false;
+  /** The delay before the next attempt. `#dial` waits for it, because a delay in ioredis cannot be cut short. */
+  #backoff: { readonly elapsed: Promise<void>; readonly skip: AbortController } | null = null;
   /**
    * Number of pending replies and active subscriptions. Counted only if an idle connection must not keep the process
    * alive.
@@ -95,7 +98,7 @@ export class RedisLink implements OpenLink {
       db: target.db,
       clientName: this.#options.clientName,
       dial: (signal) => this.#dial(signal),
-      nextRetryDelay: () => this.#nextRetryDelay(),
+      shouldRetry: () => this.#scheduleRetry(),
       onReplyError: (error) => this.#onReplyError(error),
       onLoading: (askAgainMs) => this.#onLoading(askAgainMs),
       probationMs: () => this.#probation.start(),
@@ -128,6 +131,10 @@ export class RedisLink implements OpenLink {
     this.#watchdog.markSuspect();
   }
 
+  skipBackoff(): void {
+    this.#backoff?.skip.abort();
+  }
+
   on<E extends keyof RedisEvents>(event: E, listener: RedisEvents[E]): void {
     this.#emitter.on(event, listener);
   }
@@ -158,7 +165,7 @@ export class RedisLink implements OpenLink {
     this.#retries.reset();
     this.#gaveUpWith = null;
     this.#lastError = null;
-    // This promise rejects if the first attempt fails. Ignore that, because ioredis also calls `#nextRetryDelay` after
+    // This promise rejects if the first attempt fails. Ignore that, because ioredis also calls `#scheduleRetry` after
     // each failed attempt, and that method retries or gives up.
     this.client.connect().catch(() => undefined);
   }
@@ -223,6 +230,7 @@ export class RedisLink implements OpenLink {
     const wasDormant = this.#state === 'dormant';
     this.#stopWatching();
     this.#enter('closed');
+    this.skipBackoff();
     const { status } = this.client;
     this.client.disconnect();
     if (status === 'reconnecting') {
@@ -268,6 +276,7 @@ export class RedisLink implements OpenLink {
   }
 
   async #dial(signal: AbortSignal): Promise<Socket> {
+    await this.#backoff?.elapsed;
     if (this.#state === 'closed') throw this.closedError();
     const { socket, login } = await dial(this.server, this.hashSlot, this.#options.connectTimeoutMs, signal);
     this.#login = login;
@@ -275,12 +284,12 @@ export class RedisLink implements OpenLink {
   }
 
   /**
-   * The retry strategy, which ioredis calls whenever the socket closes. Handles disconnects and failover. Returns the
-   * delay before the next attempt, or null to give up.
+   * The retry strategy, which ioredis calls whenever the socket closes. Handles disconnects and failover, and starts the
+   * backoff delay. Returns false to give up.
    */
-  #nextRetryDelay(): number | null {
+  #scheduleRetry(): boolean {
     if (!this.#options.resend) this.#rejectUnanswered();
-    if (this.#closing || this.#state === 'closed') return null;
+    if (this.#closing || this.#state === 'closed') return false;
     const error = this.#lastError;
     if (this.#state === 'ready') {
       const livedMs = performance.now() - this.#readySince;
@@ -293,13 +302,13 @@ export class RedisLink implements OpenLink {
       // would. So if no reply or pub/sub message is awaited, do not reconnect now. The next command opens a new
       // connection.
       this.#isIdleDisconnect = !this.holdsProcess && this.#awaited === 0;
-      if (this.#isIdleDisconnect) return null;
+      if (this.#isIdleDisconnect) return false;
     }
     this.#probation.onSocketClosed();
     const retry = this.#retries.next(error, this.hashSlot?.isRedirect(error) === true);
     if (retry === null) {
       this.#gaveUpWith = this.#failure(`cannot connect to ${this.displayUrl}`);
-      return null;
+      return false;
     }
     const { attempt, server } = this.#retries;
     // With several URLs, the next attempt may go to another server, which can have a different username and password.
@@ -308,7 +317,9 @@ export class RedisLink implements OpenLink {
     this.#lastError = null;
     this.#emit('retrying', retry.delayMs, attempt, error && this.#asConnectionError(error));
     if (retry.isCounted && attempt > 1) reportIfUnobserved(this, error);
-    return retry.delayMs;
+    const skip = new AbortController();
+    this.#backoff = { elapsed: pause(retry.delayMs, skip.signal), skip };
+    return true;
   }
 
   #rejectUnanswered(): void {

@@ -20,9 +20,16 @@ export interface OpenLink {
    * replies.
    */
   markSuspect(): void;
+  /** If the connection is waiting for its next attempt, makes that attempt now. */
+  skipBackoff(): void;
 }
 
 export const openLinks = new Set<OpenLink>();
+
+/** Makes every lost connection try again now. For callers that cannot wait for a backoff delay to end. */
+export function reconnectNow(): void {
+  for (const link of openLinks) link.skipBackoff();
+}
 
 /**
  * Called when `link` has stopped getting replies. Makes the other connections to the same server check whether they are

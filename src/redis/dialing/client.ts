@@ -16,11 +16,8 @@ export interface ClientOptions {
   readonly clientName: string | null;
   /** Opens the socket for the next connection attempt. A rejection counts as a failed attempt. */
   dial(signal: AbortSignal): Promise<Socket>;
-  /**
-   * Returns the delay before the next attempt in milliseconds, or null to give up. Called once per disconnect or failed
-   * attempt.
-   */
-  nextRetryDelay(): number | null;
+  /** Returns true if `dial` is to be called again, or false to give up. Called once per disconnect or failed attempt. */
+  shouldRetry(): boolean;
   /** Decides how to handle an error reply: reconnect and resend the command, only reconnect, or do neither. */
   onReplyError(error: Error): 'reconnect-and-resend' | 'reconnect' | 'none';
   /**
@@ -146,7 +143,7 @@ export function createClient(options: ClientOptions): Redis {
     enableAutoPipelining: false,
     autoResubscribe: false,
     keepAlive: 30_000,
-    retryStrategy: () => options.nextRetryDelay(),
+    retryStrategy: () => (options.shouldRetry() ? 0 : null),
     reconnectOnError: (error: Error) => {
       const decision = options.onReplyError(error);
       return decision === 'reconnect-and-resend' ? 2 : decision === 'reconnect' ? 1 : false;

@@ -36,7 +36,7 @@ async function runProbe(
     db: 0,
     clientName: null,
     dial: async (signal): Promise<Socket> => (await dial(signal)).unref(),
-    nextRetryDelay: () => null,
+    shouldRetry: () => false,
     onReplyError: () => 'none',
     onLoading: () => undefined,
     probationMs: () => 0,

@@ -90,7 +90,7 @@ async function querySentinel(
       timer = setTimeout(expire, replyTimeoutMs);
       return socket;
     },
-    nextRetryDelay: () => null,
+    shouldRetry: () => false,
     onReplyError: () => 'none',
     onLoading: () => undefined,
     probationMs: () => 0,

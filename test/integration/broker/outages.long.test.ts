@@ -10,6 +10,7 @@ import { Celeriac } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
 import { startWorker, type RunningWorker } from '../../support/processes.ts';
+import { Proxy } from '../../support/proxy.ts';
 import { ask, freePort, startServer, type TestServer } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
@@ -219,6 +220,21 @@ describe('a server that refuses connections', () => {
     await until('it is lost', () => lines(idle, 'WARNING', /Connection to broker lost/).length > 0);
     expect(await Promise.all([never.stop(), idle.stop()])).toEqual([0, 0]);
     expect(idle.output()).toContain("Redis is unreachable: this worker's messages will be recovered by other workers");
+  });
+});
+
+describe('a server that is back', () => {
+  test('is reached by a stopping worker whose next attempt was still far off', async () => {
+    const url = `${(await server()).url}/0`;
+    const proxy = await Proxy.start(url);
+    clients.push(proxy);
+    const stopping = await worker({ broker: proxy.url });
+    proxy.refuse(true);
+    await until('a delay that is longer than a shutdown waits', () => pauses(stopping).some((seconds) => seconds >= 6));
+    proxy.refuse(false);
+    expect(await stopping.stop()).toBe(0);
+    expect(stopping.output()).not.toContain('Redis is unreachable');
+    expect(await admin(url).command('KEYS', 'celeriac:member*')).toEqual([]);
   });
 });
 

@@ -1,0 +1,60 @@
+import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
+import { openLinks, type OpenLink } from '../../../src/redis/connection/open-links.ts';
+import { ShutdownGuard } from '../../../src/worker/shutdown-guard.ts';
+
+const TIMEOUT_MS = 5000;
+const link = { skipBackoff: jest.fn() };
+let isReady: boolean;
+let guard: ShutdownGuard;
+
+beforeEach(() => {
+  jest.useFakeTimers();
+  link.skipBackoff.mockClear();
+  openLinks.add(link as unknown as OpenLink);
+  isReady = false;
+  guard = new ShutdownGuard(
+    () => isReady,
+    TIMEOUT_MS,
+    () => undefined,
+  );
+});
+afterEach(() => {
+  openLinks.delete(link as unknown as OpenLink);
+  jest.useRealTimers();
+});
+
+/** Runs a step that waits for Redis, until the guard gives up on it. Returns a function that completes the step. */
+async function abandonStep(): Promise<() => void> {
+  let complete = (): void => undefined;
+  const running = guard.run(new Promise<void>((resolve) => (complete = resolve)));
+  await jest.advanceTimersByTimeAsync(TIMEOUT_MS);
+  await running;
+  return complete;
+}
+
+test('connections try again every second while the shutdown waits for Redis, and then back off as usual', async () => {
+  await abandonStep();
+  await jest.advanceTimersByTimeAsync(60_000);
+  expect(link.skipBackoff).toHaveBeenCalledTimes(5);
+  expect(guard.end()).toBe('away');
+});
+
+test('later steps are awaited again if Redis returns while running tasks finish', async () => {
+  const complete = await abandonStep();
+  isReady = true;
+  complete();
+  const order: string[] = [];
+  const step = new Promise((resolve) => setTimeout(resolve, 1000)).then(() => order.push('step'));
+  const running = guard.run(step).then(() => order.push('guard'));
+  await jest.advanceTimersByTimeAsync(1000);
+  await running;
+  expect(order).toEqual(['step', 'guard']);
+  expect(guard.end()).toBe('done');
+});
+
+test('a shutdown is not clean while an abandoned step is still pending', async () => {
+  await abandonStep();
+  isReady = true;
+  await guard.run(Promise.resolve());
+  expect(guard.end()).toBe('away');
+});
