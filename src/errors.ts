@@ -108,6 +108,7 @@ export class InvalidSignatureError extends CeleriacError {
 export class NotRegisteredError extends CeleriacError {
   static readonly excType = 'NotRegistered';
   static readonly excModule = 'celery.exceptions';
+  /** The arguments of the exception that Python callers get: the task's name. */
   readonly excArgs: readonly unknown[];
   /** @param nearest - similar registered names, suggested in the message. */
   constructor(taskName: string, nearest: readonly string[] = []) {
@@ -152,6 +153,7 @@ export class IncompleteStreamError extends CeleriacError {
 export class TaskRevokedError extends CeleriacError {
   static readonly excType = 'TaskRevokedError';
   static readonly excModule = 'celery.exceptions';
+  /** The arguments of the exception that Python callers get: the reason. */
   readonly excArgs: readonly unknown[];
   constructor(reason: string) {
     super('CELERIAC_TASK_REVOKED', reason);
@@ -182,6 +184,7 @@ export class RedisReplyError extends CeleriacError {
 export class ValidationError extends CeleriacError {
   static readonly excType = 'ValidationError';
   static readonly excModule = 'celeriac.errors';
+  /** The arguments of the exception that Python callers get: the message. */
   readonly excArgs: readonly unknown[];
   /**
    * The validation issues. `path` is a dot-separated list of keys and indexes, or empty if the issue concerns all
@@ -199,6 +202,7 @@ export class ValidationError extends CeleriacError {
 export class MaxRetriesExceededError extends CeleriacError {
   static readonly excType = 'MaxRetriesExceededError';
   static readonly excModule = 'celery.exceptions';
+  /** The arguments of the exception that Python callers get: the message. */
   readonly excArgs: readonly unknown[];
   constructor(message: string) {
     super('CELERIAC_MAX_RETRIES_EXCEEDED', message);
@@ -212,6 +216,7 @@ export class MaxRetriesExceededError extends CeleriacError {
 export class SoftTimeLimitExceeded extends CeleriacError {
   static readonly excType = 'SoftTimeLimitExceeded';
   static readonly excModule = 'billiard.exceptions';
+  /** The arguments of the exception that Python callers get: none. */
   readonly excArgs: readonly unknown[] = [];
   constructor(message = 'the soft time limit has passed') {
     super('CELERIAC_SOFT_TIME_LIMIT', message);
@@ -225,6 +230,7 @@ export class SoftTimeLimitExceeded extends CeleriacError {
 export class TimeLimitExceeded extends CeleriacError {
   static readonly excType = 'TimeLimitExceeded';
   static readonly excModule = 'billiard.exceptions';
+  /** The arguments of the exception that Python callers get: the limit in seconds. */
   readonly excArgs: readonly unknown[];
   constructor(seconds: number) {
     super('CELERIAC_TIME_LIMIT', `the hard time limit of ${seconds} s has passed`);

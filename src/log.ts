@@ -26,10 +26,15 @@ export type LogFields = Readonly<Record<string, unknown>>;
  * `logger.error('x', error)`.
  */
 export interface Logger {
+  /** Logs details that help to find a fault. */
   debug(message: string, fields?: LogFields): void;
+  /** Logs a normal event. */
   info(message: string, fields?: LogFields): void;
+  /** Logs something unexpected that does not stop the work. */
   warn(message: string, fields?: LogFields): void;
+  /** Logs a failure of one operation. */
   error(message: string, fields?: LogFields): void;
+  /** Logs a failure after which the process may not be able to continue. */
   critical(message: string, fields?: LogFields): void;
   /**
    * Returns a logger that adds these fields to every line. If they include `task_name` and `task_id`, it uses the task
@@ -42,11 +47,13 @@ export interface Logger {
 
 /** The logger returned by `createLogger`. The caller is responsible for closing it. */
 export interface RootLogger extends Logger {
+  /** Changes the minimum level to log, given as a name or as a Python level number. */
   setLevel(level: LogLevel | number): void;
   /** Flushes pending lines and closes the log file. Idempotent. */
   close(): Promise<void>;
 }
 
+/** Options of `createLogger`: the level, the destination and the format. */
 export interface LogOptions extends Templates {
   /** Minimum level to log: a Celery level name (case-insensitive) or a Python level number. @defaultValue 'warning' */
   readonly level?: LogLevel | Uppercase<LogLevel> | number;

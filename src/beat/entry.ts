@@ -4,10 +4,15 @@ import type { Schedule } from './schedules/schedule.ts';
 
 /** The definition of a periodic task, as given in `beat_schedule` or stored by redbeat. */
 export interface EntryDefinition {
+  /** Identifies the entry in the schedule and in beat's log. */
   readonly name: string;
+  /** The name of the task to send. */
   readonly task: string;
+  /** When the task is sent. */
   readonly schedule: Schedule;
+  /** The positional arguments of each call. */
   readonly args: readonly unknown[];
+  /** The keyword arguments of each call. */
   readonly kwargs: Readonly<Record<string, unknown>>;
   /** Options for sending the task, the same as for `applyAsync`. */
   readonly options: Omit<SendOptions, 'args' | 'kwargs'>;

@@ -42,6 +42,7 @@ defineConstructs({ pipe, read: readSignature });
  * Options of `signature()`: the send options, plus `immutable`, which makes the task ignore the previous task's result.
  */
 export interface SignatureOptions extends SendOptions {
+  /** If true, the task does not receive the previous task's result as its first argument. */
   readonly immutable?: boolean;
 }
 

@@ -50,6 +50,7 @@ export class Chain<in Accepts extends Args = Args, out Result = unknown> extends
     super({ task: 'celery.chain', args: [], kwargs: { tasks }, options, subtaskType: 'chain' }, app);
   }
 
+  /** The steps, in the order in which they run. */
   get tasks(): Signature[] {
     return this.kwargs['tasks'] as Signature[];
   }

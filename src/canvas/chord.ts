@@ -65,10 +65,12 @@ export class Chord<in Accepts extends Args = Args, out Result = unknown> extends
     return header instanceof Group ? header.tasks : header;
   }
 
+  /** The task that receives the results of the header, or null if it has not been set. */
   get body(): Signature | null {
     return this.kwargs['body'] as Signature | null;
   }
 
+  /** Replaces the task that receives the results of the header. */
   set body(body: Signature | null) {
     this.kwargs['body'] = body;
   }

@@ -44,6 +44,7 @@ export class Group<in Accepts extends Args = Args, out Results extends Args = Ar
     super({ task: 'celery.group', args: [], kwargs: { tasks }, options, subtaskType: 'group' }, app);
   }
 
+  /** The members, in the order of their results. */
   get tasks(): Signature[] {
     return this.kwargs['tasks'] as Signature[];
   }
@@ -196,6 +197,7 @@ export class Group<in Accepts extends Args = Args, out Results extends Args = Ar
     for (const task of this.tasks) task.linkError(asSignature(errback, this.app).clone());
   }
 
+  /** Returns a result object for a group with this id and these member results. Nothing is sent or stored. */
   groupResult(id: string, results: readonly ResultBase[]): GroupResult {
     return new GroupResult(id, results, this.resultPorts());
   }

@@ -48,6 +48,7 @@ export class Chunks<out Result = unknown> extends Signature<Args, Result> {
     super({ task: 'celery.chunks', args: [], kwargs, options, immutable: true }, app ?? task.app);
   }
 
+  /** Returns the group that is sent for these chunks, with one task per chunk. */
   group(): Group {
     const { task, it, n } = this.kwargs as { task: AnySignature; it: readonly unknown[]; n: number };
     const parts: Signature[] = [];

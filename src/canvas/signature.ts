@@ -35,27 +35,41 @@ type Kwargs = Readonly<Record<string, unknown>>;
 
 /** The ids to assign when freezing; see {@link Signature.freeze}. */
 export interface FreezeOptions {
+  /** The id for the task, unless it already has one. By default, a random UUID. */
   readonly taskId?: string | null | undefined;
+  /** The id of the group or chord that the task belongs to. */
   readonly groupId?: string | null | undefined;
+  /** The task's index in its group or chord. */
   readonly groupIndex?: number | null | undefined;
   /** The body of the chord that the task belongs to. */
   readonly chord?: SignatureLike | null | undefined;
+  /** The id of the first task of the workflow. */
   readonly rootId?: string | null | undefined;
+  /** The id of the task that sent this one. */
   readonly parentId?: string | null | undefined;
 }
 
 /** Decides which stamps each part of a canvas gets. Counterpart: StampingVisitor of celery/canvas.py, 5.7.0. */
 export interface StampingVisitor {
+  /** Returns the stamps to add to a single task, or null for none. */
   onSignature(signature: AnySignature, stamps: Stamps): Stamps | null | undefined;
+  /** Called before the members of a group. Returns the stamps to add to them. */
   onGroupStart?(group: AnySignature, stamps: Stamps): Stamps | null | undefined;
+  /** Called after the members of a group have been stamped. */
   onGroupEnd?(group: AnySignature, stamps: Stamps): void;
+  /** Called before the steps of a chain. Returns the stamps to add to them. */
   onChainStart?(chain: AnySignature, stamps: Stamps): Stamps | null | undefined;
+  /** Called after the steps of a chain have been stamped. */
   onChainEnd?(chain: AnySignature, stamps: Stamps): void;
   /** @defaultValue the result of calling `onGroupStart` with the header */
   onChordHeaderStart?(chord: AnySignature, stamps: Stamps): Stamps | null | undefined;
+  /** Called after the header of a chord has been stamped. If it is missing, `onGroupEnd` is called with the header. */
   onChordHeaderEnd?(chord: AnySignature, stamps: Stamps): void;
+  /** Returns the stamps to add to the body of a chord. */
   onChordBody?(chord: AnySignature, stamps: Stamps): Stamps | null | undefined;
+  /** Returns the stamps to add to a callback (`link`). */
   onCallback?(callback: AnySignature, stamps: Stamps): Stamps | null | undefined;
+  /** Returns the stamps to add to an errback (`linkError`). */
   onErrback?(errback: AnySignature, stamps: Stamps): Stamps | null | undefined;
 }
 
@@ -93,11 +107,15 @@ export class Signature<in Accepts extends Args = Args, out Result = unknown> {
   /** Carries the type parameters for the compiler. It does not exist at runtime. */
   declare protected readonly types?: { readonly accepts: (...args: Accepts) => void; readonly result: Result };
 
+  /** The name of the task to call. Canvas types have Celery's built-in names, such as `celery.chain`. */
   readonly task: string;
+  /** The positional arguments so far. Arguments that are added later go before them. */
   args: Args;
+  /** The keyword arguments so far. Keyword arguments that are added later override them. */
   kwargs: Record<string, unknown>;
   /** The send options, with Celery's snake_case names. */
   options: WireOptions;
+  /** The canvas type, such as `chain`, `group` or `chord`. Null for a single task. */
   readonly subtaskType: string | null;
   /** If true, the task does not receive the result of the previous task. */
   immutable: boolean;
@@ -117,6 +135,7 @@ export class Signature<in Accepts extends Args = Args, out Result = unknown> {
     this.#app = app;
   }
 
+  /** Same as `task`. */
   get name(): string {
     return this.task;
   }
@@ -126,10 +145,12 @@ export class Signature<in Accepts extends Args = Args, out Result = unknown> {
     return textOrNull(this.options['task_id']);
   }
 
+  /** The id of the first task of the workflow, or null if none has been assigned. */
   get rootId(): string | null {
     return textOrNull(this.options['root_id']);
   }
 
+  /** The id of the task that sends this one, or null if none has been assigned. */
   get parentId(): string | null {
     return textOrNull(this.options['parent_id']);
   }
@@ -340,6 +361,7 @@ export class Signature<in Accepts extends Args = Args, out Result = unknown> {
     return `${call.slice(0, -1)}${this.args.length === 0 ? '' : ', '}${kwargs.join(', ')})`;
   }
 
+  /** Returns the signature in Celery's dictionary form, from which `signature()` can rebuild it. */
   toJSON(): Record<string, unknown> {
     const { task, args, kwargs, options, subtaskType, immutable } = this;
     return { task, args, kwargs, options, subtask_type: subtaskType, immutable, ...this.#extra };
@@ -499,7 +521,10 @@ export type TakesResult<Result, Next> = [AcceptsOf<Next>] extends [never]
     ? unknown
     : [Result] extends AcceptsOf<Next>
       ? unknown
-      : { readonly 'this task does not take the result before it': Result };
+      : {
+          /** No task has this property, so its name appears in the compiler's error. */
+          readonly 'this task does not take the result before it': Result;
+        };
 
 type IsUnknown<Result> = unknown extends Result
   ? true

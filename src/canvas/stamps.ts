@@ -5,6 +5,7 @@
 import { isPlainObject, listOf } from '../util/values/objects.ts';
 import type { WireOptions } from '../tasks/options/send-options.ts';
 
+/** Options of `Signature.stamp`. */
 export interface StampOptions {
   /** If true, an existing stamp becomes a list of both values instead of being replaced. @defaultValue false */
   readonly append?: boolean;

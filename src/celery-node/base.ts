@@ -11,6 +11,7 @@ import { openRedis } from '../redis/connection/connection.ts';
 import { defaultConf, settingsOf, type CeleryConf } from './conf.ts';
 
 export class Base {
+  /** The URLs, the queue and the connection options. Change them before the first use. */
   readonly conf: CeleryConf;
   readonly #settings: Settings;
   readonly #logLevel: LogLevel;

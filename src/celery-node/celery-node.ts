@@ -19,6 +19,8 @@ export type { Handler, Worker } from './worker.ts';
 const AMQP = 'amqp://';
 
 /**
+ * Creates a client that sends tasks to `queue`. Pass Redis URLs: the defaults name AMQP, which is not supported.
+ *
  * @param settings - any celeriac settings, such as `{ taskSerializer: 'msgpack' }`. celery-node does not have this
  * parameter.
  */
@@ -27,6 +29,8 @@ export function createClient(broker = AMQP, backend = AMQP, queue = 'celery', se
 }
 
 /**
+ * Creates a worker for `queue`. Register handlers with `register`, then call `start`.
+ *
  * @param settings - any celeriac settings, such as `{ workerConcurrency: 10, taskAcksLate: true }`. celery-node does
  * not have this parameter.
  */
@@ -35,4 +39,9 @@ export function createWorker(broker = AMQP, backend = AMQP, queue = 'celery', se
 }
 
 /** Supports `import celery from 'celeriac/celery-node'`. */
-export default { createClient, createWorker };
+export default {
+  /** Same as the named export `createClient`. */
+  createClient,
+  /** Same as the named export `createWorker`. */
+  createWorker,
+};

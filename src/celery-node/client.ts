@@ -10,11 +10,13 @@ import { AsyncResult } from './result.ts';
 /** Send options that celery-node lacks, such as `countdown`, `eta`, `expires`, `priority` and `queue`. */
 export type TaskOptions = Omit<SendOptions, 'args' | 'kwargs' | 'taskId'>;
 
+/** Sends tasks and reads their results. `createClient` returns it. */
 export class Client extends Base {
   constructor(broker: string, backend: string, queue: string, settings: Settings) {
     super(broker, backend, queue, settings, 'warning');
   }
 
+  /** Returns an object that sends calls of the task with this name. */
   createTask(name: string): Task {
     return new Task(this, name);
   }
@@ -51,8 +53,11 @@ export class Client extends Base {
   }
 }
 
+/** Sends calls of one task. `client.createTask` returns it. */
 export class Task {
+  /** The client that sends the calls. */
   readonly client: Client;
+  /** The name under which the workers have registered the task. */
   readonly name: string;
 
   constructor(client: Client, name: string) {
@@ -60,11 +65,14 @@ export class Task {
     this.name = name;
   }
 
+  /** Sends the task with these positional arguments. Returns at once, before the message is in Redis. */
   delay(...args: unknown[]): AsyncResult {
     return this.applyAsync(args);
   }
 
   /**
+   * Sends the task with positional and keyword arguments. Returns at once, before the message is in Redis.
+   *
    * @param options - send options such as `countdown`, `expires`, `priority` and `queue`. celery-node does not have
    * this parameter.
    */

@@ -8,11 +8,15 @@ import { ConfigError } from '../errors.ts';
 
 /** The configuration of a client or worker. It can be changed until the client or worker is first used. */
 export interface CeleryConf {
+  /** The Redis URL of the broker. */
   CELERY_BROKER: string;
   /** ioredis options: `password`, `username`, `db`, `keyPrefix` and `tls`. */
   CELERY_BROKER_OPTIONS: object;
+  /** The Redis URL of the result backend. */
   CELERY_BACKEND: string;
+  /** The same options as `CELERY_BROKER_OPTIONS`, for the result backend. */
   CELERY_BACKEND_OPTIONS: object;
+  /** The queue that a client sends to, or that a worker consumes. */
   CELERY_QUEUE: string;
   /** The message protocol version. 1 is treated as 2, which Celery has supported since 3.1.25. */
   TASK_PROTOCOL: number;

@@ -8,7 +8,9 @@ import { TimeoutError } from '../errors.ts';
 import type { TaskMeta } from '../protocol/result-meta.ts';
 import { EXCEPTION_STATES, PENDING } from '../protocol/states.ts';
 
+/** The state and result of a task that a celery-node client has sent. */
 export class AsyncResult {
+  /** The id to pass to `client.asyncResult`, for example in another process. */
   readonly taskId: string;
   readonly #backend: () => Promise<Backend>;
   readonly #published: Promise<unknown>;

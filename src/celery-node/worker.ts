@@ -12,6 +12,7 @@ import { sleep } from '../util/async/sleep.ts';
 import { Worker as Engine } from '../worker/worker.ts';
 import { Base } from './base.ts';
 
+/** The function that runs a task. Its return value, or the value of its promise, is the task's result. */
 // oxlint-disable-next-line typescript/no-explicit-any -- as celery-node takes it: any function
 export type Handler = (...args: any[]) => unknown;
 
@@ -21,6 +22,7 @@ const POLL_INTERVAL_MS = 5;
 
 let started = 0;
 
+/** Runs the tasks of one queue in this process. `createWorker` returns it. */
 export class Worker extends Base {
   readonly #handlers = new Map<string, Handler>();
   #engine: Engine | undefined;

@@ -256,6 +256,7 @@ export class Celeriac {
     return this.#queues;
   }
 
+  /** The logger for celeriac's own messages. Inside a task, use `task.logger`, which adds the task's name and id. */
   get logger(): Logger {
     this.#logger ??= createLogger();
     return this.#logger;
@@ -335,6 +336,7 @@ export class Celeriac {
     return this.periodicTasks.add(schedule, call, options);
   }
 
+  /** Returns the result object for a task id, such as one that another process has sent. It does not contact Redis. */
   asyncResult<Result = unknown>(id: string): AsyncResult<Result> {
     return new AsyncResult<Result>(id, this.canvas.results);
   }

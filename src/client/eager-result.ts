@@ -44,6 +44,7 @@ export class EagerResult<Result = unknown> extends AsyncResult<Result> {
     return (state === SUCCESS || PROPAGATE_STATES.has(state) ? value : null) as Result;
   }
 
+  /** Always returns true, because the task has already run. */
   override async ready(): Promise<boolean> {
     return true;
   }

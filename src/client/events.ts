@@ -12,6 +12,7 @@ import { withUnlimitedRetries } from '../redis/base/options.ts';
 import { openSubscriber } from '../redis/connection/subscriber.ts';
 import type { LamportClock } from '../util/values/lamport-clock.ts';
 
+/** Options for receiving events through `app.events`. */
 export interface ReceiverOptions {
   /**
    * Pattern of the event types to receive, with dots instead of dashes, such as `worker.#`.
@@ -26,6 +27,7 @@ export interface ReceiverOptions {
 
 /** A task event. Its fields have the same names as in Celery. */
 export interface TaskEvent extends ReceivedEvent {
+  /** The id of the task that the event is about. */
   readonly uuid: string;
 }
 
@@ -34,6 +36,7 @@ export interface TaskEvent extends ReceivedEvent {
  * handlers as `const handlers: EventHandlers` to get typed event fields.
  */
 export interface EventHandlers {
+  /** Called when a worker has received a task. `args` and `kwargs` are display strings. */
   readonly 'task-received'?: (
     event: TaskEvent & {
       readonly name: string;
@@ -45,8 +48,11 @@ export interface EventHandlers {
       readonly parent_id: string | null;
     },
   ) => void;
+  /** Called when a task has returned. `result` is a display string, and `runtime` is in seconds. */
   readonly 'task-succeeded'?: (event: TaskEvent & { readonly result: string; readonly runtime: number }) => void;
+  /** Called when a task has failed and is not retried. */
   readonly 'task-failed'?: (event: FailedEvent) => void;
+  /** Called when an attempt has ended and the task will run again. */
   readonly 'task-retried'?: (event: FailedEvent) => void;
   readonly [taskEvent: `task-${string}`]: TaskListener | undefined;
   readonly [type: string]: Listener | undefined;
@@ -66,6 +72,7 @@ export interface EventsPorts {
   readonly wakeUp: () => Promise<unknown>;
 }
 
+/** Receives the events that workers and clients send, for your own monitor. Use it as `app.events`. */
 export class AppEvents {
   readonly #ports: EventsPorts;
 

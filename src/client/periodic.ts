@@ -14,7 +14,12 @@ export interface PeriodicOptions extends SendOptions {
 }
 
 /** The call to schedule: a signature, or a task whose `args` and `kwargs` are given in the options. */
-export type PeriodicCall = AnySignature | { signature(): AnySignature };
+export type PeriodicCall =
+  | AnySignature
+  | {
+      /** Returns the call that beat sends. Every task has this method. */
+      signature(): AnySignature;
+    };
 
 /** Workflow signatures, which cannot be scheduled directly because a schedule entry sends exactly one task. */
 const WORKFLOW_TASKS: readonly string[] = ['celery.chain', 'celery.group', 'celery.chord'];

@@ -20,20 +20,28 @@ export interface RemoteTaskApp extends CanvasApp {
  * methods that can pass them. Any `RemoteTask` with the same type arguments can be assigned to it.
  */
 export interface RemoteKeywordTask<Args extends readonly unknown[], Result, Kwargs extends AnyKwargs> {
+  /** The name under which the workers have registered the task. */
   readonly name: string;
+  /** Sends the task. `kwargs` must contain the required keyword arguments. */
   applyAsync(
     options: ApplyOptions<Args, Kwargs> & { readonly kwargs: Kwargs },
   ): ReturnType<RemoteTask<Args, Result, Kwargs>['applyAsync']>;
+  /** Returns a signature for a chain, group or chord. `kwargs` must contain the required keyword arguments. */
   signature(
     options: TaskSignatureOptions<Args, Kwargs> & { readonly kwargs: Kwargs },
   ): ReturnType<RemoteTask<Args, Result, Kwargs>['signature']>;
 }
 
+/**
+ * A typed handle for a task that another program defines, such as a Python worker. It can be sent and used in a canvas,
+ * but not run in this process. `app.remoteTask()` returns it.
+ */
 export class RemoteTask<
   Args extends readonly unknown[] = readonly unknown[],
   Result = unknown,
   Kwargs extends AnyKwargs = AnyKwargs,
 > {
+  /** The name under which the workers have registered the task. */
   readonly name: string;
   readonly #app: RemoteTaskApp;
   readonly #options: SendOptions;

@@ -15,6 +15,7 @@ import { globToRegExp } from '../util/values/glob.ts';
 export interface SecurityOptions {
   /** Path of the private RSA key, in PEM format. */
   readonly key?: string;
+  /** The password of the private key, if the key is encrypted. */
   readonly keyPassword?: string;
   /** Path of the key's certificate, in PEM format. */
   readonly cert?: string;

@@ -84,6 +84,7 @@ export class Task<
     this.#ports = ports;
   }
 
+  /** The name by which messages, routes and Python callers refer to the task. */
   get name(): string {
     return this.definition.name;
   }
@@ -187,5 +188,6 @@ export class Task<
  * type).
  */
 export interface ClientTask extends TaskKind {
+  /** The resulting task type. */
   readonly type: Task<KindArgs<this>, this['result'], KindKwargs<this>>;
 }

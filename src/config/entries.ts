@@ -10,16 +10,24 @@ type SnakeCase<Name extends string> = Name extends `${infer First}${infer Rest}`
 /** Accepts each field under its camelCase name or Celery's snake_case name, such as `routingKey` or `routing_key`. */
 type EitherCase<T> = T & { readonly [Name in keyof T as SnakeCase<Name & string>]?: T[Name] };
 
+/** A message's `delivery_mode`: 1 (`transient`) or 2 (`persistent`). Redis stores both in the same way. */
 export type DeliveryMode = number | 'transient' | 'persistent';
 
 /** Routing options for a task. Celery's snake_case names are accepted too. */
 export interface Route {
+  /** The queue to which the task is sent. */
   readonly queue?: string;
+  /** The exchange to publish to, together with `routingKey`. */
   readonly exchange?: string;
+  /** The key by which the exchange selects the queues. */
   readonly routingKey?: string;
+  /** Message priority. On Redis, 0 is the highest. */
   readonly priority?: number;
+  /** The format of the message body, such as `json` or `msgpack`. */
   readonly serializer?: string;
+  /** The method that compresses the message body, such as `gzip`. */
   readonly compression?: string;
+  /** The `delivery_mode` property of the messages. It does not change how Redis stores them. */
   readonly deliveryMode?: DeliveryMode;
 }
 
@@ -44,11 +52,17 @@ type RouteTable =
 export type TaskRoutes = RouteTable | Router | readonly (RouteTable | Router)[];
 
 export const EXCHANGE_TYPES = ['direct', 'topic', 'fanout'] as const;
+/**
+ * How an exchange selects queues: by an equal routing key (`direct`), by a pattern (`topic`), or all of them
+ * (`fanout`).
+ */
 export type ExchangeType = (typeof EXCHANGE_TYPES)[number];
 
 /** A queue definition in `task_queues`. Celery's snake_case names are accepted too. */
 export interface QueueOptions {
+  /** The name of the queue, as in the option `-Q`. */
   readonly name: string;
+  /** A second name under which tasks can be sent to the queue. */
   readonly alias?: string;
   /** The exchange, given by name or as an object. Defaults to `task_default_exchange`. */
   readonly exchange?: string | ExchangeOptions;
@@ -65,13 +79,19 @@ export interface QueueOptions {
     readonly exchangeType?: ExchangeType;
     readonly routingKey?: string;
   }[];
+  /** If true, a worker deletes a broadcast queue when it stops consuming it. Other queues are not deleted. */
   readonly autoDelete?: boolean;
+  /** The `delivery_mode` property of the messages. It does not change how Redis stores them. */
   readonly deliveryMode?: DeliveryMode;
 }
 
+/** An exchange, which decides by the routing key to which queues a message goes. */
 export interface ExchangeOptions {
+  /** The name by which routes and calls refer to the exchange. */
   readonly name: string;
+  /** How routing keys are matched against the bindings of the queues. */
   readonly type?: ExchangeType;
+  /** The `delivery_mode` property of the messages. It does not change how Redis stores them. */
   readonly deliveryMode?: DeliveryMode;
 }
 
@@ -84,14 +104,23 @@ export type TaskQueues =
  * When a periodic task runs: an interval in seconds, a cron expression, or the result of `crontab()`, `schedule()` or
  * `solar()`.
  */
-export type PeriodicSchedule = number | string | { toJSON(): Readonly<Record<string, unknown>> };
+export type PeriodicSchedule =
+  | number
+  | string
+  | {
+      /** Returns the schedule in redbeat's JSON format. */
+      toJSON(): Readonly<Record<string, unknown>>;
+    };
 
 /** A periodic task in `beat_schedule`. */
 export interface BeatEntry {
   /** The name of the task to send. */
   readonly task: string;
+  /** When the task is sent. */
   readonly schedule: PeriodicSchedule | { readonly __type__: 'interval' | 'crontab' | 'solar' };
+  /** The positional arguments of each call. */
   readonly args?: readonly unknown[];
+  /** The keyword arguments of each call. */
   readonly kwargs?: Readonly<Record<string, unknown>>;
   /** Options for sending the task, such as `queue`, `expires` or `priority`. */
   readonly options?: object;

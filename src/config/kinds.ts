@@ -239,7 +239,9 @@ export const ssl = kindOf<boolean | Options>({
 
 /** Credentials for authenticating to Redis. If `username` is omitted, the username in the URL is used. */
 export interface RedisCredentials {
+  /** The name of the Redis ACL user. */
   readonly username?: string | null | undefined;
+  /** The password, or an access token that Redis accepts as one. */
   readonly password: string;
   /** When the password expires, as a Date or in Unix milliseconds. Connections authenticate again before that time. */
   readonly expiresAt?: Date | number | null | undefined;

@@ -18,6 +18,7 @@ import { jsonHint } from './env-values.ts';
 import { parseLenientJson } from './lenient-json.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
 
+/** Options of `app.configFromObject()`. */
 export interface LoadOptions {
   /**
    * Reads only the names with this prefix, and strips the prefix. With `CELERY`, `CELERY_TASK_ACKS_LATE` sets

@@ -18,6 +18,7 @@ export interface Event extends EventFields {
   readonly timestamp: number;
   /** The sender's time zone, in hours west of UTC. */
   readonly utcoffset: number;
+  /** The id of the sender's process. */
   readonly pid: number;
   /** The sender's Lamport clock value, or null if the sender has no clock. */
   readonly clock: number | null;

@@ -37,12 +37,17 @@ const ALL_FIELDS = [
 /** The wire names of the event fields that are stored for a task. */
 export type TaskField = (typeof ALL_FIELDS)[number];
 
+/** A task as a `ClusterState` knows it from the events so far. */
 export class MonitoredTask {
+  /** The task's id, as in `AsyncResult.id`. */
   readonly uuid: string;
+  /** The most advanced Celery state that an event has reported. */
   state = 'PENDING';
+  /** The logical (Lamport) clock value of the latest event. */
   clock = 0;
   /** Time of the last state change, in Unix seconds. */
   timestamp: number | null = null;
+  /** The worker that reported the task last, or null if none has. */
   worker: MonitoredWorker | null = null;
   /** Node name of the client that sent the task. Null unless the client emits `task-sent` events. */
   client: string | null = null;
@@ -56,14 +61,17 @@ export class MonitoredTask {
     this.uuid = uuid;
   }
 
+  /** The task's registered name, if it is known. */
   get name(): string | null {
     return stringOrNull(this.get('name'));
   }
 
+  /** The id of the task that sent this one, if an event has reported it. */
   get parentId(): string | null {
     return stringOrNull(idString(this.get('parent_id')));
   }
 
+  /** True if the task has succeeded, failed or been revoked. */
   get isReady(): boolean {
     return READY_STATES.has(this.state);
   }

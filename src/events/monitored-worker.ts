@@ -8,17 +8,27 @@ const EXPIRE_WINDOW = 2;
 /** Heartbeat interval in seconds that is assumed for a worker known only from task events. */
 const UNKNOWN_FREQUENCY = 60;
 
+/** A worker as a `ClusterState` knows it from its heartbeats. A field is null until an event reports it. */
 export class MonitoredWorker {
+  /** The worker's node name, such as `celery@host`. */
   readonly hostname: string;
+  /** The id of the worker's main process on its host. */
   pid: number | null = null;
   /** Seconds between heartbeats. */
   freq = UNKNOWN_FREQUENCY;
+  /** The logical (Lamport) clock value of the latest event. */
   clock = 0;
+  /** Number of tasks that were running at the last heartbeat. */
   active: number | null = null;
+  /** Number of tasks that the worker has accepted since it started. */
   processed: number | null = null;
+  /** The load averages of the worker's host over 1, 5 and 15 minutes. */
   loadavg: readonly number[] | null = null;
+  /** The worker's software: `celeriac`, or `py-celery` for a Python worker. */
   swIdent: string | null = null;
+  /** The version of the worker's software. */
   swVer: string | null = null;
+  /** The worker's operating system, such as `Linux`. */
   swSys: string | null = null;
   /** Times of the latest events from this worker, in Unix seconds, oldest first. Empty after `worker-offline`. */
   readonly heartbeats: number[] = [];
@@ -49,7 +59,11 @@ export class MonitoredWorker {
     this.heartbeats.push(at);
   }
 
-  /** @param now - the current time in Unix seconds. */
+  /**
+   * Returns false if the worker has gone offline, or its heartbeats are overdue.
+   *
+   * @param now - the current time in Unix seconds.
+   */
   isAlive(now: number = Date.now() / 1000): boolean {
     const last = this.heartbeats.at(-1);
     return last !== undefined && now < last + this.freq * EXPIRE_WINDOW;

@@ -12,6 +12,7 @@ import { LamportClock } from '../util/values/lamport-clock.ts';
 import type { Event } from './event.ts';
 import { UnreadableEvents } from './unreadable.ts';
 
+/** An event from a worker or client, as a handler receives it. Its other fields depend on its `type`. */
 export interface ReceivedEvent extends Event {
   /**
    * Unix seconds on the sender's clock. Differs from Celery: its receiver shifts the value by the difference between
@@ -24,6 +25,7 @@ export interface ReceivedEvent extends Event {
   readonly local_received: number;
 }
 
+/** A function that is called with each event that it is registered for. */
 export type EventHandler = (event: ReceivedEvent) => void;
 
 export interface EventReceiverOptions {
@@ -47,6 +49,7 @@ export interface EventReceiverOptions {
   readonly onListening?: () => void;
 }
 
+/** A subscription to events, which calls your handlers until you stop it. */
 export class EventReceiver {
   readonly #options: EventReceiverOptions;
   readonly #clock: LamportClock;
@@ -68,6 +71,7 @@ export class EventReceiver {
     onListening?.();
   }
 
+  /** Ends the subscription and closes its connection. */
   async stop(): Promise<void> {
     await this.#options.subscriber.close();
   }

@@ -9,6 +9,7 @@ import { MonitoredTask } from './monitored-task.ts';
 import { MonitoredWorker } from './monitored-worker.ts';
 import type { ReceivedEvent } from './receiver.ts';
 
+/** The size limits and callbacks of a `ClusterState`. */
 export interface ClusterStateOptions {
   /** Maximum number of tasks to keep. @defaultValue 10000 */
   readonly maxTasks?: number;
@@ -22,7 +23,9 @@ export interface ClusterStateOptions {
   readonly onNodeLeave?: (worker: MonitoredWorker) => void;
 }
 
+/** An in-memory view of the workers and recent tasks, built from their events. Celery: `events.State`. */
 export class ClusterState {
+  /** Number of events that have been applied. */
   eventCount = 0;
   /** Number of `task-received` events seen. */
   taskCount = 0;
@@ -52,6 +55,7 @@ export class ClusterState {
     }
   };
 
+  /** Returns the workers whose heartbeats are not overdue at `now`, which is in Unix seconds. */
   aliveWorkers(now: number = Date.now() / 1000): MonitoredWorker[] {
     return [...this.workers.values()].filter((worker) => worker.isAlive(now));
   }
@@ -64,12 +68,14 @@ export class ClusterState {
     return sorted.slice(0, limit);
   }
 
+  /** Returns up to `limit` tasks with this name, in the order of `tasksByTime`. */
   tasksByType(name: string, limit = Infinity): MonitoredTask[] {
     return this.tasksByTime()
       .filter((task) => task.name === name)
       .slice(0, limit);
   }
 
+  /** Returns up to `limit` tasks of the worker with this node name, in the order of `tasksByTime`. */
   tasksByWorker(hostname: string, limit = Infinity): MonitoredTask[] {
     return this.tasksByTime()
       .filter((task) => task.worker?.hostname === hostname)

@@ -9,6 +9,7 @@ import { ConfigError } from '../errors.ts';
 import { createApi } from '../manager/api/app.ts';
 import { JobManager } from '../manager/manager.ts';
 
+/** The manager's HTTP API and console as a request handler for your own server. */
 export interface MountedManager {
   /** The request handler, as in `server.use('/celeriac', handler)`. Mount it before your own body parsers. */
   readonly handler: (request: IncomingMessage, response: ServerResponse) => void;

@@ -8,8 +8,13 @@ import type { SecretNames } from './secret-names.ts';
 
 /** A period during which no events were recorded. Both times are in Unix milliseconds. */
 export interface Gap {
+  /** The start of the gap. */
   readonly fromMs: number;
+  /** The end of the gap. */
   readonly toMs: number;
+  /**
+   * The cause: no manager was recording, it had lost its connection, or events arrived faster than it could store them.
+   */
   readonly reason: 'no-recorder' | 'disconnected' | 'fell-behind';
 }
 

@@ -9,11 +9,15 @@ import type { Occurrence } from './tracker.ts';
 
 const MINUTE_MS = 60_000;
 
+/** The task counts and average times of one minute. */
 export interface MinuteCounts {
   /** Start of the minute, in Unix milliseconds. */
   readonly atMs: number;
+  /** Number of tasks that returned a result. */
   readonly succeeded: number;
+  /** Number of tasks that failed and were not retried. */
   readonly failed: number;
+  /** Number of attempts that ended in a retry. */
   readonly retried: number;
   /**
    * Average time that tasks waited before they started, in seconds, from when they were sent or from their ETA. Null if

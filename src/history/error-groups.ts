@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto';
 import { originOf } from './error-origin.ts';
 import type { ErrorOrigin, TaskRecord } from './record.ts';
 
+/** The failed tasks that have the same error class and the same origin in the code. */
 export interface FailureGroup {
   /** Identifies the group in the filter `group`. It stays the same across deployments. */
   readonly id: string;
@@ -12,12 +13,15 @@ export interface FailureGroup {
   readonly origin: ErrorOrigin | null;
   /** The error of the latest failure. */
   readonly exception: string;
+  /** Number of failed tasks in the group that match the filter. */
   readonly count: number;
   /** The task names in this group, the most frequent first. */
   readonly names: readonly { readonly name: string; readonly count: number }[];
   /** Time of the group's oldest failure in the history, even if the filter excludes that failure. */
   readonly firstAtMs: number;
+  /** Time of the latest failure, in Unix milliseconds. */
   readonly lastAtMs: number;
+  /** The id of the task that failed last. */
   readonly lastTaskId: string;
 }
 

@@ -4,15 +4,19 @@ import { globToRegExp } from '../util/values/glob.ts';
 import { errorPatternOf, groupIdOf } from './error-groups.ts';
 import { HISTORY_STATES, type HistoryState, type TaskRecord } from './record.ts';
 
+/** Selects tasks in the history. A task must match all fields that are set. */
 export interface TaskFilter {
   /** The task's state, such as `FAILURE`, or `FINISHED` for SUCCESS and FAILURE. Case-insensitive. */
   readonly state?: string | undefined;
   /** A task name, or a pattern with `*` wildcards. */
   readonly name?: string | undefined;
+  /** Matches the tasks of this queue. Tasks whose queue is not known do not match. */
   readonly queue?: string | undefined;
+  /** Matches the tasks of the worker with this node name. */
   readonly worker?: string | undefined;
   /** Matches tasks whose last state change was at or after this time. */
   readonly since?: Date | undefined;
+  /** Matches tasks whose last state change was before this time. */
   readonly until?: Date | undefined;
   /** A substring to find in the task's id, name, arguments, result or error. Case-insensitive. */
   readonly search?: string | undefined;
@@ -30,9 +34,11 @@ export interface TaskFilter {
 export interface ErrorGroup {
   /** The error message, with each number and id replaced by `#`. */
   readonly error: string;
+  /** Number of failed tasks in the group that match the filter. */
   readonly count: number;
   /** Up to five distinct names of the tasks in this group. */
   readonly names: readonly string[];
+  /** Time of the latest failure, in Unix milliseconds. */
   readonly lastAtMs: number;
 }
 

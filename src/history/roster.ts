@@ -14,7 +14,9 @@ export type Departure = 'lost' | 'silent' | 'stopped' | 'gone';
 
 /** A task that a worker had not finished when it left. */
 export interface UnfinishedTask {
+  /** The task's id, as in `AsyncResult.id`. */
   readonly id: string;
+  /** The task's registered name, if it is known. */
   readonly name: string | null;
   /** False if the worker had only prefetched the task. */
   readonly wasRunning: boolean;
@@ -22,7 +24,9 @@ export interface UnfinishedTask {
   readonly atMs: number;
   /** The task's latest known state, with its worker and its note. */
   readonly state: HistoryState;
+  /** The node name of the worker that had the task last, or null if none is known. */
   readonly worker: string | null;
+  /** One sentence that explains a state which no event has reported. */
   readonly note: string | null;
 }
 

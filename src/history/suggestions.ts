@@ -1,6 +1,7 @@
 /** Collects the values that are worth offering in the filters of the history. */
 import type { TaskRecord } from './record.ts';
 
+/** Narrows the values that the history suggests for its filters. */
 export interface SuggestionQuery {
   /** A substring to find in the values. Case-insensitive. */
   readonly search?: string | undefined;
@@ -10,9 +11,13 @@ export interface SuggestionQuery {
 
 /** Each list is sorted. If there are too many values, it has the most frequent ones. */
 export interface Suggestions {
+  /** Task names for the filter `name`. */
   readonly names: readonly string[];
+  /** Queue names for the filter `queue`. */
   readonly queues: readonly string[];
+  /** Node names for the filter `worker`. */
   readonly workers: readonly string[];
+  /** True if a list was cut at `limit`. */
   readonly isTruncated: boolean;
 }
 

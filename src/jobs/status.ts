@@ -30,6 +30,7 @@ export const JOB_STATUSES = [
   'cancelled',
 ] as const;
 
+/** The stage of a job. `scheduled` waits for its ETA, and `resumed` continues under the id in `resumedAs`. */
 export type JobStatus = (typeof JOB_STATUSES)[number];
 
 export const PAUSED = 'PAUSED';

@@ -3,6 +3,7 @@ import type { Logger } from '../log.ts';
 import { fromPino, isPino, type PinoLogger } from './pino.ts';
 import { fromWinston, isWinston, type WinstonLogger } from './winston.ts';
 
+/** A logger that you can give to celeriac in place of its own. */
 export type CustomLogger = Logger | WinstonLogger | PinoLogger;
 
 export function adaptLogger(logger: CustomLogger): Logger {

@@ -6,14 +6,23 @@ import type { LogMethod } from './levels.ts';
 
 type PinoMethod = (fields: object, message: string) => void;
 
+/** The methods of a pino logger that celeriac calls. Any pino logger has them. */
 export interface PinoLogger {
+  /** Receives Celery's level DEBUG. */
   readonly debug: PinoMethod;
+  /** Receives Celery's level INFO. */
   readonly info: PinoMethod;
+  /** Receives Celery's level WARNING. */
   readonly warn: PinoMethod;
+  /** Receives Celery's level ERROR. */
   readonly error: PinoMethod;
+  /** Receives Celery's level CRITICAL. */
   readonly fatal: PinoMethod;
+  /** Returns a logger that adds these fields, such as a task's id, to each line. */
   child(fields: object): PinoLogger;
+  /** Returns true if lines of this level are written. */
   isLevelEnabled(level: string): boolean;
+  /** Writes buffered lines. celeriac calls it before the process ends. */
   flush?(done: (error?: Error) => void): void;
 }
 

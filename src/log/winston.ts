@@ -6,10 +6,15 @@ import type { Logger } from '../log.ts';
 import { createLogMethods } from './adapter.ts';
 import type { LogMethod } from './levels.ts';
 
+/** The members of a winston logger that celeriac uses. Any winston logger has them. */
 export interface WinstonLogger {
+  /** The logger's level names, from which celeriac picks those that match Celery's levels. */
   readonly levels: Readonly<Record<string, number>>;
+  /** Writes one line. The entry also contains the line's fields. */
   log(entry: { readonly level: string; readonly message: string }): unknown;
+  /** Returns a logger that adds these fields, such as a task's id, to each line. */
   child(fields: object): WinstonLogger;
+  /** Returns true if lines of this level are written. */
   isLevelEnabled(level: string): boolean;
 }
 

@@ -17,6 +17,7 @@ import { isJobId } from './job.ts';
 import type { JobReader } from './reader.ts';
 import { checkArguments, messageOf, optionsOfTask } from './sending.ts';
 
+/** Options of `JobManager.createJob()`: the send options, and the data by which jobs are listed. */
 export interface CreateJobOptions extends Omit<SendOptions, 'taskId'> {
   /** Free-form category by which job lists can be filtered. */
   readonly jobType?: string;

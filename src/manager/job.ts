@@ -9,25 +9,35 @@ import { isoformat } from '../protocol/values/iso8601.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
 import { textOrNull } from '../util/values/text-or-null.ts';
 
+/** The error with which a job failed. */
 export interface JobError {
   /** Name of the Python exception class, such as `ValueError`. */
   readonly type: string;
+  /** The error's text, without the class name. */
   readonly message: string;
+  /** The stack trace, or null if none was stored. */
   readonly traceback: string | null;
 }
 
+/** A snapshot of a job: its status, progress and outcome, and its links to the jobs before and after it. */
 export interface Job {
+  /** The id of the job, which is also the id of its task. */
   readonly jobId: string;
   /** Name of the job's task, or null if it was not recorded. */
   readonly taskName: string | null;
+  /** The stage of the job, derived from `state` and from any pause request. */
   readonly status: JobStatus;
   /** The Celery state of the task, such as `PENDING` or `SUCCESS`. */
   readonly state: string;
+  /** The category that was given when the job was created. */
   readonly jobType: string | null;
+  /** The owner that was given when the job was created. */
   readonly userId: string | null;
   /** Creation time. Like all times of a job, it is an ISO 8601 string in UTC. */
   readonly createdAt: string | null;
+  /** The time at which a worker started the job, or null if none has. */
   readonly startedAt: string | null;
+  /** The time at which the job finished, or null if it has not. */
   readonly completedAt: string | null;
   /** Earliest start time, or null if the job starts as soon as a worker is free. */
   readonly eta: string | null;
@@ -37,11 +47,15 @@ export interface Job {
   readonly result: unknown;
   /** True if the result or error was left out of a job list because it is too large. Use `getJob` to read it. */
   readonly isResultOmitted?: boolean;
+  /** The error of a failed job, otherwise null. */
   readonly error: JobError | null;
+  /** The data that was stored with the job when it was created. */
   readonly metadata: Readonly<Record<string, unknown>>;
   /** Id of the job that this job resumes or restarts. */
   readonly originalJobId: string | null;
+  /** Id of the paused job that this job continues, or null if there is none. */
   readonly resumedFrom: string | null;
+  /** The time at which the job in `resumedFrom` was resumed. */
   readonly resumedAt: string | null;
   /** Id of the new job that continues this job after it was resumed. */
   readonly resumedAs: string | null;

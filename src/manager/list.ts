@@ -12,10 +12,15 @@ import { indexEntryOf, type Job } from './job.ts';
 import type { JobReader } from './reader.ts';
 import type { Repair } from './repair.ts';
 
+/** The filter and paging options of `JobManager.listJobs()`. A job must match all fields that are set. */
 export interface JobQuery {
+  /** Lists only jobs with this status. */
   readonly status?: JobStatus;
+  /** Lists only jobs of this category. */
   readonly jobType?: string;
+  /** Lists only jobs of this owner. */
   readonly userId?: string;
+  /** Lists only jobs of the task with this name. */
   readonly taskName?: string;
   /** If true, lists only finished jobs that were restarted. If false, excludes those jobs. */
   readonly isRestarted?: boolean;
@@ -29,6 +34,7 @@ export interface JobQuery {
   readonly cursor?: string | null;
 }
 
+/** One page of the jobs that match a `JobQuery`. */
 export interface JobPage {
   /** The jobs, without results larger than 64 KiB. If the jobs are large, a page can have fewer than `limit`. */
   readonly jobs: readonly Job[];

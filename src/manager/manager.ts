@@ -36,6 +36,7 @@ import { sleep } from '../util/async/sleep.ts';
 
 export type { CreateJobOptions };
 
+/** Selects how much of a job's log is returned. */
 export interface JobLogOptions {
   /** Number of lines to return from the end of the log. @defaultValue 100 */
   readonly tail?: number;
@@ -45,13 +46,17 @@ export interface JobLogOptions {
 export interface JobCheckpoint {
   /** Time of the checkpoint in ISO 8601 (UTC), or null if there is no checkpoint or its time was not recorded. */
   readonly savedAt: string | null;
+  /** The value that the job saved, or null if there is no checkpoint. */
   readonly data: unknown;
 }
 
 /** A log line that a job wrote with `task.log`. */
 export interface JobLogLine {
+  /** The time of the line in ISO 8601, or null if it was not recorded. */
   readonly timestamp: string | null;
+  /** The log level, or null if it was not recorded. */
   readonly level: string | null;
+  /** The text of the line. Any fields that were logged with it are further properties. */
   readonly message: string;
   readonly [field: string]: unknown;
 }
@@ -90,6 +95,7 @@ interface Components {
  * ```
  */
 export class JobManager {
+  /** The app whose broker and result backend the manager uses. */
   readonly app: Celeriac;
   #components: Promise<Components> | undefined;
 

@@ -19,13 +19,17 @@ export interface WireException {
   exc_type: string;
   /** Arguments of the exception's constructor. */
   exc_message: readonly unknown[];
+  /** The Python module that defines the class, or null if none is named. */
   exc_module: string | null;
 }
 
 /** Throw this from a task to control the exception that Python clients see: its class, arguments and module. */
 export class PythonError extends Error {
+  /** The name of the exception class, such as `ValueError`. */
   readonly excType: string;
+  /** The arguments of the exception's constructor, which Python has in `args`. */
   readonly excArgs: readonly unknown[];
+  /** The Python module that defines the class, or null if none is named. */
   readonly excModule: string | null;
 
   /**
@@ -58,8 +62,11 @@ const restored = globalSingleton('restoredErrors', () => new WeakSet<object>());
  * stored.
  */
 export class TaskError extends Error {
+  /** The name of the exception class, such as `ValueError`. */
   readonly excType: string;
+  /** The arguments of the exception's constructor, which Python has in `args`. */
   readonly excMessage: readonly unknown[];
+  /** The Python module that defines the class, or null if none is named. */
   readonly excModule: string | null;
   /**
    * The traceback from the worker that ran the task, as free-form text. It can be a Python traceback or a JavaScript
@@ -77,6 +84,7 @@ export class TaskError extends Error {
     this.traceback = traceback;
   }
 
+  /** Same as `excMessage`, under the name that `PythonError` uses. */
   get excArgs(): readonly unknown[] {
     return this.excMessage;
   }
@@ -94,6 +102,7 @@ export class TaskError extends Error {
   }
 }
 
+/** A subclass of `Error`, with any constructor. */
 export type ErrorClass = abstract new (...args: never[]) => Error;
 
 /**

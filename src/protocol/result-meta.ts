@@ -68,13 +68,21 @@ export interface ResultRecord {
 
 /** A task's state and result, as read from the result backend. */
 export interface TaskMeta {
+  /** The task's id, or null if the stored value has none. */
   taskId: string | null;
+  /** The Celery state, such as `SUCCESS`, or a custom state. */
   status: string;
+  /** The return value, the error, or the data of a custom state, depending on `status`. */
   result: unknown;
+  /** The stack trace of the error, in the format of the worker's language. */
   traceback: string | null;
+  /** The results of the tasks that this task sent, in Celery's tuple form. */
   children: unknown[] | null;
+  /** The time at which the task finished, in ISO 8601, or null if it has not. */
   dateDone: string | null;
+  /** The id of the group or chord that the task belongs to, if any. */
   groupId: string | null;
+  /** The id of the task that sent this one. */
   parentId: string | null;
   /**
    * All other stored fields under their Celery names, such as `name`, `args`, `worker` and stamps. Empty without

@@ -13,9 +13,13 @@ import { idString, receivedId } from './typed-ids.ts';
 import { dateIsoformat } from './values/typed-values.ts';
 import { isPlainObject } from '../util/values/objects.ts';
 
+/** The headers of a task message in Celery's protocol 2, with names in camelCase. */
 export interface TaskHeaders {
+  /** The sender's language: `py` for Celery, `js` for celeriac. */
   lang: string | null;
+  /** The task's registered name. */
   task: string;
+  /** The task's id, as in `AsyncResult.id`. */
   id: string;
   /** The message's `correlation_id` property, which matches a reply to its request. */
   correlationId: string | null;
@@ -25,24 +29,34 @@ export interface TaskHeaders {
   eta: string | null;
   /** Expiration time in ISO 8601, or a number if a third-party producer sent one. */
   expires: string | number | null;
+  /** The id of the group or chord that the task belongs to, if any. */
   group: string | null;
+  /** The task's index in its group or chord, if any. */
   groupIndex: number | null;
+  /** Number of retries before this attempt. */
   retries: number;
   /** Time limits in seconds. Null means that the limit in the task's definition applies. */
   timelimit: { hard: number | null; soft: number | null };
+  /** The id of the first task of the workflow. */
   rootId: string | null;
+  /** The id of the task that sent this one. */
   parentId: string | null;
   /**
    * Display form of the arguments. It is `''` if the header is missing and null if the header is null, because task
    * events report the two cases differently.
    */
   argsrepr: string | null;
+  /** Display form of the keyword arguments, with the same rules as `argsrepr`. */
   kwargsrepr: string | null;
+  /** The sender of the message, such as `gen123@host`. */
   origin: string | null;
   /** Whether to skip storing the result. If undefined, the option in the task's definition applies. */
   ignoreResult: boolean | undefined;
+  /** Number of times the task has been replaced with `task.replace()`. */
   replacedTaskNesting: number;
+  /** The names of the stamps, or null if the message has none. */
   stampedHeaders: string[] | null;
+  /** The values of the stamps by name. Stamps label the tasks of a canvas, for example to revoke them together. */
   stamps: Record<string, unknown>;
   /** Custom headers that Celery does not define. The task sees them in `request.headers`. */
   custom: Record<string, unknown>;

@@ -37,6 +37,7 @@ const DIAGNOSIS_WAIT_MS = 500;
  * ```
  */
 export class AsyncResult<Result = unknown> implements ResultBase<Result> {
+  /** The task's id. Pass it to `app.asyncResult()` to read the result in another process. */
   readonly id: string;
   /** The result of the previous task in a chain or of a chord's header, or null if there is none. */
   parent: ResultBase | null;
@@ -102,18 +103,24 @@ export class AsyncResult<Result = unknown> implements ResultBase<Result> {
     }
   }
 
+  /**
+   * Returns the current state without waiting. It is PENDING for a task that has not started, and for an unknown id.
+   */
   async state(): Promise<string> {
     return (await this.meta()).status;
   }
 
+  /** Returns true if the task has succeeded, failed or been revoked. */
   async ready(): Promise<boolean> {
     return READY_STATES.has(await this.state());
   }
 
+  /** Returns true if the state is SUCCESS. */
   async successful(): Promise<boolean> {
     return (await this.state()) === SUCCESS;
   }
 
+  /** Returns true if the state is FAILURE. A revoked task has not failed. */
   async failed(): Promise<boolean> {
     return (await this.state()) === FAILURE;
   }
@@ -123,6 +130,7 @@ export class AsyncResult<Result = unknown> implements ResultBase<Result> {
     return valueOf(await this.meta(), this.#ports.errors);
   }
 
+  /** Returns the stack trace of the task's error, or null if none is stored. */
   async traceback(): Promise<string | null> {
     return (await this.meta()).traceback;
   }

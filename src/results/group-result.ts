@@ -22,7 +22,9 @@ export class GroupResult<Results extends readonly unknown[] = readonly unknown[]
   extends ResultSet<Results>
   implements ResultBase<Results>
 {
+  /** The group's id, under which `save()` stores it. */
   readonly id: string;
+  /** The result of the previous step in a chain, or null if there is none. */
   parent: ResultBase | null;
 
   constructor(id: string, results: readonly ResultBase[], ports: ResultPorts, parent: ResultBase | null = null) {
@@ -48,6 +50,7 @@ export class GroupResult<Results extends readonly unknown[] = readonly unknown[]
     });
   }
 
+  /** Returns the results of the members. */
   children(): Promise<readonly ResultBase[]> {
     return Promise.resolve(this.results);
   }

@@ -8,11 +8,13 @@ import type { ErrorRegistry } from '../protocol/exceptions.ts';
 import type { ResultTuple, TaskMeta } from '../protocol/result-meta.ts';
 import { nearestName } from '../util/values/nearest.ts';
 
+/** Options for waiting for a result. */
 export interface GetOptions {
   /** Seconds to wait before a TimeoutError is thrown. @defaultValue no limit */
   readonly timeout?: number;
   /** If false, `get` returns the error of a failed task instead of throwing it. @defaultValue true */
   readonly propagate?: boolean;
+  /** Ends the wait when it is aborted. The task keeps running. */
   readonly signal?: AbortSignal;
   /** Called with each intermediate state, such as STARTED, PROGRESS or RETRY. */
   readonly onUpdate?: (meta: TaskMeta) => void;
@@ -48,6 +50,7 @@ export function checkGetOptions(options: unknown, method = 'get'): void {
 const GET_OPTIONS = ['timeout', 'propagate', 'signal', 'onUpdate', 'followParents', 'intermediate'];
 const UNITS: Readonly<Record<string, string>> = { timeout: ', in seconds' };
 
+/** Options of a result's `revoke()`. */
 export interface RevokeOptions {
   /** Whether to also stop the task if it is already running. @defaultValue false */
   readonly terminate?: boolean;
@@ -55,16 +58,25 @@ export interface RevokeOptions {
   readonly signal?: string;
 }
 
+/** The methods that the result of a task and the result of a group have in common. */
 export interface ResultBase<Result = unknown> {
+  /** The id of the task or group. */
   readonly id: string;
+  /** The result of the previous step in a chain, or null if there is none. */
   parent: ResultBase | null;
   /** Waits for the task and returns its result. */
   get(options?: GetOptions): Promise<Result>;
+  /** Returns true if the task, or each task of the group, has finished in any way. */
   ready(): Promise<boolean>;
+  /** Returns true if the task, or each task of the group, has succeeded. */
   successful(): Promise<boolean>;
+  /** Returns true if the task, or any task of the group, has failed. */
   failed(): Promise<boolean>;
+  /** Returns the results of the tasks that the task sent, or of the group's members. */
   children(): Promise<readonly ResultBase[] | null>;
+  /** Deletes the stored results from the result backend. */
   forget(): Promise<void>;
+  /** Cancels the task, or each task of the group. */
   revoke(options?: RevokeOptions): Promise<void>;
   /** Returns the result in Celery's JSON tuple form. */
   asTuple(): ResultTuple;

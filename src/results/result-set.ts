@@ -12,6 +12,7 @@ import { Waits } from './waits.ts';
 
 /** Several results that can be awaited, revoked or forgotten together. */
 export class ResultSet<Results extends readonly unknown[] = readonly unknown[]> {
+  /** The result objects of the members, in their order. */
   readonly results: ResultBase[];
   /** @internal */
   protected readonly ports: ResultPorts;
@@ -21,10 +22,12 @@ export class ResultSet<Results extends readonly unknown[] = readonly unknown[]> 
     this.ports = ports;
   }
 
+  /** Number of members. */
   get length(): number {
     return this.results.length;
   }
 
+  /** Iterates over the members' result objects, without waiting for them. */
   [Symbol.iterator](): Iterator<ResultBase> {
     return this.results[Symbol.iterator]();
   }
@@ -41,6 +44,7 @@ export class ResultSet<Results extends readonly unknown[] = readonly unknown[]> 
     return this.join(options);
   }
 
+  /** Waits for all members with one `get()` each, and returns their values in order. Throws at the first failure. */
   async join(options: GetOptions = {}): Promise<Results> {
     checkGetOptions(options);
     const { signal, ...rest } = options;
@@ -110,6 +114,7 @@ export class ResultSet<Results extends readonly unknown[] = readonly unknown[]> 
     }).length;
   }
 
+  /** Deletes the stored results from the result backend. */
   async forget(): Promise<void> {
     await Promise.all(this.results.map((result) => result.forget()));
   }
@@ -119,6 +124,7 @@ export class ResultSet<Results extends readonly unknown[] = readonly unknown[]> 
     if (this.results.length > 0) await this.ports.revoke(this.taskIds(), options);
   }
 
+  /** Returns the ids of all members' tasks, including those of nested groups. */
   taskIds(): readonly string[] {
     return this.results.flatMap((result) => result.taskIds());
   }

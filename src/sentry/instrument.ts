@@ -10,6 +10,7 @@ import type { SentrySdk } from '../tasks/tracing/sentry-sdk.ts';
 import { markAsDistinct, unreported } from './duplicates.ts';
 import { Monitors, type MonitorOptions } from './monitors.ts';
 
+/** Options of `celeryIntegration()`. They correspond to those of `CeleryIntegration` in Python. */
 export interface CeleryIntegrationOptions extends MonitorOptions {
   /** Whether to add trace headers to the messages that this process sends. @defaultValue true */
   readonly propagateTraces?: boolean;

@@ -17,8 +17,10 @@ export interface SignalPayload {
   readonly sender: string | null;
 }
 
+/** A function that is called with the payload each time a signal is sent. */
 export type Receiver<Payload extends SignalPayload> = (payload: Payload) => unknown;
 
+/** Options of `Signal.connect()`. */
 export interface ConnectOptions {
   /**
    * Receive the signal only from this sender: a task, a task name, or a worker's node name.
@@ -34,6 +36,7 @@ export interface ConnectOptions {
 
 /** The logger to which errors thrown by receivers are reported. */
 export interface SignalLogger {
+  /** Called once for each receiver that has thrown. */
   error(message: string, fields?: Readonly<Record<string, unknown>>): void;
 }
 
@@ -51,6 +54,7 @@ export function disconnectAllReceivers(): void {
   for (const links of linksByName.values()) links.length = 0;
 }
 
+/** A point in the life of a task, a worker or beat at which your functions are called. `signals` has all of them. */
 export class Signal<Payload extends SignalPayload> {
   /** The signal's property name in `signals`, such as `taskPrerun`. */
   readonly name: string;
@@ -88,6 +92,7 @@ export class Signal<Payload extends SignalPayload> {
     return this.#remove(this.#find(uid, senderName(options.sender)));
   }
 
+  /** Returns true if a receiver is connected for this sender, or for any sender if none is given. */
   hasListeners(sender?: ConnectOptions['sender']): boolean {
     const wanted = senderName(sender);
     return this.#links.some((link) => link.sender === null || wanted === null || link.sender === wanted);

@@ -14,12 +14,15 @@ import { Signal, type SignalPayload } from './signal.ts';
 
 /** The worker API that is available to signal receivers. */
 export interface WorkerInstance {
+  /** The worker's node name, such as `celery@host`. */
   readonly nodename: string;
+  /** Shuts the worker down. A warm shutdown waits for running tasks, and a cold one aborts them. */
   stop(mode?: 'warm' | 'cold'): Promise<void>;
 }
 
 export interface WorkerPayload extends SignalPayload {
   readonly sender: string;
+  /** The worker that sends the signal. */
   readonly instance: WorkerInstance;
 }
 
@@ -35,12 +38,16 @@ export interface ShuttingDownPayload extends SignalPayload {
    * triggered it.
    */
   readonly sig: string | null;
+  /** `Warm` if running tasks may finish, or `Cold` if they are aborted. */
   readonly how: 'Warm' | 'Cold';
+  /** The exit code with which the process is going to end. */
   readonly exitcode: number;
 }
 
 export interface ProcessShutdownPayload extends SignalPayload {
+  /** The id of the process that is ending. */
   readonly pid: number;
+  /** The exit code with which the process is going to end. */
   readonly exitcode: number;
 }
 
@@ -49,7 +56,9 @@ export interface BeforePublishPayload extends SignalPayload {
   readonly sender: string;
   /** The message body, `[args, kwargs, embed]`. Modify it in place to change the message. */
   readonly body: unknown[];
+  /** The exchange to which the message is published. It is empty if the message goes directly to a queue. */
   readonly exchange: string;
+  /** The routing key, which is usually the name of the queue. */
   readonly routingKey: string;
   /** The message headers, keyed by their wire names. Modify them in place to change the message. */
   readonly headers: Record<string, unknown>;
@@ -57,6 +66,7 @@ export interface BeforePublishPayload extends SignalPayload {
   readonly properties: Record<string, unknown>;
 }
 
+/** The payload of `afterTaskPublish`: the message that has been sent. */
 export type AfterPublishPayload = Omit<BeforePublishPayload, 'properties'>;
 
 export interface ReceivedPayload extends SignalPayload {
@@ -67,10 +77,13 @@ export interface ReceivedPayload extends SignalPayload {
 
 export interface RunPayload extends SignalPayload {
   readonly sender: string;
+  /** The id of the task, as in `task.request.id`. */
   readonly taskId: string;
   /** The context of the running task, the same object that a bound task's handler receives. */
   readonly task: TaskContext;
+  /** The positional arguments of the call. */
   readonly args: readonly unknown[];
+  /** The keyword arguments of the call. */
   readonly kwargs: Readonly<Record<string, unknown>>;
 }
 
@@ -83,13 +96,17 @@ export interface PostrunPayload extends RunPayload {
 
 export interface SuccessPayload extends SignalPayload {
   readonly sender: string;
+  /** The id of the task, as in `task.request.id`. */
   readonly taskId: string;
+  /** The context of the running task, the same object that a bound task's handler receives. */
   readonly task: TaskContext;
+  /** The value that the task returned. */
   readonly result: unknown;
 }
 
 export interface FailurePayload extends SignalPayload {
   readonly sender: string;
+  /** The id of the task, as in `task.request.id`. */
   readonly taskId: string;
   /**
    * The context of the running task, or null if it is no longer available, such as after a lost process or a hard time
@@ -98,7 +115,9 @@ export interface FailurePayload extends SignalPayload {
   readonly task: TaskContext | null;
   /** The value that the task threw. */
   readonly exception: unknown;
+  /** The positional arguments of the call. */
   readonly args: readonly unknown[];
+  /** The keyword arguments of the call. */
   readonly kwargs: Readonly<Record<string, unknown>>;
   /** The stack trace, including those of the error's causes, as stored in the result backend. */
   readonly traceback: string | null;
@@ -106,7 +125,9 @@ export interface FailurePayload extends SignalPayload {
 
 export interface RetryPayload extends SignalPayload {
   readonly sender: string;
+  /** The context of the running task, the same object that a bound task's handler receives. */
   readonly task: TaskContext;
+  /** The request of the attempt that has ended. */
   readonly request: TaskRequest;
   /** The retry request. Its `exc` property is the error that caused the retry, if any. */
   readonly reason: Retry;
@@ -114,11 +135,13 @@ export interface RetryPayload extends SignalPayload {
 
 export interface RevokedPayload extends SignalPayload {
   readonly sender: string;
+  /** The headers of the revoked task's message. */
   readonly request: TaskHeaders;
   /** True if the task was terminated while it was running. */
   readonly terminated: boolean;
   /** The number of the process signal that terminated the task, if any. */
   readonly signum: number | null;
+  /** True if the task was discarded because its `expires` time had passed. */
   readonly expired: boolean;
 }
 
@@ -131,6 +154,7 @@ export interface RefusedMessage {
 }
 
 export interface RejectedPayload extends SignalPayload {
+  /** The message as it was received. */
   readonly message: RefusedMessage;
   /** The error that explains why the message was rejected. */
   readonly exc: unknown;
@@ -138,18 +162,25 @@ export interface RejectedPayload extends SignalPayload {
 
 export interface UnknownPayload extends SignalPayload {
   readonly sender: string;
+  /** The message as it was received. */
   readonly message: RefusedMessage;
+  /** The error that says that the task is not registered. */
   readonly exc: Error;
   /** The unregistered task name. */
   readonly name: string;
+  /** The task id in the message. */
   readonly id: string;
 }
 
 export interface InternalErrorPayload extends SignalPayload {
   readonly sender: string;
+  /** The id of the task, as in `task.request.id`. */
   readonly taskId: string;
+  /** The positional arguments of the call. */
   readonly args: readonly unknown[];
+  /** The keyword arguments of the call. */
   readonly kwargs: Readonly<Record<string, unknown>>;
+  /** The error that occurred outside the task's handler. */
   readonly exception: unknown;
 }
 
@@ -157,11 +188,13 @@ export interface InternalErrorPayload extends SignalPayload {
 export interface BeatInstance {
   /** The scheduler's name, such as `celery.beat.PersistentScheduler`. */
   readonly scheduler: string;
+  /** Shuts beat down, so that it sends no more tasks. */
   stop(): Promise<void>;
 }
 
 export interface BeatPayload extends SignalPayload {
   readonly sender: 'beat';
+  /** The beat that has started. */
   readonly instance: BeatInstance;
 }
 
@@ -172,10 +205,12 @@ export interface LoggingPayload extends SignalPayload {
   readonly logfile: string | null;
   /** The log format template or `json`. Null means Celery's default format. */
   readonly format: string | null;
+  /** True if log lines are colored. */
   readonly colorize: boolean;
 }
 
 export interface LoggerPayload extends LoggingPayload {
+  /** The logger that has been set up. */
   readonly logger: Logger;
 }
 

@@ -16,7 +16,9 @@ import type { RunOutcome } from '../tasks/outcome/outcome.ts';
 import { createRequest, type TaskRequest } from '../tasks/outcome/request.ts';
 import { runTask as run } from '../tasks/trace.ts';
 
+/** The call and the starting conditions that `runTask` simulates. */
 export interface RunTaskOptions<Args extends readonly unknown[] = readonly unknown[]> {
+  /** The positional arguments for the task's handler. */
   readonly args?: Args;
   /** Keyword arguments, as a Python producer would send them. */
   readonly kwargs?: Readonly<Record<string, unknown>>;
@@ -30,18 +32,27 @@ export interface RunTaskOptions<Args extends readonly unknown[] = readonly unkno
   readonly serializer?: string;
 }
 
+/** A state that the task stored during `runTask`. */
 export interface StoredState {
+  /** The task's id, as in `AsyncResult.id`. */
   readonly taskId: string;
+  /** The name of the state, such as `PROGRESS`. */
   readonly state: string;
+  /** The data that was stored with the state. */
   readonly meta: unknown;
 }
 
+/** A line that the task logged during `runTask`. */
 export interface LogLine {
+  /** The logger's method that was called. */
   readonly level: keyof TaskLogger;
+  /** The text of the line, without the task's name and id. */
   readonly message: string;
+  /** The structured data that was logged with the line. */
   readonly fields: Readonly<Record<string, unknown>>;
 }
 
+/** Everything that a task did during `runTask`, for a test's assertions. */
 export interface TaskRun<Result = unknown> {
   /**
    * The outcome of the run. Its `kind` is, for example, `'success'`, `'failure'` or `'retry'`. A retry is not executed;
@@ -60,7 +71,9 @@ export interface TaskRun<Result = unknown> {
   readonly progress: readonly unknown[];
   /** The tasks that the run sent through the same app. They are recorded but not executed. */
   readonly sent: readonly SentTask[];
+  /** The custom events that the run sent with `sendEvent`, in order. */
   readonly events: readonly { readonly type: string; readonly fields: Readonly<Record<string, unknown>> }[];
+  /** The lines that the run logged, in order. */
   readonly logs: readonly LogLine[];
   /** The checkpoint data after the run, or null if there is none. */
   readonly checkpoint: unknown;

@@ -14,6 +14,7 @@ import { sleep } from '../util/async/sleep.ts';
 import type { PoolName } from '../worker/pool/create.ts';
 import { Worker } from '../worker/worker.ts';
 
+/** The Redis, pool and queues of a test worker. */
 export interface TestWorkerOptions {
   /** The Redis URL for both broker and result backend. Overrides the app's settings. */
   readonly redisUrl?: string;
@@ -34,6 +35,7 @@ export interface TestWorkerOptions {
   readonly loglevel?: LogLevel;
 }
 
+/** Options of `TestWorker.idle()`. */
 export interface IdleOptions {
   /** Maximum wait in seconds. @defaultValue 30 */
   readonly timeout?: number;
@@ -41,7 +43,9 @@ export interface IdleOptions {
   readonly scheduled?: boolean;
 }
 
+/** A real worker that runs in the test's process. */
 export interface TestWorker {
+  /** The worker's node name, such as `celery@host`. */
   readonly nodename: string;
   /** @internal */
   readonly worker: Worker;

@@ -16,6 +16,7 @@ import { isObjectNotArray } from '../util/values/objects.ts';
 import type { PoolName } from './pool/create.ts';
 import type { StopMode } from './worker.ts';
 
+/** Options of `startWorker`. They correspond to the options of `celeriac worker`. */
 export interface StartWorkerOptions {
   /** The worker's node name. `%h` is replaced with the host name. @defaultValue celery@%h */
   readonly hostname?: string;
@@ -36,6 +37,7 @@ export interface StartWorkerOptions {
   readonly module?: string;
 }
 
+/** A worker that runs inside your program. `startWorker` returns it. */
 export interface StartedWorker {
   /** The worker's node name, as shown in monitors. */
   readonly nodename: string;

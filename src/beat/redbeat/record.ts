@@ -22,6 +22,7 @@ export interface RedBeatDefinition extends EntryDefinition {
 export interface RedBeatRuns {
   /** Time of the last run in Unix milliseconds. Null if the entry has never run, which makes it due immediately. */
   readonly lastRunAt: number | null;
+  /** Number of times that beat has sent the task. */
   readonly totalRunCount: number;
   /**
    * Time zone of the last run. A crontab is evaluated in this zone until the next run. If null, the configured time
@@ -30,6 +31,7 @@ export interface RedBeatRuns {
   readonly zone: string | null;
 }
 
+/** A periodic task that is stored in Redis, with its run statistics. */
 export interface RedBeatEntry extends RedBeatDefinition, RedBeatRuns {}
 
 /** The `meta` value of an entry that has never run, and is therefore due immediately. */

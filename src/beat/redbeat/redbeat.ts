@@ -15,13 +15,17 @@ import type { RedBeatEntry } from './record.ts';
 import { redbeatSettings } from './settings.ts';
 import { readEntry, RedBeatStore } from './store.ts';
 
+/** The periodic task that `RedBeat.save` creates or replaces. */
 export interface RedBeatEntryOptions {
   /** Unique name of the entry. An existing entry with the same name is replaced. */
   readonly name: string;
+  /** The name of the task to send. */
   readonly task: string;
   /** When the task runs: `schedule(30)`, `crontab({ hour: 7 })`, or an interval in seconds. */
   readonly schedule: Schedule | number;
+  /** The positional arguments of each call. */
   readonly args?: readonly unknown[];
+  /** The keyword arguments of each call. */
   readonly kwargs?: Readonly<Record<string, unknown>>;
   /** Options for sending the task, the same as for `applyAsync`. */
   readonly options?: Omit<SendOptions, 'args' | 'kwargs'>;

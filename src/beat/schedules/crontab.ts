@@ -18,15 +18,21 @@ export type CrontabField = number | string | Iterable<number>;
  * 'mon'` means the first Monday of each month.
  */
 export interface CrontabOptions {
+  /** Minute of the hour, from 0 to 59. */
   readonly minute?: CrontabField;
+  /** Hour of the day, from 0 to 23. */
   readonly hour?: CrontabField;
   /** Day of the week, from 0 (Sunday) to 6, or a name such as `'mon'`. */
   readonly dayOfWeek?: CrontabField;
+  /** Day of the month, from 1 to 31. */
   readonly dayOfMonth?: CrontabField;
+  /** Month, from 1 (January) to 12. */
   readonly monthOfYear?: CrontabField;
   /** Same as `dayOfWeek`. Celery's snake_case names are accepted too. */
   readonly day_of_week?: CrontabField;
+  /** Same as `dayOfMonth`. */
   readonly day_of_month?: CrontabField;
+  /** Same as `monthOfYear`. */
   readonly month_of_year?: CrontabField;
 }
 

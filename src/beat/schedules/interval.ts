@@ -3,6 +3,7 @@ import { ConfigError } from '../../errors.ts';
 import type { Due, Schedule, ScheduleContext } from './schedule.ts';
 import { DAY, HOUR, instantOf, instantsOf, MINUTE, wallTimeAt } from '../../protocol/values/wall-clock.ts';
 
+/** Options of `schedule()`, which runs a task at a fixed interval. */
 export interface IntervalOptions {
   /**
    * If true, run times are rounded down to a whole day, hour, minute or second, using the largest of these units that

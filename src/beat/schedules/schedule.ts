@@ -13,7 +13,9 @@ export interface ScheduleContext {
   readonly deadlineSeconds: number | null;
 }
 
+/** The answer of `Schedule.isDue`: whether to send the task now, and when to ask again. */
 export interface Due {
+  /** True if the task should be sent now. */
   readonly isDue: boolean;
   /**
    * Seconds until the schedule should be checked again. If the task is due now, this is the time until the following
@@ -22,6 +24,7 @@ export interface Due {
   readonly nextSeconds: number;
 }
 
+/** Decides when a periodic task is due. `schedule()`, `crontab()` and `solar()` create one. */
 export interface Schedule {
   /** Returns whether the task is due, and when to check again. `lastRunAt` and `now` are in Unix milliseconds. */
   isDue(lastRunAt: number, now: number, context: ScheduleContext): Due;

@@ -21,6 +21,7 @@ const EVENTS = {
   dusk_astronomical: 'night',
 } as const satisfies Record<string, keyof SunTimes>;
 
+/** The position of the sun at which a `solar()` schedule is due. */
 export type SolarEvent = keyof typeof EVENTS;
 
 /**

@@ -30,11 +30,13 @@ export interface DeadLetter {
   readonly deadLetterQueue: string | null;
   /** The name of the task, or null if the message cannot be decoded. */
   readonly taskName: string | null;
+  /** The id of the task, or null if the message has no readable id. */
   readonly taskId: string | null;
   /** The original bytes of the message. For a failed task, the retry count in the message is reset. */
   readonly message: Buffer;
 }
 
+/** The filter and paging options of `app.deadLetters.list()`. */
 export interface DeadLetterQuery {
   /** Returns only dead letters that came from this queue, or whose `deadLetterQueue` has this name. */
   readonly queue?: string | undefined;
@@ -44,6 +46,7 @@ export interface DeadLetterQuery {
   readonly cursor?: string | null | undefined;
 }
 
+/** One page of the result of `app.deadLetters.list()`. */
 export interface DeadLetterPage {
   /** The dead letters on this page, newest first. */
   readonly deadLetters: readonly DeadLetter[];
@@ -52,7 +55,13 @@ export interface DeadLetterPage {
 }
 
 /** Selects dead letters: by a list of dead letter ids or task ids, all of them, or all from one queue. */
-export type DeadLetterChoice = readonly string[] | 'all' | { readonly queue: string };
+export type DeadLetterChoice =
+  | readonly string[]
+  | 'all'
+  | {
+      /** Selects all dead letters of this queue. */
+      readonly queue: string;
+    };
 
 export interface DeadLettersPort {
   readonly redis: RedisPort;
@@ -73,6 +82,7 @@ const PAGE_SIZE = 100;
 const PAGE_BYTES = 8_388_608;
 const ID = /^\d+-\d+$/u;
 
+/** Lists, requeues and deletes the messages that could not run or failed permanently. Use it as `app.deadLetters`. */
 export class DeadLetters {
   readonly #port: () => DeadLettersPort;
 

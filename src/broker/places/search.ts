@@ -34,6 +34,7 @@ export interface SearchOptions {
   readonly onProgress?: ((progress: SearchProgress) => void) | undefined;
 }
 
+/** How far `app.why()` has searched one part of Redis for a task's message. */
 export interface SearchProgress {
   /**
    * The part of Redis being searched. `held` means all of `unacked`, including messages that wait for an ETA or a

@@ -43,11 +43,15 @@ export function queueBindings(queue: QueueDeclaration): readonly QueueBinding[] 
  * misses them.
  */
 export class Broadcast implements QueueOptions {
+  /** The name of this process's own queue. By default it is `bcast.` followed by a random UUID. */
   readonly name: string;
+  /** The name to send tasks to, which is also the name of the fanout exchange. */
   readonly alias: string;
   readonly exchange: ExchangeOptions;
   readonly routingKey?: string;
+  /** If true, a worker deletes the queue and its binding when it stops consuming it. */
   readonly autoDelete: boolean;
+  /** Distinguishes a broadcast queue from an ordinary entry of `task_queues`. */
   readonly broadcast = true;
 
   /**

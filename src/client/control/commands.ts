@@ -10,8 +10,11 @@ export type CommandKind = 'inspect' | 'control';
 /** The type that the CLI parses an argument as. */
 export type ArgumentType = 'str' | 'int' | 'float' | 'bool';
 
+/** Describes a remote control command to the CLI: its name, arguments and help. */
 export interface CommandInfo {
+  /** The name to pass to `celeriac inspect`, `celeriac control` or `app.control.broadcast()`. */
   readonly name: string;
+  /** `inspect` if the command only reads, or `control` if it changes the worker. */
   readonly kind: CommandKind;
   /** An alternative name for the command. */
   readonly alias?: string;

@@ -7,6 +7,7 @@ import { matchesNode } from '../../util/values/node-match.ts';
 import type { BroadcastOptions, NodeReply } from './mailbox.ts';
 import type { ByNode, CommandReply, QueueInfo, ScheduledInfo, TaskInfo, WorkerStats } from './replies.ts';
 
+/** Options of `app.control.inspect()`: which workers to ask, and how long to wait for them. */
 export type InspectOptions = Omit<BroadcastOptions, 'reply'>;
 
 export interface InspectPorts {
@@ -43,6 +44,7 @@ export class Inspect {
     return Object.fromEntries(Object.entries(byNode).filter(([node]) => matchesNode(node, pattern, matcher)));
   }
 
+  /** Returns `{ ok: 'pong' }` for each worker that replies. */
   ping(): Promise<ByNode<CommandReply> | null> {
     return this.request('ping');
   }
@@ -78,6 +80,7 @@ export class Inspect {
     return this.request('registered', { taskinfoitems: options });
   }
 
+  /** Returns each worker's task counts, pool size, uptime and resource usage. */
   stats(): Promise<ByNode<WorkerStats> | null> {
     return this.request('stats');
   }
@@ -87,6 +90,7 @@ export class Inspect {
     return this.request('conf', { with_defaults: withDefaults });
   }
 
+  /** Returns the queues that each worker consumes. */
   activeQueues(): Promise<ByNode<QueueInfo[]> | null> {
     return this.request('active_queues');
   }
@@ -101,22 +105,30 @@ export class Inspect {
     return this.request('query_task', { ids: ids.flat() });
   }
 
+  /** Returns each worker's versions and settings as text, for a bug report. */
   report(): Promise<ByNode<CommandReply> | null> {
     return this.request('report');
   }
 
+  /** Returns each worker's logical (Lamport) clock, by which monitors order events. */
   clock(): Promise<ByNode<{ readonly clock: number }> | null> {
     return this.request('clock');
   }
 
+  /** Makes each worker record its resident memory size for `memdump`, and returns that size as text. */
   memsample(): Promise<ByNode<string | null> | null> {
     return this.request('memsample');
   }
 
+  /** Returns up to `samples` of the sizes that `memsample` has recorded, as text. The worker then forgets them. */
   memdump(samples = 10): Promise<ByNode<unknown> | null> {
     return this.request('memdump', { samples });
   }
 
+  /**
+   * Makes each worker write a file on its host, and returns the path. A Python worker draws a graph of the objects of
+   * `type`. A celeriac worker ignores the arguments and writes a heap snapshot.
+   */
   objgraph(type = 'Request', num = 200, maxDepth = 10): Promise<ByNode<unknown> | null> {
     return this.request('objgraph', { num, max_depth: maxDepth, type });
   }

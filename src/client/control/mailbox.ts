@@ -29,6 +29,7 @@ import { setTimeout } from '../../util/async/timers.ts';
 /** One worker's reply, keyed by its node name. */
 export type NodeReply = Readonly<Record<string, unknown>>;
 
+/** Selects the workers that receive a remote control command, and says how to wait for their replies. */
 export interface BroadcastOptions {
   /** Node names of the workers that should run the command. @defaultValue all workers */
   readonly destination?: readonly string[] | null;

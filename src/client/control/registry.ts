@@ -7,6 +7,7 @@ import { COMMANDS, type CommandInfo, type CommandKind } from './commands.ts';
 
 /** Information about the current worker, passed to a custom command's handler. */
 export interface CommandWorker<App = unknown> {
+  /** The app whose tasks the worker runs. */
   readonly app: App;
   /** The worker's node name. */
   readonly hostname: string;
@@ -20,6 +21,7 @@ export type CommandHandler<App = unknown> = (
   args: Readonly<Record<string, unknown>>,
 ) => unknown;
 
+/** The help text, arguments and alias of a custom remote control command. */
 export type CommandOptions = Partial<Omit<CommandInfo, 'name' | 'kind'>>;
 
 export interface OwnCommand<App = unknown> {

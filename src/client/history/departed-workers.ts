@@ -4,12 +4,20 @@ import { senderOf, type Departure, type UnfinishedTask, type WorkerProcess } fro
 import type { Past } from '../operations/past.ts';
 import type { Unknown } from '../operations/workflow-types.ts';
 
+/** A worker process that has stopped, died or no longer replies, with the tasks that it had not finished. */
 export interface DepartedWorker {
   /** Identifies one process. A worker that restarts under the same name gets another id. */
   readonly id: string;
+  /** The worker's node name, such as `celery@host`. */
   readonly name: string;
+  /** `node` for a celeriac worker, `python` for a Celery worker, or null if it is not known. */
   readonly language: 'node' | 'python' | null;
+  /** The id of the worker's main process on its host. */
   readonly pid: number;
+  /**
+   * How the worker left: it died (`lost`), shut down (`stopped`), left unobserved (`gone`), or may only be busy in
+   * Python's `solo` pool (`silent`).
+   */
   readonly status: Departure;
   /** Time of its last sign of life, in Unix milliseconds. */
   readonly sinceMs: number;
@@ -17,7 +25,9 @@ export interface DepartedWorker {
   readonly isBack: boolean;
   /** Number of running tasks in its last heartbeat, or null if it sent none. */
   readonly active: number | null;
+  /** The tasks that it was running or had prefetched. */
   readonly tasks: readonly UnfinishedTask[];
+  /** The information that is missing from this report, and the settings that would provide it. */
   readonly unknowns: readonly Unknown[];
 }
 

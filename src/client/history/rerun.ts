@@ -15,6 +15,7 @@ import { FailedResults } from './pending-result.ts';
 import type { ArgumentChanges } from './rerun-arguments.ts';
 import { planRerun, refuse, type RerunPlan, type RerunPorts } from './rerun-plan.ts';
 
+/** Options for rerunning a failed task, including changes to its arguments. */
 export interface RerunOptions extends ArgumentChanges {
   /** Called with the task's name before anything is changed. Throw an error to cancel the rerun. */
   readonly check?: ((taskName: string) => void) | undefined;
@@ -22,8 +23,11 @@ export interface RerunOptions extends ArgumentChanges {
   readonly dryRun?: boolean | undefined;
 }
 
+/** A failed task that was sent again under its id. */
 export interface Rerun {
+  /** The task's id, as in `AsyncResult.id`. */
   readonly taskId: string;
+  /** The task's registered name. */
   readonly taskName: string;
   /** Caveats about this rerun, such as that a chord's body or callbacks will not run. */
   readonly notes: readonly string[];

@@ -12,6 +12,7 @@ import { isObjectNotArray } from '../../util/values/objects.ts';
 import { Fleet } from './fleet.ts';
 import type { OperationsPorts } from './ports.ts';
 
+/** Options for pausing or resuming a queue. */
 export interface PauseOptions {
   /** Seconds to wait for workers to confirm. @defaultValue 15 */
   readonly timeout?: number | undefined;
@@ -19,6 +20,7 @@ export interface PauseOptions {
 
 /** The outcome of pausing or resuming a queue. The arrays contain worker node names. */
 export interface PauseReport {
+  /** The name of the queue that was paused or resumed. */
   readonly queue: string;
   /** Whether the queue was paused before this call. */
   readonly wasPaused: boolean;

@@ -7,7 +7,9 @@ import { parseIso8601 } from '../../protocol/values/iso8601.ts';
 import { Fleet } from './fleet.ts';
 import type { OperationsPorts } from './ports.ts';
 
+/** The message counts and consumers of one queue, as `app.control.listQueues()` reports them. */
 export interface QueueStatus {
+  /** The name of the queue, as in the option `-Q`. */
   readonly name: string;
   /** Number of messages that are ready for a worker to take. */
   readonly queued: number;
@@ -26,6 +28,7 @@ export interface QueueStatus {
    * not counted.
    */
   readonly reserved: number;
+  /** Number of dead letters that came from this queue. */
   readonly deadLetters: number;
   /**
    * Age of the oldest message counted in `queued` or `limited`, or null if there is none. Messages from Python have no
@@ -35,6 +38,7 @@ export interface QueueStatus {
   readonly oldest: { readonly seconds: number; readonly isExact: boolean } | null;
   /** Node names of the workers that consume the queue. celeriac workers are listed even while the queue is paused. */
   readonly consumers: readonly string[];
+  /** The time at which the queue was paused, or null if it is not paused. */
   readonly pausedSince: Date | null;
 }
 

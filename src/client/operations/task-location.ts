@@ -3,6 +3,10 @@ import type { SearchProgress } from '../../broker/places/search.ts';
 import type { HistoryState } from '../../history/record.ts';
 import type { TASK_PLACES } from './task-places.ts';
 
+/**
+ * Where `app.why()` has found a task. `limited` means that it waits for a limit, and `reserved` that a worker has taken
+ * it but not started it.
+ */
 export type TaskPlace = (typeof TASK_PLACES)[number];
 
 /** The reason why a task is waiting. */
@@ -11,49 +15,96 @@ export type WaitsFor =
    * No worker is consuming the task's queue. If `needs` is set, the queue has workers, but none of them has this task:
    * it waits for a Python worker (`python`), or for any worker that has it (`other`).
    */
-  | { readonly kind: 'consumer'; readonly needs?: 'python' | 'other' }
+  | {
+      /** No worker that could run the task consumes its queue. */
+      readonly kind: 'consumer';
+      /** Set if the queue has workers, but the task needs a Python worker or another worker. */
+      readonly needs?: 'python' | 'other';
+    }
   /** The task is waiting for a free worker slot, behind the tasks ahead of it. */
-  | { readonly kind: 'slot' }
+  | {
+      /** The task waits for a free worker slot. */
+      readonly kind: 'slot';
+    }
   /** The task is waiting for its ETA, its next retry or the end of its debounce period. */
-  | { readonly kind: 'time'; readonly until: Date }
+  | {
+      /** The task waits for its ETA, its next retry or the end of its debounce period. */
+      readonly kind: 'time';
+      /** The time at which the task is due. */
+      readonly until: Date;
+    }
   /** The task's queue is paused and must be resumed. */
-  | { readonly kind: 'queue-resume' }
+  | {
+      /** The task's queue is paused. */
+      readonly kind: 'queue-resume';
+    }
   /** The task is a job (a pausable task) that was paused and must be resumed. */
-  | { readonly kind: 'job-resume' }
+  | {
+      /** The task is a paused job. */
+      readonly kind: 'job-resume';
+    }
   /** The task's message must be recovered from a dead or unresponsive worker. */
-  | { readonly kind: 'recovery' }
+  | {
+      /** The task's message must be recovered from a dead or unresponsive worker. */
+      readonly kind: 'recovery';
+    }
   /**
    * The task option `fairBy` serves the values of one argument round-robin, and the task is waiting for the turn of its
    * value, `key`.
    */
-  | { readonly kind: 'turn'; readonly key: string | null }
   | {
+      /** The task waits for the turn of its `fairBy` key. */
+      readonly kind: 'turn';
+      /** The value of the task's `fairBy` argument. */
+      readonly key: string | null;
+    }
+  | {
+      /** The task waits for a concurrency or rate limit. */
       readonly kind: 'limit';
       /**
        * `permit`: the limit allows no start now. `token`: the task waits for its `rateLimit`, and `name` is
        * `rateLimit/<task>`. `unsorted`: with `keepOrder`, a worker has taken an earlier message that may have the same key.
        */
       readonly reason: 'permit' | 'token' | 'unsorted';
+      /** The name of the limit, which by default is the task's name. */
       readonly name: string;
       /** The value of the task argument by which the limit is counted (its `by` option), such as a customer id. */
       readonly key: string | null;
+      /** Maximum number of tasks that may run at the same time, or null if the limit has only a rate. */
       readonly concurrency: number | null;
+      /** Number of running tasks that count against the limit. */
       readonly running: number;
       /** Number of permits that are kept for tasks that are not running, such as a task that waits for its retry. */
       readonly reserved: number;
       /** Up to 10 of the tasks that have a permit, the reserved ones first. */
       readonly holders: readonly { readonly taskId: string | null; readonly state: 'running' | 'reserved' }[];
+      /** The limit's rate, such as `10/s`, or null if it has none. */
       readonly rate: string | null;
     }
   /** Another task has the same unique key and must finish first. */
-  | { readonly kind: 'unique'; readonly key: string; readonly holder: string | null }
-  /** The task has not been sent yet. It is sent when the preceding task, `taskId`, finishes. */
-  | { readonly kind: 'task'; readonly taskId: string }
   | {
+      /** The task waits for another task with the same unique key. */
+      readonly kind: 'unique';
+      /** The unique key that is in use. */
+      readonly key: string;
+      /** The id of the task that has the key, or null if it is not known. */
+      readonly holder: string | null;
+    }
+  /** The task has not been sent yet. It is sent when the preceding task, `taskId`, finishes. */
+  | {
+      /** The task is sent when the preceding task finishes. */
+      readonly kind: 'task';
+      /** The id of the preceding task. */
+      readonly taskId: string;
+    }
+  | {
+      /** The task is the body of a chord whose header has not finished. */
       readonly kind: 'chord';
+      /** The id of the group that is the chord's header. */
       readonly groupId: string;
       /** Number of tasks in the chord's header, or null if the result backend does not count them. */
       readonly size: number | null;
+      /** Number of header tasks that have finished. */
       readonly ended: number;
       /**
        * The unfinished header tasks that some source names. Any others were not sent yet, were purged, or were taken
@@ -66,9 +117,13 @@ export type WaitsFor =
       }[];
     };
 
+/** The answer of `app.why()`: where a task is, what it waits for, and what you can do about it. */
 export interface Whereabouts {
+  /** The task's id, as in `AsyncResult.id`. */
   readonly taskId: string;
+  /** The task's registered name, if it is known. */
   readonly taskName: string | null;
+  /** Where the task is, such as `queued` or `running`. */
   readonly place: TaskPlace;
   /** One sentence that says where the task is and what it is waiting for. */
   readonly summary: string;
@@ -82,6 +137,7 @@ export interface Whereabouts {
   readonly note: string | null;
   /** The error of a failed task, with secrets masked. */
   readonly exception: string | null;
+  /** The task's queue, or null if it is not known. */
   readonly queue: string | null;
   /**
    * Number of messages ahead of the task in its queue, or among those that wait for the same concurrency or rate limit.
@@ -91,9 +147,11 @@ export interface Whereabouts {
   readonly consumers: readonly string[] | null;
   /** The worker that has the task. `isAlive` is null if it does not reply, and is not known to be dead. */
   readonly worker: { readonly name: string; readonly isAlive: boolean | null } | null;
+  /** The reason why the task has not started, or null if it is not waiting. */
   readonly waitsFor: WaitsFor | null;
   /** Set if the task's message still exists but will be discarded by the worker that receives it. */
   readonly willBeDiscarded: 'revoked' | 'expired' | null;
+  /** If the task is a dead letter, the id to pass to `app.deadLetters` and the reason. */
   readonly deadLetter: { readonly id: string; readonly reason: string } | null;
   /** If the task is a job that was resumed under a new id, that id. */
   readonly resumedAs: string | null;
@@ -104,6 +162,7 @@ export interface Whereabouts {
 /** The collected facts about a task, from which `summary` and `advice` are generated. */
 export type Facts = Omit<Whereabouts, 'summary' | 'advice'>;
 
+/** Options of `app.why()`, which limit how long it searches. */
 export interface WhyOptions {
   /** The queues to search. @defaultValue all queues */
   readonly queues?: readonly string[] | undefined;

@@ -18,9 +18,11 @@ export interface Flow {
   countedOut: number;
 }
 
+/** How fast tasks enter and leave a queue. */
 export interface Rates {
   /** Tasks per second, or null if that is not known. */
   readonly in: number | null;
+  /** Tasks that leave the queue per second, or null if that is not known. */
   readonly out: number | null;
   /**
    * - `queue`: counted in Redis, which is possible while the queue has a backlog

@@ -4,7 +4,9 @@ import { InputError } from '../../errors.ts';
 export const PERIODS = ['1h', '6h', '24h', '7d', '30d'] as const;
 export const QUEUE_PERIODS = ['15m', ...PERIODS] as const;
 
+/** The time span of task statistics, which ends now. */
 export type Period = (typeof PERIODS)[number];
+/** The time span of queue statistics, which ends now. */
 export type QueuePeriod = (typeof QUEUE_PERIODS)[number];
 
 /** A period consists of `steps` complete buckets and the current one. Buckets are numbered from the Unix epoch. */

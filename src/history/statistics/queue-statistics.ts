@@ -5,6 +5,7 @@ import { FLOW, ratesOf, type Flow, type Rates } from './flow.ts';
 import { QUEUE_RESOLUTIONS, resolutionOf, type QueuePeriod } from './periods.ts';
 import { bucketAt, readBuckets, rowOf } from './table.ts';
 
+/** Selects the period and the queues of `QueueStatistics`. */
 export interface QueueStatisticsQuery {
   /** The period of the series. @defaultValue `1h` */
   readonly period?: QueuePeriod | undefined;
@@ -14,12 +15,15 @@ export interface QueueStatisticsQuery {
   readonly limit?: number | undefined;
 }
 
+/** Whether one queue grows or shrinks, and how fast. */
 export interface QueueTrend {
+  /** The name of the queue, as in the option `-Q`. */
   readonly name: string;
   /** The number of queued and limited tasks at the last sample. Null if there is no recent sample. */
   readonly depth: number | null;
   /** The recent change of the depth, per second. */
   readonly growth: number | null;
+  /** The recent rates at which tasks enter and leave the queue. */
   readonly rates: Rates;
   /** An estimate that assumes a constant `growth`. It is 0 for an empty queue, and null unless the queue shrinks. */
   readonly secondsUntilEmpty: number | null;
@@ -27,10 +31,13 @@ export interface QueueTrend {
   readonly series: Readonly<Record<'depth' | 'in' | 'out', (number | null)[]>>;
 }
 
+/** The depth and throughput of the queues over a period. */
 export interface QueueStatistics {
   /** Start of the period, in Unix milliseconds. It is rounded down to a step. */
   readonly fromMs: number;
+  /** End of the period, which is the time of the query, in Unix milliseconds. */
   readonly toMs: number;
+  /** The time between two points of a series, in milliseconds. */
   readonly stepMs: number;
   /** The deepest queue comes first. */
   readonly queues: readonly QueueTrend[];

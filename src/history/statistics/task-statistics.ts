@@ -9,6 +9,7 @@ import { bucketAt, readBuckets, rowOf, type Bucket, type Table } from './table.t
 
 export const SORT_KEYS = ['count', 'failed', 'failure_rate', 'p50', 'p95', 'wait', 'trend', 'name'] as const;
 
+/** Selects the period, the grouping and the order of `TaskStatistics`. */
 export interface TaskStatisticsQuery {
   /** @defaultValue `24h` */
   readonly period?: Period | undefined;
@@ -24,21 +25,29 @@ export interface TaskStatisticsQuery {
   readonly limit?: number | undefined;
 }
 
+/** The counts and times of a set of tasks over a period. */
 export interface Figures {
   /** The sum of `succeeded` and `failed`. */
   readonly count: number;
+  /** Number of tasks that returned a result. */
   readonly succeeded: number;
+  /** Number of tasks that failed and were not retried. */
   readonly failed: number;
+  /** Number of attempts that ended in a retry. */
   readonly retried: number;
+  /** `failed` divided by `count`, or null if no task has finished. */
   readonly failureRate: number | null;
   /** Median run time of the successful tasks, in seconds. */
   readonly p50: number | null;
+  /** The run time in seconds that 95% of the successful tasks did not exceed. */
   readonly p95: number | null;
   /** Mean seconds from sending to the start, of the tasks for which that is known. */
   readonly wait: number | null;
 }
 
+/** The figures of one task name or queue. */
 export interface TaskStatisticsRow extends Figures {
+  /** The task name or the queue, depending on the query's `by`. */
   readonly name: string;
   /** The figures of the period before, or null if nothing was counted then. */
   readonly previous: Figures | null;
@@ -46,14 +55,19 @@ export interface TaskStatisticsRow extends Figures {
   readonly series: { readonly count: number[]; readonly failed: number[]; readonly p95: (number | null)[] };
 }
 
+/** Counts, failure rates and run times over a period, by task name or by queue. */
 export interface TaskStatistics {
   /** Start of the period, in Unix milliseconds. It is rounded down to a step. */
   readonly fromMs: number;
+  /** End of the period, which is the time of the query, in Unix milliseconds. */
   readonly toMs: number;
+  /** Start of the period before, with which each row is compared, in Unix milliseconds. */
   readonly previousFromMs: number;
+  /** The time between two points of a series, in milliseconds. */
   readonly stepMs: number;
   /** The largest relative error of `p50` and `p95`. */
   readonly accuracy: number;
+  /** One row per task name or queue, in the order that the query asked for. */
   readonly rows: readonly TaskStatisticsRow[];
   /** The number of rows that match, regardless of `limit`. */
   readonly total: number;

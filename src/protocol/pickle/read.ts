@@ -35,6 +35,7 @@ const READY_STATES: ReadonlySet<string> = new Set(['SUCCESS', 'FAILURE', 'REVOKE
  */
 const UNPICKLEABLE = 'celery.utils.serialization.UnpickleableExceptionWrapper';
 
+/** Options for decoding a pickle. */
 export interface LoadPickleOptions {
   /** Set to true if the whole pickle is a stored exception, as in a database column. @defaultValue false */
   readonly isException?: boolean;

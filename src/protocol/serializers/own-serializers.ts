@@ -8,6 +8,7 @@ import { globalSingleton } from '../../util/values/global-singleton.ts';
 import { decodeUtf8, toBuffer } from '../values/bytes.ts';
 import { describe } from '../values/encodable.ts';
 
+/** The content type and the two functions of a custom serializer. */
 export interface SerializerOptions {
   /** The MIME type to set on messages, such as `application/x-orjson`. */
   readonly contentType: string;
@@ -18,6 +19,7 @@ export interface SerializerOptions {
   readonly contentEncoding?: 'utf-8' | 'binary';
   /** Serializes a message body or a result. For a task message, the value is `[args, kwargs, options]`. */
   readonly encode: (value: unknown) => string | Uint8Array;
+  /** Parses what `encode` has produced. It receives a string or a Buffer, depending on `contentEncoding`. */
   readonly decode: (data: never) => unknown;
 }
 

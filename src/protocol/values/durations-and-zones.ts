@@ -11,6 +11,7 @@ const MAX_DAYS = 999_999_999;
 
 /** The equivalent of Python's `timedelta`. As in Python, only `days` can be negative. */
 export class Duration {
+  /** Whole days. Together with `seconds` and `microseconds`, they make up the duration. */
   readonly days: number;
   /** The seconds component, from 0 to 86,399. */
   readonly seconds: number;
@@ -32,10 +33,12 @@ export class Duration {
     if (!(Math.abs(this.days) <= MAX_DAYS)) throw new DecodeError(`a duration has at most ${MAX_DAYS} days`);
   }
 
+  /** The whole duration in seconds, like Python's `total_seconds()`. */
   get totalSeconds(): number {
     return this.days * SECONDS_PER_DAY + this.seconds + this.microseconds / 1e6;
   }
 
+  /** Returns `totalSeconds`, for `JSON.stringify`. */
   toJSON(): number {
     return this.totalSeconds;
   }
@@ -58,6 +61,7 @@ export class TimeZone {
     this.offsetSeconds = typeof given === 'number' ? given : null;
   }
 
+  /** Returns the zone's name, or its offset in seconds, for `JSON.stringify`. */
   toJSON(): string | number | null {
     return this.name ?? this.offsetSeconds;
   }

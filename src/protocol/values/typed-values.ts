@@ -80,8 +80,11 @@ export function dateIsoformat(date: Date, separator = 'T'): string | null {
 
 /** A calendar date without a time, the equivalent of Python's `datetime.date`. */
 export class PlainDate implements IsoDate {
+  /** From 1 to 9999. */
   readonly year: number;
+  /** From 1 (January) to 12, unlike the months of `Date`. */
   readonly month: number;
+  /** The day of the month, from 1. */
   readonly day: number;
 
   /** @throws DecodeError if the date does not exist or is outside the years 1 to 9999 */
@@ -110,6 +113,7 @@ export class PlainDate implements IsoDate {
     return formatIsoDate(this);
   }
 
+  /** Returns the same text as `toString()`, for `JSON.stringify`. */
   toJSON(): string {
     return this.toString();
   }
@@ -121,9 +125,13 @@ export class PlainDate implements IsoDate {
 
 /** A time of day with microsecond precision and an optional UTC offset, the equivalent of Python's `datetime.time`. */
 export class PlainTime implements IsoTime {
+  /** From 0 to 23. */
   readonly hour: number;
+  /** From 0 to 59. */
   readonly minute: number;
+  /** From 0 to 59. */
   readonly second: number;
+  /** From 0 to 999,999. */
   readonly microsecond: number;
   readonly offsetMicroseconds: number | null;
 
@@ -143,6 +151,7 @@ export class PlainTime implements IsoTime {
     return formatIsoTime(this);
   }
 
+  /** Returns the same text as `toString()`, for `JSON.stringify`. */
   toJSON(): string {
     return this.toString();
   }
@@ -175,6 +184,7 @@ export class Decimal {
     return this.#text;
   }
 
+  /** Returns the same text as `toString()`, for `JSON.stringify`. */
   toJSON(): string {
     return this.#text;
   }
@@ -235,6 +245,7 @@ export class Uuid {
     return this.hex.replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-');
   }
 
+  /** Returns the same text as `toString()`, for `JSON.stringify`. */
   toJSON(): string {
     return this.toString();
   }

@@ -4,6 +4,7 @@
  */
 
 export interface StandardSchema<Input = unknown, Output = Input> {
+  /** The property through which a schema library exposes its validation function and its types. */
   readonly '~standard': {
     readonly version: 1;
     readonly vendor: string;

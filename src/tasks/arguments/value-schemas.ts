@@ -10,10 +10,15 @@ import { zod } from '../../util/packages.cjs';
 
 /** Schemas for Python's typed values, for use in the schema of a task's arguments. */
 export const valueSchemas = lazily({
+  /** A `DateTime`, or an ISO 8601 string that is converted to one. */
   dateTime: () => valueSchema(DateTime, (text) => new DateTime(text)),
+  /** A `PlainDate`, or an ISO 8601 string that is converted to one. */
   date: () => valueSchema(PlainDate, (text) => PlainDate.from(text)),
+  /** A `PlainTime`, or an ISO 8601 string that is converted to one. */
   time: () => valueSchema(PlainTime, (text) => new PlainTime(text)),
+  /** A `Decimal`, or a string that is converted to one. */
   decimal: () => valueSchema(Decimal, (text) => new Decimal(text)),
+  /** A `Uuid`, or a string that is converted to one. */
   uuid: () => valueSchema(Uuid, (text) => new Uuid(text)),
   /** An integer of any size. Values above 2^53 - 1 are bigints. */
   integer: () => zod().union([zod().int(), zod().bigint()]),

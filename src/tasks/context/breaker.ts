@@ -7,6 +7,7 @@ import { CircuitOpenError } from '../../errors.ts';
 import { isOneOf, type ErrorKind } from '../outcome/failure.ts';
 import { isIgnore, isPause, isReject, isRetry } from '../outcome/predicates.ts';
 
+/** When a circuit breaker opens, and for how long. */
 export interface CircuitBreakerOptions {
   /** Number of consecutive failures that open the breaker. @defaultValue 5 */
   readonly failures?: number;
@@ -16,6 +17,7 @@ export interface CircuitBreakerOptions {
   readonly errors?: readonly ErrorKind[];
 }
 
+/** Stops calling a service that keeps failing, and tries it again after a while. */
 export interface CircuitBreaker {
   /** Calls `work`. While the breaker is open, it rejects with CircuitOpenError without calling `work`. */
   run<Result>(work: () => Result | PromiseLike<Result>): Promise<Result>;

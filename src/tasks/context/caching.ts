@@ -10,6 +10,7 @@ import { STANDARD_KEYS } from '../../jobs/keys.ts';
 import type { Args } from '../arguments/binding.ts';
 import type { TaskContext } from './context.ts';
 
+/** Under which key, and for how long, a task's result is cached. */
 export interface CacheOptions {
   /** The key template, with argument names in braces: `'data_profiling:{version_id}'`. */
   readonly key: string;

@@ -70,9 +70,13 @@ export interface TaskCanvas {
 
 /** A task that a run has sent. */
 export interface SentTask {
+  /** The task's id, as in `AsyncResult.id`. */
   readonly id: string;
+  /** The task's registered name. */
   readonly name: string;
+  /** The positional arguments of the call. */
   readonly args: readonly unknown[];
+  /** The keyword arguments of the call. */
   readonly kwargs: Readonly<Record<string, unknown>>;
   /** The other send options, such as `queue` and `countdown`. */
   readonly options: Readonly<Record<string, unknown>>;
@@ -106,6 +110,7 @@ export interface TaskIdentity {
  * ```
  */
 export class TaskContext<App = unknown> {
+  /** The id, arguments, retry count and headers of the call that is running. */
   readonly request: TaskRequest;
   /** The trace headers that identify this run's span, or undefined if tracing is off. @internal */
   trace: Readonly<Record<string, unknown>> | undefined;
@@ -136,6 +141,7 @@ export class TaskContext<App = unknown> {
     return this.#task.name;
   }
 
+  /** The app in which the task is registered. */
   get app(): App {
     return this.#runtime.app;
   }
@@ -148,6 +154,7 @@ export class TaskContext<App = unknown> {
     return this.#controller.signal;
   }
 
+  /** Writes to the worker's log, with the task's name and id. For the log of a job, use `log`. */
   get logger(): TaskLogger {
     this.#logger ??= this.#runtime.loggerWith(taskLogFields(this.request, this.trace ?? this.request.headers));
     return this.#logger;

@@ -24,6 +24,7 @@ export type RunnableClass = new () => Runnable;
  * These members look up the current task, so they work in `run`, in hooks, and in any code that those call.
  */
 export abstract class TaskHandler<App = unknown> {
+  /** The task's code. It receives the call's arguments, and its return value is the result. */
   abstract run(...args: never[]): unknown;
 
   /** The running task. @throws IllegalStateError outside of a run. */
@@ -31,26 +32,32 @@ export abstract class TaskHandler<App = unknown> {
     return currentTask() as TaskContext<App>;
   }
 
+  /** The id, arguments, retry count and headers of the call that is running. */
   get request(): TaskRequest {
     return this.task.request;
   }
 
+  /** The name under which the task is registered. */
   get name(): string {
     return this.task.name;
   }
 
+  /** The app in which the task is registered. */
   get app(): App {
     return this.task.app;
   }
 
+  /** Aborted when the task should stop: at the soft time limit, on a revoke with `terminate`, or on a cold shutdown. */
   get signal(): AbortSignal {
     return this.task.signal;
   }
 
+  /** Writes to the worker's log, with the task's name and id. For the log of a job, use `log`. */
   get logger(): TaskLogger {
     return this.task.logger;
   }
 
+  /** Data that the task saves for its next run, or for the job that resumes it. */
   get checkpoint(): Checkpoint {
     return this.task.checkpoint;
   }
@@ -60,18 +67,22 @@ export abstract class TaskHandler<App = unknown> {
     return this.task.retry(options);
   }
 
+  /** Stores a custom state, which clients see until the next state is stored. */
   updateState(update: Parameters<TaskContext['updateState']>[0]): Promise<void> {
     return this.task.updateState(update);
   }
 
+  /** Stores the PROGRESS state, with `current` of `total` steps completed. */
   progress(...progress: Parameters<TaskContext['progress']>): Promise<void> {
     return this.task.progress(...progress);
   }
 
+  /** Returns this run's handle for a resource, and opens the resource on the first call. */
   resource<Handle>(resource: Resource<Handle, TaskContext<App>>): Promise<Handle> {
     return this.task.resource(resource);
   }
 
+  /** Sends a custom event, such as `task-imported`, with the task's id and the given fields. */
   sendEvent(...event: Parameters<TaskContext['sendEvent']>): Promise<void> {
     return this.task.sendEvent(...event);
   }

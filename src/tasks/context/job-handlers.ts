@@ -24,6 +24,7 @@ export abstract class BaseTask<App = unknown> extends TaskHandler<App> {
     return this.task.log;
   }
 
+  /** Stores the PROGRESS state, with `current` of `total` steps completed. */
   updateProgress(
     current: number,
     total: number,
@@ -33,14 +34,17 @@ export abstract class BaseTask<App = unknown> extends TaskHandler<App> {
     return this.task.progress(current, total, message, extra);
   }
 
+  /** Saves data from which a retry, a redelivery or a resumed job can continue. */
   saveCheckpoint(data: unknown): Promise<void> {
     return this.checkpoint.save(data);
   }
 
+  /** Returns the data that was saved last, or null if there is none. */
   loadCheckpoint<Data = unknown>(): Promise<Data | null> {
     return this.checkpoint.load<Data>();
   }
 
+  /** Deletes the checkpoint, so that the next run starts from the beginning. */
   clearCheckpoint(): ReturnType<Checkpoint['clear']> {
     return this.checkpoint.clear();
   }
@@ -50,6 +54,7 @@ export abstract class BaseTask<App = unknown> extends TaskHandler<App> {
     return this.task.job.isPauseAsked();
   }
 
+  /** Stops the run if a pause was requested, after saving `data` as the checkpoint. Otherwise it returns normally. */
   pausePoint(data?: unknown): Promise<void> {
     return this.task.pausePoint(data);
   }
@@ -63,9 +68,12 @@ export abstract class CheckpointableTask<Item = unknown, App = unknown> extends 
   /** Number of items between checkpoints. */
   readonly checkpointInterval: number = 10;
 
+  /** Processes one item. After a crash, it runs again for the items since the last checkpoint. */
   abstract processItem(item: Item, index: number, state?: unknown): unknown;
 
+  /** Calls `processItem` for each item that earlier runs have not finished, and saves checkpoints on the way. */
   processWithCheckpoints(items: Iterable<Item>, options?: ProcessOptions<Item>): Promise<ProcessResult>;
+  /** With `collect`, also returns the values that `processItem` returned. */
   processWithCheckpoints(
     items: Iterable<Item>,
     options: CollectingOptions<Item, unknown>,
@@ -86,8 +94,11 @@ export abstract class ResumableTask<App = unknown> extends BaseTask<App> {
 
 /** The methods that DatabaseTask requires of a database session. */
 export interface Session {
+  /** Called after `execute` has returned a serializable result. */
   commit(): unknown;
+  /** Called if the run did not succeed. */
   rollback(): unknown;
+  /** Called last, after the commit or rollback. */
   close?(): unknown;
 }
 
@@ -108,8 +119,10 @@ export abstract class DatabaseTask<
     close: (session) => session.close?.(),
   });
 
+  /** Opens the session for one run, typically by starting a transaction. */
   abstract openSession(): Db | PromiseLike<Db>;
 
+  /** The task's code. It receives the session, followed by the call's arguments. */
   abstract execute(db: Db, ...args: Args): unknown;
 
   /**
@@ -120,6 +133,7 @@ export abstract class DatabaseTask<
     return Reflect.get(this, 'execute');
   }
 
+  /** Opens the session and calls `execute`. Override `execute` instead of this method. */
   async run(...args: Args): Promise<unknown> {
     return this.execute(await this.resource(this.#session), ...args);
   }

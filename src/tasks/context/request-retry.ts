@@ -21,6 +21,7 @@ export interface RetryOptions extends RetryMessageOptions {
   readonly maxRetries?: number | null;
   /** New arguments for the next attempt. @defaultValue the current arguments */
   readonly args?: readonly unknown[];
+  /** New keyword arguments for the next attempt. @defaultValue the current keyword arguments */
   readonly kwargs?: Readonly<Record<string, unknown>>;
   /** If false, `retry()` returns the Retry error instead of throwing it. @defaultValue true */
   readonly throw?: boolean;

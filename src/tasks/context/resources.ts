@@ -13,6 +13,7 @@ import { IllegalStateError } from '../../errors.ts';
 export interface Resource<Handle, Task = unknown> {
   /** The name used in error messages. */
   readonly name?: string;
+  /** Called when a run first asks for the resource. Returns the handle, such as a connection. */
   readonly open: (task: Task) => Handle | PromiseLike<Handle>;
   /** Called after the handler has returned a serializable result. */
   readonly commit?: (handle: Handle, task: Task) => unknown;

@@ -9,6 +9,7 @@ import { TimeoutError } from '../../errors.ts';
 import { sleep } from '../../util/async/sleep.ts';
 import { readRate, invalidRateMessage } from './rate.ts';
 
+/** Options of `task.throttle()`. */
 export interface ThrottleOptions {
   /** Number of calls allowed at once after an idle period. Further calls are evenly spaced. @defaultValue 1 */
   readonly burst?: number;

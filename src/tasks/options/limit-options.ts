@@ -10,6 +10,7 @@ import { nearestOption } from '../../util/values/nearest.ts';
 import { isKeyNames, type KeyNames } from '../arguments/argument-key.ts';
 import { readRate, invalidRateMessage } from '../context/rate.ts';
 
+/** A bound on how many calls of a task run at once, or on how often they start, across all celeriac workers. */
 export interface LimitOptions {
   /**
    * Maximum start rate, evenly spaced: `'10/s'`, `'100/m'`, `'1000/h'`, or a number per second.

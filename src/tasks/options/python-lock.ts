@@ -12,6 +12,7 @@ import type { Args, Kwargs } from '../arguments/binding.ts';
 
 /** A lock that Python callers acquire when they send the task. */
 export interface PythonLock {
+  /** The Python package whose lock the worker releases. */
   readonly library: 'celery-once' | 'celery-singleton';
   /**
    * The parameters of the Python function, such as `['order_id', '*args', '**kwargs']`.

@@ -10,7 +10,9 @@ import { bullmqHint } from './bullmq-names.ts';
 
 /** Options for sending a task. An omitted option falls back to the task's options and then to the app's settings. */
 export interface SendOptions {
+  /** The positional arguments for the task's handler. */
   readonly args?: readonly unknown[];
+  /** The keyword arguments, which are matched to the handler's parameters by name. */
   readonly kwargs?: Readonly<Record<string, unknown>>;
   /** Delay in seconds before the task may start. */
   readonly countdown?: number;
@@ -31,6 +33,7 @@ export interface SendOptions {
   readonly queue?: string;
   /** The exchange to publish to, together with `routingKey`, regardless of the queue. */
   readonly exchange?: string;
+  /** The key by which the exchange selects the queues. */
   readonly routingKey?: string;
   /**
    * 1 (transient) or 2 (persistent). It is only copied into the message, because Redis stores all messages the same
@@ -39,16 +42,23 @@ export interface SendOptions {
   readonly deliveryMode?: number | 'transient' | 'persistent';
   /** Message priority. On Redis, 0 is the highest. */
   readonly priority?: number;
+  /** The id for the task. @defaultValue a random UUID */
   readonly taskId?: string;
+  /** The format of the message body, such as `json` or `msgpack`. */
   readonly serializer?: string;
+  /** The method that compresses the message body, such as `gzip`. */
   readonly compression?: string;
   /** Hard time limit in seconds. */
   readonly timeLimit?: number;
   /** Soft time limit in seconds. */
   readonly softTimeLimit?: number;
+  /** If true, the worker does not store the task's result. */
   readonly ignoreResult?: boolean;
+  /** Custom headers, which the task reads from `task.request.headers`. */
   readonly headers?: Readonly<Record<string, unknown>>;
+  /** A name to show instead of the task's name in logs and events. */
   readonly shadow?: string;
+  /** Number of retries that the task counts as already used. @defaultValue 0 */
   readonly retries?: number;
   /** One or more signatures to call with the task's result. */
   readonly link?: unknown;
@@ -58,15 +68,21 @@ export interface SendOptions {
   readonly chain?: readonly unknown[];
   /** The body of the chord, if this task is in a chord's header. */
   readonly chord?: unknown;
+  /** The id of the group or chord that the task belongs to. */
   readonly groupId?: string;
+  /** The task's index in its group or chord. */
   readonly groupIndex?: number;
+  /** The id of the first task of the workflow. */
   readonly rootId?: string;
+  /** The id of the task that sent this one. */
   readonly parentId?: string;
+  /** The id of the client that waits for the result, which Celery's `rpc` backend replies to. */
   readonly replyTo?: string;
   /** Number of times the task has been replaced with `task.replace()`. */
   readonly replacedTaskNesting?: number;
   /** The names of the stamps. Their values are in `stamps`. */
   readonly stampedHeaders?: readonly string[];
+  /** The values of the stamps by name. Stamps label the tasks of a canvas, for example to revoke them together. */
   readonly stamps?: Readonly<Record<string, unknown>>;
   /** If false, the task is not recorded as a child of the task that sends it. @defaultValue true */
   readonly addToParent?: boolean;
@@ -74,7 +90,9 @@ export interface SendOptions {
   readonly routeName?: string;
   /** Display the arguments as a Python list instead of a tuple. The message body is the same either way. */
   readonly argsAsList?: boolean;
+  /** The text that logs and events show in place of the positional arguments, for example to hide a secret. */
   readonly argsrepr?: string;
+  /** The text that logs and events show in place of the keyword arguments. */
   readonly kwargsrepr?: string;
   /** Additional message properties, such as `app_id` and `message_id`. */
   readonly properties?: Readonly<Record<string, unknown>>;

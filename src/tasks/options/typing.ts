@@ -33,8 +33,11 @@ export interface AnyKwargs {
  * @example interface ClientTask extends TaskKind { type: Task<KindArgs<this>, this['result'], KindKwargs<this>> }
  */
 export interface TaskKind {
+  /** Receives the types of the handler's parameters. */
   readonly args: unknown;
+  /** Receives the handler's return type. */
   readonly result: unknown;
+  /** Receives the types of the keyword arguments. */
   readonly kwargs: unknown;
   readonly type: unknown;
 }

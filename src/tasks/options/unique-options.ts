@@ -5,6 +5,7 @@ import { nearestOption } from '../../util/values/nearest.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import { isKeyNames, type KeyNames } from '../arguments/argument-key.ts';
 
+/** Allows only one task at a time for each key, and says what happens to the other calls. */
 export interface UniqueOptions {
   /**
    * The argument whose value is the key: a name, a path such as `order.customer_id`, or a list of them.

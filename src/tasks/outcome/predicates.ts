@@ -26,18 +26,25 @@ export interface RetryPlan {
 
 /** Send options that a retry can override. */
 export interface RetryMessageOptions {
+  /** The queue for the next attempt. By default, it goes where the current message was sent. */
   readonly queue?: string;
+  /** The key by which the exchange selects the queues. */
   readonly routingKey?: string;
+  /** Message priority. On Redis, 0 is the highest. */
   readonly priority?: number;
   /** Discard the retry if it has not started within this many seconds or by this time. */
   readonly expires?: number | Date | string;
   /** Hard time limit in seconds. Null removes the limit. */
   readonly timeLimit?: number | null;
+  /** Soft time limit in seconds. Null removes the limit. */
   readonly softTimeLimit?: number | null;
+  /** The format of the message body, such as `json` or `msgpack`. */
   readonly serializer?: string;
+  /** The method that compresses the message body, such as `gzip`. */
   readonly compression?: string;
   /** Custom headers that replace those of the current message. */
   readonly headers?: Readonly<Record<string, unknown>>;
+  /** If true, the worker does not store the task's result. */
   readonly ignoreResult?: boolean;
 }
 
@@ -45,6 +52,7 @@ export interface RetryMessageOptions {
 export class Retry extends TaskPredicate {
   static readonly excType = 'Retry';
   static readonly excModule = 'celery.exceptions';
+  /** The time and the options of the next attempt. */
   readonly plan: RetryPlan;
   /** The error that caused the retry, if any. It is stored as the result of the RETRY state. */
   readonly exc: unknown;
@@ -119,7 +127,9 @@ export function replacementOf(thrown: unknown): { readonly value: unknown } | un
 export class Reject extends TaskPredicate {
   static readonly excType = 'Reject';
   static readonly excModule = 'celery.exceptions';
+  /** The text or error that the worker logs as the cause. */
   readonly reason: unknown;
+  /** True if the message returns to its queue. */
   readonly requeue: boolean;
   constructor(reason: unknown = null, options: { readonly requeue?: boolean } = {}) {
     super('CELERIAC_REJECT', `reject requeue=${String(options.requeue ?? false)}: ${describeReason(reason)}`, {

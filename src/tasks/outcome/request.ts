@@ -8,18 +8,27 @@ import { type ResultTuple } from '../../protocol/result-meta.ts';
 /** A signature in the JSON form that messages contain. `src/canvas` parses it. */
 export type RequestSignature = Readonly<Record<string, unknown>>;
 
+/** How a task's message was routed, as `task.request.deliveryInfo`. */
 export interface DeliveryInfo {
+  /** The exchange to which the message was published. It is empty if the message went directly to a queue. */
   readonly exchange: string;
+  /** The routing key, which is usually the name of the queue. */
   readonly routingKey: string;
+  /** The message's priority, or null if it has none. On Redis, 0 is the highest. */
   readonly priority: number | null;
+  /** True if the message was previously delivered to a worker that did not finish it. */
   readonly redelivered: boolean;
 }
 
+/** The call that a task is running, as `task.request`. Celery: `self.request`. */
 export interface TaskRequest {
+  /** The task's id. It stays the same across retries and redeliveries. */
   readonly id: string;
   /** The task's registered name. */
   readonly task: string;
+  /** The positional arguments of the call. */
   readonly args: readonly unknown[];
+  /** The keyword arguments of the call. */
   readonly kwargs: Readonly<Record<string, unknown>>;
   /** Number of retries before this run. It is 0 for the first attempt. */
   readonly retries: number;
@@ -53,19 +62,27 @@ export interface TaskRequest {
   readonly ignoreResult: boolean | null;
   /** The sender of the message: `gen<pid>@<host>`. */
   readonly origin: string | null;
+  /** The positional arguments as logs and events show them. */
   readonly argsrepr: string | null;
+  /** The keyword arguments as logs and events show them. */
   readonly kwargsrepr: string | null;
+  /** The message's `correlation_id` property, which is usually the task's id. */
   readonly correlationId: string | null;
+  /** The id of the client that waits for the result, which Celery's `rpc` backend replies to. */
   readonly replyTo: string | null;
   /** The custom headers of the message, without Celery's protocol headers. */
   readonly headers: Readonly<Record<string, unknown>>;
   /** The raw properties of the message. */
   readonly properties: Readonly<Record<string, unknown>>;
+  /** How the message was routed. */
   readonly deliveryInfo: DeliveryInfo;
   /** True if the message was previously delivered to a worker that did not finish it. */
   readonly redelivered: boolean;
+  /** Number of times the task has been replaced with `task.replace()`. */
   readonly replacedTaskNesting: number;
+  /** The values of the stamps by name. Stamps label the tasks of a canvas, for example to revoke them together. */
   readonly stamps: Readonly<Record<string, unknown>>;
+  /** The names of the stamps, or null if the message has none. */
   readonly stampedHeaders: readonly string[] | null;
   /** The node name of the worker that runs the task. */
   readonly hostname: string | null;

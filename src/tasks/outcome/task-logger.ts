@@ -4,10 +4,17 @@
  */
 import { traceIdOf } from '../../protocol/trace-id.ts';
 import type { TaskRequest } from './request.ts';
+/**
+ * The type of `task.logger`, which writes to the worker's log, and of `task.log`, which also writes to the job's log.
+ */
 export interface TaskLogger {
+  /** Logs details that help to find a fault. */
   debug(message: unknown, fields?: unknown): void;
+  /** Logs a normal event. */
   info(message: unknown, fields?: unknown): void;
+  /** Logs something unexpected that does not stop the work. */
   warn(message: unknown, fields?: unknown): void;
+  /** Logs a failure of one operation. */
   error(message: unknown, fields?: unknown): void;
 }
 

@@ -49,6 +49,7 @@ export class Checkpoint {
     this.#resumeData = given;
   }
 
+  /** The key under which the result backend stores the checkpoint. */
   get key(): string {
     return this.#keys.checkpoint(this.#taskId);
   }

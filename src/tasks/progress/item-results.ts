@@ -9,6 +9,7 @@ import { setOwn } from '../../protocol/values/own-property.ts';
 /** Default limit for the total size of the item results, which are eventually read as a single task result. */
 const DEFAULT_MAX_BYTES = 64 * 1024 * 1024;
 
+/** Limits the results that `processWithCheckpoints` collects. */
 export interface CollectOptions {
   /**
    * Maximum total size of all item results, in bytes of JSON. The job fails if it exceeds this.

@@ -14,6 +14,7 @@ import { ItemResults, resultsInOrder, type CollectOptions } from './item-results
 import { ProgressThrottle } from './progress-throttle.ts';
 import { Pause } from '../outcome/predicates.ts';
 
+/** Options of `processWithCheckpoints`: how often it saves a checkpoint, and how it identifies and reports items. */
 export interface ProcessOptions<Item> {
   /**
    * Number of items between checkpoints. A checkpoint is also saved on completion, pause and failure.
@@ -27,6 +28,7 @@ export interface ProcessOptions<Item> {
   readonly message?: (item: Item, index: number, total: number) => string;
 }
 
+/** Options of `processWithCheckpoints` with a value, such as a running total, that survives pauses and retries. */
 export interface StatefulOptions<Item, State> extends ProcessOptions<Item> {
   /**
    * The initial value of a JSON object or array that the callback can modify. Each checkpoint stores it as it was after
@@ -35,22 +37,27 @@ export interface StatefulOptions<Item, State> extends ProcessOptions<Item> {
   readonly state?: State;
 }
 
+/** Options of `processWithCheckpoints` that make it return each item's result. */
 export interface CollectingOptions<Item, State> extends StatefulOptions<Item, State> {
   /** Collects the return values of all items, including those from earlier runs, in `results`. */
   readonly collect: true | CollectOptions;
 }
 
+/** The counts that `processWithCheckpoints` returns. */
 export interface ProcessResult {
   /** Number of finished items, including those from earlier runs. */
   readonly processed: number;
+  /** Number of items in the list. */
   readonly total: number;
 }
 
+/** The result of `processWithCheckpoints` with the option `state`. */
 export interface StatefulResult<State> extends ProcessResult {
   /** The state after the last item. Set only if the `state` option was given. */
   readonly state?: State;
 }
 
+/** The result of `processWithCheckpoints` with the option `collect`. */
 export interface CollectedResult<Result, State = unknown> extends StatefulResult<State> {
   /** The results in item order. An item processed by a run without `collect` has the result null. */
   readonly results: readonly Result[];

@@ -13,6 +13,10 @@ import type { Pool } from './base/pool.ts';
 import { processLauncher } from './parent/process-link.ts';
 import { launchThread } from './parent/thread-link.ts';
 
+/**
+ * How a worker runs tasks: concurrently on its event loop (`async`), one at a time (`solo`), in worker threads
+ * (`threads`) or in child processes (`prefork`).
+ */
 export type PoolName = 'async' | 'solo' | 'threads' | 'prefork';
 
 const POOLS: ReadonlyMap<string, PoolName> = new Map([
