@@ -2,13 +2,18 @@
 import { InputError } from '../errors.ts';
 import { globToRegExp } from '../util/values/glob.ts';
 import { errorPatternOf, groupIdOf } from './error-groups.ts';
-import { HISTORY_STATES, type HistoryState, type TaskRecord } from './record.ts';
+import { HISTORY_STATES, type HistoryState, type TaskRecord, type TaskStep } from './record.ts';
 
 /** Selects tasks in the history. A task must match all fields that are set. */
 export interface TaskFilter {
   /** The task's state, such as `FAILURE`, or `FINISHED` for SUCCESS and FAILURE. Case-insensitive. */
   readonly state?: string | undefined;
-  /** A task name, or a pattern with `*` wildcards. */
+  /**
+   * Matches the tasks for which an event has reported this state, whatever their state is now. These events are what
+   * the statistics count. `name`, `queue`, `worker`, `since` and `until` then apply to that step of the task.
+   */
+  readonly step?: string | undefined;
+  /** A task name, or a pattern with `*` wildcards. A task that has replaced itself matches under each of its names. */
   readonly name?: string | undefined;
   /** Matches the tasks of this queue. Tasks whose queue is not known do not match. */
   readonly queue?: string | undefined;
@@ -51,30 +56,26 @@ const SYNONYMS: Readonly<Record<string, readonly HistoryState[]>> = {
 };
 
 /** Returns the states that a name stands for, ignoring case. @throws InputError if the state is unknown */
-export function parseStates(text: string): readonly HistoryState[] {
+export function parseStates(text: string, path = 'state'): readonly HistoryState[] {
   const name = text.trim().toUpperCase();
   const states = SYNONYMS[name] ?? HISTORY_STATES.filter((known) => known === name);
   if (states.length > 0) return states;
   const message = `must be one of ${HISTORY_STATES.join(', ')}`;
-  throw new InputError(`the state ${JSON.stringify(text)} ${message}`, [{ path: 'state', message }]);
+  throw new InputError(`the ${path} ${JSON.stringify(text)} ${message}`, [{ path, message }]);
 }
 
 /** Returns a predicate that tests a task against the filter. @throws InputError if the state is unknown */
 export function matcherOf(filter: TaskFilter): (task: TaskRecord) => boolean {
-  const { queue, worker, error, group, minRuntime, retried } = filter;
+  const { error, group, minRuntime, retried } = filter;
   const states = filter.state === undefined ? undefined : parseStates(filter.state);
-  const name = filter.name === undefined ? undefined : globToRegExp(filter.name);
-  const [fromMs, toMs] = [filter.since?.getTime() ?? -Infinity, filter.until?.getTime() ?? Infinity];
+  const [isInScope, isNamed, countSteps] = [scopeOf(filter), nameMatcherOf(filter), stepCounterOf(filter)];
+  const hasName = (task: TaskRecord): boolean =>
+    isNamed(task.name) || task.steps.some(({ name }) => name !== undefined && isNamed(name));
   const search = filter.search ? new RegExp(filter.search.replace(/[$()*+.?[\\\]^{|}]/gu, '\\$&'), 'iu') : undefined;
   const has = (text: string | undefined): boolean => text !== undefined && search?.test(text) === true;
   return (task) =>
     (states === undefined || states.includes(task.state)) &&
-    task.atMs >= fromMs &&
-    task.atMs <= toMs &&
-    (queue === undefined || task.queue === queue) &&
-    (worker === undefined || task.worker === worker) &&
-    // A name can contain characters that have a meaning in patterns.
-    (name === undefined || task.name === filter.name || name.test(task.name ?? '')) &&
+    (countSteps === null ? isInScope(task, task.queue) && hasName(task) : countSteps(task) > 0) &&
     (minRuntime === undefined || (task.state === 'SUCCESS' && (task.runtime ?? -1) >= minRuntime)) &&
     (retried === undefined || wasRetried(task) === retried) &&
     (group === undefined || (task.state === 'FAILURE' && groupIdOf(task) === group)) &&
@@ -85,7 +86,40 @@ export function matcherOf(filter: TaskFilter): (task: TaskRecord) => boolean {
       has(task.args) ||
       has(task.kwargs) ||
       has(task.result) ||
-      has(task.exception));
+      has(task.exception) ||
+      task.steps.some(({ name }) => has(name)));
+}
+
+/**
+ * Returns a function that counts the steps of a task that the filter's `step` selects, or null without `step`.
+ * @throws InputError if that state is unknown
+ */
+export function stepCounterOf(filter: TaskFilter): ((task: TaskRecord) => number) | null {
+  if (filter.step === undefined) return null;
+  const [states, isInScope, isNamed] = [parseStates(filter.step, 'step'), scopeOf(filter), nameMatcherOf(filter)];
+  const matches = (step: TaskStep, task: TaskRecord): boolean =>
+    states.includes(step.state) &&
+    step.isDerived !== true &&
+    isInScope(step, step.queue ?? task.queue) &&
+    isNamed(step.name ?? task.name);
+  return (task) => task.steps.reduce((count, step) => count + Number(matches(step, task)), 0);
+}
+
+/** Returns a predicate that tests the time, worker and queue of a task or of one of its steps. */
+function scopeOf({ since, until, queue, worker }: TaskFilter) {
+  const [fromMs, toMs] = [since?.getTime() ?? -Infinity, until?.getTime() ?? Infinity];
+  return (at: Pick<TaskRecord, 'atMs' | 'worker'>, itsQueue: string | undefined): boolean =>
+    at.atMs >= fromMs &&
+    at.atMs <= toMs &&
+    (queue === undefined || itsQueue === queue) &&
+    (worker === undefined || at.worker === worker);
+}
+
+function nameMatcherOf({ name: wanted }: TaskFilter): (name: string | undefined) => boolean {
+  if (wanted === undefined) return () => true;
+  const pattern = globToRegExp(wanted);
+  // A name can contain characters that have a meaning in patterns.
+  return (name) => name === wanted || pattern.test(name ?? '');
 }
 
 function wasRetried({ retries = 0, steps }: TaskRecord): boolean {

@@ -87,6 +87,10 @@ export interface TaskStep {
   readonly retries?: number;
   /** True if no event has reported this step. Its worker may then be empty. */
   readonly isDerived?: boolean;
+  /** The task's name at this step, if it has had another one since, because it replaced itself. */
+  readonly name?: string;
+  /** The task's queue at this step, if it has been sent to another one since. */
+  readonly queue?: string;
 }
 
 export interface TaskRecord extends TaskFacts {
@@ -133,7 +137,15 @@ export function applyChange(known: TaskRecord | undefined, change: Change, recor
   if (steps.length > MAX_STEPS) steps.splice(1, 1);
   const current = currentStep(steps) ?? step;
   // The facts of a step that arrived late, such as the error of an earlier attempt, do not replace newer ones.
-  Object.assign(record, step === current || step === steps.at(-1) ? facts : { ...facts, ...record });
+  const isLatest = step === current || step === steps.at(-1);
+  for (const field of ['name', 'queue'] as const) {
+    const [before, after] = [record[field], facts?.[field]];
+    if (before === undefined || after === undefined || before === after) continue;
+    // The steps keep the value that the record does not.
+    for (const [at, each] of steps.entries())
+      if ((each === step) !== isLatest) steps[at] = { [field]: isLatest ? before : after, ...each };
+  }
+  Object.assign(record, isLatest ? facts : { ...facts, ...record });
   record.steps.splice(0, Infinity, ...steps);
   record.state = current.state;
   record.atMs = current.atMs;

@@ -20,7 +20,7 @@ export interface LimitStats {
 }
 
 /** Maximum number of limit keys that `inspectLimits` reports. Those with waiting tasks come first. */
-const MAX_KEYS = 200;
+export const MAX_KEYS = 200;
 
 /**
  * @param isStale - returns true if the limit was removed from this worker's code. A removed limit is reported only while

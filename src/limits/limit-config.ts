@@ -90,6 +90,12 @@ export function splitLimitKey(limitKey: string): { name: string; key: string | n
     : { name: limitKey.slice(0, colon), key: limitKey.slice(colon + 1) };
 }
 
+/** True if the limit key belongs to the limit with this name and, if given, has this key. Both are as reports show them. */
+export function isPartOf(limitKey: string, name: string, key?: string): boolean {
+  const own = splitLimitKey(limitKey);
+  return decodeURIComponent(own.name) === name && (key === undefined || (own.key ?? '*') === key);
+}
+
 /** Returns the current config of a limit, or undefined if no limit has this name. */
 export async function readLimitConfig(
   redis: RedisPort,

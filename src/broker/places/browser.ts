@@ -14,7 +14,7 @@ import {
   type PlaceSettings,
   type QueuedMessage,
 } from './place.ts';
-import { BROWSE_LIST, BROWSE_SET, type BrowseRequest, type Position, type Size } from './scripts.ts';
+import { BROWSE_LIST, BROWSE_SET, BROWSE_WAIT_LIST, type BrowseRequest, type Position, type Size } from './scripts.ts';
 
 /** The places in the order in which they are read. The lists come last, so that a long queue hides nothing else. */
 export const BROWSED_PLACES = ['held', 'parked', 'limited', 'queued'] as const;
@@ -39,11 +39,18 @@ export interface BrowsedBatch {
   readonly cursor: string | null;
 }
 
+interface WaitList {
+  readonly queue: string;
+  readonly name: string;
+}
+
 export interface BrowseOptions {
   readonly queues: readonly string[];
   /** If true, also returns the messages of other queues that workers have taken. @defaultValue false */
   readonly otherQueues?: boolean;
   readonly places: readonly BrowsedPlace[];
+  /** If given, only these wait lists are read, instead of `places`. */
+  readonly waitLists?: readonly WaitList[] | undefined;
   /** ASCII strings that a message must all contain outside its body, in any letter case. @defaultValue none */
   readonly containing?: readonly string[];
   readonly cursor?: string | undefined;
@@ -58,6 +65,7 @@ interface Source {
   readonly size: number;
   /** For a list, the number of messages in the queue's lists of higher priority. */
   readonly before: number;
+  readonly isWaitList?: boolean;
 }
 
 type Order = readonly [place: number, queue: string, priority: number];
@@ -86,11 +94,12 @@ export class Browser {
     queues,
     otherQueues = false,
     places,
+    waitLists,
     containing = [],
     cursor,
   }: BrowseOptions): AsyncGenerator<BrowsedBatch> {
     const start = cursor === undefined ? null : parseCursor(cursor);
-    const sources = (await this.#sources(queues, places)).filter(
+    const sources = (await (waitLists ? this.#waitLists(waitLists) : this.#sources(queues, places))).filter(
       ({ order }) => start === null || compare(order, start.order) >= 0,
     );
     const lowered = containing.map((text) => text.toLowerCase());
@@ -160,14 +169,29 @@ export class Browser {
     });
   }
 
+  async #waitLists(lists: readonly WaitList[]): Promise<Source[]> {
+    const [place, { keys }] = ['limited' as const, this.#settings];
+    const all = lists.map(({ queue, name }) => {
+      const order = [BROWSED_PLACES.indexOf(place), `${queue} ${name}`, 0] as const;
+      return { place, queue, key: keys.waitList(queue, name), order, before: 0, isWaitList: true };
+    });
+    const counts = await sizes(
+      this.#redis,
+      all.map(({ key }): Size => ['LLEN', key]),
+    );
+    return all
+      .flatMap((source, i) => (counts[i] ? [{ ...source, size: counts[i] }] : []))
+      .sort((a, b) => compare(a.order, b.order));
+  }
+
   async #page(
     source: Source,
     request: BrowseRequest,
   ): Promise<{ hits: Browsed[]; scanned: number; end: Position | null }> {
-    const { place, queue, key, before } = source;
+    const { place, queue, key, before, isWaitList } = source;
     const { isAtEnd, scanned, hits, ...end } = await (place === 'queued'
       ? BROWSE_LIST.run(this.#redis, key, request)
-      : BROWSE_SET.run(this.#redis, this.#settings.keys, key, request));
+      : (isWaitList ? BROWSE_WAIT_LIST : BROWSE_SET).run(this.#redis, this.#settings.keys, key, request));
     const fieldOf = (anchor: string): string => anchor.slice(anchor.indexOf(' ') + 1);
     const entries = place === 'queued' ? [] : hits.map(({ anchor, text }) => ({ field: fieldOf(anchor), text }));
     const located = new Map((await this.#locator.locate(entries)).map((message) => [message.field, message]));

@@ -154,6 +154,15 @@ export const BROWSE_LIST = defineScript({
   reply: browsedPage,
 });
 
+export const BROWSE_WAIT_LIST = defineScript({
+  file: 'broker/places/lua/browse-wait-list.lua',
+  call: (keys: BrokerKeys, list: string, request: BrowseRequest) => ({
+    keys: [list, keys.unacked],
+    args: browseArguments(request),
+  }),
+  reply: browsedPage,
+});
+
 export const BROWSE_SET = defineScript({
   file: 'broker/places/lua/browse-set.lua',
   call: (keys: BrokerKeys, set: string, request: BrowseRequest) => ({

@@ -12,7 +12,7 @@ import type {
   StartReport,
   StartWaitingOptions,
 } from '../operations/waiting-actions.ts';
-import type { QueueSample, WaitingPage, WaitingQuery } from '../operations/waiting-list.ts';
+import type { QueueSample, WaitingInWorkers, WaitingPage, WaitingQuery } from '../operations/waiting-list.ts';
 import { Inspect, type InspectOptions } from './inspect.ts';
 import { Mailbox, type BroadcastOptions, type MailboxPorts, type NodeReply } from './mailbox.ts';
 import type { Revoked } from './revoked.ts';
@@ -205,6 +205,12 @@ export class Control {
   async listWaiting(query: WaitingQuery = {}): Promise<WaitingPage> {
     const { listWaiting } = await import('../operations/waiting-list.ts');
     return listWaiting(this.#ports.operations(), query);
+  }
+
+  /** @internal */
+  async countWaitingInWorkers(): Promise<Map<string, WaitingInWorkers>> {
+    const { countWaitingInWorkers } = await import('../operations/waiting-list.ts');
+    return countWaitingInWorkers(this.#ports.operations());
   }
 
   /** Estimates from a sample which tasks fill a queue. Not in Celery. */

@@ -8,8 +8,15 @@ import { readCoverage, type Coverage } from '../../history/coverage.ts';
 import { groupFailures, type FailureGroup } from '../../history/error-groups.ts';
 import { Failures } from '../../history/failures.ts';
 import { HistoryKeys } from '../../history/keys.ts';
-import { groupByError, matcherOf, pageOf, type ErrorGroup, type TaskFilter } from '../../history/query.ts';
-import type { TaskRecord } from '../../history/record.ts';
+import {
+  groupByError,
+  matcherOf,
+  pageOf,
+  stepCounterOf,
+  type ErrorGroup,
+  type TaskFilter,
+} from '../../history/query.ts';
+import type { HistoryState, TaskRecord } from '../../history/record.ts';
 import { RecordedTasks } from '../../history/recorded-tasks.ts';
 import {
   readQueueStatistics,
@@ -47,6 +54,10 @@ export interface TaskPage {
   readonly tasks: readonly PastTask[];
   /** Total number of matching tasks across all pages. */
   readonly total: number;
+  /** The numbers of these tasks by their present state. */
+  readonly totalByState: Readonly<Partial<Record<HistoryState, number>>>;
+  /** With the filter `step`, the number of matching steps of these tasks. Otherwise null. */
+  readonly totalSteps: number | null;
   readonly nextCursor: string | null;
   /** The number of tasks whose queue is not known, and that match the rest of the filter. */
   readonly withoutQueue: number;
@@ -104,10 +115,21 @@ export class TaskHistory {
    */
   async list({ limit = 100, cursor = null, queue, ...filter }: TaskQuery = {}): Promise<TaskPage> {
     const ofAnyQueue = await this.#select(matcherOf(filter));
-    const matching = queue === undefined ? ofAnyQueue : ofAnyQueue.filter(matcherOf({ queue }));
+    const matching = queue === undefined ? ofAnyQueue : ofAnyQueue.filter(matcherOf({ ...filter, queue }));
     const withoutQueue = ofAnyQueue.reduce((count, task) => count + Number(task.queue === undefined), 0);
     const { tasks, nextCursor } = pageOf(matching, limit, cursor);
-    return { tasks: structuredClone(tasks), total: matching.length, nextCursor, withoutQueue };
+    const totalByState: Partial<Record<HistoryState, number>> = {};
+    for (const { state } of matching) totalByState[state] = (totalByState[state] ?? 0) + 1;
+    const countSteps = stepCounterOf({ ...filter, queue });
+    const totalSteps = countSteps && matching.reduce((count, task) => count + countSteps(task), 0);
+    return {
+      tasks: structuredClone(tasks),
+      total: matching.length,
+      totalByState,
+      totalSteps,
+      nextCursor,
+      withoutQueue,
+    };
   }
 
   /** Returns the failed tasks that match the filter, grouped by error. */

@@ -27,6 +27,7 @@ export interface TaskDocument {
     worker: string;
     exception: string | null;
     is_derived: boolean;
+    former_name: string | null;
   }[];
 }
 
@@ -49,12 +50,13 @@ export function taskDocument(task: PastTask): TaskDocument {
     eta: task.eta ?? null,
     root_id: task.rootId ?? task.id,
     parent_id: task.parentId ?? null,
-    steps: task.steps.map(({ state, atMs, worker, exception = null, isDerived = false }) => ({
+    steps: task.steps.map(({ state, atMs, worker, exception = null, isDerived = false, name = task.name }) => ({
       state,
       time: new Date(atMs).toISOString(),
       worker,
       exception,
       is_derived: isDerived,
+      former_name: name === task.name ? null : (name ?? null),
     })),
   };
 }

@@ -41,6 +41,12 @@ export function withFailure(
     if (recorded.state === 'FAILURE' || isOutdated)
       return { queue: facts.queue, name: facts.name, ...withFindings(recorded, later) };
   }
-  const step = { state: 'FAILURE', atMs, worker: facts.worker, exception: facts.exception ?? '' } as const;
+  const step = {
+    state: 'FAILURE',
+    atMs,
+    worker: facts.worker,
+    exception: facts.exception ?? '',
+    isDerived: true,
+  } as const;
   return { ...recorded, ...facts, state: 'FAILURE', atMs, steps: [...(recorded?.steps ?? []), step] };
 }

@@ -8,6 +8,7 @@ import { BROWSED_PLACES, Browser, type Browsed, type BrowsedPlace } from '../../
 import type { HeldMessage } from '../../broker/places/place.ts';
 import { literalPartOf } from '../../broker/places/places.ts';
 import { InputError } from '../../errors.ts';
+import { waitListsOf } from '../../limits/wait-position.ts';
 import { idString } from '../../protocol/typed-ids.ts';
 import { globToRegExp } from '../../util/values/glob.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
@@ -16,12 +17,17 @@ import { openRunOf } from './open-run.ts';
 import type { Past } from './past.ts';
 import type { OperationsPorts } from './ports.ts';
 import { WAITING_STATES } from './task-places.ts';
-import { describeWaiting, type WaitingState, type WaitingTask } from './waiting-task.ts';
+import { describeWaiting, isEarly, type WaitingState, type WaitingTask } from './waiting-task.ts';
 
 export interface WaitingQuery {
   /** @defaultValue all queues */
   readonly queue?: string | undefined;
-  readonly state?: WaitingState | undefined;
+  /** `due` stands for `queued` and `limited`, which together are the depth of a queue. */
+  readonly state?: WaitingState | 'due' | undefined;
+  /** Matches the tasks that wait for the limit with this name. */
+  readonly limitName?: string | undefined;
+  /** With `limitName`, matches the tasks that wait for this key of the limit. */
+  readonly limitKey?: string | undefined;
   /** A task name, or a pattern with `*` wildcards. */
   readonly name?: string | undefined;
   /** Text to find in the id, the name or the masked arguments. Case-insensitive. */
@@ -47,6 +53,8 @@ export interface WaitingPage {
   readonly silentWorkers: readonly string[];
 }
 
+export type WaitingInWorkers = Readonly<Record<'scheduled' | 'reserved', number>>;
+
 export interface QueueSample {
   /** The number of messages that are queued or wait for a limit. */
   readonly total: number;
@@ -62,7 +70,8 @@ export const REPLY_TIMEOUT = 0.5;
 /** Python workers can only list all their tasks at once, so they are not asked if workers hold more than this. */
 const MAX_INSPECTED = 2000;
 
-const PLACES_OF: Readonly<Record<WaitingState, readonly BrowsedPlace[]>> = {
+const PLACES_OF: Readonly<Record<WaitingState | 'due', readonly BrowsedPlace[]>> = {
+  due: ['limited', 'queued'],
   queued: ['queued'],
   scheduled: ['held', 'parked'],
   limited: ['limited'],
@@ -72,12 +81,19 @@ const PLACES_OF: Readonly<Record<WaitingState, readonly BrowsedPlace[]>> = {
 /** @throws InputError if the state or the cursor is invalid. */
 export async function listWaiting(ports: OperationsPorts, query: WaitingQuery = {}): Promise<WaitingPage> {
   const { redis, settings, config } = ports;
-  const { queue, state, limit = 50, timeout = 2 } = query;
-  if (state !== undefined && !WAITING_STATES.includes(state))
+  const { queue, state, limitName, limitKey, limit = 50, timeout = 2 } = query;
+  if (state !== undefined && !Object.hasOwn(PLACES_OF, state))
     throw new InputError(`the state ${JSON.stringify(state)} must be one of ${WAITING_STATES.join(', ')}`);
+  if (limitName === undefined && limitKey !== undefined)
+    throw new InputError('the key of a limit needs the name of that limit');
   const fleet = await Fleet.open(ports, REPLY_TIMEOUT);
+  const queues = queue === undefined ? await fleet.allQueues() : [queue];
   const batches = new Browser(redis, settings).read({
-    queues: queue === undefined ? await fleet.allQueues() : [queue],
+    queues,
+    waitLists:
+      limitName === undefined
+        ? undefined
+        : await waitListsOf(redis, settings.keys, queues, { name: limitName, key: limitKey }),
     otherQueues: queue === undefined,
     places: state === undefined ? BROWSED_PLACES : PLACES_OF[state],
     containing: literalsOf(query),
@@ -92,7 +108,7 @@ export async function listWaiting(ports: OperationsPorts, query: WaitingQuery = 
     for (const hit of batch.hits) {
       const { message } = hit;
       const task = describeWaiting(message, config);
-      if (!matches(task)) continue;
+      if (!matches(task, message.taskName)) continue;
       if (message.place === 'held') holders ??= await askHolders(ports, fleet);
       const located = message.place === 'held' ? await holders?.locate(task, message) : task;
       if (located) found.push({ ...hit, task: located });
@@ -113,6 +129,25 @@ export async function listWaiting(ports: OperationsPorts, query: WaitingQuery = 
     stoppedEarly: found.length < limit && nextCursor !== null,
     silentWorkers: holders?.silent ?? [],
   };
+}
+
+/** Counts by queue the tasks that `listWaiting` finds in workers. */
+export async function countWaitingInWorkers(ports: OperationsPorts): Promise<Map<string, WaitingInWorkers>> {
+  const { redis, settings } = ports;
+  const counts = new Map<string, WaitingInWorkers>();
+  let running: Map<unknown, string> | undefined;
+  for await (const { hits } of new Browser(redis, settings).read({ queues: [], otherQueues: true, places: ['held'] })) {
+    for (const { message } of hits) {
+      const state = isEarly(message) ? 'scheduled' : 'reserved';
+      if (state === 'reserved') {
+        running ??= new Map(workersByTask(await activeOf(await Fleet.open(ports, REPLY_TIMEOUT))));
+        if (running.has(message.taskId)) continue;
+      }
+      const known = counts.get(message.queue) ?? { scheduled: 0, reserved: 0 };
+      counts.set(message.queue, { ...known, [state]: known[state] + 1 });
+    }
+  }
+  return counts;
 }
 
 /** Estimates which tasks fill a queue, from up to 500 evenly spaced messages. */
@@ -140,12 +175,14 @@ function literalsOf({ name = '', search = '' }: WaitingQuery): string[] {
   return texts.map(literalPartOf).filter((text) => text !== '');
 }
 
-function matcherOf({ state, name, search }: WaitingQuery): (task: WaitingTask) => boolean {
+/** The predicate also takes the name under which a task is registered, which differs if it has a `shadow` name. */
+function matcherOf({ state, name, search }: WaitingQuery): (task: WaitingTask, registered: string | null) => boolean {
   const pattern = name === undefined ? undefined : globToRegExp(name);
   const wanted = search?.toLowerCase();
-  return (task) =>
-    (state === undefined || task.state === state) &&
-    (pattern === undefined || pattern.test(task.name ?? '')) &&
+  const states: readonly string[] = state === 'due' ? PLACES_OF.due : state === undefined ? WAITING_STATES : [state];
+  return (task, registered) =>
+    states.includes(task.state) &&
+    (pattern === undefined || [task.name, registered].some((each) => each === name || pattern.test(each ?? ''))) &&
     (wanted === undefined ||
       [task.id, task.name, task.args, task.kwargs].some((text) => text?.toLowerCase().includes(wanted)));
 }
@@ -160,7 +197,7 @@ async function askHolders(ports: OperationsPorts, fleet: Fleet): Promise<Holders
   const { redis, settings } = ports;
   const memberOf = new Map(fleet.members.map((member) => [member.instance, member]));
   const [active, replying, taken] = await Promise.all([
-    fleet.request('active', { safe: true }),
+    activeOf(fleet),
     fleet.queuesByNode(),
     redis.command('ZCOUNT', settings.keys.unackedIndex, '-inf', Date.now() / 1000 + 60),
   ]);
@@ -192,6 +229,8 @@ async function askHolders(ports: OperationsPorts, fleet: Fleet): Promise<Holders
     },
   };
 }
+
+const activeOf = (fleet: Fleet): Promise<Map<string, unknown>> => fleet.request('active', { safe: true });
 
 /** Converts the replies to `active`, `reserved` or `scheduled` to pairs of task id and node name. */
 function workersByTask(replies: ReadonlyMap<string, unknown>): [id: unknown, node: string][] {

@@ -47,21 +47,27 @@ export interface WaitingTask {
 /** Matches the marks that Celery's `saferepr` leaves where it has cut a string, a container or a nesting level. */
 const CUT = /\.\.\.['")\]}]/u;
 
+function etaMsOf({ envelope }: Browsed['message']): number | null {
+  return parseIso8601(textOrNull(envelope.headers['eta']) ?? '')?.epochMs ?? null;
+}
+
+/** True if the message's ETA has not come yet. */
+export const isEarly = (message: Browsed['message']): boolean => (etaMsOf(message) ?? 0) > Date.now();
+
 export function describeWaiting(message: Browsed['message'], config: Config): WaitingTask {
   const { headers, properties } = message.envelope;
   const reprs = config.celeriacHideArguments ? [] : [headers['argsrepr'], headers['kwargsrepr']].map(textOrNull);
   const [args = null, kwargs = null] = reprs.map(
     (text) => text && maskedText(text, MAX_TEXT_LENGTH, config.celeriacSecretNames),
   );
-  const etaMs = parseIso8601(textOrNull(headers['eta']) ?? '')?.epochMs ?? null;
-  const isEarly = etaMs !== null && etaMs > Date.now();
-  const canStart = isEarly && message.place === 'parked';
+  const etaMs = etaMsOf(message);
+  const canStart = isEarly(message) && message.place === 'parked';
   const sentMs = sentAtMs(properties['delivery_tag']);
   const states = {
     queued: 'queued',
     parked: 'scheduled',
     limited: 'limited',
-    held: isEarly ? 'scheduled' : 'reserved',
+    held: isEarly(message) ? 'scheduled' : 'reserved',
   } as const;
   return {
     id: message.taskId,

@@ -244,6 +244,7 @@ const PastTask = z
         worker: z.string(),
         exception: nullableString,
         is_derived: z.boolean().describe('No event has reported this step'),
+        former_name: nullableString.describe('The name at this step, if the task has replaced itself since'),
       }),
     ),
   })
@@ -275,6 +276,8 @@ export const Coverage = z
 export const PastTaskList = z.object({
   tasks: z.array(PastTask),
   total: z.int(),
+  total_by_state: z.record(z.string(), z.int()).describe('The numbers of these tasks by their present state'),
+  total_steps: z.int().nullable().describe('With the filter `step`: how many steps of these tasks match'),
   next_cursor: nullableString,
   coverage: Coverage,
 });
@@ -408,7 +411,10 @@ const Queue = z.object({
   queued: z.int(),
   scheduled: z.int(),
   limited: z.int(),
-  reserved: z.int(),
+  reserved: z.int().describe('Messages that workers have taken. Their tasks may be scheduled or running'),
+  in_workers: z
+    .object({ scheduled: z.int(), reserved: z.int() })
+    .describe('Those of the taken messages that /waiting lists, by their state there'),
   dead_letters: z.int(),
   oldest_seconds: z.number().nullable(),
   consumers: z.array(z.string()),
@@ -480,13 +486,41 @@ export const Worker = z.object({
   uptime: z.number().nullable(),
   accepted: z.number().describe('Tasks accepted since the worker started'),
   queues: z.array(z.string()),
-  active: z.array(
-    z.object({ id: z.string(), name: z.string(), started: z.number().nullable().describe('Unix seconds') }),
-  ),
+  running: z.int().describe('The number of running tasks'),
+  active: z
+    .array(z.object({ id: z.string(), name: z.string(), started: z.number().nullable().describe('Unix seconds') }))
+    .describe('The running tasks: the first 100, unless the request names this worker'),
+  processes: z
+    .array(
+      z.object({
+        pid: z.number().nullable(),
+        language: z.enum(['node', 'python']).nullable(),
+        pool: nullableString,
+        concurrency: z.number().nullable(),
+        uptime: z.number().nullable(),
+        started: nullableString,
+        accepted: z.number(),
+      }),
+    )
+    .describe('The workers that reply under this name, the oldest first. The other fields cover all of them'),
 });
 
 export const QueueList = z.object({ queues: z.array(Queue) });
-export const LimitList = z.object({ limits: z.array(Limit) });
+export const LimitList = z.object({
+  limits: z.array(Limit),
+  is_truncated: z.boolean().describe('There may be more keys. Those with waiting tasks are listed first'),
+});
+export const PermitHolderList = z.object({
+  holders: z.array(
+    z.object({
+      id: nullableString.describe('Null if a worker of an earlier release has the permit'),
+      name: nullableString.describe('Null if the history lacks the task'),
+      state: z.enum(['running', 'reserved']).describe('reserved: the permit is kept for a task that is not running'),
+      worker: nullableString,
+    }),
+  ),
+  total: z.int(),
+});
 export const WorkerList = z.object({
   workers: z.array(Worker),
   keeps_events_on: z.boolean().describe('The manager was started with --enable-events'),

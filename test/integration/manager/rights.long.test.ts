@@ -51,6 +51,7 @@ const RULES: Readonly<Record<string, Rule>> = {
   listWaitingTasks: 'viewer',
   sampleQueue: 'viewer',
   listLimits: 'viewer',
+  listPermitHolders: 'viewer',
   describeWorkers: 'viewer',
   listWarnings: 'viewer',
   listDeadLetters: 'viewer',

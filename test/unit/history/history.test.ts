@@ -4,7 +4,7 @@ import type { ReceivedEvent } from '../../../src/events/receiver.ts';
 import { changeOf } from '../../../src/history/changes.ts';
 import { incrementsOf } from '../../../src/history/counters.ts';
 import { maskedText } from '../../../src/history/masking.ts';
-import { groupByError, matcherOf, pageOf } from '../../../src/history/query.ts';
+import { groupByError, matcherOf, pageOf, stepCounterOf, type TaskFilter } from '../../../src/history/query.ts';
 import { applyChange, type Change, type TaskRecord } from '../../../src/history/record.ts';
 import { Tracker } from '../../../src/history/tracker.ts';
 import { pyRepr } from '../../../src/protocol/values/python-repr.ts';
@@ -102,3 +102,44 @@ test('pages have each task once, also among tasks of one millisecond', () => {
   } while (cursor !== null);
   expect(seen).toEqual(['é', 'a', 'b', 'c', 'd']);
 });
+
+test('the filter step finds the runs that the statistics count, whatever became of the task', () => {
+  const task = fold([
+    ['t', 'RECEIVED', 1, 'a@host', { name: 'charge', queue: 'orders' }],
+    ['t', 'STARTED', 2, 'a@host'],
+    ['t', 'FAILURE', 3, 'a@host'],
+    ['t', 'RECEIVED', 7, 'b@host', { name: 'charge', queue: 'urgent' }],
+    ['t', 'STARTED', 8, 'b@host'],
+    ['t', 'SUCCESS', 9, 'b@host'],
+  ]);
+  const steps = (filter: TaskFilter) => stepCounterOf(filter)?.(task);
+  expect([matcherOf({ state: 'FAILURE' })(task), matcherOf({ step: 'FAILURE' })(task)]).toEqual([false, true]);
+  expect(steps({ step: 'FINISHED', name: 'charge' })).toBe(2);
+  expect(steps({ step: 'FINISHED', since: new Date(4) })).toBe(1);
+  expect(steps({ step: 'STARTED', worker: 'a@host' })).toBe(1);
+  expect(['orders', 'urgent'].map((queue) => steps({ step: 'FAILURE', queue }))).toEqual([1, 0]);
+  expect(() => steps({ step: 'DONE' })).toThrow('the step "DONE" must be one of');
+});
+
+test.each(['first', 'last'])(
+  'a task that replaced itself is found under both names, if its sender reports %s',
+  (when) => {
+    const sent: Change = ['t', 'PENDING', 0, 'sender', { name: 'report.plan' }];
+    const runs: Change[] = [
+      ['t', 'RECEIVED', 1, 'w', { name: 'report.plan' }],
+      ['t', 'STARTED', 2, 'w'],
+      ['t', 'PENDING', 3, 'w', { name: 'report.print' }],
+      ['t', 'RECEIVED', 4, 'w', { name: 'report.print' }],
+      ['t', 'STARTED', 5, 'w'],
+      ['t', 'SUCCESS', 6, 'w'],
+    ];
+    const task = fold(when === 'first' ? [sent, ...runs] : [...runs, sent]);
+    expect(task.name).toBe('report.print');
+    for (const filter of [{ name: 'report.plan' }, { name: '*.print' }, { search: 'PLAN' }])
+      expect(matcherOf(filter)(task)).toBe(true);
+    expect(['report.plan', 'report.print'].map((name) => matcherOf({ name, step: 'SUCCESS' })(task))).toEqual([
+      false,
+      true,
+    ]);
+  },
+);

@@ -9,6 +9,9 @@ import { parseIso8601 } from '../../../protocol/values/iso8601.ts';
 export const text = z.string().min(1).max(1000).optional();
 export const Filter = z.strictObject({
   state: text.describe(`In any letter case: ${HISTORY_STATES.join(', ')}, or FINISHED for SUCCESS and FAILURE`),
+  step: text.describe(
+    'Tasks for which an event has reported this state, whatever their state is now. name, queue, worker, since and until then apply to that step',
+  ),
   name: text.describe('The name of a task; * stands for any text'),
   queue: text,
   worker: text,

@@ -34,12 +34,14 @@ export const HISTORY_OPERATIONS = [
     output: documents.PastTaskList,
     async handle({ app, input: { limit, cursor, ...given } }) {
       const filter = filterOf(given);
-      const { tasks, total, nextCursor, withoutQueue } = await app.history.list({ ...filter, limit, cursor });
+      const page = await app.history.list({ ...filter, limit, cursor });
       return {
-        tasks: tasks.map((task) => ({ ...taskDocument(task), traceback: null })),
-        total,
-        next_cursor: nextCursor,
-        coverage: await coverageOfTasks(app, filter, { queue: withoutQueue }),
+        tasks: page.tasks.map((task) => ({ ...taskDocument(task), traceback: null })),
+        total: page.total,
+        total_by_state: page.totalByState,
+        total_steps: page.totalSteps,
+        next_cursor: page.nextCursor,
+        coverage: await coverageOfTasks(app, filter, { queue: page.withoutQueue }),
       };
     },
   }),

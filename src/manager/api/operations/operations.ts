@@ -3,6 +3,7 @@ import { DEAD_LETTER_OPERATIONS } from './dead-letters.ts';
 import { HISTORY_OPERATIONS } from './history.ts';
 import { INCIDENT_OPERATIONS } from './incidents.ts';
 import { JOB_OPERATIONS } from './jobs.ts';
+import { LIMIT_OPERATIONS } from './limits.ts';
 import { MONITORING_OPERATIONS } from './monitoring.ts';
 import type { Operation } from './operation.ts';
 import { QUEUE_OPERATIONS } from './queues.ts';
@@ -21,6 +22,7 @@ export const OPERATIONS: readonly Operation[] = [
   ...INCIDENT_OPERATIONS,
   ...WAITING_OPERATIONS,
   ...QUEUE_OPERATIONS,
+  ...LIMIT_OPERATIONS,
   ...WORKER_OPERATIONS,
   ...WARNING_OPERATIONS,
   ...DEAD_LETTER_OPERATIONS,

@@ -22,6 +22,15 @@ export async function broadcast(
   return mergeReplies(replies);
 }
 
+/** Like `broadcast`, but keeps the replies of workers with the same name apart. */
+export async function broadcastToProcesses(app: Celeriac, command: string): Promise<Map<string, unknown[]>> {
+  const replies = await app.control.broadcast(command, {}, { reply: true, timeout: INSPECT_TIMEOUT });
+  const byNode = new Map<string, unknown[]>();
+  for (const [node, reply] of replies.flatMap((each) => Object.entries(each)))
+    byNode.set(node, [...(byNode.get(node) ?? []), reply]);
+  return byNode;
+}
+
 export const fieldsOf = (value: unknown): Fields => (isObjectNotArray(value) ? value : {});
 export const itemsOf = (value: unknown): Fields[] => (Array.isArray(value) ? value.map(fieldsOf) : []);
 export const numberOrNull = (value: unknown): number | null =>

@@ -19,15 +19,22 @@ export const WAITING_OPERATIONS = [
     summary: 'List or search the tasks that wait, in one queue or in all',
     input: z.strictObject({
       queue: text.optional(),
-      state: z.enum(WAITING_STATES).optional(),
+      state: z
+        .enum([...WAITING_STATES, 'due'])
+        .optional()
+        .describe('due stands for queued and limited'),
+      limit_name: text.optional().describe('The tasks that wait for this limit'),
+      limit_key: z.string().max(1000).optional().describe('With limit_name: a key from /cluster/limits'),
       name: text.optional().describe('The name of a task; * stands for any text'),
       search: text.optional().describe('Text to find in the id, name or masked arguments'),
       limit: z.coerce.number().int().min(1).max(1000).default(50),
       cursor: z.string().min(1).optional(),
     }),
     output: documents.WaitingTaskList,
-    handle: async ({ app, input }) =>
-      snakeCaseKeys(await app.control.listWaiting(input)) as z.output<typeof documents.WaitingTaskList>,
+    async handle({ app, input: { limit_name: limitName, limit_key: limitKey, ...query } }) {
+      const page = await app.control.listWaiting({ ...query, limitName, limitKey });
+      return snakeCaseKeys(page) as z.output<typeof documents.WaitingTaskList>;
+    },
   }),
   operation({
     id: 'sampleQueue',

@@ -6,7 +6,7 @@ import * as documents from '../documents.ts';
 import type { EventSenders } from '../event-senders.ts';
 import { lostWorkers } from './incidents.ts';
 import { isoTime, NoInput, operation, pluralize } from './operation.ts';
-import { broadcast } from './replies.ts';
+import { broadcastToProcesses } from './replies.ts';
 import { sendsEvents } from './workers.ts';
 
 /** Maximum number of overdue entries that get a warning each. If beat stops, all of them become overdue. */
@@ -103,9 +103,9 @@ function lateness(seconds: number): string {
 
 async function eventWarnings(app: Celeriac, eventSenders: EventSenders): Promise<Warning[]> {
   if (app.config.celeriacHistoryMaxBytes === 0) return [];
-  const stats = await broadcast(app, 'stats');
+  const stats = await broadcastToProcesses(app, 'stats');
   return [...stats.keys()]
-    .filter((node) => sendsEvents(eventSenders, node, stats.get(node)) === false)
+    .filter((node) => sendsEvents(eventSenders, node, stats.get(node) ?? []) === false)
     .sort()
     .map((node) => {
       const summary = `Worker ${node} sends no task events, so the history lacks its tasks`;

@@ -1,12 +1,19 @@
 /** The `/cluster` routes that list and control workers, celeriac's and Python's. */
 import { z } from 'zod';
 import { backlogOwner } from '../../../broker/base/keys.ts';
+import type { WorkerProcess } from '../../../history/roster.ts';
 import * as documents from '../documents.ts';
 import type { EventSenders } from '../event-senders.ts';
 import { lostWorkers } from './incidents.ts';
 import { isoTime, NoInput, operation, pluralize } from './operation.ts';
 import { poolOf, RESIZE_POOL } from './pools.ts';
-import { broadcast, CONFIRM_TIMEOUT, fieldsOf, itemsOf, numberOrNull } from './replies.ts';
+import { broadcast, broadcastToProcesses, CONFIRM_TIMEOUT, fieldsOf, itemsOf, numberOrNull } from './replies.ts';
+
+type Process = z.output<typeof documents.Worker>['processes'][number];
+
+/** Maximum number of running tasks that are listed for each worker, unless the request names one. */
+const MAX_ACTIVE = 100;
+const MAX_SKEW_MS = 86_400_000;
 
 export const WORKER_OPERATIONS = [
   operation({
@@ -14,14 +21,18 @@ export const WORKER_OPERATIONS = [
     method: 'get',
     path: '/cluster/workers',
     summary: 'List the workers that reply, with their pools, queues and running tasks, and those that are lost',
-    input: NoInput,
+    input: z.strictObject({
+      name: z.string().min(1).max(255).optional().describe('Only this worker, with all of its running tasks'),
+    }),
     output: documents.WorkerList,
-    async handle({ app, eventSenders }) {
-      const [stats, queues, active, lost] = await Promise.all([
-        broadcast(app, 'stats'),
+    async handle({ app, eventSenders, input }) {
+      const askedAtMs = Date.now();
+      const [stats, queues, active, lost, { workers: roster }] = await Promise.all([
+        broadcastToProcesses(app, 'stats'),
         broadcast(app, 'active_queues'),
         broadcast(app, 'active', { safe: true }),
         lostWorkers(app),
+        app.history.past(),
       ]);
       const replying = new Set([...stats.keys(), ...queues.keys(), ...active.keys()]);
       const missing = new Map(
@@ -29,26 +40,30 @@ export const WORKER_OPERATIONS = [
           .toReversed()
           .flatMap((worker) => (worker.isBack || replying.has(worker.name) ? [] : [[worker.name, worker]])),
       );
-      const names = [...replying, ...missing.keys()].sort();
-      const workers = names.map((name) => ({
-        name,
-        lost_since: missing.has(name) ? isoTime(missing.get(name)?.sinceMs ?? 0) : null,
-        language: missing.get(name)?.language ?? languageOf(stats.get(name)),
-        ...poolOf(stats.get(name)),
-        uptime: numberOrNull(fieldsOf(stats.get(name))['uptime']),
-        accepted: acceptedOf(stats.get(name)),
-        sends_events: sendsEvents(eventSenders, name, stats.get(name)),
-        queues: itemsOf(queues.get(name))
-          .map((queue) => String(queue['name']))
-          .filter((queue) => backlogOwner(queue) === null),
-        active: itemsOf(active.get(name))
-          .slice(0, 100)
-          .map((task) => ({
+      const names = [...replying, ...missing.keys()].filter((name) => name === (input.name ?? name)).sort();
+      const workers = names.map((name) => {
+        const replies = stats.get(name) ?? [];
+        const processes = replies.map((reply) => processOf(name, reply, roster, askedAtMs)).sort(byStart);
+        const running = itemsOf(active.get(name));
+        const consumed = itemsOf(queues.get(name)).map((queue) => String(queue['name']));
+        return {
+          name,
+          lost_since: missing.has(name) ? isoTime(missing.get(name)?.sinceMs ?? 0) : null,
+          language: missing.get(name)?.language ?? commonTo(processes.map(({ language }) => language)),
+          ...(replies.length > 1 ? sharedPoolOf(processes) : poolOf(replies[0])),
+          uptime: processes[0]?.uptime ?? null,
+          accepted: processes.reduce((sum, { accepted }) => sum + accepted, 0),
+          sends_events: sendsEvents(eventSenders, name, replies),
+          queues: [...new Set(consumed)].filter((queue) => backlogOwner(queue) === null),
+          running: running.length,
+          active: running.slice(0, input.name === undefined ? MAX_ACTIVE : Infinity).map((task) => ({
             id: String(task['id']),
             name: String(task['name']),
             started: numberOrNull(task['time_start']),
           })),
-      }));
+          processes,
+        };
+      });
       return { workers, keeps_events_on: eventSenders.keepsOn };
     },
   }),
@@ -102,14 +117,45 @@ export const WORKER_OPERATIONS = [
   }),
 ];
 
-/** Returns whether a worker sends task events, or null if that is unknown. Only celeriac workers report it. */
-export function sendsEvents(eventSenders: EventSenders, node: string, stats: unknown): boolean | null {
-  const reported = fieldsOf(fieldsOf(stats)['celeriac'])['sends_task_events'];
-  if (typeof reported === 'boolean') return reported;
+/**
+ * Returns whether the workers of a name all send task events, or null if that is unknown. Only celeriac workers report
+ * it. Events do not say which of several workers with one name has sent them.
+ * @param replies - the `stats` of each of these workers
+ */
+export function sendsEvents(eventSenders: EventSenders, node: string, replies: readonly unknown[]): boolean | null {
+  const reported = replies.map((stats) => fieldsOf(fieldsOf(stats)['celeriac'])['sends_task_events']);
+  if (reported.includes(false)) return false;
+  if (reported.length > 0 && reported.every((each) => each === true)) return true;
+  if (replies.length > 1) return null;
   // A worker without heartbeats shows only here that it accepts tasks.
-  if ('total' in fieldsOf(stats)) eventSenders.counted(node, acceptedOf(stats));
+  if ('total' in fieldsOf(replies[0])) eventSenders.counted(node, acceptedOf(replies[0]));
   return eventSenders.sendsEvents(node);
 }
+
+function processOf(name: string, stats: unknown, roster: readonly WorkerProcess[], askedAtMs: number): Process {
+  const [pid, uptime] = [numberOrNull(fieldsOf(stats)['pid']), numberOrNull(fieldsOf(stats)['uptime'])];
+  const { pool, concurrency } = poolOf(stats);
+  // The roster has the start on the worker's own clock, like the times of its events. The uptime has whole seconds.
+  const known = roster.findLast((each) => each.name === name && each.pid === pid && each.status === 'online');
+  const startedMs = known?.fromMs || (uptime === null ? null : Math.max(0, askedAtMs - (uptime + 1) * 1000));
+  const started = startedMs === null || startedMs > askedAtMs + MAX_SKEW_MS ? null : isoTime(startedMs);
+  return { pid, language: languageOf(stats), pool, concurrency, uptime, started, accepted: acceptedOf(stats) };
+}
+
+const byStart = (a: Process, b: Process): number => (b.uptime ?? 0) - (a.uptime ?? 0) || (a.pid ?? 0) - (b.pid ?? 0);
+
+/** Describes the pools of several workers with one name. They cannot be resized, because a command would reach all. */
+function sharedPoolOf(processes: readonly Process[]): ReturnType<typeof poolOf> {
+  const isKnown = processes.every(({ concurrency }) => concurrency !== null);
+  return {
+    ...poolOf(undefined),
+    pool: commonTo(processes.map(({ pool }) => pool)),
+    concurrency: isKnown ? processes.reduce((sum, { concurrency }) => sum + (concurrency ?? 0), 0) : null,
+  };
+}
+
+/** Returns the value that all have, or null if they differ. */
+const commonTo = <T>(values: readonly T[]): T | null => (new Set(values).size === 1 ? (values[0] as T) : null);
 
 function languageOf(stats: unknown): 'node' | 'python' | null {
   if (!('pool' in fieldsOf(stats))) return null;
