@@ -4,6 +4,7 @@
  *
  * Usage: npx tsx scripts/bench/statistics.mjs [names]
  */
+import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { BrokerKeys } from '../../src/broker/base/keys.ts';
 import { HistoryKeys } from '../../src/history/keys.ts';
 import { BEGIN_RECORDING, RECORD } from '../../src/history/scripts.ts';
@@ -34,11 +35,15 @@ try {
     `${(sizes.reduce((a, b) => a + b) / 2 ** 20).toFixed(1)} MiB in ${stored.length} keys`,
   );
   for (const period of ['1h', '24h', '30d']) {
+    const delays = monitorEventLoopDelay({ resolution: 1 });
+    delays.enable();
     const before = process.cpuUsage();
     const { total, overflow, all } = await app.history.taskStatistics({ period, sort: 'trend' });
     const { user, system } = process.cpuUsage(before);
+    delays.disable();
+    const cost = `${Math.round((user + system) / 1000)} ms of CPU, event loop blocked for at most ${Math.round(delays.max / 1e6)} ms`;
     const without = `${Math.round((100 * overflow) / all.count)}% of the tasks without a row`;
-    report(`query of ${period}`, `${Math.round((user + system) / 1000)} ms of CPU, ${total} rows, ${without}`);
+    report(`query of ${period}`, `${cost}, ${total} rows, ${without}`);
   }
   await reportSlowest('statistics');
   await sampleBacklog();

@@ -33,7 +33,20 @@ export function addHistogram(sum: Histogram, { first, counts }: Histogram): void
 
 /** Returns the duration in seconds that this share of the values does not exceed, or null if there are none. */
 export function quantile({ first, counts }: Histogram, share: number): number | null {
-  let rank = Math.ceil(share * counts.reduce((sum, count) => sum + count, 0));
-  const at = counts.findIndex((count) => (rank -= count) <= 0);
-  return at === -1 ? null : MIN_SECONDS * GROWTH ** (first + at) * (1 - ACCURACY);
+  const at = quantileIndex(counts, 0, share);
+  return at === -1 ? null : secondsOf(first + at);
+}
+
+/** Returns the index of the count in which a quantile lies, or -1 if there is none. The counts begin at index `start`. */
+export function quantileIndex(counts: ArrayLike<number>, start: number, share: number): number {
+  let total = 0;
+  for (let at = start; at < counts.length; at += 1) total += counts[at] as number;
+  let rank = Math.ceil(share * total);
+  for (let at = start; at < counts.length; at += 1) if ((rank -= counts[at] as number) <= 0) return at;
+  return -1;
+}
+
+/** Returns the duration that stands for a bin. */
+export function secondsOf(bin: number): number {
+  return MIN_SECONDS * GROWTH ** bin * (1 - ACCURACY);
 }

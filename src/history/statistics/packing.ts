@@ -22,28 +22,44 @@ export function pack(rows: readonly NamedRow[]): Buffer {
   return Buffer.concat([header, names, deflateRawSync(Buffer.from(bytes), { strategy: constants.Z_RLE })]);
 }
 
-/** @throws if the bytes are corrupt */
-export function unpack(packed: Buffer): NamedRow[] {
+/** Receives a row. The array is reused for the next row, so that reading allocates nothing for each. */
+export type RowVisitor = (name: string, numbers: Float64Array, index: number) => void;
+
+/**
+ * Passes each row to `visit`, in order.
+ * @throws if the bytes are corrupt, before any row is visited
+ */
+export function unpack(packed: Buffer, visit: RowVisitor): void {
   const split = 4 + packed.readUInt32BE();
-  const names = JSON.parse(inflateRawSync(packed.subarray(4, split)).toString()) as string[];
-  const integers = readIntegers(inflateRawSync(packed.subarray(split)));
-  const lengths = integers.subarray(0, names.length);
-  if (lengths.reduce((sum, length) => sum + Math.abs(length), names.length) !== integers.length)
-    throw new RangeError('the lengths of the rows do not match their numbers');
-  const heights: number[] = [];
-  for (const length of lengths) for (let at = 0; at < length; at += 1) heights[at] = (heights[at] ?? 0) + 1;
-  // The position of the next number of each column.
-  let end = names.length;
-  const next = heights.map((height) => (end += height) - height);
-  return names.map((name, row) => {
-    const numbers: number[] = [];
-    for (let column = 0; column < (lengths[row] ?? 0); column += 1) {
-      const at = next[column] ?? 0;
-      numbers.push(integers[at] ?? 0);
+  const names = JSON.parse(inflate(packed.subarray(4, split)).toString()) as string[];
+  const integers = readIntegers(inflate(packed.subarray(split)));
+  const next = columnStarts(integers, names.length);
+  const buffer = new Float64Array(next.length);
+  const byLength: Float64Array[] = [];
+  for (let row = 0; row < names.length; row += 1) {
+    const length = integers[row] as number;
+    const numbers = (byLength[length] ??= buffer.subarray(0, length));
+    for (let column = 0; column < length; column += 1) {
+      const at = next[column] as number;
+      numbers[column] = integers[at] as number;
       next[column] = at + 1;
     }
-    return { name, numbers };
-  });
+    visit(names[row] as string, numbers, row);
+  }
+}
+
+const inflate = (bytes: Buffer): Buffer =>
+  inflateRawSync(bytes, { chunkSize: Math.max(constants.Z_DEFAULT_CHUNK, 4 * bytes.length) });
+
+/** Returns the position of the first number of each column. The first `rows` integers are the lengths of the rows. */
+function columnStarts(integers: Float64Array, rows: number): Uint32Array {
+  const lengths = integers.subarray(0, rows);
+  if (lengths.reduce((sum, length) => (length < 0 ? NaN : sum + length), rows) !== integers.length)
+    throw new RangeError('the lengths of the rows do not match their numbers');
+  const rowsByLength = new Uint32Array(lengths.reduce((max, length) => Math.max(max, length), 0) + 1);
+  for (const length of lengths) rowsByLength[length] = (rowsByLength[length] as number) + 1;
+  let [end, height] = [rows, rows];
+  return rowsByLength.subarray(0, -1).map((ended) => (end += height -= ended) - height);
 }
 
 /** Writes a zigzag varint: the sign in the lowest bit, then seven bits per byte. */
@@ -56,14 +72,15 @@ function writeInteger(bytes: number[], value: number): void {
 function readIntegers(bytes: Buffer): Float64Array {
   const integers = new Float64Array(bytes.length);
   let count = 0;
-  for (let at = 0, value = 0, factor = 1; at < bytes.length; at += 1) {
-    const byte = bytes[at] ?? 0;
-    value += (byte & 127) * factor;
-    factor *= 128;
-    if (byte >= 128) continue;
-    integers[count++] = value % 2 === 0 ? value / 2 : -(value + 1) / 2;
-    value = 0;
-    factor = 1;
+  for (let at = 0; at < bytes.length;) {
+    let byte = bytes[at++] as number;
+    const isNegative = (byte & 1) === 1;
+    let value = (byte & 127) >> 1;
+    for (let factor = 64; byte >= 128; factor *= 128) {
+      byte = bytes[at++] ?? 0;
+      value += (byte & 127) * factor;
+    }
+    integers[count++] = isNegative ? -value - 1 : value;
   }
   return integers.subarray(0, count);
 }

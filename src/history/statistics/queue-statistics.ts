@@ -3,7 +3,7 @@ import type { RedisPort } from '../../redis/base/port.ts';
 import type { HistoryKeys } from '../keys.ts';
 import { FLOW, ratesOf, type Flow, type Rates } from './flow.ts';
 import { QUEUE_RESOLUTIONS, resolutionOf, type QueuePeriod } from './periods.ts';
-import { bucketAt, readBuckets, rowOf } from './table.ts';
+import { bucketAt, decodeBucket, readBuckets, rowOf } from './table.ts';
 
 /** Selects the period and the queues of `QueueStatistics`. */
 export interface QueueStatisticsQuery {
@@ -58,8 +58,9 @@ export async function readQueueStatistics(
     const first = bucketAt(nowMs, QUEUE_RESOLUTIONS[of]) - count + 1;
     const found: [number, string, Flow][] = [];
     let at = 0;
-    for await (const bucket of readBuckets(redis, keys, FLOW, QUEUE_RESOLUTIONS[of], { first, count })) {
-      for (const [name, flow] of bucket?.rows ?? []) if ((queue ?? name) === name) found.push([at, name, flow]);
+    for await (const bytes of readBuckets(redis, keys, FLOW, QUEUE_RESOLUTIONS[of], { first, count })) {
+      for (const [name, flow] of decodeBucket(FLOW, bytes).rows)
+        if ((queue ?? name) === name) found.push([at, name, flow]);
       at += 1;
     }
     return found;

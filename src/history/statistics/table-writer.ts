@@ -9,6 +9,7 @@ import type { Resolution } from './periods.ts';
 import {
   bucketAt,
   bucketsKept,
+  decodeBucket,
   encodeBucket,
   maxBucketBytes,
   readBucket,
@@ -87,7 +88,6 @@ export class TableWriter<Row> {
   }
 
   async #load(resolution: Resolution, number: number): Promise<Bucket<Row>> {
-    const stored = await readBucket(this.#redis, this.#keys, this.#table, resolution, number);
-    return stored ?? { rows: new Map(), rest: this.#table.empty() };
+    return decodeBucket(this.#table, await readBucket(this.#redis, this.#keys, this.#table, resolution, number));
   }
 }

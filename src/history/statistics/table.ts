@@ -81,38 +81,47 @@ export function encodeBucket<Row>(table: Table<Row>, { rows, rest }: Bucket<Row>
   }
 }
 
-/** Returns null if the bucket does not exist or is corrupt, so that the other buckets stay readable. */
-export async function readBucket<Row>(
+/** Passes the encoded rows of a stored bucket to `visit`. The name of its rest is null. A corrupt bucket has no rows. */
+export function visitBucket(bytes: Buffer | null, visit: (name: string | null, numbers: Float64Array) => void): void {
+  try {
+    if (bytes !== null) unpack(bytes, (name, numbers, index) => visit(index === 0 ? null : name, numbers));
+  } catch {
+    // The other buckets stay readable.
+  }
+}
+
+export function decodeBucket<Row>(table: Table<Row>, bytes: Buffer | null): Bucket<Row> {
+  const bucket = { rows: new Map<string, Row>(), rest: table.empty() };
+  visitBucket(bytes, (name, numbers) => {
+    const row = table.decode([...numbers]);
+    if (name === null) bucket.rest = row;
+    else bucket.rows.set(name, row);
+  });
+  return bucket;
+}
+
+/** Returns the stored bytes of a bucket, or null if it does not exist. */
+export function readBucket(
   redis: RedisPort,
   keys: HistoryKeys,
-  table: Table<Row>,
+  { name }: Table<unknown>,
   { stepMs }: Resolution,
   number: number,
-): Promise<Bucket<Row> | null> {
-  const bytes = (await redis.commandBuffers('GET', keys.bucket(table.name, stepMs, number))) as Buffer | null;
-  if (bytes === null) return null;
-  try {
-    const [rest, ...rows] = unpack(bytes);
-    return {
-      rows: new Map(rows.map(({ name, numbers }) => [name, table.decode(numbers)])),
-      rest: table.decode(rest?.numbers ?? []),
-    };
-  } catch {
-    return null;
-  }
+): Promise<Buffer | null> {
+  return redis.commandBuffers('GET', keys.bucket(name, stepMs, number)) as Promise<Buffer | null>;
 }
 
 /** How many buckets are read at once. Between such reads, the process can do other work. */
 const READ_AT_ONCE = 4;
 
-/** Yields `count` buckets, starting with number `first`. */
-export async function* readBuckets<Row>(
+/** Yields the stored bytes of `count` buckets, starting with number `first`. */
+export async function* readBuckets(
   redis: RedisPort,
   keys: HistoryKeys,
-  table: Table<Row>,
+  table: Table<unknown>,
   resolution: Resolution,
   { first, count }: { readonly first: number; readonly count: number },
-): AsyncGenerator<Bucket<Row> | null> {
+): AsyncGenerator<Buffer | null> {
   for (let done = 0; done < count; done += READ_AT_ONCE) {
     const length = Math.min(READ_AT_ONCE, count - done);
     yield* await Promise.all(

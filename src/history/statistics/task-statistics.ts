@@ -5,7 +5,8 @@ import type { HistoryKeys } from '../keys.ts';
 import { ACCURACY, quantile } from './histogram.ts';
 import { resolutionOf, TASK_RESOLUTIONS, type Period, type Resolution } from './periods.ts';
 import { RUNS_BY_NAME, RUNS_BY_QUEUE, UNKNOWN, type Runs } from './runs.ts';
-import { bucketAt, readBuckets, rowOf, type Bucket, type Table } from './table.ts';
+import { bucketAt, readBuckets, type Table } from './table.ts';
+import { Totals } from './totals.ts';
 
 export const SORT_KEYS = ['count', 'failed', 'failure_rate', 'p50', 'p95', 'wait', 'trend', 'name'] as const;
 
@@ -81,31 +82,17 @@ export interface TaskStatistics {
   readonly withoutWait: number;
 }
 
-/** The runs of a period and of the one before, by name. */
-interface Totals {
-  readonly current: ReadonlyMap<string, Runs>;
-  readonly previous: ReadonlyMap<string, Runs>;
-  readonly all: Runs;
-  /** The runs that had no room for their names. */
-  readonly rest: Runs;
+interface Summary {
+  readonly name: string;
+  readonly figures: Figures;
+  readonly previous: Figures | null;
 }
 
-/** The buckets of one period. The last of them is the current one. */
-interface Window {
-  readonly table: Table<Runs>;
-  readonly resolution: Resolution;
-  readonly first: number;
-}
-
-type Series = TaskStatisticsRow['series'];
-type Summary = Omit<TaskStatisticsRow, 'series'>;
-
-/** With 10,000 names, decoding the buckets takes seconds, so concurrent queries share that work. */
+/** Concurrent queries share the work of decoding the buckets, which grows with the number of names. */
 export class TaskStatisticsReader {
   readonly #redis: RedisPort;
   readonly #keys: HistoryKeys;
   readonly #totals = new SingleFlight<Totals>();
-  readonly #series = new SingleFlight<ReadonlyMap<string, Series>>();
 
   constructor(redis: RedisPort, keys: HistoryKeys) {
     this.#redis = redis;
@@ -117,65 +104,44 @@ export class TaskStatisticsReader {
     const [table, resolution] = [by === 'name' ? RUNS_BY_NAME : RUNS_BY_QUEUE, resolutionOf(TASK_RESOLUTIONS, period)];
     const [{ steps, stepMs }, nowMs] = [resolution, Date.now()];
     const first = bucketAt(nowMs, resolution) - steps;
-    const [window, key] = [{ table, resolution, first }, `${table.name}:${period}:${first}`];
-    const { current, previous, all, rest } = await this.#totals.run(key, () => this.#readTotals(window));
+    const totals = await this.#totals.run(`${table.name}:${period}:${first}`, () =>
+      this.#readTotals(table, resolution, first),
+    );
 
+    const [all, matching, wanted] = [totals.rest, [] as Summary[], search.toLowerCase()];
+    let unattributed = 0;
     // A name that ran only in the period before is listed too, because its absence can be the incident.
-    const matching = [...new Set([...current.keys(), ...previous.keys()])]
-      .filter((name) => name !== UNKNOWN && name.toLowerCase().includes(search.toLowerCase()))
-      .map((name): Summary => {
-        const before = previous.get(name);
-        return {
-          name,
-          ...figuresOf(current.get(name) ?? table.empty()),
-          previous: before === undefined ? null : figuresOf(before),
-        };
-      });
+    for (const { name, current, previous } of totals.rows()) {
+      table.add(all, current);
+      if (name === UNKNOWN) unattributed = finished(current);
+      else if (name.toLowerCase().includes(wanted))
+        matching.push({ name, figures: figuresOf(current), previous: previous && figuresOf(previous) });
+    }
     const chosen = matching.sort(comparatorOf(sort, order ?? (sort === 'name' ? 'asc' : 'desc'))).slice(0, limit);
-    const names = chosen.map(({ name }) => name);
-    const series = await this.#series.run(key + JSON.stringify(names), () => this.#readSeries(window, names));
     return {
       ...{ fromMs: first * stepMs, toMs: nowMs, previousFromMs: (first - steps) * stepMs, stepMs, accuracy: ACCURACY },
-      rows: chosen.map((row) => ({ ...row, series: structuredClone(series.get(row.name) as Series) })),
+      rows: chosen.map(({ name, figures, previous }) => ({
+        name,
+        ...figures,
+        previous,
+        series: totals.seriesOf(name),
+      })),
       total: matching.length,
       all: figuresOf(all),
-      unattributed: finished(current.get(UNKNOWN) ?? table.empty()),
-      overflow: finished(rest),
+      unattributed,
+      overflow: finished(totals.rest),
       withoutWait: Math.max(0, all.started - all.waited),
     };
   }
 
-  async #readTotals(window: Window): Promise<Totals> {
-    const { table, resolution, first } = window;
-    const [current, previous] = [new Map<string, Runs>(), new Map<string, Runs>()];
-    const [all, rest] = [table.empty(), table.empty()];
-    for await (const bucket of this.#buckets(window, first, resolution.steps + 1)) {
-      for (const [name, runs] of bucket?.rows ?? []) table.add(rowOf(table, current, name), runs);
-      if (bucket !== null) table.add(rest, bucket.rest);
-    }
-    for (const runs of [rest, ...current.values()]) table.add(all, runs);
-    for await (const bucket of this.#buckets(window, first - resolution.steps, resolution.steps))
-      for (const [name, runs] of bucket?.rows ?? []) table.add(rowOf(table, previous, name), runs);
-    return { current, previous, all, rest };
-  }
-
-  /** Reading the buckets again costs less than keeping the series of all names until the rows are chosen. */
-  async #readSeries(window: Window, names: readonly string[]): Promise<Map<string, Series>> {
-    const { table, resolution, first } = window;
-    const byName = new Map<string, Series>(names.map((name) => [name, { count: [], failed: [], p95: [] }]));
-    for await (const bucket of this.#buckets(window, first, names.length === 0 ? 0 : resolution.steps + 1)) {
-      for (const [name, series] of byName) {
-        const runs = bucket?.rows.get(name) ?? table.empty();
-        series.count.push(finished(runs));
-        series.failed.push(runs.failed);
-        series.p95.push(quantile(runs.runtimes, 0.95));
-      }
-    }
-    return byName;
-  }
-
-  #buckets({ table, resolution }: Window, first: number, count: number): AsyncGenerator<Bucket<Runs> | null> {
-    return readBuckets(this.#redis, this.#keys, table, resolution, { first, count });
+  /** @param first - the number of the period's first bucket */
+  async #readTotals(table: Table<Runs>, resolution: Resolution, first: number): Promise<Totals> {
+    const [{ steps }, totals] = [resolution, new Totals()];
+    const buckets = (from: number, count: number): AsyncGenerator<Buffer | null> =>
+      readBuckets(this.#redis, this.#keys, table, resolution, { first: from, count });
+    for await (const bytes of buckets(first - steps, steps)) totals.addPrevious(bytes);
+    for await (const bytes of buckets(first, steps + 1)) totals.addStep(bytes);
+    return totals;
   }
 }
 
@@ -185,7 +151,10 @@ function figuresOf(runs: Runs): Figures {
   const { succeeded, failed, retried, waited, waitMs, runtimes } = runs;
   const count = finished(runs);
   return {
-    ...{ count, succeeded, failed, retried },
+    count,
+    succeeded,
+    failed,
+    retried,
     failureRate: count === 0 ? null : failed / count,
     p50: quantile(runtimes, 0.5),
     p95: quantile(runtimes, 0.95),
@@ -197,14 +166,14 @@ function comparatorOf(sort: (typeof SORT_KEYS)[number], order: 'asc' | 'desc'): 
   const sign = order === 'asc' ? 1 : -1;
   const byName = (a: Summary, b: Summary): number => (a.name < b.name ? -1 : 1);
   if (sort === 'name') return (a, b) => sign * byName(a, b);
-  const valueOf = (row: Summary): number | null => {
-    if (sort !== 'trend') return row[sort === 'failure_rate' ? 'failureRate' : sort];
-    const before = row.previous?.p95 ?? null;
-    return row.p95 === null || before === null ? null : row.p95 / before;
+  const valueOf = ({ figures, previous }: Summary): number | null => {
+    if (sort !== 'trend') return figures[sort === 'failure_rate' ? 'failureRate' : sort];
+    const before = previous?.p95 ?? null;
+    return figures.p95 === null || before === null ? null : figures.p95 / before;
   };
   return (a, b) => {
     const [left, right] = [valueOf(a), valueOf(b)];
-    if (left === right) return (sort === 'trend' ? (b.p95 ?? -1) - (a.p95 ?? -1) : 0) || byName(a, b);
+    if (left === right) return (sort === 'trend' ? (b.figures.p95 ?? -1) - (a.figures.p95 ?? -1) : 0) || byName(a, b);
     return left === null ? 1 : right === null ? -1 : sign * (left - right);
   };
 }

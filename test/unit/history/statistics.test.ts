@@ -6,8 +6,9 @@ import { matcherOf } from '../../../src/history/query.ts';
 import { applyChange, type Change, type TaskFacts, type TaskRecord } from '../../../src/history/record.ts';
 import { FLOW, ratesOf } from '../../../src/history/statistics/flow.ts';
 import * as histograms from '../../../src/history/statistics/histogram.ts';
-import { pack, unpack } from '../../../src/history/statistics/packing.ts';
-import { Tracker } from '../../../src/history/tracker.ts';
+import { pack, unpack, type NamedRow } from '../../../src/history/statistics/packing.ts';
+import { addEncoded, countRun, RUNS_BY_NAME } from '../../../src/history/statistics/runs.ts';
+import { Tracker, type Occurrence } from '../../../src/history/tracker.ts';
 
 test('a quantile of merged histograms is within the stated accuracy', () => {
   const durations = fc.array(fc.double({ min: 0.001, max: 1e6, noNaN: true }), { minLength: 1 });
@@ -29,7 +30,27 @@ test('rows of any names and integers are unpacked as they were packed', () => {
   const numbers = fc.array(fc.integer({ min: -(2 ** 51), max: 2 ** 51 }));
   fc.assert(
     fc.property(fc.array(fc.record({ name: fc.string({ unit: 'binary' }), numbers })), (rows) => {
-      expect(unpack(pack(rows))).toMatchObject(rows);
+      const unpacked: NamedRow[] = [];
+      unpack(pack(rows), (name, values) => unpacked.push({ name, numbers: [...values] }));
+      expect(unpacked).toMatchObject(rows);
+    }),
+    { seed: 48 },
+  );
+});
+
+test('adding encoded rows gives the same sum as adding the rows', () => {
+  const kind = fc.constantFrom('started', 'succeeded', 'failed', 'retried', 'waited');
+  const runs = fc.array(fc.record({ kind, seconds: fc.double({ min: 0, max: 1e5, noNaN: true }) }));
+  fc.assert(
+    fc.property(fc.array(runs), (buckets) => {
+      const [sum, encodedSum] = [RUNS_BY_NAME.empty(), [] as number[]];
+      for (const occurrences of buckets) {
+        const row = RUNS_BY_NAME.empty();
+        for (const occurrence of occurrences) countRun(row, occurrence as Occurrence);
+        RUNS_BY_NAME.add(sum, row);
+        addEncoded(encodedSum, Float64Array.from(RUNS_BY_NAME.encode(row)));
+      }
+      expect(RUNS_BY_NAME.decode(encodedSum)).toEqual(sum);
     }),
     { seed: 48 },
   );
