@@ -35,8 +35,8 @@ const NOTATIONS: readonly Notation[] = [
     pattern: anyOf(
       // A quoted key of a dict, of JSON inside a string, or of a Map: `'token': ...`, `'token' => ...`.
       /['"]([\p{L}\w.-][\p{L}\w. -]{0,99})\\{0,2}['"](?:: ?| => )/u,
-      // A keyword argument or a dataclass field: `token='...'`, `token=Token(...)`.
-      /(?<![\w.-])([\w.-]{1,100})=(?=b?\\{0,2}['"`]|[\w.]{0,100}[([{])/u,
+      // A keyword argument, a dataclass field or an assignment: `token='...'`, `token=Token(...)`, `token = '...'`.
+      /(?<![\w.-])([\w.-]{1,100})(?:=|[\t ]{1,40}=[\t ]{0,40})(?=b?\\{0,2}['"`]|[\w.]{0,100}[([{])/u,
       // An unquoted key followed by a string, list or object. Does not match `KeyError: 'a'` or `bad token: expired`.
       /(?<![\w.-])([\w.-]{1,100})(?<!Error|Exception|Warning): ?(?=\\?['"`[{])/u,
       // An unquoted key followed by any value, inside an object as Node.js prints it: `{ token: 123 }`.
@@ -73,8 +73,10 @@ const NOTATIONS: readonly Notation[] = [
     mask: STARS,
   },
   {
-    // An unquoted value, as in a query or a connection string: `?token=abc&page=2`, `host=db password=abc`.
-    pattern: /(?<![\w.-])([\w.-]{1,100})=(?!b?\\{0,2}['"`]|[\w.]{0,100}[([{])/gu,
+    // An unquoted value, as in a query, a connection string or a configuration file: `?token=abc&page=2`,
+    // `host=db password=abc`, `password = abc`. Neither `token == a` nor `token => a` assigns a value.
+    pattern:
+      /(?<![\w.-])([\w.-]{1,100})(?:=|[\t ]{1,40}=(?![=>])[\t ]{0,40}(?![\t ]))(?!b?\\{0,2}['"`]|[\w.]{0,100}[([{])/gu,
     signs: ['='],
     isSecret: isSecretKey,
     endOf: endOfBare,
@@ -146,7 +148,9 @@ function findSecrets(text: string, secretNames: SecretNames): { start: number; e
     pattern.lastIndex = 0;
     for (let match = pattern.exec(text); match !== null; match = pattern.exec(text)) {
       const name = match[1] ?? match[2] ?? match[3] ?? match[4] ?? '';
-      if (!isSecret(name, secretNames)) continue;
+      // In a `repr`, the letter of an escaped line break or tab reads as the start of the name: `\npwd=abc`.
+      const isAfterEscape = text.charAt(match.index - 1) === '\\' && /^[nrt]/u.test(name);
+      if (!isSecret(name, secretNames) && !(isAfterEscape && isSecret(name.slice(1), secretNames))) continue;
       const start = pattern.lastIndex;
       closing ??= closingQuotes(text);
       const limit = closing[start] || text.length;

@@ -4,7 +4,7 @@
  */
 
 /** The start of another `name=value` pair in a query, a connection string or a log line. */
-const NEXT_PAIR = /[&;, ] ?[\w.%[\]-]{1,100}=(?!=)/uy;
+const NEXT_PAIR = /[&;, ] ?[\w.%[\]-]{1,100}(?:=(?!=)| = )/uy;
 /** What follows an unquoted value: a comma, a line break, or the quote or bracket that closes its container. */
 const AFTER_BARE = /, |[\r\n]|\\[nr]|\\{0,3}['"](?=[,)\]}]|$)|[)\]}](?!\w)/uy;
 /** Whitespace also ends a value in a URL or a command line, because it would be encoded or quoted there. */

@@ -19,6 +19,11 @@ const NOTATIONS = [
   "{'url': 'https://x.example/cb?NAME=hunter2', 'page': 7}",
   "('host=x NAME=hunter2 page=7',)",
   `("host=x NAME='a hunter2' page=7",)`,
+  "('host = x NAME = hunter2 page = 7',)",
+  String.raw`('[db]\nNAME   =   hunter2\npage = 7',)`,
+  'NAME =hunter2\npage = 7',
+  "('host=x NAME= hunter2 page=7',)",
+  `("SET NAME = 'a hunter2', page = 7",)`,
   "('<a><NAME>hunter2</NAME><page>7</page></a>',)",
   "('/login?next=%2Fa%3FNAME%3Dhunter2%26page%3D7',)",
   "('/login?next=%252Fa%253FNAME%253Dhunter2%2526page%253D7',)",
@@ -52,6 +57,8 @@ test.each([
   'jwt.exceptions.InvalidSignatureError: verification failed',
   'InvalidToken: expired',
   'AuthError: denied',
+  'assert token == expected',
+  'tokens.map(token => token.id)',
   "{'url': '/a?token=', 'page': 7}",
   "('https://x.example:8080/@ann', 'http://[::1]:80/a?to=ann@example.com')",
   "{'t': <Token object at 0x1>, 'u': <Token>, 'usage': 'login <password> [host]'}",
@@ -101,11 +108,18 @@ test('a secret inside a string is masked, and its neighbors survive, also when t
   );
 });
 
-test.each(['token=(', '?token=a', '<token>', '<token> ', 'token%3D', '://a:b/', "(\\'token=a", "token=\\'"])(
-  'a long repetition of %s takes no quadratic time',
-  (piece) => {
-    const before = process.cpuUsage();
-    maskedText(piece.repeat(30_000), Infinity, []);
-    expect(process.cpuUsage(before).user).toBeLessThan(5_000_000);
-  },
-);
+test.each([
+  'token=(',
+  '?token=a',
+  '<token>',
+  '<token> ',
+  'token = ',
+  'token%3D',
+  '://a:b/',
+  "(\\'token=a",
+  "token=\\'",
+])('a long repetition of %s takes no quadratic time', (piece) => {
+  const before = process.cpuUsage();
+  maskedText(piece.repeat(30_000), Infinity, []);
+  expect(process.cpuUsage(before).user).toBeLessThan(5_000_000);
+});
