@@ -2,11 +2,13 @@
  * What the images must do, as the manual tells their users to use them. Each check is a sentence and what proves it.
  */
 import assert from 'node:assert/strict';
-import { copyFileSync, mkdirSync, writeFileSync } from 'node:fs';
+import { randomUUID } from 'node:crypto';
+import { copyFileSync, mkdirSync, mkdtempSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { withoutCelerySettings } from '../bootstrap/environment.mjs';
 import { inRoot } from '../bootstrap/paths.mjs';
 import { cleanPythonEnv } from '../bootstrap/python-interpreter.mjs';
+import { startProgram, stopProgram } from '../bootstrap/processes.mjs';
 import { freePort } from '../bootstrap/redis/redis-process.mjs';
 import { run } from '../bootstrap/run.mjs';
 import { startContainer, until } from './container.mjs';
@@ -34,15 +36,16 @@ async function python({ python }, url, code) {
 
 /**
  * Runs `use` beside a container, and takes that away.
+ * @template T
  * @param {Place} place
  * @param {string} tag
  * @param {Parameters<import('./engine.mjs').Engine['run']>[1]} options
- * @param {(container: import('./container.mjs').Running) => Promise<void>} use
+ * @param {(container: import('./container.mjs').Running) => Promise<T>} use
  */
 async function beside({ engine }, tag, options, use) {
   const container = await startContainer(engine, tag, options);
   try {
-    await use(container);
+    return await use(container);
   } finally {
     await container.stop();
     await container.remove();
@@ -110,7 +113,85 @@ export const checks = [
       });
     },
   ],
+  [
+    'the manager needs only a URL to serve the console and record a Python worker',
+    async (place) => {
+      const url = place.redis();
+      await watchesPython(place, { broker_url: url }, async () => ({ words: ['-b', url] }));
+    },
+  ],
+  [
+    "the manager takes the key prefix and the schedule from `celeriac adopt`'s settings",
+    async (place) => {
+      const settings = {
+        broker_url: place.redis(),
+        broker_transport_options: { global_keyprefix: 'shop:' },
+        beat_schedule: { digest: { task: 'shop.add', schedule: 60 } },
+      };
+      const { schedules } = await watchesPython(place, settings, async (home, env) => {
+        const adopt = [inRoot('dist', 'cli', 'main.js'), 'adopt', 'shop', '--python', place.python, '--out', 'worker'];
+        await run(process.execPath, adopt, { cwd: home, env });
+        return { words: ['--config', '/srv/shop/settings.json'], folders: { '/srv/shop': join(home, 'worker') } };
+      });
+      assert.deepEqual(schedules, ['digest']);
+    },
+  ],
 ];
+
+/**
+ * Runs a Python worker without `-E` beside a manager without an app module, and checks that the manager records a task.
+ * @param {Place} place
+ * @param {Record<string, unknown>} settings of the Python app
+ * @param {(home: string, env: NodeJS.ProcessEnv) => Promise<{ words: string[], folders?: Record<string, string> }>} prepare
+ *   returns the manager's global options and mounts. `home` is the folder of the Python app
+ * @returns {Promise<{ schedules: string[] }>} the names of the periodic tasks that the manager shows
+ */
+async function watchesPython(place, settings, prepare) {
+  const home = mkdtempSync(join(place.folder, 'python-'));
+  const module = [
+    'from celery import Celery',
+    "app = Celery('shop')",
+    `app.conf.update(${JSON.stringify(settings)})`,
+    "@app.task(name='shop.add')",
+    'def add(x, y): return x + y',
+  ];
+  writeFileSync(join(home, 'shop.py'), module.join('\n'));
+  const options = { cwd: home, env: withoutCelerySettings(cleanPythonEnv()) };
+  const { words, folders = {} } = await prepare(home, options.env);
+  const [port, key] = [String(await freePort()), randomUUID()];
+  const env = { CELERIAC_MANAGER_API_KEYS: JSON.stringify({ me: { key, role: 'admin' } }) };
+  const get = (/** @type {string} */ path) =>
+    fetch(`http://127.0.0.1:${port}${path}`, { headers: { 'x-api-key': key } });
+  const api = async (/** @type {string} */ path) => JSON.parse(await (await get(`/api/v1${path}`)).text());
+  const celery = ['-m', 'celery', '-A', 'shop'];
+  const pythonWorker = startProgram(place.python, [...celery, 'worker', '-P', 'threads', '-n', 'python@shop'], {
+    ...options,
+    stdio: 'ignore',
+  });
+  const command = ['celeriac', ...words, 'manager', '--port', port, '--enable-events'];
+  try {
+    return await beside(place, WORKER, { env, folders, words: command }, async (container) => {
+      await container.says(/manager ready/);
+      assert.match(await (await get('/')).text(), /console\/main\.js/);
+      assert.equal((await get('/console/main.js')).status, 200);
+      // A task that runs before the manager has turned the worker's events on is not recorded.
+      await until(
+        async () => {
+          await run(place.python, [...celery, 'call', 'shop.add', '--args', '[2, 2]'], options);
+          return (await api('/history/tasks?state=SUCCESS')).total > 0;
+        },
+        { what: 'the manager records a task', explain: container.output },
+      );
+      const [{ name, worker, result }] = (await api('/history/tasks?state=SUCCESS')).tasks;
+      assert.deepEqual([name, worker, result], ['shop.add', 'python@shop', '4']);
+      const { schedules } = await api('/schedules');
+      assert.equal(await container.stop(), 0, container.output());
+      return { schedules: schedules.map((/** @type {{ name: string }} */ entry) => entry.name) };
+    });
+  } finally {
+    await stopProgram(pythonWorker);
+  }
+}
 
 /** @param {Place} place @param {string} url */
 async function showsInFlower(place, url) {
