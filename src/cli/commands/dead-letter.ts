@@ -5,18 +5,16 @@
 import { Command } from 'commander';
 import type { DeadLetter, DeadLetterChoice } from '../../broker/admin/dead-letters.ts';
 import type { Celeriac } from '../../client/app.ts';
-import { BrokerConnectionError } from '../../errors.ts';
 import { printable } from '../../log/celery-log-lines.ts';
 import { bodyBytes, decodeEnvelope, type Envelope } from '../../protocol/envelope.ts';
 import { dumps } from '../../protocol/serializers/json.ts';
 import { pyRepr } from '../../protocol/values/python-repr.ts';
-import { loadCommandApp } from '../base/app-option.ts';
 import { confirm } from '../base/confirm.ts';
 import { CommandError, EX_FAILURE, EX_USAGE } from '../base/exit-codes.ts';
 import { jsonArray, jsonObject, wholeNumber } from '../base/options.ts';
 import { readAnyBody } from '../base/message-body.ts';
 import { printableJson, pluralize, print, printJson, warn } from '../base/printing.ts';
-import { NO_CONNECT_RETRY, unavailableError } from './remote.ts';
+import { withApp } from './with-app.ts';
 
 interface JsonFlag {
   readonly json?: boolean;
@@ -75,7 +73,7 @@ function listCommand(): Command {
     .action(async ({ json, jsonObject: isObject, ...query }: ListFlags, command: Command) => {
       const summaries: Record<string, unknown>[] = [];
       const isJson = json === true || isObject === true;
-      const nextCursor = await withDeadLetters(command, async (app) => {
+      const nextCursor = await withApp(command, async (app) => {
         let last = '';
         let left = query.limit;
         // Fetch one dead letter more than the limit. If it exists, there is another page, and the last listed id is the
@@ -102,7 +100,7 @@ function showCommand(): Command {
     .option('--json', 'print JSON, with the message as base64')
     .addHelpText('after', `\nExample:\n  $ celeriac dead-letter show ${EXAMPLE_ID}\n`)
     .action(async (id: string, { json }: JsonFlag, command: Command) => {
-      const lines = await withDeadLetters(command, async (app) => {
+      const lines = await withApp(command, async (app) => {
         const letter = await app.deadLetters.get(id);
         if (letter === null) throw notFoundError([id]);
         if (json === true) return [printableJson({ ...summaryOf(letter), message: letter.message.toString('base64') })];
@@ -125,7 +123,7 @@ function requeueCommand(): Command {
     )
     .action(async (ids: string[], flags: SelectionFlags, command: Command) => {
       const choice = parseSelection(ids, flags);
-      const requeued = await withDeadLetters(command, async (app) => {
+      const requeued = await withApp(command, async (app) => {
         await replaceTaskIds(app, ids);
         return app.deadLetters.requeue(choice);
       });
@@ -150,7 +148,7 @@ function discardCommand(): Command {
         const which = ids.length > 0 ? ids.join(', ') : `all of ${flags.queue ?? 'them'}`;
         await confirm(`This will delete dead letters: ${which}.`, 'Are you sure you want to delete them?');
       }
-      const discarded = await withDeadLetters(command, async (app) => {
+      const discarded = await withApp(command, async (app) => {
         await replaceTaskIds(app, ids);
         return app.deadLetters.discard(choice);
       });
@@ -189,22 +187,6 @@ function expectAll(ids: readonly string[], done: readonly string[]): void {
 
 function notFoundError(ids: readonly string[]): CommandError {
   return new CommandError(EX_FAILURE, `Error: not among the dead letters, or cannot be moved: ${ids.join(', ')}`);
-}
-
-/**
- * Loads the app, calls `use`, and closes the app.
- *
- * @throws CommandError with exit code 69 if Redis is unreachable.
- */
-async function withDeadLetters<T>(command: Command, use: (app: Celeriac) => Promise<T>): Promise<T> {
-  const { app } = await loadCommandApp(command, NO_CONNECT_RETRY, { isRequired: false });
-  try {
-    return await use(app);
-  } catch (error) {
-    throw error instanceof BrokerConnectionError ? unavailableError(error, 'dead-letter') : error;
-  } finally {
-    await app.close();
-  }
 }
 
 function summaryOf(letter: DeadLetter): Record<string, unknown> {

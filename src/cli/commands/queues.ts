@@ -9,7 +9,7 @@ import { seconds } from '../base/options.ts';
 import { print, printJson } from '../base/printing.ts';
 import { table } from '../base/table.ts';
 import { waitingCommands } from './waiting.ts';
-import { withBroker } from './with-broker.ts';
+import { withApp } from './with-app.ts';
 
 interface QueuesFlags {
   readonly timeout: number;
@@ -41,7 +41,7 @@ function listCommand(): Command {
     .option('--json', 'print {"queues": [...]}')
     .addHelpText('after', '\nExample:\n  $ celeriac -A ./tasks.mjs queues list --json\n')
     .action(async ({ timeout, json = false }: QueuesFlags, command: Command) => {
-      const queues = await withBroker(command, (app) => app.control.listQueues({ timeout }));
+      const queues = await withApp(command, (app) => app.control.listQueues({ timeout }));
       if (json) printJson({ queues: snakeCaseKeys(queues) });
       else print(table([COLUMNS, ...queues.map(queueRow)]));
     });
@@ -55,7 +55,7 @@ function changeCommand(verb: 'pause' | 'resume', description: string): Command {
     .option('--json', 'print {"confirmed": [...], "told": [...], "unconfirmed": [...], ...}')
     .addHelpText('after', `\nExample:\n  $ celeriac -A ./tasks.mjs queues ${verb} mails\n`)
     .action(async (queue: string, { timeout, json = false }: QueuesFlags, command: Command) => {
-      const report = await withBroker(command, ({ control }) => control[`${verb}Queue`](queue, { timeout }));
+      const report = await withApp(command, ({ control }) => control[`${verb}Queue`](queue, { timeout }));
       if (json) printJson(snakeCaseKeys(report));
       else for (const line of verb === 'pause' ? pauseLines(report) : resumeLines(report)) print(printable(line));
       if (report.unconfirmed.length === 0) return;

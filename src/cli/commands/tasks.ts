@@ -4,17 +4,16 @@ import type { Celeriac } from '../../client/app.ts';
 import type { PastTask, RerunReport } from '../../client/history/history.ts';
 import { taskDocument } from '../../client/history/task-document.ts';
 import type { Workflow } from '../../client/operations/workflow-types.ts';
-import { BrokerConnectionError, InputError } from '../../errors.ts';
+import { InputError } from '../../errors.ts';
 import type { TaskFilter } from '../../history/query.ts';
 import { printable } from '../../log/celery-log-lines.ts';
 import { cutText } from '../../util/values/cut-text.ts';
 import { snakeCaseKeys } from '../../util/values/snake-case.ts';
-import { loadCommandApp } from '../base/app-option.ts';
 import { confirm } from '../base/confirm.ts';
 import { CommandError, EX_FAILURE, EX_USAGE } from '../base/exit-codes.ts';
 import { jsonDict, jsonList, pastDateTime, wholeNumber } from '../base/options.ts';
 import { pluralize, print, printJson, warn } from '../base/printing.ts';
-import { NO_CONNECT_RETRY, unavailableError } from './remote.ts';
+import { withApp } from './with-app.ts';
 
 interface JsonFlag {
   readonly json?: boolean;
@@ -56,7 +55,7 @@ function listCommand(): Command {
     .option('--json', 'print {"tasks": [...], "total", "next_cursor", "gaps"}')
     .addHelpText('after', '\nExample:\n  $ celeriac tasks list --state failure --name "mails.*" --since 1h\n')
     .action(({ json, ...query }: ListFlags, command: Command) =>
-      withApp(command, async ({ history }) => {
+      withHistory(command, async ({ history }) => {
         const { tasks, total, nextCursor, withoutQueue } = await history.list(query);
         const coverage = await history.coverage();
         const gaps = coverage.gaps
@@ -87,7 +86,7 @@ function showCommand(): Command {
     .option('--json', 'print JSON')
     .addHelpText('after', `\nExample:\n  $ celeriac tasks show ${EXAMPLE_ID}\n`)
     .action((id: string, { json }: JsonFlag, command: Command) =>
-      withApp(command, async (app) => {
+      withHistory(command, async (app) => {
         const task = await app.history.find(id);
         if (task === null) {
           const { summary } = await app.why(id);
@@ -136,7 +135,7 @@ function rerunCommand(): Command {
         throw new CommandError(EX_USAGE, 'error: give ids, or a filter such as --since 1h, or --all');
       if (ids.length !== 1 && (args ?? kwargs) !== undefined)
         throw new CommandError(EX_USAGE, 'error: --args and --kwargs require exactly one id');
-      const { sent, refused } = await withApp(command, (app) =>
+      const { sent, refused } = await withHistory(command, (app) =>
         isByFilter ? rerunMatching(app, filter, force === true) : app.history.rerunAll(ids, { args, kwargs }),
       );
       if (json === true) printJson(snakeCaseKeys({ sent, refused }));
@@ -172,16 +171,11 @@ function withFilter(command: Command): Command {
     .option('--search <text>', 'only tasks with this text in their id, name, arguments, result or error');
 }
 
-async function withApp<T>(command: Command, use: (app: Celeriac) => Promise<T>): Promise<T> {
-  const { app } = await loadCommandApp(command, NO_CONNECT_RETRY, { isRequired: false });
-  try {
-    return await use(app);
-  } catch (error) {
-    if (error instanceof InputError) throw new CommandError(EX_USAGE, `error: ${error.message}`);
-    throw error instanceof BrokerConnectionError ? unavailableError(error, 'tasks') : error;
-  } finally {
-    await app.close();
-  }
+/** Like `withApp`, but reports an invalid filter or cursor as a usage error. */
+function withHistory<T>(command: Command, use: (app: Celeriac) => Promise<T>): Promise<T> {
+  return withApp(command, use).catch((error: unknown) => {
+    throw error instanceof InputError ? new CommandError(EX_USAGE, `error: ${error.message}`) : error;
+  });
 }
 
 function summaryOf({ id, atMs, state, name, worker, exception, result, note }: PastTask): string {

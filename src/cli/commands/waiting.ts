@@ -9,7 +9,7 @@ import { CommandError, EX_FAILURE } from '../base/exit-codes.ts';
 import { seconds, wholeNumber } from '../base/options.ts';
 import { print, printJson, warn } from '../base/printing.ts';
 import { table } from '../base/table.ts';
-import { withBroker } from './with-broker.ts';
+import { withApp } from './with-app.ts';
 
 interface JsonFlag {
   readonly json?: boolean;
@@ -38,7 +38,7 @@ function tasksCommand(): Command {
     .option('--json', 'print {"tasks": [...], "next_cursor": ..., "stopped_early": ..., ...}')
     .addHelpText('after', example('tasks --search ann@example.com'))
     .action(async (queue: string | undefined, { json, ...query }: WaitingQuery & JsonFlag, command: Command) => {
-      const page = await withBroker(command, ({ control }) => control.listWaiting({ ...query, queue }));
+      const page = await withApp(command, ({ control }) => control.listWaiting({ ...query, queue }));
       if (json === true) printJson(snakeCaseKeys(page));
       else printPage(page);
     });
@@ -74,7 +74,7 @@ function sampleCommand(): Command {
     .option('--json', 'print {"total": ..., "sampled": ..., "names": [...], ...}')
     .addHelpText('after', example('sample mails'))
     .action(async (queue: string, { json }: JsonFlag, command: Command) => {
-      const sample = await withBroker(command, ({ control }) => control.sampleQueue(queue));
+      const sample = await withApp(command, ({ control }) => control.sampleQueue(queue));
       if (json === true) printJson(snakeCaseKeys(sample));
       else printSample(sample);
     });
@@ -98,7 +98,7 @@ function revokeCommand(): Command {
     .addHelpText('after', example('revoke 5f0c2d1e-8a37-4c1b-9f6e-2b7d4a90c3e8'))
     .action(async (ids: string[], { queue }: QueueFlag, command: Command) => {
       const { describeRevoke } = await import('../../client/operations/waiting-actions.ts');
-      print(describeRevoke(await withBroker(command, ({ control }) => control.revokeWaiting(ids, { queue }))));
+      print(describeRevoke(await withApp(command, ({ control }) => control.revokeWaiting(ids, { queue }))));
     });
 }
 
@@ -110,7 +110,7 @@ function startCommand(): Command {
     .addHelpText('after', example('start 5f0c2d1e-8a37-4c1b-9f6e-2b7d4a90c3e8'))
     .action(async (id: string, { queue }: QueueFlag, command: Command) => {
       const { describeStart } = await import('../../client/operations/waiting-actions.ts');
-      const report = await withBroker(command, ({ control }) => control.startWaiting(id, { queue }));
+      const report = await withApp(command, ({ control }) => control.startWaiting(id, { queue }));
       if (report === null)
         throw new CommandError(
           EX_FAILURE,

@@ -5,10 +5,9 @@ import { describeProgress } from '../../client/operations/explain.ts';
 import type { Whereabouts } from '../../client/operations/task-location.ts';
 import { printable } from '../../log/celery-log-lines.ts';
 import { snakeCaseKeys } from '../../util/values/snake-case.ts';
-import { loadCommandApp } from '../base/app-option.ts';
 import { list, seconds, wholeNumber } from '../base/options.ts';
 import { print, printJson, warn } from '../base/printing.ts';
-import { NO_CONNECT_RETRY } from './remote.ts';
+import { withApp } from './with-app.ts';
 
 interface WhyFlags {
   readonly queues?: readonly string[];
@@ -31,14 +30,9 @@ export function whyCommand(): Command {
     .option('--json', 'print {"place": ..., "summary": ..., ...}')
     .addHelpText('after', '\nExample:\n  $ celeriac -A ./tasks.mjs why 4f1b4c4e-06d5-4d59-9b07-a1a1b3b4f1a5\n')
     .action(async (id: string, { json = false, ...options }: WhyFlags, command: Command) => {
-      const { app } = await loadCommandApp(command, NO_CONNECT_RETRY, { isRequired: false });
-      try {
-        const location = await app.why(id, { ...options, onProgress: showProgress() });
-        if (json) printJson(snakeCaseKeys(location));
-        else print(formatLocation(location));
-      } finally {
-        await app.close();
-      }
+      const location = await withApp(command, (app) => app.why(id, { ...options, onProgress: showProgress() }));
+      if (json) printJson(snakeCaseKeys(location));
+      else print(formatLocation(location));
     });
 }
 
