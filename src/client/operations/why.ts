@@ -7,7 +7,9 @@ import { PausedQueues } from '../../broker/places/paused-queues.ts';
 import type { ArrivingMessage, DeferredMessage, Found, HeldMessage, QueuedMessage } from '../../broker/places/place.ts';
 import { Places } from '../../broker/places/places.ts';
 import type { SearchOptions, SearchProgress } from '../../broker/places/search.ts';
+import { MAX_TEXT_LENGTH } from '../../history/changes.ts';
 import { HistoryKeys } from '../../history/keys.ts';
+import { maskedText } from '../../history/masking.ts';
 import { waitPositionOf } from '../../limits/wait-position.ts';
 import { blockerOf } from '../../limits/unique/uniques.ts';
 import { PENDING, REVOKED, SUCCESS } from '../../protocol/states.ts';
@@ -126,7 +128,7 @@ class TaskLocator {
     const located = isWaiting
       ? await this.#waiting(message, stored)
       : (fromReport(evidence, verdict) ??
-        ended(message, verdict) ??
+        ended(message, verdict, this.#ports) ??
         (message === undefined || message.place === 'dead-letter'
           ? await this.#withoutMessage(evidence, verdict, run, isLast)
           : await this.#taken(message, evidence, run, isLast)));
@@ -276,10 +278,12 @@ function reservedFor({ awaitsToken, taskName }: WorkerReport): WaitsFor {
  * Returns the location of a task that is finished, paused or a dead letter, or null if it can still run without
  * intervention.
  */
-function ended(message: Found | undefined, verdict: Verdict | null): Located | null {
+function ended(message: Found | undefined, verdict: Verdict | null, { config }: OperationsPorts): Located | null {
   if (verdict?.state === 'PAUSED') return { place: 'paused', waitsFor: { kind: 'job-resume' } };
-  if (message?.place === 'dead-letter' && verdict?.state !== SUCCESS)
-    return { place: 'dead-letter', deadLetter: { id: message.deadLetterId, reason: message.reason } };
+  if (message?.place === 'dead-letter' && verdict?.state !== SUCCESS) {
+    const reason = maskedText(message.reason, MAX_TEXT_LENGTH, config.celeriacSecretNames);
+    return { place: 'dead-letter', deadLetter: { id: message.deadLetterId, reason } };
+  }
   return FINAL_STATES.has(verdict?.state ?? '') ? { place: 'ended' } : null;
 }
 

@@ -8,7 +8,7 @@
  *   workers          the same for a task that a celeriac worker runs. A Python worker names only the task
  */
 import type { Found } from '../../broker/places/place.ts';
-import { Places } from '../../broker/places/places.ts';
+import { literalPartOf, Places } from '../../broker/places/places.ts';
 import type { SearchOptions } from '../../broker/places/search.ts';
 import { DecodeError } from '../../errors.ts';
 import { failedPartOf } from '../../protocol/exceptions.ts';
@@ -123,7 +123,7 @@ export class WorkflowSearch {
   async #searchMessages(ids: readonly string[]): Promise<void> {
     if (ids.length === 0) return;
     const { redis, settings } = this.#ports;
-    const containing = ids.flatMap((id) => [id, ...base64Forms(id)]);
+    const containing = ids.map(literalPartOf).flatMap((part) => [part, ...base64Forms(part)]);
     const search = new Places(redis, settings).scan({ ...this.#search, containing });
     for await (const message of search) {
       await this.#addMessage(message, ids);

@@ -31,14 +31,14 @@ afterEach(async () => {
 });
 afterAll(() => server.stop());
 
-async function shop(settings: Settings = {}) {
+async function shop(settings: Settings = {}, error = 'declined') {
   const url = server.freshDb();
   const app = new Celeriac('shop', { brokerUrl: url, resultBackend: url, ...settings });
   app.configure({ logger: keepingLogger([]) });
   const state = { isMended: false, runs: 0 };
   const work = (order: unknown, password = ''): unknown => {
     state.runs += 1;
-    if (!state.isMended && order !== 'good') throw new Error('declined');
+    if (!state.isMended && order !== 'good') throw new Error(error);
     return password === '' ? order : [order, password];
   };
   const params = ['order', 'password?'];
@@ -88,6 +88,15 @@ describe('without a manager', () => {
     expect(await result(id)).toEqual(['good', 'hunter2']);
     await expect(app.history.rerun(id)).rejects.toThrow('its state is SUCCESS');
     expect(await app.broker.command('EXISTS', 'celeriac:failed', 'celeriac:failed-index')).toBe(0);
+  });
+
+  test('why masks the secrets in the reason of a dead letter', async () => {
+    const { app } = await shop({ celeriacSecretNames: ['iban'] }, "declined: token='abc', iban='DE89'");
+    const { id } = await app.sendTask('listed', { args: [7] });
+    await until('the dead letter', async () => (await app.why(id)).place === 'dead-letter');
+    const location = await app.why(id);
+    expect(location.deadLetter?.reason).toContain("declined: token='********', iban='********'");
+    expect(JSON.stringify(location)).not.toMatch(/'abc'|DE89/u);
   });
 
   test('a corrupt failure costs only its own entry, in listings and in a rerun of all', async () => {

@@ -9,7 +9,7 @@ import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { envelope, testPort } from '../../support/channel.ts';
 import { closedGate } from '../../support/gate.ts';
 import { killLeftovers, startWorker } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { freePort, testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
 const root = join(import.meta.dirname, '..', '..', '..');
@@ -152,6 +152,17 @@ test('the body of a chord names its missing parts, and the next task of a chain 
   const next = await chain(part('before', 0, { queue: 'nobody' }), echo).applyAsync();
   expect((await app.why(next.id)).waitsFor).toEqual({ kind: 'task', taskId: 'before' });
   gate.open();
+});
+
+test('the next task of a chain names the one before it, also if JSON escapes its id', async () => {
+  const first = app.signature('tasks.echo', { args: [1], taskId: 'first', queue: 'nobody' });
+  const next = await chain(first, app.signature('tasks.echo', { taskId: 'Bestellung "für" Zoë' })).applyAsync();
+  expect((await app.why(next.id)).waitsFor).toEqual({ kind: 'task', taskId: 'first' });
+});
+
+test.each(['why some-id', 'queues', 'queues tasks'])('%s exits with 69 if Redis is unavailable', async (line) => {
+  const closed = `redis://127.0.0.1:${await freePort()}`;
+  await expect(celeriac('-b', closed, ...line.split(' '))).rejects.toMatchObject({ code: 69 });
 });
 
 test('a paused job, and the same job after its resume', async () => {
