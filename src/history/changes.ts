@@ -26,6 +26,8 @@ const MAX_NAME_LENGTH = 255;
 /** Maximum length of stored arguments, results and exceptions. Matches Celery's limit for the `repr` of arguments. */
 export const MAX_TEXT_LENGTH = 1024;
 const MAX_TRACEBACK_LENGTH = 4096;
+/** How much of the end of a long traceback is searched for secrets that reach into the part that is kept. */
+const MAX_MASKED_LENGTH = 16 * MAX_TRACEBACK_LENGTH;
 /**
  * Maximum time that an event's timestamp may be in the future. Without this cap, a sender with a fast clock would keep
  * its tasks at the top of every list.
@@ -93,8 +95,9 @@ export function changeOf(event: ReceivedEvent, hidesArguments: boolean, secretNa
 export function maskedTraceback(text: string, secretNames: SecretNames): string {
   const half = MAX_TRACEBACK_LENGTH / 2;
   if (text.length <= MAX_TRACEBACK_LENGTH) return maskedText(text, MAX_TRACEBACK_LENGTH, secretNames);
-  // Keep the start and the end of a long traceback, and begin the end part at a line break. Secrets are recognized by
-  // their name, as in `token='abc'`, so a cut in mid-line could drop the name and leave the value unmasked.
-  const end = text.slice(-half);
-  return `${maskedText(text, half, secretNames)}\n...${maskedText(end.slice(Math.max(0, end.indexOf('\n'))), half, secretNames)}`;
+  // Secrets are recognized by their name, as in `token='abc'`. So mask before cutting, or the cut could drop a name and
+  // leave its value.
+  const end = maskedText(text.slice(-MAX_MASKED_LENGTH), MAX_MASKED_LENGTH, secretNames).slice(-half).toWellFormed();
+  const firstLineBreak = Math.max(0, end.trimEnd().indexOf('\n'));
+  return `${maskedText(text, half, secretNames)}\n...${end.slice(firstLineBreak)}`;
 }

@@ -30,15 +30,17 @@ export async function readCoverage(sources: {
   readonly failures: Failures;
 }): Promise<Coverage> {
   const { redis, keys, recorded, failures } = sources;
-  const [fields, span] = await Promise.all([
+  const [fields, [seconds, micros], span] = await Promise.all([
     redis.command('HMGET', keys.recorder, 'lease', 'limit', 'failures-limit'),
+    // The lease is a time on the clock of Redis.
+    redis.command('TIME') as Promise<[string, string]>,
     readSpan(redis, keys),
   ]);
   const [lease, eventLimit, failureLimit] = fields as [string | null, string | null, string | null];
   let failuresSinceMs = recorded.failuresSinceMs ?? Infinity;
   for (const { failedAtMs } of failures.all.values()) failuresSinceMs = Math.min(failuresSinceMs, failedAtMs);
   return {
-    isRecording: Number(lease) > Date.now(),
+    isRecording: Number(lease) > Number(seconds) * 1000 + Number(micros) / 1000,
     sinceMs: recorded.sinceMs,
     gaps: recorded.gaps,
     hasEvents: recorded.hasEvents,

@@ -32,10 +32,11 @@ export function basisOf({ recordedAtMs = 0, state, atMs }: TaskRecord): string {
 export class Findings {
   readonly #redis: RedisPort;
   readonly #key: string;
-  /** By task id, ordered by the time of the latest finding. */
   readonly #byTask = new Map<string, readonly Finding[]>();
   #lastEntry: string | null = null;
   #revision = 0;
+  /** The number of tasks at which all of them are next compared with the history. */
+  #nextSweepSize = 0;
 
   constructor(redis: RedisPort, keys: HistoryKeys) {
     this.#redis = redis;
@@ -61,7 +62,6 @@ export class Findings {
     const last = earlier.at(-1);
     if (last?.state === finding.state && last.note === finding.note && finding.note !== null) return;
     this.#revision += 1;
-    this.#byTask.delete(finding.id);
     this.#byTask.set(finding.id, [...earlier, finding].slice(-MAX_PER_TASK));
   }
 
@@ -77,7 +77,7 @@ export class Findings {
     ]);
   }
 
-  /** Reads the new findings, and forgets the oldest ones whose tasks have left the history. */
+  /** Reads the new findings, and forgets those whose tasks have left the history. */
   async refresh(isKnown: (taskId: string) => boolean): Promise<void> {
     for (let isMore = true; isMore;) {
       const from = this.#lastEntry === null ? '-' : `(${this.#lastEntry}`;
@@ -89,10 +89,11 @@ export class Findings {
       }
       isMore = entries.length === PAGE;
     }
-    for (const id of this.#byTask.keys()) {
-      if (isKnown(id)) break;
-      this.#byTask.delete(id);
-    }
+    // Tasks do not leave in order, because failures are kept longer. Sweeping only after the number has doubled keeps
+    // the cost per finding constant.
+    if (this.#byTask.size < this.#nextSweepSize) return;
+    for (const id of this.#byTask.keys()) if (!isKnown(id)) this.#byTask.delete(id);
+    this.#nextSweepSize = 2 * this.#byTask.size;
   }
 }
 

@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import fc from 'fast-check';
 import type { ReceivedEvent } from '../../../src/events/receiver.ts';
-import { changeOf } from '../../../src/history/changes.ts';
+import { changeOf, maskedTraceback } from '../../../src/history/changes.ts';
 import { incrementsOf } from '../../../src/history/counters.ts';
 import { maskedText } from '../../../src/history/masking.ts';
 import { groupByError, matcherOf, pageOf, stepCounterOf, type TaskFilter } from '../../../src/history/query.ts';
@@ -38,6 +38,17 @@ test('a secret of any shape is hidden, wherever the text is cut', () => {
     }),
     { seed: 39 },
   );
+});
+
+test('a secret in a long traceback is hidden wherever the end part begins, and the last line is kept', () => {
+  const frames = '    at run (/app/tasks.js:1:2)\n'.repeat(200);
+  for (let padding = 2000; padding < 2060; padding += 1) {
+    for (const secret of ["password='hunter2'", "private_key='BEGIN\nhunter2\nEND'"]) {
+      const masked = maskedTraceback(`${frames}Error: ${secret}, ${'x'.repeat(padding)} the end`, []);
+      expect(masked).not.toContain('ter2');
+      expect(masked).toMatch(/^ {4}at run[^]*\n\.\.\.[^]* the end$/u);
+    }
+  }
 });
 
 test('an event with fields of any type is stored or dropped, and never throws', () => {
