@@ -6,6 +6,7 @@
 import { backlogOwner } from '../../broker/base/keys.ts';
 import { brokerSettings } from '../../broker/base/settings.ts';
 import type { Celeriac } from '../../client/app.ts';
+import { registeredNames } from '../../client/control/registered-names.ts';
 import type { EventHandler, EventReceiver } from '../../events/receiver.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
@@ -164,8 +165,7 @@ export class Workers {
     ]);
     for (const [node, list] of Object.entries(registered ?? {})) {
       if (!Array.isArray(list)) continue;
-      // `inspect registered` may append a rate limit to a task name, after a space. Keep only the name.
-      const tasks = new Set(list.map((name) => name.split(' ')[0] ?? ''));
+      const tasks = new Set(registeredNames(list));
       const names = consumed?.[node]?.map(({ name }) => name).filter((name) => backlogOwner(name) === null);
       this.#infoByNode.set(node, { tasks, queues: new Set(names ?? this.#infoByNode.get(node)?.queues) });
     }

@@ -1,6 +1,8 @@
 /** What the job manager knows of workers: whether any is there, and which tasks they have. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { join } from 'node:path';
+import { Celeriac } from '../../../src/index.ts';
+import { startTestWorker } from '../../../src/testing/index.ts';
 import { keyOf, startJobApi, type JobApi } from '../../support/job-api.ts';
 import { killLeftovers, startWorker } from '../../support/processes.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';
@@ -55,4 +57,21 @@ test('a job for a task that no living worker knows is created with a warning, or
   await startWorker({ broker: url }, { app, args: ['-Q', 'celery,new'] });
   expect((await create('limits.none', true, 'new')).status).toBe(201);
   expect((await create('limits.none', true)).status).toBe(201);
+});
+
+test('a task whose name has spaces is known, with or without a rate limit', async () => {
+  const own = redis.freshDb();
+  const app = new Celeriac('reports', { brokerUrl: own, resultBackend: own });
+  app.task('send report', () => null);
+  app.task('send reminder', { rateLimit: '10/m' }, () => null);
+  const [worker, manager] = await Promise.all([startTestWorker(app), startJobApi(own)]);
+  try {
+    const create = (task_name: string) => manager.ask(alice, 'POST', '/jobs', { task_name, strict: true });
+    await until('its tasks to be known', async () => /no running worker knows/u.test((await create('other')).text));
+    const answers = await Promise.all(['send report', 'send reminder', 'send'].map(create));
+    expect(answers.map(({ status }) => status)).toEqual([201, 201, 400]);
+  } finally {
+    await Promise.all([manager.stop(), worker.stop()]);
+    await app.close();
+  }
 });
