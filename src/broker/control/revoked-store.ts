@@ -53,7 +53,7 @@ export class RevokedStore {
   }
 
   async storeStamps(name: string, values: readonly unknown[]): Promise<void> {
-    const members = values.map((value) => [JSON.stringify([name, value]), 0] as const);
+    const members = values.map((value) => [jsonText([name, value]), 0] as const);
     await this.#store(this.#options.keys.revokedStamps, members);
   }
 

@@ -9,6 +9,7 @@ import { Fleet } from './fleet.ts';
 import type { OperationsPorts } from './ports.ts';
 import { REPLY_TIMEOUT } from './waiting-list.ts';
 import { describeWaiting } from './waiting-task.ts';
+import { queryTasks } from './worker-reports.ts';
 
 export interface RevokeWaitingOptions {
   /** The tasks' queue. It shortens the search for their messages. @defaultValue all queues */
@@ -56,25 +57,27 @@ export async function revokeWaiting(
   let revoked: Promise<unknown> | undefined;
   const revoke = (): Promise<unknown> =>
     (revoked ??= ports.broadcast('revoke', { task_id: unique, terminate: false, signal: 'SIGTERM' }, {}));
-  try {
-    return await expireWaiting(ports, unique, options, async (seconds) => {
-      if (seconds >= MAX_REVOKE_DELAY_SECONDS) await revoke();
-    });
-  } finally {
-    await revoke();
-  }
+  const found = await expireWaiting(ports, unique, options, async (seconds) => {
+    if (seconds >= MAX_REVOKE_DELAY_SECONDS) await revoke();
+  }).finally(revoke);
+  // A task that acknowledges late has a message while it runs, and a revoke does not stop it.
+  const { all: reports } = await queryTasks(await Fleet.open(ports, REPLY_TIMEOUT), found);
+  const waiting = new Set(found);
+  for (const { taskId, place } of reports) if (place === 'running') waiting.delete(taskId);
+  return { found: [...waiting], notFound: unique.filter((id) => !waiting.has(id)) };
 }
 
 /**
  * Makes the messages of these tasks expire, wherever they wait.
  * @param onProgress - called between two pages of the search, with the time that it has taken
+ * @returns the ids of the tasks whose messages were found
  */
 export async function expireWaiting(
   ports: OperationsPorts,
   ids: readonly string[],
   { queue, timeout = SEARCH_SECONDS }: RevokeWaitingOptions = {},
   onProgress?: (seconds: number) => Promise<void>,
-): Promise<RevokeReport> {
+): Promise<string[]> {
   const missing = new Set(ids);
   let startedAt: number | undefined;
   for await (const hits of search(ports, ids, queue, BROWSED_PLACES)) {
@@ -86,7 +89,7 @@ export async function expireWaiting(
     if (missing.size === 0 || seconds >= timeout) break;
     await onProgress?.(seconds);
   }
-  return { found: ids.filter((id) => !missing.has(id)), notFound: [...missing] };
+  return ids.filter((id) => !missing.has(id));
 }
 
 /**

@@ -42,8 +42,10 @@ export class WorkerState {
     return stampedHeaders.some((name) => {
       const revoked = this.revokedStamps.get(name);
       if (revoked === undefined) return false;
-      const stamp: unknown = stamps[name];
-      return Array.isArray(stamp) ? stamp.some((value) => revoked.includes(value)) : revoked.includes(stamp);
+      // Redis stores a revoked BigInt as a string.
+      const matches = (value: unknown): boolean =>
+        revoked.includes(value) || (typeof value === 'bigint' && revoked.includes(String(value)));
+      return [stamps[name]].flat().some(matches);
     });
   }
 

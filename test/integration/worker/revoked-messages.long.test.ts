@@ -43,6 +43,7 @@ async function start(): Promise<Worker> {
     return release.promise;
   };
   app.task('plain', run);
+  app.task('late', { acksLate: true }, run);
   app.task('limited', { limits: { concurrency: 1 } }, run);
   app.task('rated', { rateLimit: '1/h' }, run);
   app.task('retries', { bind: true }, async (task, name: string) => {
@@ -140,4 +141,31 @@ test('a running task whose revoke is forgotten before it asks for a retry is not
   release.resolve(undefined);
   await until('it to be revoked', async () => (await result.state()) === 'REVOKED');
   expect([await redis.command('HLEN', 'unacked'), await redis.command('LLEN', 'celery')]).toEqual([0, 0]);
+});
+
+test('a revoked stamp that is a 64-bit integer holds for a worker that starts later', async () => {
+  const order = 2n ** 63n - 1n;
+  const send = (value: bigint) =>
+    client
+      .signature('plain', { args: ['order'] })
+      .stamp({ order: value })
+      .applyAsync();
+  const first = await start();
+  const options = { reply: true, limit: 1, timeout: 60 };
+  await client.control.broadcast('revoke_by_stamped_headers', { headers: { order } }, options);
+  await first.stop();
+  release.resolve(undefined);
+  await start();
+  const [gone, stays] = [await send(order), await send(order - 1n)];
+  await until('both to end', async () => (await gone.ready()) && stays.ready());
+  expect([await gone.state(), await stays.state()]).toEqual(['REVOKED', 'SUCCESS']);
+});
+
+test('revokeWaiting does not report a running task as found, although its message is still in Redis', async () => {
+  await start();
+  const running = await client.sendTask('late', { args: ['running'] });
+  const waiting = await client.sendTask('late', { queue: 'unserved' });
+  await until('it runs', () => ran.includes('running'));
+  const report = await client.control.revokeWaiting([running.id, waiting.id]);
+  expect(report).toEqual({ found: [waiting.id], notFound: [running.id] });
 });
