@@ -201,6 +201,12 @@ export class Channel {
     await this.#numbering.maintain();
   }
 
+  /** Deletes the records of the queue's unsorted messages that no longer exist, ahead of the periodic maintenance. */
+  pruneUnsorted(queue: string): void {
+    // Errors can be ignored, because the maintenance does the same and reports them.
+    this.#numbering?.prune(queue).catch(() => undefined);
+  }
+
   /** Notifies the fetcher that the number of messages the worker can accept may have changed. */
   demandChanged(): void {
     this.#fetcher?.demandChanged();

@@ -138,6 +138,7 @@ export const START_WAITING = defineScript({
     unknown: reply.rows({ number: reply.integer, task: reply.text }),
     waitingForToken: reply.list(reply.text),
     hasLeftSome: reply.flag,
+    stalled: reply.list(reply.integer),
   }),
 });
 

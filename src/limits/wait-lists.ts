@@ -62,6 +62,8 @@ export interface WaitListsOptions extends Pick<PermitsOptions, 'lost' | 'current
   readonly declined: () => void;
   /** Called when a waiting message may be able to start in this worker, so that the worker polls the wait lists. */
   readonly poll: () => void;
+  /** Called when the queue's ordered tasks have waited unusually long for an unsorted message, which may be gone. */
+  readonly stalled: (queue: string) => void;
 }
 
 export interface Admission extends AdmissionRequest {
@@ -207,10 +209,11 @@ export class WaitLists implements WaitListSource {
       declined();
       throw error;
     });
-    const { secondsToNext, taken, unknown, waitingForToken, hasLeftSome } = reply;
+    const { secondsToNext, taken, unknown, waitingForToken, hasLeftSome, stalled } = reply;
     const started = taken.filter(({ permit }) => permit !== null).map(({ task }) => task);
     refundUnused(tokens, worker.tokens, started);
     const queueOf = (number: number): string => queues[number - 1] as string;
+    for (const number of stalled) this.#options.stalled(queueOf(number));
     this.#unknownTasks = unknown
       .filter(({ number, task }) => isUnknownEverywhere(queueOf(number), task))
       .map(({ task }) => task);
@@ -291,7 +294,8 @@ export class WaitLists implements WaitListSource {
     for (const [i, { delivery, task, onResult }] of batch.entries()) {
       const verdict = verdicts[i] ?? 'closed';
       delivery.isCheckingLimit = false;
-      // The script has deleted the message's record as unsorted.
+      // The script has deleted the message's record as unsorted. If this worker had lost the message, the record must
+      // stay, because the message may be back in its list.
       delivery.onSorted = undefined;
       if (this.#fairPending > 0 && this.#fairQueues.has(delivery.queue)) this.#fairPending -= 1;
       else if (this.#admitting > 0) this.#admitting -= 1;

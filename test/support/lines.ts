@@ -37,6 +37,7 @@ export function openLines(url: string, redis: RedisPort, overrides: Partial<Wait
     isLimited: () => true,
     declined: () => undefined,
     poll: () => undefined,
+    stalled: () => undefined,
     ...overrides,
   });
   workers.set(lines, worker);

@@ -68,7 +68,7 @@ export class Numbering {
   track(delivery: Delivery): void {
     const { queue, instance, field } = delivery;
     if (!this.#keepsOrder(queue)) return;
-    // Errors can be ignored: `maintain` deletes the record once this worker no longer holds the message.
+    // Errors can be ignored: `prune` deletes the record once this worker no longer holds the message.
     delivery.onSorted = () =>
       void this.#redis.command('ZREM', this.#keys.unsorted(queue), `${instance} ${field}`).catch(() => undefined);
   }
@@ -79,10 +79,18 @@ export class Numbering {
     for (const queue of this.#sources.consumed) {
       if ((await pythonConsumers(this.#redis, this.#keys, queue, this.#rules.memorySeconds)).length > 0)
         shared.add(queue);
-      if (!this.#keepsOrder(queue)) continue;
-      while ((await PRUNE_UNSORTED.run(this.#redis, this.#keys, queue, this.#sources.listsOf([queue]))) > 0);
+      await this.prune(queue);
     }
     this.#sharedWithPython = shared;
+  }
+
+  /**
+   * Deletes the records of unsorted messages that no longer exist. A debounce, a purge or a Python worker can remove a
+   * message without knowing of its record, so the workers that it holds up check it.
+   */
+  async prune(queue: string): Promise<void> {
+    if (!this.#keepsOrder(queue)) return;
+    while ((await PRUNE_UNSORTED.run(this.#redis, this.#keys, queue, this.#sources.listsOf([queue]))) > 0);
   }
 
   #keepsOrder(queue: string): boolean {

@@ -13,6 +13,8 @@
 
 -- Bounds, in seconds, on the time after which a list that waits for an unsorted message is checked again.
 local MIN_RECHECK, MAX_RECHECK = 0.002, 1
+-- A message that is unsorted for longer than this many seconds may no longer exist.
+local STALLED_SECONDS = 0.1
 -- LINSERT searches from the front. An item that belongs among this many last ones is inserted from the back instead.
 local MAX_SHIFTED = 1000
 
@@ -28,11 +30,14 @@ local function is_behind_unsorted(ledger, queue, item)
   return (item.position or 0) > oldest_unsorted(ledger, queue)
 end
 
+local function unsorted_seconds(ledger, queue) return ledger.now - oldest_unsorted(ledger, queue) / 1000000 end
+
+local function is_stalled(ledger, queue) return unsorted_seconds(ledger, queue) > STALLED_SECONDS end
+
 -- Returns when to check again whether the queue's oldest unsorted message has been sorted. That normally takes a round
 -- trip, but a whole lease if its worker has died, so the pause grows with the message's age.
 local function recheck_at(ledger, queue)
-  local age = ledger.now - oldest_unsorted(ledger, queue) / 1000000
-  return ledger.now + math.min(math.max(age / 2, MIN_RECHECK), MAX_RECHECK)
+  return ledger.now + math.min(math.max(unsorted_seconds(ledger, queue) / 2, MIN_RECHECK), MAX_RECHECK)
 end
 
 -- Inserts an item behind all items whose position is not later. Returns the new length of the list.

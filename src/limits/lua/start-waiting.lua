@@ -5,7 +5,7 @@
 -- ARGV  1 prefix, 2 JSON: limits to ignore, 3 JSON: the worker (StartingWorker in scripts.ts), 4... queues
 -- Returns { seconds until the next wait list opens or nil, { queue number, field, task, permit name, `unacked` value,
 --           ... }, { queue number, name of a task that the worker did not list, ... }, { task in a token list, ... },
---           1 if an open list was left to other workers }.
+--           1 if an open list was left to other workers, { number of a queue that an unsorted message stalls, ... } }.
 -- The permit name is nil for a message that will not run and therefore does not count against any limit.
 
 --- @include "broker/lua/backlog.lua"
@@ -26,7 +26,7 @@ redis.call('SADD', owners_key, worker.instance)
 -- list because the calling worker cannot take their task.
 local MAX_EXAMINED, MAX_SKIPPED = 1000, 100
 local taken, count, bytes, examined, has_left_some = {}, 0, 0, 0, 0
-local unknown, for_token, is_reported = {}, {}, {}
+local unknown, for_token, is_reported, stalled = {}, {}, {}, {}
 
 local function has_budget() return count < worker.maxCount and bytes < worker.maxBytes and examined < MAX_EXAMINED end
 
@@ -123,6 +123,7 @@ local function serve(number, queue, limit_key, share)
   call_in_batches('LPUSH', list_key, skipped)
   if action == 'hold' then
     schedule(ledger, queue, limit_key, recheck_at(ledger, queue))
+    if stalled[#stalled] ~= number and is_stalled(ledger, queue) then stalled[#stalled + 1] = number end
   elseif #skipped > 0 and served == 0 and is_open(ledger, limit_key) then
     return true
   elseif redis.call('EXISTS', list_key) == 1 then
@@ -170,4 +171,4 @@ for number = 1, #ARGV - 3 do
 end
 commit(ledger)
 write_permits(ledger, permits_key)
-return { nearest and string.format('%.6f', nearest) or false, taken, unknown, for_token, has_left_some }
+return { nearest and string.format('%.6f', nearest) or false, taken, unknown, for_token, has_left_some, stalled }
