@@ -14,7 +14,7 @@ export interface WaitPosition extends PermitUse {
    * - `turn`: the turn of its `fairBy` key
    * - `token`: a token of the task's `rateLimit`, on any worker
    * - `unsorted`: the limit has a free permit, but a worker has taken an older message and not read its key yet
-   * - `slot`: the limit has a free permit, and no worker has asked for the message yet
+   * - `slot`: the limit allows a start, and no worker has asked for the message yet
    */
   readonly reason: 'permit' | 'turn' | 'token' | 'unsorted' | 'slot';
   readonly name: string;
@@ -41,6 +41,12 @@ const FIND_IN_WAIT_LISTS = defineScript({
     hasMore: reply.flag,
     isBehindUnsorted: reply.flag,
   }),
+});
+
+const IS_OPEN = defineScript({
+  file: 'limits/lua/is-open.lua',
+  call: (keys: BrokerKeys, limitKey: string) => ({ keys: [keys.limits], args: [keys.own, limitKey] }),
+  reply: reply.flag,
 });
 
 /** Returns the limit and position of a waiting message, or null if the message is no longer in a wait list. */
@@ -96,7 +102,8 @@ async function limitOf(
   const { concurrency = null, rate = null } = parseStoredConfig(await redis.command('HGET', keys.limits, name));
   const use = summarize(concurrency === null ? [] : (await permitHolders(redis, keys)).get(limitKey));
   const limit = { name: decodeURIComponent(name), key, concurrency, rate, ...use };
-  if (rate !== null || use.running + use.reserved >= (concurrency ?? Infinity)) return { ...limit, reason: 'permit' };
+  const isFull = use.running + use.reserved >= (concurrency ?? Infinity);
+  if (isFull || (rate !== null && !(await IS_OPEN.run(redis, keys, limitKey)))) return { ...limit, reason: 'permit' };
   if (isBehindUnsorted) return { ...limit, reason: 'unsorted' };
   if (concurrency === null && name.startsWith('turns/')) return { ...limit, reason: 'turn' };
   return { ...limit, reason: concurrency === null && name.startsWith('rateLimit/') ? 'token' : 'slot' };

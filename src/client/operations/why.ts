@@ -10,23 +10,22 @@ import type { SearchOptions, SearchProgress } from '../../broker/places/search.t
 import { MAX_TEXT_LENGTH } from '../../history/changes.ts';
 import { HistoryKeys } from '../../history/keys.ts';
 import { maskedText } from '../../history/masking.ts';
-import { waitPositionOf } from '../../limits/wait-position.ts';
-import { blockerOf } from '../../limits/unique/uniques.ts';
 import { PENDING, REVOKED, SUCCESS } from '../../protocol/states.ts';
-import { parseIso8601 } from '../../protocol/values/iso8601.ts';
 import { pause } from '../../util/async/sleep.ts';
 import { explain } from './explain.ts';
 import { Fleet } from './fleet.ts';
-import { neededWorker } from './needed-worker.ts';
+import { timeIn } from './message-times.ts';
 import { openRunOf, type Run } from './open-run.ts';
 import { ABSENT_STATES, NO_PAST, type Past } from './past.ts';
 import type { OperationsPorts } from './ports.ts';
 import { predecessorsOf } from './predecessors.ts';
-import { nearestReport, queryWorkers, schedulerOf, type WorkerReport } from './worker-reports.ts';
+import { QueueConsumers } from './queue-consumers.ts';
+import { nearestReport, queryWorkers, schedulerOf } from './worker-reports.ts';
 import { storedState, type StoredState } from './stored-state.ts';
 import { CONFIRM_AFTER_MS } from './survey.ts';
 import { deriveState, nearestMessage, type Evidence, type Verdict } from './task-state.ts';
 import type { Facts, WaitsFor, Whereabouts, WhyOptions } from './task-location.ts';
+import { waitReason, waitsForToken, type Waiting } from './wait-reason.ts';
 
 type Located = Pick<Facts, 'place'> & Partial<Facts>;
 
@@ -137,67 +136,35 @@ class TaskLocator {
 
   /** Describes a task whose message is waiting in Redis and has not been taken by a worker. */
   async #waiting(message: QueuedMessage | DeferredMessage, stored: StoredState): Promise<Located> {
-    const { redis, settings } = this.#ports;
-    const [own, consumers, queuePause, isInRevoked] = await Promise.all([
-      this.#waitReason(message),
+    const [consumers, isInRevoked] = await Promise.all([
       this.#fleet.consumersOf(message.queue),
-      new PausedQueues(redis, settings.keys).get(message.queue),
       this.#isRevoked(message),
     ]);
     if (stored.outcome === 'PAUSED') return { place: 'paused', waitsFor: { kind: 'job-resume' }, consumers };
     // This is a job (a pausable task) that was paused and then resumed under a new id. The message just found is a
     // leftover that workers will drop, so report the old id as ended.
     if (stored.resumedAs !== null) return { place: 'ended' };
-    const isRevoked = stored.state === REVOKED || isInRevoked;
-    const isEarly = own.waitsFor?.kind === 'time' && own.waitsFor.until.getTime() > Date.now();
-    let { waitsFor = null } = own;
-    if (!isEarly && queuePause !== null) waitsFor = { kind: 'queue-resume' };
-    else if (!isEarly && consumers.length === 0) waitsFor = { kind: 'consumer' };
-    else if (!isEarly) waitsFor = (await this.#neededWorker(message, consumers)) ?? waitsFor;
-    return { ...own, consumers, waitsFor, willBeDiscarded: discardReason(message, isRevoked) };
+    const willBeDiscarded = discardReason(message, stored.state === REVOKED || isInRevoked);
+    return { ...(await this.#waitReason(message, consumers)), consumers, willBeDiscarded };
   }
 
-  /** Returns the reason to wait if none of the queue's consumers has the task, and otherwise null. */
-  async #neededWorker({ queue, taskName: task }: Found, consumers: readonly string[]): Promise<WaitsFor | null> {
-    if (task === null || !consumers.every((node) => this.#fleet.hasMailbox(node))) return null;
-    const replies = await this.#fleet.request('registered', { builtins: true }, consumers);
-    const needs = await neededWorker(
-      this.#ports,
-      { queue, task },
-      consumers.map((node) => replies.get(node)),
-    );
-    return needs === null ? null : { kind: 'consumer', needs };
+  /** Returns what the message is waiting for, in the order in which an operator would have to remove the causes. */
+  async #waitReason(message: QueuedMessage | DeferredMessage, consumers: readonly string[]): Promise<Waiting> {
+    const { redis, settings } = this.#ports;
+    const isPaused = (await new PausedQueues(redis, settings.keys).get(message.queue)) !== null;
+    const asked = new QueueConsumers(this.#ports, this.#fleet, message, isPaused ? [] : consumers);
+    const own = await waitReason(this.#ports, message, () => asked.obstacles());
+    if (own.waitsFor.kind === 'time' && own.waitsFor.until.getTime() > Date.now()) return own;
+    if (isPaused) return { ...own, waitsFor: { kind: 'queue-resume' } };
+    if (consumers.length === 0) return { ...own, waitsFor: { kind: 'consumer' } };
+    const needs = await asked.neededWorker();
+    return needs === null ? own : { ...own, waitsFor: { kind: 'consumer', needs } };
   }
 
   /** True if the revokes stored in Redis match the task's id or one of its stamps. */
   async #isRevoked(message: Found): Promise<boolean> {
     const { config, redis, settings } = this.#ports;
     return (await revokedStore(config, redis, settings.keys)?.hasMessage(message)) ?? false;
-  }
-
-  /** Returns what the message is waiting for, assuming that its queue is not paused and has a consumer. */
-  async #waitReason(message: QueuedMessage | DeferredMessage): Promise<Located> {
-    const { redis, settings } = this.#ports;
-    switch (message.place) {
-      case 'queued': {
-        const until = timeIn(message, 'eta');
-        const waitsFor: WaitsFor = until !== null && until > new Date() ? { kind: 'time', until } : { kind: 'slot' };
-        return { place: 'queued', ahead: message.ahead, waitsFor };
-      }
-      case 'parked': {
-        const blocker = await blockerOf(redis, settings.keys, message);
-        if (blocker !== null) return { place: 'limited', waitsFor: { kind: 'unique', ...blocker } };
-        return { place: 'scheduled', waitsFor: { kind: 'time', until: new Date(message.dueAt * 1000) } };
-      }
-      case 'limited': {
-        const position = await waitPositionOf(redis, settings.keys, message.queue, message.field);
-        if (position === null) return { place: 'limited', waitsFor: { kind: 'slot' } };
-        const { ahead, reason, ...limit } = position;
-        if (reason === 'slot') return { place: 'limited', ahead, waitsFor: { kind: 'slot' } };
-        if (reason === 'turn') return { place: 'limited', ahead, waitsFor: { kind: 'turn', key: limit.key } };
-        return { place: 'limited', ahead, waitsFor: { kind: 'limit', reason, ...limit } };
-      }
-    }
   }
 
   /** Locates a task whose message was taken by a worker according to Redis, although no worker lists it. */
@@ -258,20 +225,11 @@ function fromReport({ report, message, stored }: Evidence, verdict: Verdict | nu
   const { place, node } = report;
   if (place === 'running' && verdict?.state !== 'STARTED') return null;
   const until = message === undefined ? null : timeIn(message, 'eta');
-  const waitsFor: WaitsFor | null =
-    place === 'reserved'
-      ? reservedFor(report)
-      : place === 'scheduled' && until !== null
-        ? { kind: 'time', until }
-        : null;
+  let waitsFor: WaitsFor | null = null;
+  if (place === 'reserved') waitsFor = report.awaitsToken ? waitsForToken(report.taskName) : { kind: 'slot' };
+  else if (place === 'scheduled' && until !== null) waitsFor = { kind: 'time', until };
   const willBeDiscarded = place === 'running' ? null : discardReason(message, stored.state === REVOKED);
   return { place, waitsFor, willBeDiscarded, worker: { name: node, isAlive: true } };
-}
-
-function reservedFor({ awaitsToken, taskName }: WorkerReport): WaitsFor {
-  if (!awaitsToken) return { kind: 'slot' };
-  const unlimited = { key: null, concurrency: null, rate: null, running: 0, reserved: 0, holders: [] };
-  return { kind: 'limit', reason: 'token', name: `rateLimit/${taskName ?? ''}`, ...unlimited };
 }
 
 /**
@@ -309,10 +267,4 @@ function discardReason(message: Found | undefined, isRevoked: boolean): Facts['w
   if (isRevoked) return 'revoked';
   const expires = message === undefined ? null : timeIn(message, 'expires');
   return expires !== null && expires.getTime() < Date.now() ? 'expired' : null;
-}
-
-function timeIn({ envelope }: Found, header: 'eta' | 'expires'): Date | null {
-  const text = envelope.headers[header];
-  const instant = typeof text === 'string' ? parseIso8601(text) : null;
-  return instant === null ? null : new Date(instant.epochMs);
 }

@@ -6,9 +6,11 @@ import { pyStr } from '../../protocol/exceptions.ts';
 import { followersOf } from '../../protocol/followers.ts';
 import { idString } from '../../protocol/typed-ids.ts';
 import type { Config } from '../../config/config.ts';
+import { OBSTACLE_ATTRIBUTE, type Obstacle } from '../../client/control/obstacles.ts';
 import { relationTo } from '../../client/operations/followers.ts';
 import type { ErrorKind } from '../../tasks/outcome/failure.ts';
 import type { RateLimits } from '../gates/rate-limits.ts';
+import type { Pool } from '../pool/base/pool.ts';
 import type { Request } from '../request/request.ts';
 import type { WorkerState } from '../request/state.ts';
 import type { TaskType } from '../request/task-type.ts';
@@ -20,13 +22,14 @@ import type { DeferredTasks } from './scheduled.ts';
 export interface TaskCommandPorts {
   readonly state: WorkerState;
   readonly rateLimits: RateLimits;
+  readonly pool: Pool;
   readonly types: ReadonlyMap<string, TaskType>;
   readonly config: Config;
   readonly deferred: DeferredTasks;
 }
 
 export function taskCommands(ports: TaskCommandPorts): CommandTable {
-  const { state, rateLimits, types, config, deferred } = ports;
+  const { state, rateLimits, types, deferred } = ports;
   const waiting = (): Request[] => [...state.starting, ...state.reserved, ...rateLimits.waiting()];
   const active = command('active', ['safe?', ANY_KWARGS], ({ safe }) =>
     [...state.active].map((request) => requestInfo(request, isTruthy(safe))),
@@ -46,7 +49,7 @@ export function taskCommands(ports: TaskCommandPorts): CommandTable {
       const items = given.filter((item): item is string => typeof item === 'string' && !item.startsWith('_'));
       return [...types.values()]
         .filter(({ definition }) => isTruthy(builtins) || !definition.name.startsWith('celery.'))
-        .map((type) => describe(type, items, config))
+        .map((type) => describe(type, items, ports))
         .sort();
     },
   );
@@ -108,13 +111,20 @@ function related(id: string, state: string, requests: Iterable<Request>, extra: 
 const DEFAULT_ITEMS = ['exchange', 'routing_key', 'rate_limit'];
 
 /** Formats a task as `name [field=value field=value]`, omitting fields without a value. */
-function describe(type: TaskType, items: readonly string[], config: Config): string {
+function describe(type: TaskType, items: readonly string[], ports: TaskCommandPorts): string {
   const fields = items.flatMap((item) => {
-    const value = attributeOf(type, item, config);
+    const value = item === OBSTACLE_ATTRIBUTE ? obstacleFor(type, ports) : attributeOf(type, item, ports.config);
     return value === undefined || value === null ? [] : [`${item}=${pyStr([value])}`];
   });
   const { name } = type.definition;
   return fields.length === 0 ? name : `${name} [${fields.join(' ')}]`;
+}
+
+function obstacleFor({ definition: { name } }: TaskType, { state, pool, rateLimits }: TaskCommandPorts): Obstacle {
+  const isFull = state.active.size >= pool.capacity;
+  // With a free slot, a high rate has a token for an instant many times a second, and still sets the pace.
+  if (isFull ? rateLimits.msUntilToken(name) > 0 : rateLimits.has(name)) return 'token';
+  return isFull ? 'slot' : 'none';
 }
 
 /** Returns the value of a task attribute, given its Python name. */

@@ -64,6 +64,11 @@ export class RateLimits implements TokenSource {
     return excess;
   }
 
+  /** Returns true if the task has a rate limit. */
+  has(task: string): boolean {
+    return this.#limits.has(task);
+  }
+
   borrow(tasks: Iterable<string>): Map<string, number> {
     const borrowed = new Map<string, number>();
     for (const task of this.#limits.size === 0 ? [] : tasks) {

@@ -422,6 +422,40 @@ describe('waiting does not count as running', () => {
     expect(await waitsFor(second)).toMatchObject({ kind: 'limit', reason: 'token', name: 'rateLimit/slow' });
   });
 
+  test('why says the same of a task that its worker has left in the queue', async () => {
+    await start();
+    const slow = [];
+    for (let i = 0; i < 20; i += 1) slow.push(await send('slow', `slow ${i}`));
+    await untilStarts(1);
+    const { id } = slow.at(-1) as AsyncResult;
+    await until('it to be in the queue', async () => (await client.why(id)).place === 'queued');
+    expect(await waitsFor({ id })).toMatchObject({ kind: 'limit', reason: 'token', name: 'rateLimit/slow' });
+  });
+
+  test.each([
+    ['a rateLimit', { concurrency: 100 }, 'token', 'rate_limit', { task_name: 'slow', rate_limit: 0 }],
+    ['a shared rate', { rate: '1/h' }, 'permit', 'limit', { name: 'queue/other', what: 'rate', value: '1000/s' }],
+  ])(
+    'why stops blaming %s once it allows a start and only a slot is missing',
+    async (_, other, reason, command, args) => {
+      await start(url, { celeriacQueueLimits: { other } });
+      const sendToOther = (label: string): Promise<AsyncResult> =>
+        client.sendTask(reason === 'token' ? 'slow' : 'plain', { args: [label], queue: 'other' });
+      await (await sendToOther('first')).get();
+      const second = await sendToOther('second');
+      await until('it to wait', async () => (await client.why(second.id)).place === 'limited');
+      for (const label of ['a', 'b', 'c', 'd']) {
+        close(label);
+        await send('plain', label);
+      }
+      await untilStarts(5);
+      expect(await waitsFor(second)).toMatchObject({ kind: 'limit', reason });
+      await client.control.broadcast(command, args, { reply: true, limit: 1, timeout: 60 });
+      await until('why to name the slots', async () => (await waitsFor(second))?.kind === 'slot');
+      expect(starts).not.toContain('second');
+    },
+  );
+
   test('why and inspect limits name the task for which a permit is reserved', async () => {
     await start();
     const retried = await send('retries', 'retried');

@@ -9,7 +9,6 @@ import {
   isInWorker,
   isServed,
   isThrottled,
-  kindOf,
   siblings,
   type Call,
   type Model,
@@ -79,21 +78,18 @@ function placesOf(model: Model, call: Call): string[] {
 /** Empty: any. */
 function reasonsOf(model: Model, call: Call): string[] {
   if (call.place === 'paused') return ['job-resume'];
-  if (call.place === 'reserved') return lacksToken(model, call) ? [] : ['slot'];
+  if (call.place === 'reserved') return [lacksToken(model, call) ? 'limit' : 'slot'];
   if (call.place !== 'queued' && call.place !== 'parked' && call.place !== 'limited') return [];
   if (call.waitsForKey) return isAttended(model, call) ? ['unique'] : [];
   if (call.isForLater) return ['time'];
   if (model.paused.includes(call.queue)) return ['queue-resume'];
   if (!isServed(model, call)) return ['consumer'];
-  if (call.place === 'queued') return ['slot'];
+  if (call.place === 'queued') return [isOutOfTokens(model, call) ? 'limit' : 'slot'];
   if (call.place === 'parked') return ['time'];
   // A call stays in the line of its turn, or of a limit that has opened, until a slot is free.
-  if (isOutOfTokens(model, call)) return [];
   const turn = isFair(model, call) ? ['turn'] : [];
-  // `why` does not work out whether a rate would allow a start, or whether a `rate_limit` has been lifted.
-  const { hasRate, rateLimit } = kindOf(model, call);
-  const rate = (model.hasRates && hasRate) || (!model.hasRates && rateLimit === 'hourly') ? ['limit'] : [];
-  if (isOpen(model, call)) return ['slot', ...turn, ...rate];
+  if (isOutOfTokens(model, call)) return ['limit', ...turn];
+  if (isOpen(model, call)) return ['slot', ...turn];
   // The call that keeps the place of this key may lack only a slot itself.
   if (siblings(model, call).some(({ place, keepsPlace }) => place === 'limited' && keepsPlace))
     return ['limit', 'slot', ...turn];
