@@ -8,6 +8,7 @@
 
 import { inspect, isDeepStrictEqual } from 'node:util';
 import { ConfigError } from '../errors.ts';
+import { withCommand } from '../util/values/command-advice.ts';
 import { cutText } from '../util/values/cut-text.ts';
 import { isSecretName, maskSecrets } from '../util/values/masked-url.ts';
 import { checkSetting, isDefault, type Values } from './check.ts';
@@ -202,8 +203,10 @@ function versionMismatchWarnings(
     return [`${key} is ${own} here and in Celery 5.7, but Celery 5.6 and older use the default ${older}`];
   });
   if (differences.length === 0) return [];
-  const advice =
-    'If the Python side is older than 5.7, remove these names from the file; celeriac adopt writes what it really uses';
+  const advice = withCommand(
+    'If the Python side is older than 5.7, remove these names from the file, or export what it really uses',
+    'celeriac adopt',
+  );
   return [`${origin}: with Django's namespace, ${differences.join('; ')}. ${advice}`];
 }
 

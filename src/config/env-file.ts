@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { parseEnv } from 'node:util';
 import { fileErrorReason } from '../util/system/file-errors.ts';
 import { ConfigError } from '../errors.ts';
+import { withCommand } from '../util/values/command-advice.ts';
 import type { Environment } from './environment.ts';
 import { readText } from './read-text.ts';
 
@@ -47,7 +48,14 @@ export function unloadedEnvFileWarnings(folder: string, env: Environment): strin
     // not an error.
     return [];
   }
-  return unset.length === 0 ? [] : [`.env sets ${unset.join(', ')}, but was not read; to use it, add --env-file .env`];
+  return unset.length === 0
+    ? []
+    : [
+        withCommand(
+          `.env sets ${unset.join(', ')}, but was not read; to use it, name it at the start`,
+          '--env-file .env',
+        ),
+      ];
 }
 
 function readEnvFile(file: string): [string, string][] {

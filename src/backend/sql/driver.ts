@@ -1,6 +1,7 @@
 /** The interface that celeriac needs from a database driver, and a loader for the optional driver packages. */
 import { BackendError, ConfigError } from '../../errors.ts';
 import { requireShared } from '../../util/system/shared-packages.ts';
+import { withCommand } from '../../util/values/command-advice.ts';
 import type { Name, SqlSyntax, Statement, Value } from './statement.ts';
 
 /** A result row. Timestamps are strings, and binary columns are Buffers. */
@@ -107,5 +108,7 @@ export function fieldOf(error: unknown, name: string): unknown {
 export function loadPackage(name: string, database: string): unknown {
   const driver = requireShared(name);
   if (driver !== undefined) return driver;
-  throw new ConfigError(`results in ${database} need the package ${name}: run "npm install ${name}"`);
+  throw new ConfigError(
+    withCommand(`results in ${database} need the package ${name}. Install it`, `npm install ${name}`),
+  );
 }

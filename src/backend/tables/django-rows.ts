@@ -6,6 +6,7 @@ import { zoneOf } from '../../config/zone.ts';
 import type { ResultRecord, ResultTuple, TaskMeta } from '../../protocol/result-meta.ts';
 import type { EncodedPayload } from '../../protocol/serializers/serializers.ts';
 import { STARTED, SUCCESS } from '../../protocol/states.ts';
+import { withCommand } from '../../util/values/command-advice.ts';
 import { isPlainObject } from '../../util/values/objects.ts';
 import type { Row } from '../sql/driver.ts';
 import { Name } from '../sql/statement.ts';
@@ -16,7 +17,7 @@ import type { Cells, TableLayout } from './table.ts';
 export class DjangoRows implements RowFormat {
   readonly tasks: TableLayout;
   readonly groups: TableLayout;
-  readonly noTableAdvice = 'run "python manage.py migrate django_celery_results"';
+  readonly noTableAdvice = withCommand("apply Django's migrations", 'python manage.py migrate django_celery_results');
   readonly #codec: CellCodec;
   readonly #isExtended: boolean;
 

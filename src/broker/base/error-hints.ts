@@ -2,6 +2,7 @@
 import { RedisReplyError } from '../../errors.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import type { BackoffPolicy } from '../../util/async/backoff.ts';
+import { withCommand } from '../../util/values/command-advice.ts';
 import type { BrokerKeys } from './keys.ts';
 
 /**
@@ -17,7 +18,10 @@ export function explainError(error: unknown, keys: BrokerKeys): string {
   const message = error instanceof Error ? error.message : String(error);
   switch (error instanceof RedisReplyError ? error.reply : '') {
     case 'NOPERM':
-      return `${message}. The Redis user lacks a permission; celeriac needs the queues' keys, kombu's keys and "${keys.prefix}celeriac:*", for example: ACL SETUSER <name> ${aclRule(keys)}`;
+      return withCommand(
+        `${message}. The Redis user lacks a permission; celeriac needs the queues' keys, kombu's keys and "${keys.prefix}celeriac:*". Allow them`,
+        `ACL SETUSER <name> ${aclRule(keys)}`,
+      );
     case 'OOM':
       return `${message}: raise maxmemory, or let consumers empty the queues`;
     case 'WRONGTYPE':

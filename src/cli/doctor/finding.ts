@@ -5,13 +5,13 @@ export interface Finding {
    * `surprises` if the behavior may be unexpected.
    */
   readonly cost: 'loses' | 'delays' | 'surprises';
-  /** Describes the problem, its consequence, and the fix. */
+  /** Describes the problem, its consequence, and the fix. Name a command with `withCommand`, or in the fix of `linked`. */
   readonly text: string;
   /** Set for the problems that the console can link to. */
   readonly kind?: 'no-workers' | 'unconsumed-queue' | 'abandoned-tasks' | 'visibility-timeout';
   /** The name of the queue, if the problem concerns one. */
   readonly subject?: string | null;
-  /** `text` without the fix, which may be a shell command. */
+  /** `text` without the fix, for which the console has a link. */
   readonly summary?: string;
 }
 

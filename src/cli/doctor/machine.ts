@@ -4,6 +4,7 @@ import { getHeapStatistics } from 'node:v8';
 import type { Config } from '../../config/config.ts';
 import { usableCpus } from '../../util/system/cpus.ts';
 import { memoryLimit } from '../../util/system/memory-limit.ts';
+import { withCommand } from '../../util/values/command-advice.ts';
 import { defaultConcurrency, poolNamed, TYPICAL_BYTES, type PoolName } from '../../worker/pool/create.ts';
 import { delays, loses, surprises, type Finding } from './finding.ts';
 
@@ -44,10 +45,13 @@ export function machineFindings(facts: MachineFacts): Finding[] {
 
 function heapFindings({ memoryBytes, heapLimitBytes }: MachineFacts): Finding[] {
   if (memoryBytes === null || heapLimitBytes < memoryBytes) return [];
-  const options = `--max-semi-space-size=8 --max-old-space-size=${mebibytes(memoryBytes / 2)}`;
+  const half = mebibytes(memoryBytes / 2);
   return [
     surprises(
-      `Node.js lets its heap grow to ${mebibytes(heapLimitBytes)} MiB, and the container has ${mebibytes(memoryBytes)}: the kernel may kill the worker before garbage is collected. Set NODE_OPTIONS="${options}"`,
+      withCommand(
+        `Node.js lets its heap grow to ${mebibytes(heapLimitBytes)} MiB, and the container has ${mebibytes(memoryBytes)}: the kernel may kill the worker before garbage is collected. Limit the heap to ${half} MiB`,
+        `NODE_OPTIONS="--max-semi-space-size=8 --max-old-space-size=${half}"`,
+      ),
     ),
   ];
 }

@@ -1,12 +1,16 @@
 /** Finds workers that have the same node name. */
 import type { NodeReply } from '../../client/control/mailbox.ts';
 import { sharedNames } from '../../client/control/merge-replies.ts';
+import { withCommand } from '../../util/values/command-advice.ts';
 import { surprises, type Finding } from './finding.ts';
 
 export function nodeNameFindings(replies: readonly NodeReply[]): Finding[] {
   return sharedNames(replies).map((node) =>
     surprises(
-      `Several workers are named ${node}, so monitors show them as one, and a command for one reaches all: give each its own name, such as -n node@%h`,
+      withCommand(
+        `Several workers are named ${node}, so monitors show them as one, and a command for one reaches all: give each its own name`,
+        '-n node@%h',
+      ),
     ),
   );
 }

@@ -9,6 +9,7 @@ import { explainError } from '../../broker/base/error-hints.ts';
 import { CHECK_PERMISSIONS } from '../../broker/leases/scripts.ts';
 import { RedisReplyError } from '../../errors.ts';
 import type { RedisPort, SubscriberPort } from '../../redis/base/port.ts';
+import { withCommand } from '../../util/values/command-advice.ts';
 import { loses, type Finding } from './finding.ts';
 
 /**
@@ -60,7 +61,10 @@ export async function resultPermissionFindings(redis: RedisPort, keys: ResultKey
   const names = `${keys.taskPrefix}*`;
   return [
     loses(
-      `${redis.displayUrl}: results cannot be stored: ${message}. Allow it: ACL SETUSER <name> ~${names} &${names}`,
+      withCommand(
+        `${redis.displayUrl}: results cannot be stored: ${message}. Allow the keys and channels ${names}`,
+        `ACL SETUSER <name> ~${names} &${names}`,
+      ),
     ),
   ];
 }

@@ -1,6 +1,6 @@
 /** Finds workers with different visibility timeouts, which disagree on when a message counts as abandoned. */
 import type { ByNode, WorkerStats } from '../../client/control/replies.ts';
-import { linked, type Finding } from './finding.ts';
+import { surprises, type Finding } from './finding.ts';
 
 /** kombu's default visibility timeout, assumed for workers that do not report one. */
 const DEFAULT_TIMEOUT_SECONDS = 3600;
@@ -25,10 +25,6 @@ export function visibilityFindings(byNode: ReadonlyMap<string, number>, ownSecon
     const nodes = [...all].filter(([, own]) => own === seconds).map(([name]) => name);
     return `${seconds} s: ${nodes.join(', ')}`;
   });
-  return [
-    linked('surprises', 'visibility-timeout', {
-      summary: `Workers have different visibility timeouts (${groups.join('; ')}), so workers with a shorter timeout rerun tasks that other workers still hold`,
-      fix: 'set the same visibility_timeout in broker_transport_options everywhere',
-    }),
-  ];
+  const text = `Workers have different visibility timeouts (${groups.join('; ')}), so workers with a shorter timeout rerun tasks that other workers still hold: set the same visibility_timeout in broker_transport_options everywhere`;
+  return [{ ...surprises(text), kind: 'visibility-timeout' }];
 }

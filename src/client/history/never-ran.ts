@@ -6,6 +6,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { exceptionRepr, failedPartOf, readWireException } from '../../protocol/exceptions.ts';
 import type { TaskMeta } from '../../protocol/result-meta.ts';
 import { parseIso8601 } from '../../protocol/values/iso8601.ts';
+import { withCommand } from '../../util/values/command-advice.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
 import { storedResult, type HistoryPorts } from './ports.ts';
 
@@ -27,7 +28,8 @@ export async function whyNeverRan(ports: NeverRanPorts, stored: TaskMeta): Promi
   if (textOrNull(stored.extra['name']) === null) return null;
   const reason = "it never ran, because an earlier task of its workflow failed, and it needs that task's result";
   const ids = await withSameFailure(ports, stored);
-  if (ids.length === 0) return `${reason}. To find that task: celeriac tasks list --state failure`;
+  if (ids.length === 0)
+    return withCommand(`${reason}. Look for that task among the failed ones`, 'celeriac tasks list --state failure');
   const named = `${ids.slice(0, MAX_NAMED).join(', ')}${ids.length > MAX_NAMED ? ' and others' : ''}`;
   return `${reason}. See ${ids.length === 1 ? 'task' : 'tasks'} ${named}, which failed with this error at that time`;
 }

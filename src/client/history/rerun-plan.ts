@@ -18,6 +18,7 @@ import { SENT_AT } from '../../protocol/sent-at.ts';
 import { acceptSet } from '../../protocol/serializers/serializers.ts';
 import { FAILURE, PENDING } from '../../protocol/states.ts';
 import { readTaskBody, type TaskBody } from '../../protocol/task-message.ts';
+import { withCommand } from '../../util/values/command-advice.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
 import { whyNeverRan, type NeverRanPorts } from './never-ran.ts';
@@ -51,6 +52,7 @@ interface KeptMessage {
   readonly source: RerunSource;
 }
 
+const JOB_REFUSAL = withCommand('it is a job, so restart it instead', 'celeriac jobs restart');
 const CHORD_NOTE = "It is a part of a chord. If the chord has failed already, the chord's body will not run.";
 const RESULT_NOTE = 'It is sent from its stored result, which has no chain, chord or callbacks: these will not run.';
 
@@ -61,7 +63,7 @@ export async function planRerun(ports: RerunPorts, taskId: string, changes: Argu
   // The state is PENDING if the task's result was ignored or has expired, or if a client died during a rerun.
   if (state !== FAILURE && state !== PENDING) refuse(taskId, `its state is ${state}, and only failed tasks run again`);
   const failure = kept?.failure;
-  if (failure?.withoutMessage === 'job') refuse(taskId, 'it is a job: use "celeriac jobs restart"');
+  if (failure?.withoutMessage === 'job') refuse(taskId, JOB_REFUSAL);
   const message =
     kept === null || kept.message === null
       ? await deadLetterOf(ports, taskId, failure)

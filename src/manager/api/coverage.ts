@@ -108,7 +108,7 @@ function recorderMissing({ config }: Celeriac, { isRecording }: Coverage): Missi
 function eventsMissing({ isRecording, hasEvents }: Coverage): Missing[] {
   if (!isRecording || hasEvents) return [];
   const setting = 'worker_send_task_events';
-  const text = `The history has no task events. Workers send them only with ${setting}, or if they were started with -E.`;
+  const text = `The history has no task events. Workers send them only with ${setting}, or after an admin has turned them on.`;
   return [{ what: 'events', count: null, setting, text }];
 }
 

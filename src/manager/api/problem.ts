@@ -14,6 +14,7 @@ import {
   UnauthenticatedError,
 } from '../../errors.ts';
 import type { Logger } from '../../log.ts';
+import { withoutCommands } from '../../util/values/command-advice.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 
 export interface Problem {
@@ -50,7 +51,7 @@ export function problem(status: number, detail?: string, more: Omit<Partial<Prob
     type: 'about:blank',
     title: TITLES[status] ?? 'Error',
     status,
-    ...(detail === undefined ? {} : { detail }),
+    ...(detail === undefined ? {} : { detail: withoutCommands(detail) }),
     ...more,
   };
 }

@@ -104,7 +104,7 @@ test('a user who may not keep results is told so', async () => {
     ];
     await admin.command('ACL', 'SETUSER', 'worker', 'on', '>secret', ...rules);
     const found = await findings(appOf(server.url.replace('redis://', 'redis://worker:secret@')));
-    expect(found).toMatch(/^loses: .*results cannot be stored: .*~celery-task-meta-\* &celery-task-meta-\*$/mu);
+    expect(found).toMatch(/^loses: .*results cannot be stored: .*~celery-task-meta-\* &celery-task-meta-\*`$/mu);
   } finally {
     await admin.close();
     await server.stop();

@@ -119,7 +119,7 @@ test.each([
 
 test('a missing driver is one line with the command that installs it', () => {
   expect(() => loadPackage('not-installed', 'PostgreSQL')).toThrow(
-    /^results in PostgreSQL need .*"npm install not-installed"$/u,
+    /^results in PostgreSQL need .*`npm install not-installed`$/u,
   );
 });
 

@@ -6,6 +6,7 @@ import { ForbiddenError, InputError } from '../../../errors.ts';
 import { parseStates } from '../../../history/query.ts';
 import { HISTORY_STATES, OPEN_STATES } from '../../../history/record.ts';
 import { withTimeout } from '../../../util/async/with-timeout.ts';
+import { withoutCommands } from '../../../util/values/command-advice.ts';
 import { coverageOfTasks } from '../coverage.ts';
 import * as documents from '../documents.ts';
 import { rejectReservedFields } from '../reserved.ts';
@@ -100,7 +101,7 @@ export const HISTORY_OPERATIONS = [
       return {
         message: `${pluralize(sent.length, 'task')} ${dryRun ? 'would be ' : ''}sent again${refused.length === 0 ? '' : `, ${refused.length} refused`}.`,
         sent: sent.map(({ taskId: id, notes }) => ({ id, notes })),
-        refused: refused.map(({ taskId: id, reason }) => ({ id, reason })),
+        refused: refused.map(({ taskId: id, reason }) => ({ id, reason: withoutCommands(reason) })),
       };
     },
   }),

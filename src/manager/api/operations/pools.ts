@@ -87,9 +87,11 @@ async function changeRange(
 async function changeSize(app: Celeriac, node: string, pool: Pool, input: z.output<typeof Resize>): Promise<string> {
   const { size: wanted, min, max } = input;
   if (!pool.can_resize || pool.pool_size === null)
-    throw new InputError(`the pool of ${node} cannot be resized while it runs: restart it with another --concurrency`);
+    throw new InputError(
+      `the pool of ${node} cannot be resized while it runs: restart it with another worker_concurrency`,
+    );
   if (wanted === undefined || (min ?? max) !== undefined)
-    throw new InputError(`${node} was started without --autoscale: give a size, and no min or max`);
+    throw new InputError(`${node} does not autoscale: give a size, and no min or max`);
   const change = wanted - pool.pool_size;
   if (change !== 0) await command(app, node, change > 0 ? 'pool_grow' : 'pool_shrink', { n: Math.abs(change) });
   for (const deadline = performance.now() + SETTLE_MS; performance.now() < deadline;) {

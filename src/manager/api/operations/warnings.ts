@@ -1,6 +1,7 @@
 /** The route for the warnings of the console's overview: the checks of `celeriac doctor`, schedules and events. */
 import { describeSchedule } from '../../../beat/overview.ts';
 import type { Celeriac } from '../../../client/app.ts';
+import { withoutCommands } from '../../../util/values/command-advice.ts';
 import type { Warning } from '../context.ts';
 import * as documents from '../documents.ts';
 import type { EventSenders } from '../event-senders.ts';
@@ -36,7 +37,7 @@ export const WARNING_OPERATIONS = [
         orFailure('the events of workers', eventWarnings(app, eventSenders)),
       ]);
       const general = findings.map((finding): Warning => {
-        return { kind: 'other', subject: null, summary: finding.text, ...finding };
+        return { kind: 'other', subject: null, summary: withoutCommands(finding.text), ...finding };
       });
       return { warnings: [...general, ...others.flat()] };
     },
@@ -109,6 +110,7 @@ async function eventWarnings(app: Celeriac, eventSenders: EventSenders): Promise
     .sort()
     .map((node) => {
       const summary = `Worker ${node} sends no task events, so the history lacks its tasks`;
-      return warning('surprises', 'no-events', node, summary, 'start it with -E, or the manager with --enable-events');
+      const fix = 'start it with -E, or the manager with --enable-events';
+      return warning('surprises', 'no-events', node, summary, fix);
     });
 }

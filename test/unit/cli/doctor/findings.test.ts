@@ -25,7 +25,7 @@ test.each<[Partial<MachineFacts>, RegExp]>([
   [{ memoryBytes: 319 * MIB }, /^loses: 4 processes and their worker need about 320 MiB, and the container has 319:/u],
   [{ memoryBytes: 256 * MIB, pool: 'threads' }, /^loses: 4 threads and their worker/u],
   [{ memoryBytes: 256 * MIB, pool: 'async' }, /^$/u],
-  [{ memoryBytes: 192 * MIB, pool: 'async' }, /^surprises: .* 200 MiB, .* --max-old-space-size=96"$/u],
+  [{ memoryBytes: 192 * MIB, pool: 'async' }, /^surprises: .* 200 MiB, .* --max-old-space-size=96"`$/u],
   [{ concurrency: 40 }, /^delays: 40 processes share 4 CPUs/u],
 ])('a pool on a machine: %j', (facts, told) => {
   expect(texts(machineFindings({ ...MACHINE, ...facts }))).toMatch(told);
