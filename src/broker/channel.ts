@@ -201,8 +201,9 @@ export class Channel {
     await this.#numbering.maintain();
   }
 
-  /** Deletes the records of the queue's unsorted messages that no longer exist, ahead of the periodic maintenance. */
-  pruneUnsorted(queue: string): void {
+  /** Looks after an unsorted message that holds up a queue: it may be parked and due, or no longer exist. */
+  checkUnsorted(queue: string): void {
+    this.wakeAt(0);
     // Errors can be ignored, because the maintenance does the same and reports them.
     this.#numbering?.prune(queue).catch(() => undefined);
   }

@@ -3,8 +3,9 @@
  * Redis list owned by this instance. Each list has its own connection, opened on first use. The fetcher then takes the
  * message from the inbox, or requeues it if no slot is free.
  *
- * A worker that numbers messages (numbering.ts) only peeks: its BLMOVE puts the message back where it was, and the
- * fetcher takes it from the list.
+ * A worker that numbers messages (numbering.ts) must not pop them blindly. Its BLMOVE only peeks: it puts the message
+ * back where it was. A script that is sent right behind it then moves the message to the inbox, unless it needs a
+ * position. Both replies arrive together, so for all other messages the pair acts like the usual BLMOVE.
  *
  * Redis serves blocked clients in arrival order, and Python workers reissue their BRPOP every second. While a list has
  * traffic, celeriac reissues its pop about as often. Otherwise it would get nearly every message
@@ -15,14 +16,16 @@ import type { Logger } from '../../log.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import type { Wakeup } from '../../util/async/wakeup.ts';
 import { sleep } from '../../util/async/sleep.ts';
+import type { Numbering } from './numbering.ts';
 
 export interface BlockingWaitsOptions {
   readonly logger: Logger;
   readonly leaseSeconds: number;
   /** Returns the key of this worker's private list into which BLMOVE moves the messages of `list`. */
   readonly inboxOf: (list: string) => string;
-  /** Returns true if the next message must stay in `list`. */
-  readonly mustPeek: (list: string) => boolean;
+  /** Returns the id under which this process is currently registered in Redis. */
+  readonly instance: () => string;
+  readonly numbering: Pick<Numbering, 'mustPeek' | 'movePlain'> | undefined;
   /** Returns true if the worker has a free slot for another message. */
   readonly mayPop: () => boolean;
   /** Opens a connection that never resends a command. */
@@ -42,8 +45,6 @@ interface Watch {
   pending: Promise<void> | undefined;
   /** Timeout of the BLMOVE that is in flight, or 0 if there is none. */
   blockingMs: number;
-  /** True if the latest BLMOVE leaves the message in its list. */
-  isPeeking: boolean;
   /** When a pop last returned a message, as a `performance.now()` value. */
   usedAt: number;
   /** True once the list is no longer consumed. */
@@ -165,7 +166,7 @@ export class BlockingWaits {
   }
 
   #unwanted(): Watch[] {
-    return [...this.#watches.values()].filter((watch) => !watch.isPeeking && !this.#wanted.includes(watch));
+    return [...this.#watches.values()].filter((watch) => !this.#wanted.includes(watch));
   }
 
   async #unblock(watches: Iterable<Watch>): Promise<void> {
@@ -191,7 +192,6 @@ export class BlockingWaits {
       clientId: undefined,
       pending: undefined,
       blockingMs: 0,
-      isPeeking: false,
       usedAt: -Infinity,
       isDropped: false,
     };
@@ -214,21 +214,12 @@ export class BlockingWaits {
       while (this.#wanted.includes(watch) && !watch.isDropped && this.#options.mayPop()) {
         inbox = this.#options.inboxOf(list);
         const requeueCount = this.#requeueCount;
-        watch.blockingMs = this.#popMs(watch);
-        watch.isPeeking = this.#options.mustPeek(list);
-        const moved = await port.commandBuffers(
-          'BLMOVE',
-          list,
-          watch.isPeeking ? list : inbox,
-          'RIGHT',
-          watch.isPeeking ? 'RIGHT' : 'LEFT',
-          (watch.blockingMs / 1000).toFixed(3),
-        );
+        const found = await this.#block(watch, inbox);
         watch.blockingMs = 0;
-        if (moved === null) continue;
+        if (found === null || found === false) continue;
         watch.usedAt = performance.now();
-        if (watch.isPeeking) this.#options.wakeup.notify();
-        else this.#markFilled(inbox, list, this.#requeueCount === requeueCount ? (moved as Buffer) : undefined);
+        if (found === true) this.#options.wakeup.notify();
+        else this.#markFilled(inbox, list, this.#requeueCount === requeueCount ? found : undefined);
         return;
       }
     } catch (error) {
@@ -243,13 +234,26 @@ export class BlockingWaits {
     }
   }
 
+  /** Blocks once. Resolves to the message that is now in the inbox, or to true if one must be taken from the list. */
+  #block(watch: Watch, inbox: string): Promise<Buffer | boolean | null> {
+    const { list, port, usedAt } = watch;
+    const { numbering, instance } = this.#options;
+    const isPeeking = numbering?.mustPeek(list) === true;
+    // Short timeouts only serve Python workers, and a list that they consume is not peeked at.
+    watch.blockingMs = this.#popMs(isPeeking || performance.now() - usedAt > QUIET_AFTER_MS);
+    const seconds = (watch.blockingMs / 1000).toFixed(3);
+    if (!isPeeking)
+      return port.commandBuffers('BLMOVE', list, inbox, 'RIGHT', 'LEFT', seconds) as Promise<Buffer | null>;
+    const peek = port.commandBuffers('BLMOVE', list, list, 'RIGHT', 'RIGHT', seconds);
+    return Promise.all([peek, numbering.movePlain(port, instance(), list)]).then(([, found]) => found);
+  }
+
   /**
    * Returns the timeout for the next pop. It is randomized so that workers do not keep a fixed order among Redis'
    * blocked clients.
    */
-  #popMs({ usedAt }: Watch): number {
-    const isQuiet = performance.now() - usedAt > QUIET_AFTER_MS;
-    const maxMs = isQuiet ? maxPopMs(this.#options.leaseSeconds) : FAIR_POP_MS;
+  #popMs(isLong: boolean): number {
+    const maxMs = isLong ? maxPopMs(this.#options.leaseSeconds) : FAIR_POP_MS;
     return maxMs - Math.random() * (FAIR_POP_MS - MIN_POP_MS);
   }
 

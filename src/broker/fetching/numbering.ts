@@ -4,13 +4,14 @@
  *
  * Redis cannot read a message's key, so a `keepOrder` message is *unsorted* from the moment it is taken until its
  * worker has passed it to the limits. No ordered task of the queue with a later position starts in that time.
+ * A message with a future ETA has that time as its position, and stays unsorted while it is parked.
  */
 import type { RedisPort } from '../../redis/base/port.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import type { Sources } from '../base/sources.ts';
 import type { Delivery } from '../holding/delivery.ts';
 import { pythonConsumers } from '../places/python-consumers.ts';
-import { PRUNE_UNSORTED, type NumberingRequest, type Treatment } from './scripts.ts';
+import { MOVE_PLAIN, PRUNE_UNSORTED, type NumberingRequest, type Treatment } from './scripts.ts';
 import { spellings } from './skipped-tasks.ts';
 
 /** The messages that need a position. */
@@ -54,14 +55,22 @@ export class Numbering {
   }
 
   /**
-   * Returns true if an idle worker must leave the next message in this list while it waits for it. In an inbox, the
-   * message would have left its list without a position.
+   * Returns true if an idle worker must not pop the next message of this list blindly. In an inbox, a message that
+   * needs a position would have left its list without one.
    *
    * Not so if a Python worker consumes the queue. It keeps no order anyway, and its blocking pop would get every message.
    */
   mustPeek(list: string): boolean {
     const queue = this.#sources.queueOf(list);
     return (this.#rules.tasks.size > 0 || this.#rules.orderedQueues.has(queue)) && !this.#sharedWithPython.has(queue);
+  }
+
+  /**
+   * Moves the next message of a list to its inbox, unless it needs a position.
+   * @returns the message, or whether the list has one that must be taken instead
+   */
+  movePlain(port: RedisPort, instance: string, list: string): Promise<Buffer | boolean> {
+    return MOVE_PLAIN.run(port, this.#keys, instance, list, this.#sources.queueOf(list), this.requestFor(instance));
   }
 
   /** Makes `delivery.markSorted` delete the record that the message may have as unsorted. */
@@ -101,6 +110,7 @@ export class Numbering {
     const { tasks, orderedQueues } = this.#rules;
     return {
       instance,
+      prefix: this.#keys.own,
       counterKey: this.#keys.position,
       tasks: Object.fromEntries([...tasks].flatMap(([task, how]) => spellings(task).map((name) => [name, how]))),
       unnamed: this.#hasOrderedTasks ? 'ordered' : 'numbered',

@@ -3,6 +3,7 @@ import * as reply from '../../redis/scripting/reply.ts';
 import { defineScript } from '../../redis/scripting/script.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import type { SourceLists } from '../base/sources.ts';
+import { DUE_TOLERANCE_MICROS } from '../holding/position.ts';
 import { holdKeys } from '../holding/scripts.ts';
 
 /** The error code that scripts return if the calling worker is no longer registered in Redis (lua/membership.lua). */
@@ -41,6 +42,8 @@ export type Treatment = 'numbered' | 'ordered';
 /** Tells the scripts that take messages which of them need a position (lua/numbering.lua). */
 export interface NumberingRequest {
   readonly instance: string;
+  /** The prefix of celeriac's keys. */
+  readonly prefix: string;
   readonly counterKey: string;
   /** By task name, in each of its JSON spellings. */
   readonly tasks: Readonly<Record<string, Treatment>>;
@@ -82,6 +85,17 @@ export const TAKE = defineScript({
   }),
 });
 
+/** @returns the message that is now in the inbox, or whether the list has one that only TAKE may remove */
+export const MOVE_PLAIN = defineScript({
+  file: 'broker/fetching/lua/move-plain.lua',
+  call: (keys: BrokerKeys, instance: string, list: string, queue: string, numbering: string) => ({
+    keys: [list, keys.inbox(instance, list), keys.member(instance)],
+    args: [numbering, JSON.stringify(queue)],
+  }),
+  binary: true,
+  reply: (item): Buffer | boolean => (typeof item === 'number' ? reply.flag(item) : reply.bytes(item)),
+});
+
 /** In the reply, `queue` is an index into `queues`. */
 export const TAKE_DUE = defineScript({
   file: 'broker/fetching/lua/take-due.lua',
@@ -106,8 +120,8 @@ export const TAKE_DUE = defineScript({
 export const PRUNE_UNSORTED = defineScript({
   file: 'broker/fetching/lua/prune-unsorted.lua',
   call: (keys: BrokerKeys, queue: string, lists: readonly string[]) => ({
-    keys: [keys.unsorted(queue), ...lists],
-    args: [keys.own],
+    keys: [keys.unsorted(queue), keys.parked(queue), ...lists],
+    args: [keys.own, DUE_TOLERANCE_MICROS],
   }),
   reply: reply.integer,
 });

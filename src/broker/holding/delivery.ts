@@ -4,7 +4,7 @@ import type { Crashes } from '../../protocol/crashes.ts';
 import { decodeEnvelope, type Envelope } from '../../protocol/envelope.ts';
 import type { FailedMessage, Holder } from '../base/holder.ts';
 import { Claim } from './claim.ts';
-import { withPosition } from './position.ts';
+import { isDueBy, withPosition } from './position.ts';
 import type { Unacked } from './unacked.ts';
 
 const notOwned = (): Promise<boolean> => Promise.resolve(false);
@@ -32,9 +32,9 @@ export class Delivery {
   /** True if the message waited in Redis and is now due by the Redis clock, regardless of the local clock. */
   readonly isDue: boolean;
   /**
-   * When the message first left its list, in microseconds of Redis' clock. No two messages get the same time, and a
-   * redelivered message keeps its own. Null unless the task has `keepOrder` or `unique`, and while its ETA is in the
-   * future (fetching/numbering.ts).
+   * When the message first left its list, in microseconds of Redis' clock. A redelivered message keeps its own. Null
+   * unless the task has `keepOrder` or `unique`. While the ETA is in the future, it is that time with `keepOrder`, and
+   * otherwise null (fetching/numbering.ts).
    */
   position: number | null = null;
   /** Set while Redis may record the message as unsorted. Deletes that record. */
@@ -137,8 +137,8 @@ export class Delivery {
 
   /**
    * Declares that the message will not join the wait list of a `keepOrder` limit now, so later tasks need not wait for
-   * it. Finishing the delivery does this too, except for `release`: a message that returns to the front of its list is
-   * still the next one.
+   * it. Finishing the delivery does this too, with two exceptions. A message that `release` returns to the front of its
+   * list is still the next one, and one that is parked until its position will be the next one then.
    */
   markSorted(): void {
     this.onSorted?.();
@@ -157,6 +157,7 @@ export class Delivery {
   }
 
   park(etaSeconds: number): Promise<boolean> {
+    if (isDueBy(etaSeconds, this.position)) this.onSorted = undefined;
     this.#settle('parked');
     return this.#holder.park(this.field, this.queue, etaSeconds);
   }

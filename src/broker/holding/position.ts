@@ -22,6 +22,14 @@ export function splitPosition(stored: Buffer | string): { position: number | nul
   return { position: Number(digits), message };
 }
 
+/** Scripts and workers round an ETA differently, by less than this. */
+export const DUE_TOLERANCE_MICROS = 1000;
+
+/** Returns true if a message that is parked until this Unix time is due again by the time of its position. */
+export function isDueBy(etaSeconds: number, position: number | null): boolean {
+  return position !== null && etaSeconds * 1e6 <= position + DUE_TOLERANCE_MICROS;
+}
+
 export function withPosition(raw: string, position: number | null): string {
   return position === null ? raw : `{"celeriac_position": ${position}, ${raw.slice(1)}`;
 }

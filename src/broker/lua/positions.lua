@@ -1,6 +1,6 @@
--- Reads and writes the position of a message: the time, in microseconds, at which it first left its list. The position
--- is the first member of the envelope, so it stays with the message wherever that is moved, and needs no JSON parser.
--- Mirrors holding/position.ts.
+-- Reads and writes the position of a message: the time, in microseconds, at which it first left its list, or its ETA if
+-- that was later. The position is the first member of the envelope, so it stays with the message wherever that is moved,
+-- and needs no JSON parser. Mirrors holding/position.ts.
 
 local POSITION_PATTERN = '^{"celeriac_position": (' .. string.rep('%d', 16) .. '), '
 
@@ -20,6 +20,3 @@ end
 local function with_position(message, position)
   return '{"celeriac_position": ' .. position_text(position) .. ', ' .. string.sub(without_position(message), 2)
 end
-
--- Returns the member of `unsorted:<queue>` for the message that the worker process `instance` holds under `field`.
-local function unsorted_member(instance, field) return instance .. ' ' .. field end

@@ -8,7 +8,7 @@
 
 --- @include "broker/lua/backlog.lua"
 --- @include "broker/lua/fence.lua"
---- @include "broker/lua/positions.lua"
+--- @include "broker/lua/unsorted.lua"
 --- @include "limits/lua/permits.lua"
 --- @include "redis/lua/full-memory.lua"
 

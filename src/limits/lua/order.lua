@@ -1,7 +1,8 @@
 -- The two rules of `keepOrder`: a wait list is sorted by position, and an item does not start while an older message of
 -- its queue is unsorted, because that message may have the same key.
 --
---   unsorted:<queue>  the messages that have left the queue and whose key no worker has read yet, scored by position
+--   unsorted:<queue>  the messages that have left the queue and whose key is not known here yet, scored by position.
+--                     Those that wait for their ETA have a position in the future, and hold up nothing until then.
 --
 -- An item's position is that of its message (broker/lua/positions.lua). If the message has none, it is the time of the
 -- item's admission, or 0 if the task was delivered before and so comes first. An item of an earlier release has no

@@ -78,7 +78,7 @@ export async function setupLimits(options: SetupLimitsOptions): Promise<LimitGat
     lost,
     declined,
     poll: () => channel.poll(),
-    stalled: (queue) => channel.pruneUnsorted(queue),
+    stalled: (queue) => channel.checkUnsorted(queue),
   });
   for (const queue of queueLimits.keys()) {
     const nearest = channel.queues.includes(queue) ? null : nearestName(queue, channel.queues);

@@ -307,7 +307,8 @@ function enteringCallOf(request: Request, call: UniqueCall): EnteringCall {
     parentId: headers.parentId,
     isRedelivered: deliveryInfo.redelivered,
     sentAt: typeof sentAt === 'string' ? sentAt : undefined,
-    position: delivery.position,
+    // With `keepOrder`, a future ETA is the position, which does not tell when the call was made.
+    position: request.hasFutureEta ? null : delivery.position,
     priority: deliveryInfo.priority,
     etaMs,
     expiresAtMs,

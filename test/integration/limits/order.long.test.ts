@@ -1,11 +1,12 @@
 /** The order of `keepOrder` tasks on several workers, with races forced by a proxy, and with tasks that continue. */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { TAKE } from '../../../src/broker/fetching/scripts.ts';
+import { PARK } from '../../../src/broker/holding/scripts.ts';
 import { Celeriac, JobManager, type AsyncResult } from '../../../src/index.ts';
 import { ADMIT, START_WAITING } from '../../../src/limits/scripts.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { deferred, type Deferred } from '../../../src/util/async/deferred.ts';
-import type { Worker } from '../../../src/worker/worker.ts';
+import type { Worker, WorkerOptions } from '../../../src/worker/worker.ts';
 import { testPort } from '../../support/channel.ts';
 import { calls, popsFrom, Proxy } from '../../support/proxy.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
@@ -32,7 +33,7 @@ beforeEach(async () => {
   client = new Celeriac('client', { brokerUrl: url, resultBackend: url });
   [workers, starts] = [[], []];
   gates = new Map();
-  for (const { lua } of [ADMIT, START_WAITING, TAKE]) await redis.command('SCRIPT', 'LOAD', lua);
+  for (const { lua } of [ADMIT, PARK, START_WAITING, TAKE]) await redis.command('SCRIPT', 'LOAD', lua);
 });
 afterEach(async () => {
   for (const gate of gates.values()) gate.resolve(undefined);
@@ -46,7 +47,7 @@ async function note(label: string): Promise<void> {
   await gates.get(label)?.promise;
 }
 
-async function start(brokerUrl = url, settings: object = {}): Promise<Worker> {
+async function start(brokerUrl = url, settings: object = {}, options: Partial<WorkerOptions> = {}): Promise<Worker> {
   const app = new Celeriac('test', { brokerUrl, resultBackend: url, celeriacRecoveryInterval: 0.2, ...settings });
   app.configure({ logger: keepingLogger() });
   app.task('plain', (label: string) => note(label));
@@ -81,6 +82,7 @@ async function start(brokerUrl = url, settings: object = {}): Promise<Worker> {
     nodename: `w${workers.length}@h`,
     concurrency: 4,
     queues: app.queues.select({ include: ['celery', 'other'], nodename: 'w@h' }),
+    ...options,
   });
   workers.push(worker);
   await worker.start();
@@ -96,8 +98,9 @@ const close = (label: string): (() => void) => {
   return () => gates.get(label)?.resolve(undefined);
 };
 const untilStarts = (count: number): Promise<void> => until(`${count} starts`, () => starts.length >= count);
+const waitingCount = (): Promise<unknown> => redis.command('ZCARD', 'celeriac:waiting:celery');
 const untilWaiting = (count: number): Promise<void> =>
-  until(`${count} to wait`, async () => (await redis.command('ZCARD', 'celeriac:waiting:celery')) === count);
+  until(`${count} to wait`, async () => (await waitingCount()) === count);
 const isRetained = async (id: string): Promise<boolean> => (await redis.command('HEXISTS', 'celeriac:kept', id)) === 1;
 const waitsFor = async ({ id }: { id: string }) => (await client.why(id, { timeout: 0.5 })).waitsFor;
 
@@ -175,23 +178,91 @@ describe('a message keeps its position', () => {
   });
 });
 
-test('a message with an ETA gets its position when it is due', async () => {
-  await start();
-  const open = close('first');
-  await send('change', 'first');
-  await client.sendTask('change', { args: ['delayed', 'd'], countdown: 3600 });
-  await send('change', 'before');
-  await untilWaiting(1);
-  await until('it to be parked', async () => (await redis.command('ZCARD', 'celeriac:parked:celery')) === 1);
-  const [field] = (await redis.command('ZRANGE', 'celeriac:parked:celery', 0, 0)) as [string];
-  await redis.transaction(
-    ['celeriac:parked:celery', 'unacked_index'].map((key) => ['ZADD', key, Date.now() / 1000, field]),
-  );
-  await untilWaiting(2);
-  await send('change', 'after');
-  open();
-  await untilStarts(4);
-  expect(starts).toEqual(['first', 'before', 'delayed', 'after']);
+describe('a message with an ETA gets its position when it is due', () => {
+  /** Sends messages that are due shortly, but only after a worker has taken them. Returns their ETA. */
+  async function sendDelayed(...labels: string[]): Promise<number> {
+    const eta = Date.now() + 1000;
+    for (const label of labels) await client.sendTask('change', { args: [label, 'd'], eta: new Date(eta) });
+    return eta;
+  }
+  const untilParked = (count: number): Promise<void> =>
+    until(`${count} to be parked`, async () => (await redis.command('ZCARD', 'celeriac:parked:celery')) === count);
+  const untilDue = (eta: number): Promise<void> => until('the ETA', () => Date.now() > eta + 1);
+
+  test('behind a message that left the list before, and ahead of one that left it later', async () => {
+    await start();
+    const open = close('first');
+    await send('change', 'first');
+    await client.sendTask('change', { args: ['far', 'd'], countdown: 3600 });
+    const eta = await sendDelayed('delayed');
+    await send('change', 'before');
+    await untilDue(eta);
+    await send('change', 'after');
+    await untilWaiting(3);
+    open();
+    await untilStarts(4);
+    expect(starts).toEqual(['first', 'before', 'delayed', 'after']);
+  });
+
+  test('in the order of the queue, among messages with the same ETA', async () => {
+    await Promise.all([start(), start()]);
+    const labels = Array.from({ length: 12 }, (_, i) => String(i));
+    await sendDelayed(...labels);
+    await untilStarts(labels.length);
+    expect(starts).toEqual(labels);
+  });
+
+  test('while all workers are too busy to take it', async () => {
+    await start(url, {}, { concurrency: 1, prefetchMultiplier: 1 });
+    const eta = await sendDelayed('1', '2', '3');
+    await untilParked(3);
+    const open = close('busy');
+    await send('plain', 'busy');
+    await untilStarts(1);
+    await untilDue(eta);
+    await send('change', '4');
+    open();
+    await untilStarts(5);
+    expect(starts.filter((label) => label !== 'busy')).toEqual(['1', '2', '3', '4']);
+  });
+
+  test('while its queue is paused', async () => {
+    await start(url, {}, { concurrency: 1 });
+    const eta = await sendDelayed('1', '2', '3');
+    await untilParked(3);
+    await client.control.pauseQueue('celery');
+    await untilDue(eta);
+    await send('change', '4');
+    await client.control.resumeQueue('celery');
+    await untilStarts(4);
+    expect(starts).toEqual(['1', '2', '3', '4']);
+  });
+
+  test('while the worker that has taken it has not parked it yet', async () => {
+    await start(proxy.url);
+    const parking = proxy.hold('command', calls(PARK));
+    const eta = await sendDelayed('1');
+    const late = await parking;
+    await start();
+    await untilDue(eta);
+    await send('change', '2');
+    await until('it to wait or start', async () => starts.length > 0 || (await waitingCount()) === 1);
+    late.pass();
+    await untilStarts(2);
+    expect(starts).toEqual(['1', '2']);
+  });
+
+  test('while no worker runs', async () => {
+    const first = await start();
+    const eta = await sendDelayed('1', '2', '3', '4', '5');
+    await untilParked(5);
+    await first.stop();
+    await untilDue(eta);
+    await send('change', '6');
+    await start(url, {}, { concurrency: 1, prefetchMultiplier: 1 });
+    await untilStarts(6);
+    expect(starts).toEqual(['1', '2', '3', '4', '5', '6']);
+  });
 });
 
 test('a message that is malformed, revoked or without a key holds up no other, and its dead letter is unchanged', async () => {

@@ -1,10 +1,12 @@
 /** How the scripts give positions, and keep a wait list in their order. No worker runs. */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
+import { repeatable } from '../../../src/broker/base/once.ts';
 import { Sources } from '../../../src/broker/base/sources.ts';
 import { Numbering } from '../../../src/broker/fetching/numbering.ts';
 import { TAKE } from '../../../src/broker/fetching/scripts.ts';
 import { splitPosition } from '../../../src/broker/holding/position.ts';
+import { PARK } from '../../../src/broker/holding/scripts.ts';
 import { readWaitLists } from '../../../src/broker/holding/wait-list-reader.ts';
 import { declareLimits } from '../../../src/limits/limit-config.ts';
 import { ADMIT } from '../../../src/limits/scripts.ts';
@@ -60,11 +62,12 @@ test('only messages that may need a position get one, and only those that may be
     messageOf('ordered', { task: 'ordered' }),
     messageOf('second key', { stamps: { task: 'plain' }, task: 'ordered' }),
     messageOf('protocol 1', {}),
-    messageOf('not due', { task: 'ordered', eta: new Date(Date.now() + 60_000).toISOString() }),
+    messageOf('unique, not due', { task: 'unique', eta: new Date(Date.now() + 60_000).toISOString() }),
+    messageOf('never due', { task: 'ordered', eta: '9999-12-31T00:00:00+00:00' }),
   ];
   const taken = await take(...sent);
   expect(taken.map(({ message }) => String(message))).toEqual(sent);
-  expect(taken.map(({ position }) => position !== null)).toEqual([false, true, true, true, true, false]);
+  expect(taken.map(({ position }) => position !== null)).toEqual([false, true, true, true, true, false, false]);
   expect(await unsorted()).toEqual(['w ordered', 'w second key', 'w protocol 1']);
 });
 
@@ -84,6 +87,47 @@ test('a message stays unsorted while it is held or back in its list, and no long
   await redis.command('RPUSH', 'celery', String(returned?.stored), ...Array.from({ length: 50 }, () => '{}'));
   await numbering.maintain();
   expect(await unsorted()).toEqual(['w held', 'w returned']);
+});
+
+test('the position of a message with a future ETA is that time, and equal ETAs keep the order of the queue', async () => {
+  const etaMs = Date.now() + 60_000;
+  const delayed = (tag: string, ms: number): string =>
+    messageOf(tag, { task: 'ordered', eta: new Date(ms).toISOString() });
+  const same = Array.from({ length: 3500 }, (_, i) => delayed(`same ${i}`, etaMs));
+  const sent = [
+    delayed('later', etaMs + 1000),
+    ...same.slice(0, 9),
+    delayed('earlier', etaMs - 1000),
+    ...same.slice(9),
+  ];
+  const positions = new Map((await take(...sent)).map(({ field, position }) => [field, position]));
+  expect([positions.get('earlier'), positions.get('later')]).toEqual([(etaMs - 1000) * 1000, (etaMs + 1000) * 1000]);
+  expect(same.map((_, i) => positions.get(`same ${i}`))).toEqual(same.map((_, i) => etaMs * 1000 + i));
+});
+
+test('a message whose ETA is moved to the present gets a new position, and leaves no record behind', async () => {
+  const eta = new Date(Date.now() + 60_000).toISOString();
+  const [first] = await take(messageOf('1', { task: 'ordered', eta }));
+  await giveUp('1');
+  const [again] = await take(String(first?.stored).replace(eta, new Date(0).toISOString()));
+  expect(again?.position).toBeLessThan((Date.now() + 1000) * 1000);
+  expect(await redis.command('ZRANGE', keys.unsorted('celery'), 0, -1, 'WITHSCORES')).toEqual([
+    'w 1',
+    String(again?.position),
+  ]);
+});
+
+test('a parked message stays unsorted only if it is due by its position', async () => {
+  const etaMs = Date.now() + 60_000;
+  const eta = new Date(etaMs).toISOString();
+  await take(...['parked', 'postponed', 'revoked'].map((tag) => messageOf(tag, { task: 'ordered', eta })));
+  await PARK.run(redis, repeatable(keys), keys, 'w', [
+    { field: 'parked', queue: 'celery', etaSeconds: etaMs / 1000 },
+    { field: 'postponed', queue: 'celery', etaSeconds: etaMs / 1000 + 1 },
+  ]);
+  await giveUp('revoked');
+  await numbering.maintain();
+  expect(await unsorted()).toEqual(['w parked']);
 });
 
 test('an idle worker only peeks at a queue, unless a Python worker consumes it', async () => {

@@ -1,12 +1,19 @@
 -- Gives positions to the messages that a script takes, and records those of `keepOrder` tasks as unsorted (see
 -- fetching/numbering.ts).
 
+--- @include "redis/lua/batches.lua"
 --- @include "redis/lua/clock.lua"
---- @include "broker/lua/positions.lua"
---- @include "broker/fetching/lua/hints.lua"
+--- @include "broker/lua/unsorted.lua"
+--- @include "broker/fetching/lua/treatment.lua"
 
 -- The counter only matters if the clock stands still or is set back.
 local COUNTER_SECONDS = 86400
+-- Lua and Redis store larger numbers inexactly. This is a time in the year 2255.
+local MAX_POSITION = 9e15
+-- Messages whose ETAs are closer than this many microseconds keep the order of their queue.
+local SAME_ETA_MICROS = 1000
+-- How far a position can be behind its ETA. It takes a million messages with the same ETA to reach that.
+local MAX_SHIFT_SECONDS = 1
 
 -- Returns the state of one script call, or nil if the worker numbers nothing. `json` is a NumberingRequest
 -- (fetching/scripts.ts), or ''.
@@ -14,38 +21,55 @@ local function begin_numbering(json)
   return json ~= '' and cjson.decode(json) or nil
 end
 
--- Returns 'ordered', 'numbered' or nil. Errs on the safe side: every key named "task" counts, and a message that has
--- none (protocol 1) may belong to any task.
-local function treatment_of(numbering, queue, message)
-  if string.sub(message, 1, 1) ~= '{' then return nil end
-  if queue.isOrdered then return 'ordered' end
-  local name, at = string_after(message, '"task":')
-  if not at then return numbering.unnamed end
-  local treatment
-  while at and treatment ~= 'ordered' do
-    treatment = name and numbering.tasks[name] or treatment
-    name, at = string_after(message, '"task":', at)
-  end
-  return treatment
+local function last_position(numbering)
+  return numbering.last or tonumber(redis.call('GET', numbering.counterKey) or '') or 0
 end
 
--- Returns the message with a position. A message that already has one keeps it.
-local function numbered(numbering, message)
-  if position_of(message) then return message end
-  local last = numbering.last or tonumber(redis.call('GET', numbering.counterKey) or '') or 0
-  numbering.last = math.max(last + 1, now_seconds * 1000000 + now_micros)
-  return with_position(message, numbering.last)
+-- Returns the position for a message that is due now.
+local function next_position(numbering)
+  numbering.last = math.max(last_position(numbering) + 1, now_seconds * 1000000 + now_micros)
+  return numbering.last
 end
 
--- Records that no worker has read the message's key yet. Replaces the record of an earlier delivery.
-local function add_unsorted(numbering, queue, field, message)
-  local position = position_text(position_of(message))
-  if not numbering.last or position_of(message) ~= numbering.last then
-    redis.call('ZREMRANGEBYSCORE', queue.unsortedKey, position, position)
+-- Returns the position for an ordered message with a future ETA: that time, or just behind the messages that already
+-- have it. These are all in `unsorted:<queue>`.
+local function position_at(queue, eta)
+  local position, width = eta, SAME_ETA_MICROS
+  repeat
+    local edge = position + width - 1
+    local last = redis.call(
+      'ZREVRANGEBYSCORE', queue.unsortedKey, position_text(edge), position_text(position), 'WITHSCORES', 'LIMIT', 0, 1
+    )[2]
+    position, width = last and last + 1 or position, width * 2
+  until position <= edge
+  return position
+end
+
+-- Records that no worker has read the message's key yet. The records are written together at the end, except those that
+-- `position_at` must see.
+local function add_unsorted(numbering, queue, field, position, is_due)
+  local score, member = position_text(position), unsorted_member(numbering.instance, field)
+  if not is_due then return redis.call('ZADD', queue.unsortedKey, score, member) end
+  local records = queue.records or {}
+  queue.records, records[#records + 1], records[#records + 2] = records, score, member
+end
+
+-- Returns a message with the position that it needs, and that position or nil. `eta` is its ETA, if that is in the
+-- future. Deletes the record of an earlier delivery.
+local function numbered(numbering, queue, treatment, message, eta)
+  local position = position_of(message)
+  if position then
+    delete_unsorted(numbering.prefix, queue.unsortedKey, position)
+    -- If the message is due well before its position, its ETA was edited so that it starts now.
+    local is_reached = position <= (now_seconds + MAX_SHIFT_SECONDS) * 1000000 + now_micros
+    if eta or is_reached or position <= last_position(numbering) then return message, position end
   end
-  redis.call('ZADD', queue.unsortedKey, position, unsorted_member(numbering.instance, field))
+  if eta and (treatment ~= 'ordered' or eta > MAX_POSITION) then return message, nil end
+  position = eta and position_at(queue, eta) or next_position(numbering)
+  return with_position(message, position), position
 end
 
 local function end_numbering(numbering)
+  for _, queue in pairs(numbering.queues) do call_in_batches('ZADD', queue.unsortedKey, queue.records or {}) end
   if numbering.last then redis.call('SET', numbering.counterKey, position_text(numbering.last), 'EX', COUNTER_SECONDS) end
 end

@@ -26,12 +26,11 @@ local function number_entry(field, entry, queue)
   local rest = string.sub(entry, 2)
   local treatment = queue and treatment_of(numbering, queue, rest)
   if not treatment then return entry end
-  if not position_of(rest) then
-    rest = numbered(numbering, rest)
-    redis.call('HSET', unacked_key, field, '[' .. rest)
-  end
-  if treatment == 'ordered' then add_unsorted(numbering, queue, field, rest) end
-  return '[' .. rest
+  local message, position = numbered(numbering, queue, treatment, rest)
+  if treatment == 'ordered' then add_unsorted(numbering, queue, field, position, true) end
+  if message == rest then return entry end
+  redis.call('HSET', unacked_key, field, '[' .. message)
+  return '[' .. message
 end
 
 local taken, soonest = {}, math.huge

@@ -12,8 +12,8 @@
 
 --- @include "broker/lua/hold.lua"
 --- @include "broker/lua/membership.lua"
+--- @include "broker/fetching/lua/future-eta.lua"
 --- @include "broker/fetching/lua/hints.lua"
---- @include "broker/fetching/lua/is-later.lua"
 --- @include "broker/fetching/lua/numbering.lua"
 --- @include "broker/fetching/lua/skip-tasks.lua"
 
@@ -39,19 +39,20 @@ local hold, write_scores = begin_holds(unacked_key, index_key, held_key, true)
 
 local taken, wrong_type, bytes, with_slot, without_slot = {}, {}, 0, 0, 0
 
-local function needs_no_slot(message)
-  return (without_slot < MAX_PARKED and is_later(string_after(message, '"eta":')))
+local function needs_no_slot(message, eta)
+  return (without_slot < MAX_PARKED and eta)
     or (without_slot < MAX_LIMITED and next(limited) and limited[string_after(message, '"task":') or ''])
 end
 
--- Like `hold`, but first gives the message a position if it needs one. A message with a future ETA gets its position
--- when it is due (take-due.lua). Returns the field, and the message as it was stored.
-local function hold_numbered(message, queue_json)
+-- Like `hold`, but first gives the message a position if it needs one. Returns the field, and the message as it was
+-- stored.
+local function hold_numbered(message, queue_json, eta)
   local queue = numbering.queues[queue_json]
   local treatment = queue and treatment_of(numbering, queue, message)
-  if treatment and not is_later(string_after(message, '"eta":')) then message = numbered(numbering, message) end
+  local position
+  if treatment then message, position = numbered(numbering, queue, treatment, message, eta) end
   local field = hold(message, tag_hint(message), queue_json)
-  if treatment == 'ordered' and position_of(message) then add_unsorted(numbering, queue, field, message) end
+  if treatment == 'ordered' and position then add_unsorted(numbering, queue, field, position, not eta) end
   return field, message
 end
 
@@ -63,10 +64,11 @@ local function take_from(list, count)
   for _, message in ipairs(messages) do
     bytes = bytes + #message
     local fits = #message <= request.maxMessageBytes or #without_position(message) <= request.maxMessageBytes
-    if fits and needs_no_slot(message) then without_slot = without_slot + 1 else with_slot = with_slot + 1 end
+    local eta = fits and future_eta(message)
+    if fits and needs_no_slot(message, eta) then without_slot = without_slot + 1 else with_slot = with_slot + 1 end
     local field
     if numbering and fits then
-      field, message = hold_numbered(message, queue_json)
+      field, message = hold_numbered(message, queue_json, eta)
     else
       field = hold(message, fits and tag_hint(message) or '', queue_json)
     end
