@@ -36,19 +36,17 @@ function maskOne(url: string): string {
   const main = queryAt < 0 ? url : url.slice(0, queryAt);
   // Use the last `@` as the end of the userinfo, because a password may contain an unencoded `/` or `@`.
   const at = main.lastIndexOf('@');
-  if (at < start) {
-    // There is no `@` before the first `?`. Either the URL has no credentials, or its password contains an unencoded
-    // `?`. If there is an `@` further on, assume the latter and mask everything before it.
-    const late = url.lastIndexOf('@');
-    return late > start ? `${url.slice(0, start)}${MASK}${url.slice(late)}` : main + query;
-  }
+  // A password may also contain an unencoded `?`, which puts its `@` into what looks like the query. If that may be so,
+  // mask everything before the last `@`.
+  const mayBeSplit = at < start ? query.includes('@') : /^[^=&]*@/u.test(query);
+  if (mayBeSplit) return `${url.slice(0, start)}${MASK}${query.slice(query.lastIndexOf('@'))}`;
   const colon = main.indexOf(':', start);
   if (colon < 0 || colon > at) return main + query;
   return `${main.slice(0, colon + 1)}${MASK}${main.slice(at)}${query}`;
 }
 
 function maskQuery(query: string): string {
-  return query.replace(/([?&](?:[^=&]*(?:password|secret|token)[^=&]*)=)[^&]*/gi, `$1${MASK}`);
+  return query.replace(/([?&](?:[^=&]*(?:password|passwd|secret|token)[^=&]*)=)[^&]*/gi, `$1${MASK}`);
 }
 
 /** Returns true if the name of a setting or option suggests that its value is a secret. */

@@ -12,6 +12,10 @@ test.each([
   ['redis://h:6379/1', 'redis://h:6379/1'],
   ['redis://h?password=x&db=1', 'redis://h?password=**&db=1'],
   ['sentinel://:a@h;sentinel://:b@i/1', 'sentinel://:**@h;sentinel://:**@i/1'],
+  ['redis://u:p@a?w@h/1', 'redis://**@h/1'],
+  ['postgres://h/db?password=p@ss', 'postgres://h/db?password=**'],
+  ['postgres://h/db?user=ann@h&password=x', 'postgres://**@h&password=**'],
+  ['mysql://u@h/db?passwd=x', 'mysql://u@h/db?passwd=**'],
   ['no url: at all@', 'no url: at all@'],
 ])('%s becomes %s', (url, masked) => expect(maskUrl(url)).toBe(masked));
 
