@@ -72,7 +72,9 @@ export function followersOf(
     if (type === 'group' || type === 'chord') {
       const first = found.length;
       const members = listOf(kwargs[type === 'group' ? 'tasks' : 'header']);
-      const after = members.flatMap((member) => add(member, from, depth + 1).after);
+      // Each member without an id returns `from`, which must count once, or every further group would multiply it.
+      const ends = new Set(members.map((member) => add(member, from, depth + 1).after));
+      const after = [...new Set([...ends].flat())];
       const bodyOf = found.slice(first).find(({ id }) => id === after[0])?.groupId ?? null;
       return type === 'group' ? { after, bodyOf: null } : add(kwargs['body'], { after, bodyOf }, depth + 1);
     }

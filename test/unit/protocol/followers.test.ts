@@ -44,3 +44,9 @@ test('signatures of any shape are read or skipped', () => {
     { seed: 39 },
   );
 });
+
+test('groups of tasks without ids do not multiply the tasks before them', () => {
+  const group = { subtask_type: 'group', kwargs: { tasks: [{ task: 'a' }, { task: 'b' }] } };
+  const chain = [{ task: 'last', options: { task_id: 'last' } }, ...Array<object>(12).fill(group)];
+  expect(followersOf('first', null, { chain }, 100).map(({ after }) => after.length)).toEqual([1]);
+});
