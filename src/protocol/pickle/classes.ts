@@ -41,6 +41,9 @@ const firstArgument: Converter = (parts) => parts.arg(0) ?? {};
 const byteString: Converter = (parts) => bytes(parts.arg(0) ?? Buffer.alloc(0));
 
 export const CLASSES: ReadonlyMap<string, Converter> = new Map<string, Converter>([
+  // A subclass can pickle itself as its base, as the `data` of Django REST framework's serializers does.
+  ['builtins.dict', (parts) => mapping(parts.arg(0))],
+  ['builtins.list', (parts) => list(parts.arg(0))],
   ['builtins.set', set],
   ['builtins.frozenset', set],
   ['builtins.bytes', byteString],
@@ -150,6 +153,8 @@ const fixedZone = (offset: unknown): TimeZone =>
   offset instanceof Duration ? new TimeZone(offset.totalSeconds) : invalidArguments();
 const text = (value: unknown): string => (typeof value === 'string' ? value : invalidArguments());
 const list = (value: unknown): unknown[] => (Array.isArray(value) ? (value as unknown[]) : invalidArguments());
+const mapping = (value: unknown): unknown =>
+  isPlainObject(value) || value instanceof Map ? value : invalidArguments();
 const integer = (value: unknown): number => (Number.isSafeInteger(value) ? (value as number) : invalidArguments());
 const wideInteger = (value: unknown): number | bigint => (typeof value === 'bigint' ? value : integer(value));
 const field = (state: unknown, name: string): unknown => (isPlainObject(state) ? state[name] : invalidArguments());

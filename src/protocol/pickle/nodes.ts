@@ -85,3 +85,8 @@ export function attributeOf({ callee, args: [owner, name] }: Call): string | nul
   const isGetattr = callee instanceof Name && callee.path === 'builtins.getattr';
   return isGetattr && owner instanceof Name && typeof name === 'string' ? `${owner.path}.${name.slice(0, 200)}` : null;
 }
+
+/** Tells a class from a function by Python's naming convention, which is all that a pickle shows. */
+export function isClassName(name: string): boolean {
+  return /^_?\p{Lu}/u.test(name.slice(name.lastIndexOf('.') + 1));
+}

@@ -15,6 +15,9 @@ import { Scanner } from './scanner.ts';
 /** If more keys are added by assignment, V8 turns an object into a hash table, which is several times as large. */
 const MAX_ASSIGNED_KEYS = 16;
 
+/** Real names are far shorter. A name is examined again for each object of its class. */
+const MAX_NAME_LENGTH = 1000;
+
 export interface Graph {
   readonly root: Node;
   /** The nodes that the pickle refers to more than once. */
@@ -118,12 +121,12 @@ class Parser {
         return new SetNode(this.#popToMark());
       case Op.GLOBAL: {
         const [module = '', name = ''] = decodeUtf8(scanner.bytes()).split('\n');
-        return new Name(module, name);
+        return this.#name(module, name);
       }
       case Op.STACK_GLOBAL: {
         const [module, name] = this.#popMany(2);
         if (typeof module !== 'string' || typeof name !== 'string') this.#fail('the name of a class is not text');
-        return new Name(module, name);
+        return this.#name(module, name);
       }
       case Op.REDUCE:
       case Op.NEWOBJ:
@@ -182,6 +185,11 @@ class Parser {
       }
       default:
     }
+  }
+
+  #name(module: string, name: string): Name {
+    if (module.length + name.length > MAX_NAME_LENGTH) this.#fail('the name of a class is too long');
+    return new Name(module, name);
   }
 
   #addItems(items: Node[]): void {

@@ -3,7 +3,7 @@
  * Django's cache pickle results even if all settings say JSON, so tasks return such values without knowing it. The
  * application's classes cannot be listed, and are recognized by the form of their pickle. Nothing is looked up.
  */
-import { Name, type Call, type Node } from './nodes.ts';
+import { isClassName, Name, type Call, type Node } from './nodes.ts';
 import { Op } from './opcodes.ts';
 
 const SAFE_STRINGS: ReadonlySet<string> = new Set([
@@ -38,7 +38,7 @@ export function plainFormOf({ opcode, callee, args, state, items, entries }: Cal
   const [value] = args;
   if (opcode === Op.NEWOBJ) {
     // A named tuple with one field cannot be told from a subclass of `str`, `int` or `tuple`.
-    if (args.length > 1) return args;
+    if (args.length > 1) return callee.module === 'builtins' ? undefined : args;
     return SAFE_STRINGS.has(callee.path) && typeof value === 'string' ? value : undefined;
   }
   const isScalar = typeof value === 'string' || typeof value === 'number' || typeof value === 'bigint';
@@ -50,6 +50,5 @@ function mayBeEnum({ module, name, path }: Name): boolean {
   if (LIBRARY_ENUMS.has(path)) return true;
   const [topLevel = ''] = module.split('.', 1);
   const isLibrary = LIBRARIES.has(topLevel) || /^_[^_]/u.test(topLevel);
-  const ownName = name.slice(name.lastIndexOf('.') + 1);
-  return !isLibrary && /^_?\p{Lu}/u.test(ownName) && !/(?:Error|Exception)$/u.test(ownName);
+  return !isLibrary && isClassName(name) && !/(?:Error|Exception)$/u.test(name);
 }

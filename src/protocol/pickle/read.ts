@@ -10,6 +10,7 @@ import { MAX_DEPTH } from '../values/encodable.ts';
 import { setOwn } from '../values/own-property.ts';
 import { Budget, Size } from './budget.ts';
 import { CLASSES, type Parts } from './classes.ts';
+import { exceptionParts } from './exceptions.ts';
 import {
   attributeOf,
   Call,
@@ -28,12 +29,6 @@ import { plainFormOf } from './plain-forms.ts';
 /** Task states whose result is an exception, and those of a finished task. */
 const EXCEPTION_STATES: ReadonlySet<string> = new Set(['FAILURE', 'RETRY', 'REVOKED']);
 const READY_STATES: ReadonlySet<string> = new Set(['SUCCESS', 'FAILURE', 'REVOKED']);
-
-/**
- * Wrapper that Celery stores instead of an exception that cannot be pickled. Its arguments are the exception's module,
- * class name, arguments and text.
- */
-const UNPICKLEABLE = 'celery.utils.serialization.UnpickleableExceptionWrapper';
 
 /** Options for decoding a pickle. */
 export interface LoadPickleOptions {
@@ -195,11 +190,10 @@ class Reader {
     };
   }
 
-  #exception({ callee, args }: Call, depth: number): unknown {
-    const [module, name, given] =
-      pathOf(callee) === UNPICKLEABLE ? args : callee instanceof Name ? [callee.module, callee.name, args] : [];
+  #exception(call: Call, depth: number): unknown {
+    const [module, name, given] = exceptionParts(call);
     if (typeof module !== 'string' || typeof name !== 'string' || !Array.isArray(given))
-      return this.#unknown(pathOf(callee));
+      return this.#unknown(pathOf(call.callee));
     this.#isInException = true;
     const message = this.#items(given, depth, true);
     this.#isInException = false;

@@ -25,6 +25,7 @@ test.each([
   ['an exception', reduce('shop.StockError', text('a'))],
   ['a path', reduce('pathlib.PosixPath', text('a'))],
   ['an address, which is pickled as a number', reduce('ipaddress.IPv4Address', 'K\x01')],
+  ['a complex number that is created by __new__', newObject('builtins.complex', 'K\x01K\x02')],
   ['a named tuple with one field', newObject('shop.Id', 'K\x01')],
   ['an object with attributes', `${newObject('shop.Point', 'K\x01K\x02')}}${text('z')}K\x03sb`],
   ['a call with two arguments', reduce('shop.Money', `K\x01${text('EUR')}`)],
@@ -36,6 +37,28 @@ test.each([
 test('the error for an enum that was pickled by its name says so', () => {
   const byName = pickle(reduce('builtins.getattr', name('shop.Status') + text('PAID')));
   expect(() => loadStoredPickle(byName, 'SUCCESS')).toThrow(/only the name "shop.Status.PAID".*return its value/u);
+});
+
+test("the data of Django REST framework's serializers is a dict or a list", () => {
+  const rows = reduce('builtins.list', `]${reduce('builtins.dict', `}${text('id')}K\x01s`)}a`);
+  expect(loadStoredPickle(pickle(rows), 'SUCCESS')).toEqual([{ id: 1 }]);
+  expect(() => loadPickle(pickle(reduce('builtins.dict', 'K\x01')))).toThrow(/other arguments/u);
+});
+
+const attribute = (owner: string, member: string): string => reduce('builtins.getattr', name(owner) + text(member));
+
+test.each([
+  ['a class method, as in pydantic', `${attribute('shop.Invalid', 'from_data')}(${text('a')}tR`, 'Invalid'],
+  ['a function, as in botocore', reduce('boto._rebuild', `${name('shop.Denied')}(${text('a')}t}`), 'Denied'],
+  ['a nested class in protocol 2', `${attribute('shop.Order', 'Missing')}(${text('a')}tR`, 'Order.Missing'],
+])('an exception that is rebuilt by %s has the name of its class', (_what, opcodes, type) => {
+  const exception = { exc_type: type, exc_message: ['a'], exc_module: 'shop' };
+  expect(loadStoredPickle(pickle(opcodes), 'FAILURE')).toEqual(exception);
+});
+
+test('an endless class name is refused, because each object of that class would cost its length', () => {
+  const opcodes = reduce(`shop.${'A'.repeat(2000)}`, 'K\x01');
+  expect(() => loadStoredPickle(pickle(opcodes), 'SUCCESS')).toThrow(/the name of a class is too long/u);
 });
 
 test('each reference to a shared value gets its own copy', () => {
