@@ -21,27 +21,40 @@ export function libpqEnvironment(): Parameters {
   return { ...Object.fromEntries(entries), dbname: process.env['PGDATABASE'] };
 }
 
+/** Returns the name of the system's user, which libpq takes if no user is named. A container's user may have none. */
+export function systemUser(): string | undefined {
+  try {
+    return userInfo().username;
+  } catch {
+    return undefined;
+  }
+}
+
+/** Returns the path of a file in the user's home folder, or undefined if there is no such file. */
+export function homeFile(name: string): string | undefined {
+  const path = join(process.env['HOME'] || homedir(), name);
+  return existsSync(path) ? path : undefined;
+}
+
 /** Returns the parameters of a service, or undefined if neither the user's nor the system's file defines it. */
 export function readService(service: string): Parameters | undefined {
   const { PGSERVICEFILE: own, PGSYSCONFDIR: system } = process.env;
-  const files = [
-    own || join(homedir(), '.pg_service.conf'),
-    join(system || '/etc/postgresql-common', 'pg_service.conf'),
-  ];
+  const files = [own || homeFile('.pg_service.conf'), join(system || '/etc/postgresql-common', 'pg_service.conf')];
   for (const file of files) {
     const lines = linesOf(file).map((line) => line.trim());
     const start = lines.indexOf(`[${service}]`);
     if (start === -1) continue;
     const end = lines.findIndex((line, i) => i > start && line.startsWith('['));
     const pairs = lines.slice(start + 1, end === -1 ? undefined : end).map((line) => /^(\w+)=(.*)$/su.exec(line));
-    return Object.fromEntries(pairs.flatMap((pair) => (pair === null ? [] : [[pair[1] ?? '', pair[2]]])));
+    // If a parameter is repeated, its first value counts.
+    return Object.fromEntries(pairs.toReversed().flatMap((pair) => (pair === null ? [] : [[pair[1] ?? '', pair[2]]])));
   }
   return undefined;
 }
 
 /** Returns the password in the first matching line of a password file: `host:port:database:user:password`. */
-export function passwordIn(file: string, connection: Parameters): string | undefined {
-  const { host = 'localhost', port = DEFAULT_PORT, user = userInfo().username, database = user } = connection;
+export function passwordIn(file: string | undefined, connection: Parameters): string | undefined {
+  const { host = 'localhost', port = DEFAULT_PORT, user, database = user } = connection;
   const wanted = [SOCKET_FOLDERS.includes(host) ? 'localhost' : host, port, database, user];
   const unescaped = (field: string): string => field.replace(/\\(.)/gu, '$1');
   for (const line of linesOf(file)) {
@@ -57,13 +70,9 @@ export function defaultSocketFolder(port = DEFAULT_PORT): string | undefined {
   return SOCKET_FOLDERS.find((folder) => existsSync(join(folder, `.s.PGSQL.${port}`)));
 }
 
-export function defaultRootCertificate(): string | undefined {
-  const path = join(homedir(), '.postgresql', 'root.crt');
-  return existsSync(path) ? path : undefined;
-}
-
 /** Returns the lines that are not comments. As in libpq, a file that cannot be read counts as empty. */
-function linesOf(file: string): string[] {
+function linesOf(file: string | undefined): string[] {
+  if (file === undefined) return [];
   try {
     return readFileSync(file, 'utf8')
       .split(/\r?\n/u)

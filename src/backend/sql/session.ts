@@ -80,7 +80,8 @@ export class Session {
       await this.#withTimeout(CONNECT_MS, connection.open());
     } catch (error) {
       this.#disconnect();
-      throw error;
+      // PostgreSQL reports an unknown role or time zone as an invalid value. That says nothing about the caller's rows.
+      throw errorKindOf(error) === 'refused' ? new DriverError('denied', error) : error;
     }
     return connection;
   }

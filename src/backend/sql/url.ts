@@ -2,12 +2,12 @@
  * Parses database URLs the way dj-database-url, django-environ, SQLAlchemy and libpq do.
  * Invariant: passwords never appear in `displayUrl` or in error messages.
  */
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { ConnectionOptions } from 'node:tls';
 import { ConfigError } from '../../errors.ts';
 import { maskUrl } from '../../util/values/masked-url.ts';
-import { defaultRootCertificate, defaultSocketFolder, libpqEnvironment, passwordIn, readService } from './libpq.ts';
+import { defaultSocketFolder, homeFile, libpqEnvironment, passwordIn, readService, systemUser } from './libpq.ts';
 
 export interface FileTarget {
   readonly engine: 'sqlite';
@@ -59,11 +59,13 @@ const MODES = ['disable', 'allow', 'prefer', 'require', 'verify-ca', 'verify-ful
 const IGNORED_OPTIONS = /^(?:charset|conn_\w+|atomic_requests|autocommit|timeout|connect_timeout|keepalives\w*)$/u;
 
 /**
- * Matches the scheme, location and query. SQLAlchemy URLs can add a Python driver to the scheme, as in
+ * Matches the scheme and the rest. SQLAlchemy URLs can add a Python driver to the scheme, as in
  * `postgresql+psycopg2://`.
  */
-const URL_PARTS = /^([a-z][a-z\d-]*)(?:\+\w+)?:\/\/([^?]*)(?:\?(.*))?$/isu;
+const URL_PARTS = /^([a-z][a-z\d-]*)(?:\+\w+)?:\/\/(.*)$/isu;
 const SERVER_PARTS = /^(?:([^:/]*)(?::(.*))?@)?(?:\[([^\]]*)\]|([^:/@]*))(?::(\d*))?(?:\/([^@]*))?$/su;
+const EXAMPLES = 'postgres://USER:PASSWORD@HOST/NAME, mysql://... or sqlite:////PATH';
+const ONE_SERVER = 'celeriac connects to one server; name only the primary';
 
 /**
  * Parses a database URL.
@@ -75,12 +77,13 @@ export function parseDatabaseUrl(url: string, setting: string): DatabaseTarget {
   const fail = (problem: string): never => {
     throw new ConfigError(`${setting}: ${problem}`);
   };
-  const [, scheme = '', location = '', query = ''] = URL_PARTS.exec(url.trim()) ?? [];
+  const [, scheme = '', rest = ''] = URL_PARTS.exec(url.trim()) ?? [];
   const engine = ENGINES.get(scheme.toLowerCase());
   if (engine === undefined) {
     const given = scheme === '' ? 'this is not a URL' : `celeriac cannot keep results in "${scheme}"`;
-    return fail(`${given}; write postgres://USER:PASSWORD@HOST/NAME, mysql://... or sqlite:////PATH`);
+    return fail(`${given}; write ${EXAMPLES}`);
   }
+  const [location, query] = engine === 'sqlite' ? splitAtQuery(rest, 0) : splitServerUrl(rest);
   const options = new Options(query);
   if (engine === 'sqlite') {
     // SQLite URLs have three slashes before a relative path and four before an absolute one.
@@ -88,7 +91,9 @@ export function parseDatabaseUrl(url: string, setting: string): DatabaseTarget {
     if (path === '' || path === ':memory:') fail('SQLite needs a file: sqlite:///RELATIVE or sqlite:////ABSOLUTE');
     return { engine, displayUrl, path: resolve(path), warnings: options.warnUnused(fail) };
   }
-  const parts = SERVER_PARTS.exec(location) ?? fail('the URL cannot be read; write ? in a password as %3F');
+  const parts =
+    SERVER_PARTS.exec(location) ??
+    fail(/,[^@]*$/u.test(location) ? ONE_SERVER : `the URL cannot be read; write ${EXAMPLES}`);
   const [user, password, address, name, port, path] = parts.slice(1).map((part) => decoded(part) || undefined);
   // django-environ reads `postgres://USER@//SOCKET/NAME`. A `/` in the database's own name is written as %2F.
   const [, socket, database = path] = parts[6]?.startsWith('/') ? (/^(.*)\/(.*)$/su.exec(path ?? '') ?? []) : [];
@@ -97,15 +102,16 @@ export function parseDatabaseUrl(url: string, setting: string): DatabaseTarget {
   const hostName = options.take('unix_socket', 'host');
   const hostAddress = options.take('hostaddr');
   const portText = options.take('port');
-  if (`${hostName}${hostAddress}${portText}`.includes(',') && hostName?.startsWith('/') !== true)
-    fail('celeriac connects to one server; name only the primary');
+  if (`${hostName}${hostAddress}${portText}`.includes(',') && hostName?.startsWith('/') !== true) fail(ONE_SERVER);
   if (portText !== undefined && !(/^\d+$/u.test(portText) && Number(portText) <= 65_535)) {
     fail('the port must be a number up to 65535');
   }
   const host = hostAddress ?? hostName ?? (engine === 'postgresql' ? defaultSocketFolder(portText) : undefined);
-  const { tls, isTlsOptional } = tlsOf(engine, options, host?.startsWith('/') === true, fail);
-  const login = { user: options.take('user'), database: options.take('database', 'dbname') };
-  const passfile = options.take('passfile');
+  const isSocket = host?.startsWith('/') === true;
+  const { tls, isTlsOptional } = tlsOf(engine, options, isSocket, fail);
+  const login = { user: options.take('user'), database: options.take('database', 'db', 'dbname') };
+  // The driver reads ~/.pgpass itself, for each connection, but does not take a socket for `localhost`.
+  const passfile = options.take('passfile') ?? (engine === 'postgresql' && isSocket ? homeFile('.pgpass') : undefined);
   return {
     engine,
     displayUrl,
@@ -113,16 +119,27 @@ export function parseDatabaseUrl(url: string, setting: string): DatabaseTarget {
     port: portText === undefined ? undefined : Number(portText),
     ...login,
     password:
-      options.take('password') ??
-      (passfile === undefined
-        ? undefined
-        : passwordIn(passfile, { ...login, host: hostName ?? hostAddress, port: portText })),
+      options.take('passwd', 'password') ??
+      passwordIn(passfile, { ...login, host: hostName ?? hostAddress, port: portText }),
     // With `hostaddr`, libpq uses `host` only to check the certificate.
     tls: tls === null || hostAddress === undefined || hostName === undefined ? tls : { ...tls, servername: hostName },
     isTlsOptional,
     serverOptions: serverOptionsOf(engine, options),
     warnings: options.warnUnused(fail),
   };
+}
+
+/** Splits the part after the scheme into location and query. As in SQLAlchemy, a password may contain a plain `?`. */
+function splitServerUrl(text: string): [location: string, query: string] {
+  const [location, query] = splitAtQuery(text, 0);
+  // An `@` is valid in the value of an option, but not in its name.
+  const isInPassword = query.includes('@') && (!SERVER_PARTS.test(location) || /^[^=]*@/u.test(query));
+  return isInPassword ? splitAtQuery(text, text.indexOf('@', location.length)) : [location, query];
+}
+
+function splitAtQuery(text: string, from: number): [location: string, query: string] {
+  const at = text.indexOf('?', from);
+  return at === -1 ? [text, ''] : [text.slice(0, at), text.slice(at + 1)];
 }
 
 /** Returns PostgreSQL's `options`, with the session settings that Python's drivers make in other ways. */
@@ -150,6 +167,7 @@ function addLibpqDefaults(options: Options, fail: (problem: string) => never): v
     );
   }
   options.addDefaults(libpqEnvironment());
+  options.addDefaults({ user: systemUser() });
 }
 
 /**
@@ -175,20 +193,24 @@ function tlsOf(
   const given = (options.take('sslmode', 'ssl_mode') ?? defaultMode).toLowerCase();
   const mode = MYSQL_MODES.get(given) ?? given;
   if (!MODES.includes(mode)) fail(`unknown sslmode "${given}"; write one of ${MODES.join(', ')}`);
-  const cert = read(options.take('sslcert', 'ssl_cert'));
-  const key = read(options.take('sslkey', 'ssl_key'));
+  const defaultFile = (name: string): string | undefined =>
+    engine === 'postgresql' ? homeFile(`.postgresql/${name}`) : undefined;
+  const certFile = options.take('sslcert', 'ssl_cert') ?? defaultFile('postgresql.crt');
+  const keyFile = options.take('sslkey', 'ssl_key') ?? defaultFile('postgresql.key');
   if (mode === 'disable' || isSocket) return { tls: null, isTlsOptional: true };
-  const ca = isSystem
-    ? undefined
-    : read(authority ?? (engine === 'postgresql' && mode.startsWith('verify') ? defaultRootCertificate() : undefined));
+  // libpq does without a client certificate whose file is missing. Containers rely on that to hide the default one.
+  const hasCert = certFile !== undefined && (engine === 'mysql' || existsSync(certFile));
+  const [cert, key] = hasCert ? [read(certFile), read(keyFile)] : [];
+  const isTlsOptional = mode === 'allow' || mode === 'prefer';
+  const ca = isSystem ? undefined : read(authority ?? (isTlsOptional ? undefined : defaultFile('root.crt')));
   const tls: ConnectionOptions = {
     ...(ca === undefined ? {} : { ca }),
     ...(cert === undefined ? {} : { cert }),
     ...(key === undefined ? {} : { key }),
-    rejectUnauthorized: mode.startsWith('verify') || authority !== undefined,
+    rejectUnauthorized: mode.startsWith('verify') || isSystem || ca !== undefined,
     ...(mode === 'verify-full' ? {} : { checkServerIdentity: () => undefined }),
   };
-  return { tls, isTlsOptional: mode === 'allow' || mode === 'prefer' };
+  return { tls, isTlsOptional };
 }
 
 /** The query parameters of a database URL. Names are lowercased, and `-` is replaced with `_`. */
@@ -197,8 +219,13 @@ class Options {
 
   constructor(query: string) {
     for (const [name, value] of new URLSearchParams(query)) {
-      this.#values.set(name.toLowerCase().replaceAll('-', '_'), value);
+      // SQLAlchemy lists several servers by repeating `host`, where libpq uses commas.
+      const earlier = name === 'host' ? this.#values.get(name) : undefined;
+      this.#values.set(name.toLowerCase().replaceAll('-', '_'), earlier ? `${earlier},${value}` : value);
     }
+    // SQLAlchemy also reads `host=NAME:PORT`.
+    const [, host, port] = /^([\w.-]+):(\d+)$/u.exec(this.#values.get('host') ?? '') ?? [];
+    if (host !== undefined && port !== undefined) this.#values.set('host', host).set('port', port);
   }
 
   /** Sets the options that have no value yet. */

@@ -50,6 +50,13 @@ describe.each(['postgresql', 'mariadb', 'sqlite'] as const)('%s', (engine) => {
   });
   afterAll(() => server?.stop());
 
+  if (engine === 'postgresql') {
+    test('a login that fails for a bad value is no reason to give up a result', async () => {
+      const sql = connect(`${await server?.create('roles')}?assume_role=missing`);
+      await expect(sql('SELECT 1')).rejects.toMatchObject({ kind: 'denied', message: 'role "missing" does not exist' });
+    });
+  }
+
   describe.each<Kind>(['django-db', 'db+'])('%s', (kind) => {
     const isDjango = kind === 'django-db';
     const [tasks, groups] = isDjango

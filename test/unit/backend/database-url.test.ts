@@ -1,6 +1,6 @@
 import { afterEach, expect, test } from '@jest/globals';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir, userInfo } from 'node:os';
 import { join, resolve } from 'node:path';
 import { chooseBackend } from '../../../src/backend/choice.ts';
 import { loadPackage } from '../../../src/backend/sql/driver.ts';
@@ -16,7 +16,13 @@ test.each<[string, object]>([
     { engine: 'postgresql', user: 'u', password: 'p@ss', host: 'db', port: 5433, database: 'app' },
   ],
   ['postgresql+psycopg2://u:a@b/c#100%@db/app', { password: 'a@b/c#100%', host: 'db', database: 'app' }],
-  ['postgis://[::1]:5432/app', { host: '::1', user: undefined }],
+  ['postgis://[::1]:5432/app', { host: '::1', user: userInfo().username }],
+  ['postgresql://u:a?b@db/app?sslmode=disable', { password: 'a?b', host: 'db', tls: null, warnings: [] }],
+  ['postgresql://u:12?b@db/app', { user: 'u', password: '12?b', host: 'db', warnings: [] }],
+  ['postgresql://db:5433/app?user=ann@db', { user: 'ann@db', host: 'db', port: 5433 }],
+  ['postgresql://u@/app?host=db:5433', { host: 'db', port: 5433 }],
+  ['postgresql://u@db/app?sslcert=/no/client.crt&sslkey=/no/client.key', { tls: { rejectUnauthorized: false } }],
+  ['mysql://u@db/?passwd=a&db=app', { password: 'a', database: 'app', warnings: [] }],
   ['postgres://%2Fvar%2Frun%2Fpostgresql/app', { host: '/var/run/postgresql', tls: null }],
   ['postgresql:///app?host=/cloudsql/a:b:c&user=u', { host: '/cloudsql/a:b:c', user: 'u', database: 'app' }],
   ['postgres://u@//cloudsql/a:b:c/app', { host: '/cloudsql/a:b:c', user: 'u', database: 'app', tls: null }],
@@ -45,7 +51,10 @@ afterEach(() => {
 test('what a URL leaves open comes from the service, and then from the variables, as in libpq', () => {
   const folder = mkdtempSync(join(tmpdir(), 'celeriac-libpq-'));
   const [services, passwords] = [join(folder, 'services'), join(folder, 'passwords')];
-  writeFileSync(services, '[other]\nport=1\n\n[shop]\n# port=2\nhost=db\nuser=ann\ndbname=shop\n[last]\nport=3\n');
+  writeFileSync(
+    services,
+    '[other]\nport=1\n\n[shop]\n# port=2\nhost=db\nhost=second\nuser=ann\ndbname=shop\n[last]\nport=3\n',
+  );
   writeFileSync(passwords, 'db:5432:shop:bob:other port\n*:6432:shop:bob:a\\:b\n*:*:*:*:any\n');
   Object.assign(process.env, { PGSERVICEFILE: services, PGHOST: 'unused', PGPORT: '6432', PGTZ: 'Asia/Tokyo' });
   try {
@@ -64,6 +73,24 @@ test('what a URL leaves open comes from the service, and then from the variables
   }
 });
 
+test("the files in the user's home count, as in libpq", () => {
+  const home = mkdtempSync(join(tmpdir(), 'celeriac-libpq-'));
+  mkdirSync(join(home, '.postgresql'));
+  for (const file of ['root.crt', 'postgresql.crt', 'postgresql.key'])
+    writeFileSync(join(home, '.postgresql', file), file);
+  writeFileSync(join(home, '.pgpass'), 'localhost:5432:app:ann:local\n');
+  process.env['HOME'] = home;
+  try {
+    const { tls } = parse('postgres://db/app?sslmode=require') as ServerTarget;
+    expect([tls?.ca, tls?.cert, tls?.key].map(String)).toEqual(['root.crt', 'postgresql.crt', 'postgresql.key']);
+    expect(tls?.rejectUnauthorized).toBe(true);
+    expect(parse('postgres://ann@/app?host=/var/run/postgresql')).toMatchObject({ password: 'local' });
+    expect(parse('mysql://db/app?ssl-mode=required')).toMatchObject({ tls: { rejectUnauthorized: false } });
+  } finally {
+    rmSync(home, { recursive: true });
+  }
+});
+
 test.each([
   ['', true, false, false],
   ['?sslmode=require', false, false, false],
@@ -79,7 +106,10 @@ test.each([
 test.each([
   ['u:secret@db/app', /this is not a URL; write postgres/u],
   ['oracle://u:secret@db/app', /cannot keep results in "oracle"/u],
-  ['postgres://u:secret?@db/app', /write \? in a password as %3F/u],
+  ['postgres://u:secret@db:port/app', /cannot be read; write postgres/u],
+  ['postgres://u:secret@one:5432,two:5432/app', /name only the primary/u],
+  ['postgres://u:secret@/app?host=one:5432&host=two:5432', /name only the primary/u],
+  ['mysql://u:secret@db/app?ssl_cert=/no/client.crt', /a file for TLS cannot be read/u],
   ['postgres://u:secret@db:99999/app', /the port/u],
   ['postgres://u:secret@db/app?sslmode=yes', /unknown sslmode "yes"/u],
   ['mysql://u:secret@db/app?ssl_verify_cert=true', /unknown option "ssl_verify_cert"/u],
