@@ -45,7 +45,7 @@ export interface Finding {
   readonly kind:
     | 'backend' | 'base' | 'bootstep' | 'errback' | 'lock' | 'serializer' | 'signal'
     | 'router' | 'setting' | 'option' | 'workers' | 'beat' | 'eager'
-    | 'broker' | 'results' | 'table' | 'store' | 'connection' | 'variable' | 'health';
+    | 'broker' | 'redis' | 'results' | 'table' | 'store' | 'connection' | 'variable' | 'health';
   readonly subject: string;
   readonly details: readonly string[];
   /** Set if this finding keeps a worker from working, although others of its kind are only notes. */

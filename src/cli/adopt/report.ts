@@ -8,6 +8,10 @@ import type { Adoption } from './settings.ts';
 
 const ADVICE: Readonly<Record<Finding['kind'], readonly [title: string, advice: string]>> = {
   broker: ['The broker', 'Make Redis the broker. celeriac supports no other.'],
+  redis: [
+    'Connections to Redis',
+    'A worker refuses to start with these settings. Override them in tasks.ts or in its environment.',
+  ],
   results: [
     'The result backend',
     "celeriac cannot use it as it is. It keeps results in Redis, PostgreSQL, MySQL or SQLite. If moved tasks need no results, set `resultBackend: 'disabled'` in tasks.ts.",
@@ -78,7 +82,7 @@ const ADVICE: Readonly<Record<Finding['kind'], readonly [title: string, advice: 
 };
 
 /** The kinds of findings with which a celeriac worker would not start, get no calls, or lose results. */
-const BLOCKERS: ReadonlySet<Finding['kind']> = new Set(['broker', 'eager', 'results', 'table', 'store']);
+const BLOCKERS: ReadonlySet<Finding['kind']> = new Set(['broker', 'redis', 'eager', 'results', 'table', 'store']);
 
 /** Maximum number of tasks or handlers named on one line of the printed report. The file has all of them. */
 const MAX_DETAILS = 5;

@@ -1,6 +1,8 @@
 /** Checks that celeriac can use the broker and the result store that the adopted settings name. Connects to neither. */
 import { chooseBackend } from '../../backend/choice.ts';
+import { redisTargetOf } from '../../backend/redis/open-redis.ts';
 import { parseDatabaseUrl, type DatabaseTarget } from '../../backend/sql/url.ts';
+import { brokerSettings } from '../../broker/base/settings.ts';
 import { resolveConfig } from '../../config/config.ts';
 import { ConfigError } from '../../errors.ts';
 import { maskUrl } from '../../util/values/masked-url.ts';
@@ -19,26 +21,45 @@ const DRIVERS: Readonly<Record<DatabaseTarget['engine'], string>> = {
   mysql: 'mysql2',
   sqlite: 'libsql',
 };
-const REDIS_URL = /^(?:redis|sentinel|unix|socket)/u;
+const REDIS_URL = /^(?:rediss?|redis\+socket|sentinel|unix|socket):\/\//iu;
 
 /** @param settings - valid settings, including those with passwords */
 export function examineServers(settings: Options): Servers {
   const findings = brokerFindings(settings);
   try {
-    const choice = chooseBackend(resolveConfig({ explicit: settings }));
+    const config = resolveConfig({ explicit: settings });
+    if (findings.length === 0)
+      findings.push(...redisFindings(() => [brokerSettings(config, 'write'), brokerSettings(config, 'read')]));
+    const choice = chooseBackend(config);
     if (choice?.kind === 'redis' && !REDIS_URL.test(choice.url))
       findings.push({ kind: 'results', subject: maskUrl(choice.url), details: [] });
+    else if (choice?.kind === 'redis') findings.push(...redisFindings(() => redisTargetOf(choice, config)));
     if (choice?.kind !== 'django-db' && choice?.kind !== 'sqlalchemy') return { driver: undefined, findings };
     const [subject = ''] = choice.setting.split(' ');
     const { engine, warnings } = parseDatabaseUrl(choice.url, subject);
     if (warnings.length > 0) findings.push({ kind: 'connection', subject, details: warnings });
     return { driver: DRIVERS[engine], findings };
   } catch (error) {
-    if (!(error instanceof ConfigError)) throw error;
-    const [, subject = 'result_backend', problem = error.message] =
-      /^(\w+)(?: \(the app\))?: (.*)$/su.exec(error.message) ?? [];
-    return { driver: undefined, findings: [...findings, { kind: 'results', subject, details: [problem] }] };
+    return { driver: undefined, findings: [...findings, findingOf(error, 'results', 'result_backend')] };
   }
+}
+
+/** @param read - reads the settings of a connection, as a worker does when it starts */
+function redisFindings(read: () => unknown): Finding[] {
+  try {
+    read();
+    return [];
+  } catch (error) {
+    return [findingOf(error, 'redis', 'Redis')];
+  }
+}
+
+/** Converts a ConfigError, whose message usually begins with the setting. Rethrows any other error. */
+function findingOf(error: unknown, kind: Finding['kind'], defaultSubject: string): Finding {
+  if (!(error instanceof ConfigError)) throw error;
+  const [, subject = defaultSubject, problem = error.message] =
+    /^(\w+)(?: \(the app\):?|:) (.*)$/su.exec(error.message) ?? [];
+  return { kind, subject, details: [problem] };
 }
 
 export function brokerFindings(settings: Options): Finding[] {

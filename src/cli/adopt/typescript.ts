@@ -121,11 +121,23 @@ function overriddenMethods(task: PythonTask, findings: PythonApp['findings']): s
 function exportNames(tasks: readonly PythonTask[]): Map<string, string> {
   const suffixName = (name: string, parts: number): string =>
     identifier(name.split('.').slice(-parts).join('_'), 'Task');
+  // By the number of parts, how many tasks have each suffix.
+  const counts = new Map<number, Map<string, number>>();
+  const countsFor = (parts: number): Map<string, number> => {
+    const known = counts.get(parts);
+    if (known !== undefined) return known;
+    const bySuffix = new Map<string, number>();
+    for (const { name } of tasks) {
+      const suffix = suffixName(name, parts);
+      bySuffix.set(suffix, (bySuffix.get(suffix) ?? 0) + 1);
+    }
+    counts.set(parts, bySuffix);
+    return bySuffix;
+  };
   const names = new Map<string, string>();
   const used = new Set<string>();
   for (const { name } of tasks) {
-    const isAmbiguous = (parts: number): boolean =>
-      tasks.some((other) => other.name !== name && suffixName(other.name, parts) === suffixName(name, parts));
+    const isAmbiguous = (parts: number): boolean => countsFor(parts).get(suffixName(name, parts)) !== 1;
     let parts = 1;
     while (parts < name.split('.').length && isAmbiguous(parts)) parts += 1;
     names.set(name, unusedName(suffixName(name, parts), used));

@@ -61,6 +61,35 @@ test("MySQL's options override Django's fields, which override the option file",
   });
 });
 
+test("mysqlclient's option file may have comments, escapes and indented lines, and what it includes is listed", () => {
+  const lines = [
+    '[client]',
+    'user = ann # the owner',
+    'no-auto-rehash',
+    '  host = 127.0.0.1',
+    'database = "a#b\\sc" # é',
+  ];
+  project.write('my.cnf', [...lines, '!include other.cnf', '[mysqld]', 'user = mysql'].join('\r\n'));
+  const fields = `'OPTIONS': {'read_default_file': '${project.path('my.cnf')}'}`;
+  expect(adopted(database('mysql', fields), 'django-db', "pymysql.__name__ = 'MySQLdb'")).toMatchObject({
+    celeriac_django_database_url: 'mysql://ann@127.0.0.1/a%23b%20c',
+    notes: ["DATABASES['default']['OPTIONS']['read_default_file']: !include other.cnf, no_auto_rehash"],
+  });
+});
+
+test('Redis settings with which a worker would not start are blockers', () => {
+  const more = `app.conf.broker_url = 'redis://127.0.0.1:1/0?credential_provider=shop.Tokens'
+@app.task(throws=KeyError)
+def find(): pass`;
+  expect(adopted('', 'sentinel://127.0.0.1:1/0', more)['blockers']).toEqual([
+    expect.stringMatching(/^broker_url: credential_provider names a Python class/u),
+    expect.stringMatching(/^result_backend: .*must name the master/u),
+  ]);
+  expect(adopted('', 'disabled', "app.conf.broker_url = 'rediscluster://127.0.0.1:1/0'")['blockers']).toEqual([
+    'broker_url: rediscluster://127.0.0.1:1/0',
+  ]);
+});
+
 test('db+ gets the arguments of its connections', () => {
   const engine =
     "{'pool_size': 3, 'execution_options': {}, 'connect_args': {'options': '-c timezone=CET', 'sslmode': 'require'}}";

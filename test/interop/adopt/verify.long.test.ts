@@ -1,14 +1,20 @@
 /** `celeriac adopt --verify` on projects that work and on projects that do not, with real Python and Redis. */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
-import { existsSync } from 'node:fs';
+import { existsSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { parseRedisTarget } from '../../../src/redis/address/url.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { openSubscriber } from '../../../src/redis/connection/subscriber.ts';
 import { Project, type Ended } from '../../support/adopting.ts';
 import { testPort } from '../../support/channel.ts';
+import { TestCluster } from '../../support/cluster.ts';
 import { findPython, type CeleryVersion } from '../../support/processes.ts';
-import { freePort, testRedis, type TestRedis } from '../../support/redis.ts';
+import { ask, freePort, startServer, testRedis, type TestRedis } from '../../support/redis.ts';
+import { script } from '../../support/scripts.ts';
 import { until } from '../../support/until.ts';
+
+const { startDatabase } = await script('bootstrap/databases');
+const { silentLog } = await script('bootstrap/log');
 
 let server: TestRedis;
 const cleanups: (() => unknown)[] = [];
@@ -229,6 +235,72 @@ app.conf.update(task_serializer='own', result_serializer='own', accept_content=[
     );
     expectPassed(await shop.adopt('--verify'));
     expect(await shop.contentsOfRedis()).toEqual({});
+  });
+});
+
+describe('other servers', () => {
+  test('passes with MariaDB in local time, for Django and for db+', async () => {
+    const mariadb = await startDatabase('mariadb', { port: await freePort(), log: silentLog });
+    cleanups.push(() => mariadb.stop());
+    const url = await mariadb.create('shop');
+    const { username, password, port } = new URL(url);
+    const driver = 'import pymysql\npymysql.version_info = (2, 2, 1)\npymysql.install_as_MySQLdb()';
+    const database = `'NAME': 'shop', 'USER': '${username}', 'PASSWORD': '${decodeURIComponent(password)}', 'HOST': '127.0.0.1', 'PORT': ${port}`;
+    const site = new Shop(
+      driver + django(`DATABASES={'default': {'ENGINE': 'django.db.backends.mysql', ${database}}}, USE_TZ=False`),
+    );
+    site.env['CELERIAC_DJANGO_DATABASE_URL'] = url;
+    await site.python(MIGRATE);
+    expectPassed(await site.adopt('--verify'));
+    expect(await site.python('from django_celery_results.models import *; print(TaskResult.objects.count())')).toBe(
+      '0',
+    );
+
+    const backend = `db+${url.replace('mysql', 'mysql+pymysql')}`;
+    const shop = new Shop(`app = Celery('shop', broker=URL, backend='${backend}')\napp.conf.timezone = 'Europe/Rome'`);
+    shop.env['CELERY_RESULT_BACKEND'] = backend;
+    expectPassed(await shop.adopt('--verify'));
+  });
+
+  test('passes with Sentinel, and neither prints nor writes its passwords', async () => {
+    const master = await startServer(['--requirepass', 'hunter2']);
+    const options = { master_name: 'shop', sentinel_kwargs: { password: 'hunter3' } };
+    const configuration = join(master.directory, 'sentinel.conf');
+    const monitor = `sentinel monitor shop 127.0.0.1 ${master.port} 1\nsentinel auth-pass shop hunter2`;
+    writeFileSync(configuration, `requirepass hunter3\n${monitor}\n`);
+    const sentinel = await startServer([], { first: [configuration, '--sentinel'] });
+    cleanups.push(
+      () => sentinel.stop(),
+      () => master.stop(),
+    );
+    const url = Array(2).fill(`sentinel://:hunter2@127.0.0.1:${sentinel.port}/1`).join(';');
+    const shop = new Shop(`app = Celery('shop', broker='${url}', backend='${url}')
+app.conf.broker_transport_options = app.conf.result_backend_transport_options = ${JSON.stringify(options)}`);
+    Object.assign(shop.env, {
+      CELERY_BROKER_URL: url,
+      CELERY_RESULT_BACKEND: url,
+      CELERY_BROKER_TRANSPORT_OPTIONS: JSON.stringify(options),
+      CELERY_RESULT_BACKEND_TRANSPORT_OPTIONS: JSON.stringify(options),
+    });
+    const ended = await shop.adopt('--verify');
+    expectPassed(ended);
+    expect(ended.stdout + shop.read('worker/settings.json') + shop.read('worker/adopt-report.md')).not.toContain(
+      'hunter',
+    );
+    const replies = await ask(master.port, '127.0.0.1', [['AUTH', 'hunter2'], ['SELECT', '1'], ['DBSIZE']]);
+    expect(replies.at(-1)?.trim()).toBe(':0');
+  });
+
+  test('passes with a cluster, if Python names the owner of the hash slot', async () => {
+    const cluster = await TestCluster.start(2, 0);
+    cleanups.push(() => cluster.stop());
+    const [owner, other] = [await cluster.owner('{shop}'), await cluster.otherPrimary('{shop}')];
+    const shop = new Shop(`app = Celery('shop', broker='${owner.url}', backend='${owner.url}')
+app.conf.broker_transport_options = app.conf.result_backend_transport_options = {'global_keyprefix': '{shop}:'}`);
+    await shop.adopt();
+    shop.changeSettings({ broker_url: other.url, result_backend: other.url });
+    expectPassed(await shop.adopt('--verify'));
+    expect([await owner.call('DBSIZE'), await other.call('DBSIZE')]).toEqual([0, 0]);
   });
 });
 

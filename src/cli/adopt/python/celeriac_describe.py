@@ -60,8 +60,10 @@ def own_options(task, app):
         if value != usual and (value is not None or name == "max_retries"):
             options[name] = value.alias or value.name if isinstance(value, Queue) else plain(value)
     for name in ERROR_OPTIONS:
-        if getattr(task, name, None):
-            options[name] = [error.__name__ for error in getattr(task, name)]
+        errors = getattr(task, name, None)
+        if errors:
+            # Celery passes `throws` to isinstance(), so one class works too.
+            options[name] = [error.__name__ for error in ([errors] if isinstance(errors, type) else errors)]
     retries = getattr(task, "retry_kwargs", None) or {}
     for name, option in (("max_retries", "max_retries"), ("countdown", "default_retry_delay")):
         if name in retries:

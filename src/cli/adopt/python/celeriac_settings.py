@@ -1,5 +1,4 @@
 """Reads the settings of a Celery app, including those of Django that locate its results. Opens no connections."""
-import configparser
 import os
 import re
 import sys
@@ -144,7 +143,7 @@ def django_database_url(connection, found):
     if vendor not in ("sqlite", "postgresql", "mysql"):
         found("store", f"{where}['ENGINE']", database["ENGINE"])
         return OMITTED
-    from_file = mysql_option_file(options.pop("read_default_file", None), options.pop("read_default_group", None))
+    option_file, group = options.pop("read_default_file", None), options.pop("read_default_group", None)
     query = url_options(vendor, options, f"{where}['OPTIONS']", found)
     if vendor == "sqlite":
         name = str(database["NAME"])
@@ -158,7 +157,8 @@ def django_database_url(connection, found):
         return server_url("postgres", query.pop("dbname"), query, "host")
     if database["NAME"]:
         fields["database"] = database["NAME"]
-    query = {**url_options(vendor, from_file, f"{where}['OPTIONS']['read_default_file']", found), **fields, **query}
+    from_file = mysql_option_file(option_file, group, f"{where}['OPTIONS']['read_default_file']", found) if option_file else {}
+    query = {**from_file, **fields, **query}
     socket = query.pop("unix_socket", None)
     if query.get("host", "localhost") == "localhost":
         query["host"] = socket or mysql_socket() or "localhost"
@@ -176,18 +176,46 @@ def server_url(scheme, database, query, socket_option):
     return with_query(f"{scheme}://{login_of(user, password)}{address}/{quote(database, safe='')}", query)
 
 
-def mysql_option_file(path, group):
-    """Returns the client's options in a MySQL option file."""
-    parser = configparser.RawConfigParser(allow_no_value=True, strict=False, comment_prefixes=("#", ";", "!"))
-    parser.read(os.path.expanduser(path) if path else [])
-    items = [item for section in ("client", group) if parser.has_section(section) for item in parser.items(section)]
-    names = {"socket": "unix_socket", "default-character-set": "charset"}
-    return {names.get(name, name.replace("-", "_")): re.sub(r"""^(["'])(.*)\1$""", r"\2", value or "") for name, value in items}
+def uses_mysqlclient():
+    """Returns false for PyMySQL, which installs itself under the same module name but has its own rules."""
+    return getattr(sys.modules.get("MySQLdb"), "__name__", None) == "MySQLdb"
+
+
+def mysql_option_file(path, group, where, found):
+    """Returns the client's options in a MySQL option file, for the URL. It is not quite an INI file."""
+    try:
+        with open(os.path.expanduser(path), encoding="utf-8-sig", errors="replace") as file:
+            lines = [line.strip() for line in file]
+    except OSError as error:
+        found("connection", where, error.strerror)
+        return {}
+    names = {"socket": "unix_socket", "default_character_set": "charset"}
+    options, section = {}, None
+    for line in lines:
+        if line.startswith("["):
+            section = line[1:].partition("]")[0].strip().lower()
+        elif line.startswith("!"):
+            found("connection", where, line)
+        elif line and line[0] not in "#;" and section in ("client", (group or "client").lower()):
+            name, _, value = without_comment(line).partition("=")
+            name = name.strip().lower().replace("-", "_")
+            options[names.get(name, name)] = mysql_option_value(value.strip())
+    return url_options("mysql", options, where, found)
+
+
+def without_comment(line):
+    return re.match(r"""(?:"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|[^#])*""", line).group() if uses_mysqlclient() else line
+
+
+def mysql_option_value(text):
+    escapes = {"b": "\b", "t": "\t", "n": "\n", "r": "\r", "s": " ", "\\": "\\", "'": "'", '"': '"'}
+    value = re.sub(r"""^(["'])(.*)\1$""", r"\2", text)
+    return re.sub(r"\\(.)", lambda match: escapes.get(match[1], match[0]), value) if uses_mysqlclient() else value
 
 
 def mysql_socket():
     """Returns the socket that the MySQL client library uses for `localhost`. PyMySQL uses TCP instead."""
-    if getattr(sys.modules.get("MySQLdb"), "__name__", None) != "MySQLdb":
+    if not uses_mysqlclient():
         return None
     usual = ["/run/mysqld/mysqld.sock", "/var/lib/mysql/mysql.sock", "/tmp/mysql.sock"]
     return os.environ.get("MYSQL_UNIX_PORT") or next(filter(os.path.exists, usual), None)
