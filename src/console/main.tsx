@@ -12,8 +12,10 @@ import { DeadLetters } from './views/dead-letters.tsx';
 import { Errors } from './views/errors.tsx';
 import { Jobs, JobView } from './views/jobs.tsx';
 import { Overview } from './views/overview.tsx';
+import { Permits } from './views/permits.tsx';
 import { QueueView } from './views/queue.tsx';
 import { Queues } from './views/queues.tsx';
+import { Running } from './views/running.tsx';
 import { Schedules } from './views/schedules.tsx';
 import { Statistics } from './views/statistics.tsx';
 import { TaskView } from './views/task.tsx';
@@ -26,6 +28,8 @@ interface View {
   readonly title: string;
   readonly list: ComponentType<Route>;
   readonly item?: ComponentType<Route>;
+  /** For a view without an entry in the navigation, the view that it belongs to. */
+  readonly under?: string;
 }
 
 const JOBS: View = { name: 'jobs', title: 'Jobs', list: Jobs, item: JobView };
@@ -36,7 +40,9 @@ const VIEWS: readonly View[] = [
   { name: 'errors', title: 'Errors', list: Errors },
   { name: 'statistics', title: 'Statistics', list: Statistics },
   { name: 'queues', title: 'Queues', list: Queues, item: QueueView },
+  { name: 'permits', title: 'Permits', list: Queues, item: Permits, under: 'queues' },
   { name: 'workers', title: 'Workers', list: Workers },
+  { name: 'running', title: 'Running tasks', list: Running, under: 'workers' },
   { name: 'schedules', title: 'Schedules', list: Schedules },
   JOBS,
   { name: 'dead-letters', title: 'Dead letters', list: DeadLetters },
@@ -63,11 +69,13 @@ function Console() {
           <img src="console/icon.svg" alt="" width={22} height={22} /> celeriac
         </span>
         <nav aria-label="Views">
-          {views.map(({ name, title }) => (
-            <a href={link(name)} aria-current={name === view?.name ? 'page' : undefined}>
-              {title}
-            </a>
-          ))}
+          {views
+            .filter(({ under }) => under === undefined)
+            .map(({ name, title }) => (
+              <a href={link(name)} aria-current={name === (view?.under ?? view?.name) ? 'page' : undefined}>
+                {title}
+              </a>
+            ))}
         </nav>
         {me !== undefined && (
           <span class="actions quiet">

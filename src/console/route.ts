@@ -38,6 +38,6 @@ export function link(view: string, target: string | Route['params'] = {}, params
 /** Updates the given filters of the current view and resets pagination to the first page. */
 export function setParams(changes: Route['params']): void {
   const { view, id, params } = route.value;
-  const next = { ...params, cursor: undefined, ...changes };
+  const next = { ...params, cursor: undefined, ...(!('cursor' in changes) && { counted: undefined }), ...changes };
   location.hash = id === '' ? link(view, next) : link(view, id, next);
 }

@@ -27,7 +27,7 @@ export interface TaskFilter {
   readonly search?: string | undefined;
   /** Matches the failed tasks of one error group. Pass the `error` property of an `ErrorGroup`. */
   readonly error?: string | undefined;
-  /** Matches the failed tasks of one `FailureGroup`. Pass its `id`. */
+  /** Matches the failed tasks of a `FailureGroup`. Pass its `id`, or several with commas between them. */
   readonly group?: string | undefined;
   /** Matches the successful tasks that ran for at least this many seconds. */
   readonly minRuntime?: number | undefined;
@@ -66,7 +66,8 @@ export function parseStates(text: string, path = 'state'): readonly HistoryState
 
 /** Returns a predicate that tests a task against the filter. @throws InputError if the state is unknown */
 export function matcherOf(filter: TaskFilter): (task: TaskRecord) => boolean {
-  const { error, group, minRuntime, retried } = filter;
+  const { error, minRuntime, retried } = filter;
+  const groups = filter.group?.split(',');
   const states = filter.state === undefined ? undefined : parseStates(filter.state);
   const [isInScope, isNamed, countSteps] = [scopeOf(filter), nameMatcherOf(filter), stepCounterOf(filter)];
   const hasName = (task: TaskRecord): boolean =>
@@ -78,7 +79,7 @@ export function matcherOf(filter: TaskFilter): (task: TaskRecord) => boolean {
     (countSteps === null ? isInScope(task, task.queue) && hasName(task) : countSteps(task) > 0) &&
     (minRuntime === undefined || (task.state === 'SUCCESS' && (task.runtime ?? -1) >= minRuntime)) &&
     (retried === undefined || wasRetried(task) === retried) &&
-    (group === undefined || (task.state === 'FAILURE' && groupIdOf(task) === group)) &&
+    (groups === undefined || (task.state === 'FAILURE' && groups.includes(groupIdOf(task)))) &&
     (error === undefined || (task.state === 'FAILURE' && errorPatternOf(task) === error)) &&
     (search === undefined ||
       has(task.id) ||

@@ -1,7 +1,7 @@
 /** Basic UI components shared by all views. */
 import type { ComponentChildren } from 'preact';
 import type { Resource } from '../api.ts';
-import { absolute, count, relative } from '../format.ts';
+import { absolute, relative } from '../format.ts';
 import { useSteady } from '../steady.ts';
 
 export function Page({
@@ -109,11 +109,6 @@ export function DetailList({ items }: { items: Readonly<Record<string, Component
 
 export const Code = ({ children }: { children: string }) => <pre>{children}</pre>;
 
-/** Renders a count that links to the things that it counts. Zero is not a link. */
-export function Count({ of: value, href }: { of: number; href: string }) {
-  return value === 0 ? <span class="quiet">0</span> : <a href={href}>{count(value)}</a>;
-}
-
 /** Renders a value that is not known. `why` says what is missing. */
 export function Unknown({ why }: { why?: string }) {
   return (
@@ -125,19 +120,3 @@ export function Unknown({ why }: { why?: string }) {
 
 /** Renders content that comes and goes with the data, but not while that would move a row under the pointer. */
 export const Steady = ({ children }: { children: ComponentChildren }) => <>{useSteady(children)}</>;
-
-/** A headline number. With `href`, it links to the things that it counts. */
-export function Figure({ label, href, children }: { label: string; href?: string; children: ComponentChildren }) {
-  const content = (
-    <>
-      <span>{label}</span> <strong>{children}</strong>
-    </>
-  );
-  return href === undefined ? (
-    <div class="card figure">{content}</div>
-  ) : (
-    <a class="card figure" href={href}>
-      {content}
-    </a>
-  );
-}

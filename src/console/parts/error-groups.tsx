@@ -2,7 +2,8 @@
 import type { ErrorGroup } from '../documents.ts';
 import { count } from '../format.ts';
 import { link, type Route } from '../route.ts';
-import { Count, RelativeTime } from './basics.tsx';
+import { RelativeTime } from './basics.tsx';
+import { Count } from './count.tsx';
 import { Table, type Column } from './table.tsx';
 import { RerunMany } from './task-actions.tsx';
 
@@ -56,7 +57,9 @@ export function ErrorGroups(props: {
           </span>
         ))}
         {group.name_count > group.names.length && (
-          <span class="quiet">and {count(group.name_count - group.names.length)} more</span>
+          <a class="quiet" href={link('tasks', filterOf(group))}>
+            and {count(group.name_count - group.names.length)} more
+          </a>
         )}
       </>
     ),
@@ -67,18 +70,18 @@ export function ErrorGroups(props: {
     cell: (group) => <RelativeTime time={group[field]} />,
     sortBy: (group) => group[field],
   });
-  const actions: Column<ErrorGroup> = {
-    title: 'Actions',
-    kind: 'end',
+  const rerunOf = (chosen: readonly ErrorGroup[]) => {
     // `until` excludes tasks that fail after the list was loaded, which the user has not seen.
-    cell: (group) => (
+    const until = chosen.reduce((latest, { last_seen }) => (last_seen > latest ? last_seen : latest), '');
+    return (
       <RerunMany
         label="Run all again"
-        total={group.count}
-        choice={{ filter: { ...filterOf(group), until: group.last_seen } }}
+        total={chosen.reduce((sum, group) => sum + group.count, 0)}
+        choice={{ filter: { ...filter, state: 'FAILURE', group: chosen.map(({ id }) => id).join(','), until } }}
       />
-    ),
+    );
   };
+  const actions: Column<ErrorGroup> = { title: 'Actions', kind: 'end', cell: (group) => rerunOf([group]) };
   const lastSeen = time('Last seen', 'last_seen');
   return (
     <Table
@@ -87,6 +90,7 @@ export function ErrorGroups(props: {
       keyOf={({ id }) => id}
       empty={empty}
       pageSize={50}
+      selection={isBrief ? undefined : { labelOf: ({ exception }) => exception, actions: rerunOf }}
       columns={
         isBrief ? [error, tasks, lastSeen] : [error, names, tasks, time('First seen', 'first_seen'), lastSeen, actions]
       }

@@ -3,6 +3,7 @@ import type { ComponentChildren } from 'preact';
 import { useId, useLayoutEffect, useRef } from 'preact/hooks';
 import { useApi } from '../api.ts';
 import type { Api } from '../documents.ts';
+import { absolute } from '../format.ts';
 import { setParams, type Route } from '../route.ts';
 
 /** Renders a drop-down filter. Each item of `options` is a `[value, label]` pair. */
@@ -13,7 +14,7 @@ export function SelectFilter(props: {
   options: readonly (readonly [string, string])[];
 }) {
   const { name, label, value = '', options } = props;
-  const all = options.some(([known]) => known === value) ? options : [...options, [value, value] as const];
+  const all = options.some(([known]) => known === value) ? options : [...options, [value, labelOf(value)] as const];
   return (
     <label>
       {label}
@@ -25,6 +26,9 @@ export function SelectFilter(props: {
     </label>
   );
 }
+
+/** A link can give a time where the options are ages. */
+const labelOf = (value: string): string => (/^\d{4}-.*Z$/u.test(value) ? `since ${absolute(value)}` : value);
 
 /** Renders a text filter. It is applied on Enter, when a suggestion is picked, or when the input loses focus. */
 export function TextFilter(props: {
@@ -82,15 +86,26 @@ export function Pager(props: { cursor: string | undefined; next: string | null; 
   if (cursor === undefined && next === null) return null;
   return (
     <div class="pager actions">
-      {cursor !== undefined && <button onClick={() => setParams({})}>{first}</button>}
+      {cursor !== undefined && <button onClick={() => setParams({ cursor: undefined })}>{first}</button>}
       {next !== null && <button onClick={() => setParams({ cursor: next })}>{further}</button>}
     </div>
   );
 }
 
-/** Hook that returns the known task names, queues and workers. */
-export const useSuggestions = (): Api<'Suggestions'> | undefined =>
-  useApi<Api<'Suggestions'>>('history/suggestions', 60_000).data;
+/** Hook that returns the known task names, queues and workers, also those that the history has not seen yet. */
+export function useSuggestions(): Record<'names' | 'queues' | 'workers', string[]> {
+  const recorded = useApi<Api<'Suggestions'>>('history/suggestions', 60_000).data;
+  const names = useApi<Api<'TasksDocument'>>('tasks', 60_000).data?.tasks;
+  const queues = useApi<Api<'QueuesDocument'>>('queues', 60_000).data?.queues.map(({ name }) => name);
+  const workers = useApi<Api<'WorkersDocument'>>('workers', 60_000).data?.workers;
+  const union = (first: readonly string[] = [], second: readonly string[] = []): string[] =>
+    [...new Set([...first, ...second])].sort();
+  return {
+    names: union(recorded?.names, names),
+    queues: union(recorded?.queues, queues),
+    workers: union(recorded?.workers, workers),
+  };
+}
 
 const SINCE = [
   ['', 'any time'],
@@ -109,9 +124,9 @@ export function HistoryFilters({ params: { since, name, queue, worker } }: Pick<
   return (
     <>
       <SelectFilter name="since" label="Last" value={since} options={SINCE} />
-      <TextFilter name="name" label="Name" value={name} hint="mails.*" suggestions={suggestions?.names} />
-      <TextFilter name="queue" label="Queue" value={queue} suggestions={suggestions?.queues} />
-      <TextFilter name="worker" label="Worker" value={worker} suggestions={suggestions?.workers} />
+      <TextFilter name="name" label="Name" value={name} hint="mails.*" suggestions={suggestions.names} />
+      <TextFilter name="queue" label="Queue" value={queue} suggestions={suggestions.queues} />
+      <TextFilter name="worker" label="Worker" value={worker} suggestions={suggestions.workers} />
     </>
   );
 }

@@ -1,12 +1,32 @@
 /** Links, figures and buttons of queues, which several views show. */
 import { path, post, useApi } from '../api.ts';
-import type { ActionResult, Api, Queue, QueueTrend } from '../documents.ts';
+import type { ActionResult, Api, Queue, QueueTrend, WaitingTask } from '../documents.ts';
 import { duration, pluralize, rate } from '../format.ts';
 import { link } from '../route.ts';
 import { Action, forEach, Warning } from './action.tsx';
 import { State, Unknown } from './basics.tsx';
+import { Count } from './count.tsx';
 
 export const waitingIn = ({ queued, limited }: Queue): number => queued + limited;
+
+type WaitingState = WaitingTask['state'];
+
+/** Returns the address of the waiting tasks of one queue, or of all. `due` selects those that `waitingIn` counts. */
+export const waitingLink = (queue: string | undefined, state: WaitingState | 'due', name?: string): string =>
+  link('waiting', { queue, state, name });
+
+/** Counts the tasks that the list of waiting tasks shows in this state, wherever they are kept. */
+export function countOf({ queued, limited, scheduled, in_workers: inWorkers }: Queue, state: WaitingState): number {
+  return { queued, limited, scheduled: scheduled + inWorkers.scheduled, reserved: inWorkers.reserved }[state];
+}
+
+export function WaitingCount({ queue, state }: { queue: Queue; state: WaitingState }) {
+  return <Count of={countOf(queue, state)} href={waitingLink(queue.name, state)} />;
+}
+
+/** Returns the address of the tasks behind a rate: those that have come and still wait, or that started lately. */
+export const rateLink = (queue: string, direction: 'in' | 'out'): string =>
+  direction === 'in' ? waitingLink(queue, 'due') : link('tasks', { step: 'STARTED', queue, since: '5m' });
 
 export function QueueLink({ name, isPaused = false }: { name: string; isPaused?: boolean }) {
   return (

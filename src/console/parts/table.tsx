@@ -36,7 +36,7 @@ interface TableProps<Row> {
   readonly keyOf: (row: Row) => string;
   readonly columns: readonly Column<Row>[];
   readonly empty: ComponentChildren;
-  readonly selection?: Selection<Row>;
+  readonly selection?: Selection<Row> | undefined;
   /** Title of the column that sorts the rows until the user picks another. */
   readonly sortedBy?: string;
   /** For rows that the server sorts. It makes all columns sortable. */

@@ -2,16 +2,18 @@
 import type { TaskFigures } from '../documents.ts';
 import { duration, percent } from '../format.ts';
 import { link, type Route } from '../route.ts';
-import { Count, Unknown } from './basics.tsx';
+import { Unknown } from './basics.tsx';
+import { Count, counting } from './count.tsx';
 import { Sparkline } from './sparkline.tsx';
 import type { Column } from './table.tsx';
 
 /** Changes of p95 below this factor are within the noise and the accuracy of the histograms. */
 const NOTABLE_FACTOR = 1.25;
 
-export function figureColumns(by: 'name' | 'queue', since: string) {
+/** @param since - the start of the period, as the response has it */
+export function figureColumns(by: 'name' | 'queue', since: string | undefined) {
   const tasksOf = ({ name }: TaskFigures, more: Route['params'] = {}): string =>
-    link('tasks', { [by]: name, state: 'FINISHED', since, ...more });
+    link('tasks', { [by]: name, step: 'FINISHED', since, ...more });
   const percentile = (field: 'p50' | 'p95'): Column<TaskFigures> => ({
     title: field,
     kind: 'number',
@@ -22,7 +24,9 @@ export function figureColumns(by: 'name' | 'queue', since: string) {
       return seconds === null ? (
         <Unknown why="No event reported a run time" />
       ) : (
-        <a href={tasksOf(row, { min_runtime: String(Number((seconds * 0.94).toPrecision(3))) })}>{duration(seconds)}</a>
+        <a href={tasksOf(row, { step: 'SUCCESS', min_runtime: String(Number((seconds * 0.94).toPrecision(3))) })}>
+          {duration(seconds)}
+        </a>
       );
     },
   });
@@ -30,20 +34,20 @@ export function figureColumns(by: 'name' | 'queue', since: string) {
     name: {
       title: by === 'name' ? 'Task' : 'Queue',
       kind: 'wide',
-      cell: (row) => <a href={tasksOf(row, { state: undefined })}>{row.name}</a>,
+      cell: (row) => <a href={tasksOf(row, { step: undefined })}>{row.name}</a>,
     },
     count: { title: 'Count', kind: 'number', cell: (row) => <Count of={row.count} href={tasksOf(row)} /> },
     failed: {
       title: 'Failed',
       kind: 'number',
-      cell: (row) => <Count of={row.failed} href={tasksOf(row, { state: 'FAILURE' })} />,
+      cell: (row) => <Count of={row.failed} href={tasksOf(row, { step: 'FAILURE' })} />,
     },
     failure_rate: {
       title: 'Failure rate',
       kind: 'number',
       cell: (row) =>
         row.failure_rate ? (
-          <a class="bad" href={link('errors', { [by]: row.name, since })}>
+          <a class="bad" href={counting(tasksOf(row, { step: 'FAILURE' }), row.failed)}>
             {percent(row.failure_rate)}
           </a>
         ) : (
@@ -53,7 +57,12 @@ export function figureColumns(by: 'name' | 'queue', since: string) {
     wait: {
       title: 'Mean wait',
       kind: 'number',
-      cell: ({ wait }) => (wait === null ? <Unknown why="No event says when these tasks were sent" /> : duration(wait)),
+      cell: (row) =>
+        row.wait === null ? (
+          <Unknown why="No event says when these tasks were sent" />
+        ) : (
+          <a href={tasksOf(row, { step: 'STARTED' })}>{duration(row.wait)}</a>
+        ),
     },
     p50: percentile('p50'),
     p95: percentile('p95'),

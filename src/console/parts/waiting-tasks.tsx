@@ -5,6 +5,7 @@ import type { Api, WaitingTask } from '../documents.ts';
 import { count, pluralize } from '../format.ts';
 import type { Route } from '../route.ts';
 import { Card, Loaded, RelativeTime, State, Unknown } from './basics.tsx';
+import { Shortfall } from './count.tsx';
 import { QueueLink } from './queue-parts.tsx';
 import { Table } from './table.tsx';
 import { RevokeWaiting, StartNow } from './task-actions.tsx';
@@ -23,16 +24,21 @@ export function WaitingTasks({ filter, title }: { filter: Route['params']; title
 }
 
 function Pages({ filter }: { filter: Route['params'] }) {
-  const [cursors, setCursors] = useState<readonly string[]>([]);
+  // Each cursor comes with the number of tasks before it.
+  const [cursors, setCursors] = useState<readonly { cursor: string; before: number }[]>([]);
+  const { cursor, before = 0 } = cursors.at(-1) ?? {};
   const isSearch = Boolean(filter['search']) || Boolean(filter['name']);
   const page = useApi<Api<'WaitingTaskList'>>(
-    `waiting${query({ ...filter, cursor: cursors.at(-1), limit: '50' })}`,
+    `waiting${query({ ...filter, cursor, limit: '50' })}`,
     isSearch ? SEARCH_EVERY_MS : PAGE_EVERY_MS,
   );
   return (
     <Loaded from={page}>
       {({ tasks, next_cursor: next, scanned, stopped_early, silent_workers }) => (
         <>
+          <Shortfall listed={next === null ? before + tasks.length : null}>
+            The others have moved on since, or the count was an estimate or included messages that cannot be read.
+          </Shortfall>
           <WaitingTable
             tasks={tasks}
             empty={
@@ -54,7 +60,7 @@ function Pages({ filter }: { filter: Route['params'] }) {
               )}
               {cursors.length > 0 && <button onClick={() => setCursors(cursors.slice(0, -1))}>Previous page</button>}
               {next !== null && (
-                <button onClick={() => setCursors([...cursors, next])}>
+                <button onClick={() => setCursors([...cursors, { cursor: next, before: before + tasks.length }])}>
                   {stopped_early ? 'Search further' : 'Next page'}
                 </button>
               )}

@@ -3,6 +3,7 @@ import type { Api, DeadLetter } from '../documents.ts';
 import { count, pluralize, shortId } from '../format.ts';
 import { Action } from '../parts/action.tsx';
 import { Loaded, Page, RelativeTime } from '../parts/basics.tsx';
+import { Shortfall } from '../parts/count.tsx';
 import { Pager, TextFilter, useSuggestions } from '../parts/filters.tsx';
 import { Table } from '../parts/table.tsx';
 import { link, type Route } from '../route.ts';
@@ -13,12 +14,15 @@ export function DeadLetters({ params: { queue, cursor } }: Route) {
   return (
     <Page title="Dead letters">
       <div class="filters" role="search">
-        <TextFilter name="queue" label="Queue" value={queue} suggestions={suggestions?.queues} />
+        <TextFilter name="queue" label="Queue" value={queue} suggestions={suggestions.queues} />
       </div>
       <div class="card">
         <Loaded from={page}>
           {({ dead_letters: letters, next_cursor }) => (
             <>
+              <Shortfall listed={cursor === undefined && next_cursor === null ? letters.length : null}>
+                The others have been sent again or discarded since.
+              </Shortfall>
               <LetterTable letters={letters} />
               <Pager cursor={cursor} next={next_cursor} />
             </>

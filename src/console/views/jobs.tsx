@@ -10,6 +10,7 @@ import { link, route, type Route } from '../route.ts';
 const STATUSES = ['pending', 'scheduled', 'running', 'paused', 'resumed', 'completed', 'failed', 'cancelled'];
 const STATUS_OPTIONS = optionsOf(STATUSES);
 const LIVE_MS = 1000;
+const MAX_LOG_LINES = 200;
 
 export function Jobs({ params: { status, task_name, cursor } }: Route) {
   const page = useApi<Api<'JobListDocument'>>(`jobs${query({ status, task_name, cursor, limit: '50' })}`, 2 * LIVE_MS);
@@ -72,7 +73,7 @@ export function Jobs({ params: { status, task_name, cursor } }: Route) {
 export function JobView({ id }: Route) {
   const jobResource = useApi<Job>(path`jobs/${id}`, LIVE_MS);
   const checkpoint = useApi<Api<'CheckpointDocument'>>(path`jobs/${id}/checkpoint`);
-  const log = useApi<Api<'LogDocument'>>(path`jobs/${id}/logs?tail=200`, 2 * LIVE_MS);
+  const log = useApi<Api<'LogDocument'>>(`${path`jobs/${id}/logs`}?tail=${MAX_LOG_LINES + 1}`, 2 * LIVE_MS);
   return (
     <Page
       title={jobResource.data?.task_name ?? 'Job'}
@@ -112,7 +113,12 @@ export function JobView({ id }: Route) {
           </Loaded>
         </Card>
       </div>
-      <Card title="Log">
+      <Card
+        title="Log"
+        aside={
+          (log.data?.logs.length ?? 0) > MAX_LOG_LINES && <span class="quiet">only the last {MAX_LOG_LINES} lines</span>
+        }
+      >
         <Loaded from={log}>
           {({ logs }) =>
             logs.length === 0 ? (
@@ -122,6 +128,7 @@ export function JobView({ id }: Route) {
             ) : (
               <Code>
                 {logs
+                  .slice(-MAX_LOG_LINES)
                   .map(({ timestamp, level, message }) =>
                     [timestamp && absolute(timestamp), level, message].filter(Boolean).join('  '),
                   )

@@ -1,25 +1,33 @@
 import { path, post, useApi } from '../api.ts';
 import type { ActionResult, Api, Limit } from '../documents.ts';
 import { Action, type Values } from '../parts/action.tsx';
-import { Card, Count, Empty, Loaded } from '../parts/basics.tsx';
-import { Table } from '../parts/table.tsx';
+import { Card, Empty, Loaded } from '../parts/basics.tsx';
+import { Count } from '../parts/count.tsx';
+import { Table, type Column } from '../parts/table.tsx';
 import { link } from '../route.ts';
+import { useSteady } from '../steady.ts';
 
 export function Limits() {
   const limits = useApi<Api<'LimitList'>>('cluster/limits', 5000);
+  const shown = useSteady(limits.data?.limits.map(({ name }) => name));
   return (
     <Loaded from={limits}>
-      {(data) =>
-        data.limits.length > 0 ? (
-          data.limits.map((limit) => <LimitCard key={limit.name} limit={limit} />)
-        ) : (
-          <Card title="Limits">
-            <Empty>
-              No running worker has a limit. The task option <code>limits</code> sets one across all celeriac workers.
-            </Empty>
-          </Card>
-        )
-      }
+      {(data) => (
+        <>
+          {(shown ?? []).map((name) => {
+            const limit = data.limits.find((each) => each.name === name);
+            return limit && <LimitCard key={name} limit={limit} />;
+          })}
+          {data.is_truncated && <p class="quiet">There may be more keys. Those with waiting tasks are listed first.</p>}
+          {data.limits.length === 0 && (
+            <Card title="Limits">
+              <Empty>
+                No running worker has a limit. The task option <code>limits</code> sets one across all celeriac workers.
+              </Empty>
+            </Card>
+          )}
+        </>
+      )}
     </Loaded>
   );
 }
@@ -32,7 +40,7 @@ function LimitCard({ limit }: { limit: Limit }) {
       <Action
         label="Change"
         on={name}
-        asks="The change applies to all workers and persists across restarts. An empty field means no limit."
+        asks="The change applies to all workers and persists across restarts. An empty field means no limit, and with 0 at once no task starts."
         run={(values) => change(limit, values)}
       >
         <label>
@@ -52,8 +60,12 @@ function LimitCard({ limit }: { limit: Limit }) {
       />
     </>
   );
-  const queue = /^queue\/(.*)/su.exec(name)?.[1];
-  const searchFor = (key: string) => ({ queue, search: key === '*' ? undefined : key });
+  const permits = (title: string, state: 'running' | 'reserved'): Column<Limit['keys'][number]> => ({
+    title,
+    kind: 'number',
+    cell: (row) => <Count of={row[state]} href={link('permits', name, { key: row.key, state })} />,
+    sortBy: (row) => row[state],
+  });
   return (
     <Card title={`Limit ${name}`} aside={aside}>
       <Table
@@ -64,25 +76,13 @@ function LimitCard({ limit }: { limit: Limit }) {
         empty="No task runs or waits under this limit."
         columns={[
           { title: 'Key', kind: 'wide', cell: ({ key }) => (key === '*' ? 'all tasks' : <code>{key}</code>) },
-          {
-            title: 'Running',
-            kind: 'number',
-            cell: ({ key, running }) => (
-              <Count of={running} href={link('tasks', { ...searchFor(key), state: 'STARTED' })} />
-            ),
-            sortBy: ({ running }) => running,
-          },
-          {
-            title: 'Reserved',
-            kind: 'number',
-            cell: ({ key, reserved }) => <Count of={reserved} href={link('tasks', searchFor(key))} />,
-            sortBy: ({ reserved }) => reserved,
-          },
+          permits('Running', 'running'),
+          permits('Reserved', 'reserved'),
           {
             title: 'Waiting',
             kind: 'number',
             cell: ({ key, waiting }) => (
-              <Count of={waiting} href={link('waiting', { ...searchFor(key), state: 'limited' })} />
+              <Count of={waiting} href={link('waiting', { limit_name: name, limit_key: key })} />
             ),
             sortBy: ({ waiting }) => waiting,
           },

@@ -1,16 +1,18 @@
 import { query, useApi } from '../api.ts';
 import type { Api, Counts, Queue, Worker } from '../documents.ts';
 import { count, pluralize, duration } from '../format.ts';
-import { Card, Count, Figure, Loaded, Page, RelativeTime, State } from '../parts/basics.tsx';
+import { Card, Loaded, Page, RelativeTime, State } from '../parts/basics.tsx';
+import { Count, CountFigure } from '../parts/count.tsx';
 import { Chart } from '../parts/chart.tsx';
 import { CoverageNotes } from '../parts/coverage.tsx';
 import { ErrorGroups } from '../parts/error-groups.tsx';
 import { SelectFilter } from '../parts/filters.tsx';
-import { QueueLink, TimeUntilEmpty, waitingIn } from '../parts/queue-parts.tsx';
+import { QueueLink, TimeUntilEmpty, waitingIn, waitingLink } from '../parts/queue-parts.tsx';
 import { Sparkline } from '../parts/sparkline.tsx';
 import { Table } from '../parts/table.tsx';
 import { figureColumns } from '../parts/task-figures.tsx';
 import { Warnings } from '../parts/warnings.tsx';
+import { AcceptedCount, RunningCount, WorkerLink } from '../parts/worker-parts.tsx';
 import { link, type Route } from '../route.ts';
 
 const SPANS = [
@@ -40,11 +42,11 @@ export function Overview({ params }: Route) {
         </>
       }
     >
-      <Totals counts={counts.data} since={since} queues={queues.data?.queues} />
+      <Totals counts={counts.data} queues={queues.data?.queues} />
       <Warnings />
       <Loaded from={counts}>{(data) => <Throughput counts={data} />}</Loaded>
       <div class="columns">
-        <Card title="Errors" aside={<a href={link('errors', { since })}>All errors</a>}>
+        <Card title="Errors" aside={<All what="errors" total={errors.data?.total} href={link('errors', { since })} />}>
           <Loaded from={errors}>
             {({ groups }) => (
               <ErrorGroups
@@ -65,6 +67,20 @@ export function Overview({ params }: Route) {
         </Card>
       </div>
     </Page>
+  );
+}
+
+/** Links from a card to its whole list, and says if the card has only the first rows. */
+function All({ what, total = 0, href }: { what: string; total: number | undefined; href: string }) {
+  return (
+    <>
+      {total > ROWS_SHOWN && (
+        <span class="quiet">
+          {ROWS_SHOWN} of {count(total)}
+        </span>
+      )}
+      <a href={href}>All {what}</a>
+    </>
   );
 }
 
@@ -91,22 +107,17 @@ const sum = (values: readonly number[]): number => values.reduce((total, value) 
 const totalOf = ({ minutes }: Counts, name: 'succeeded' | 'failed' | 'retried'): number =>
   sum(minutes.map((minute) => minute[name]));
 
-function Totals({ counts, since, queues }: { counts: Counts | undefined; since: string; queues: Queue[] | undefined }) {
-  const total = (name: 'succeeded' | 'failed' | 'retried'): string => (counts ? count(totalOf(counts, name)) : '–');
+function Totals({ counts, queues }: { counts: Counts | undefined; queues: Queue[] | undefined }) {
+  const runs = (name: 'succeeded' | 'failed' | 'retried', step: string) => ({
+    of: counts && totalOf(counts, name),
+    href: link('tasks', { step, since: counts?.minutes[0]?.time }),
+  });
   return (
     <div class="figures">
-      <Figure label="Succeeded" href={link('tasks', { state: 'SUCCESS', since })}>
-        {total('succeeded')}
-      </Figure>
-      <Figure label="Failed" href={link('tasks', { state: 'FAILURE', since })}>
-        <span class={counts && totalOf(counts, 'failed') > 0 ? 'bad' : undefined}>{total('failed')}</span>
-      </Figure>
-      <Figure label="Retried" href={link('tasks', { retried: 'true', since })}>
-        {total('retried')}
-      </Figure>
-      <Figure label="Waiting now" href={link('waiting')}>
-        {queues ? count(sum(queues.map(waitingIn))) : '–'}
-      </Figure>
+      <CountFigure label="Succeeded" {...runs('succeeded', 'SUCCESS')} />
+      <CountFigure label="Failed" {...runs('failed', 'FAILURE')} isBad />
+      <CountFigure label="Retried" {...runs('retried', 'RETRY')} />
+      <CountFigure label="Waiting now" of={queues && sum(queues.map(waitingIn))} href={waitingLink(undefined, 'due')} />
     </div>
   );
 }
@@ -169,9 +180,12 @@ function RunTimes({ period }: { period: string }) {
     `statistics/tasks${query({ ...selection, limit: String(ROWS_SHOWN) })}`,
     10_000,
   );
-  const { name, p95, trend } = figureColumns('name', period);
+  const { name, p95, trend } = figureColumns('name', figures.data?.from);
   return (
-    <Card title="Run times" aside={<a href={link('statistics', selection)}>All statistics</a>}>
+    <Card
+      title="Run times"
+      aside={<All what="statistics" total={figures.data?.total} href={link('statistics', selection)} />}
+    >
       <Loaded from={figures}>
         {({ rows }) => (
           <Table
@@ -206,7 +220,7 @@ function QueueDepths({ queues, period }: { queues: readonly Queue[]; period: str
         {
           title: 'Waiting',
           kind: 'number',
-          cell: (queue) => <Count of={waitingIn(queue)} href={link('waiting', { queue: queue.name })} />,
+          cell: (queue) => <Count of={waitingIn(queue)} href={waitingLink(queue.name, 'due')} />,
         },
         {
           title: 'Trend',
@@ -230,34 +244,27 @@ function WorkerLoads({ workers }: { workers: readonly Worker[] }) {
         {
           title: 'Worker',
           kind: 'wide',
-          cell: ({ name, lost_since, sends_events }) =>
-            lost_since === null ? (
+          cell: (worker) =>
+            worker.lost_since === null ? (
               <>
-                <a href={link('tasks', { worker: name })}>{name}</a>{' '}
-                {sends_events === false && <span class="warn">sends no events</span>}
+                <WorkerLink worker={worker} />
+                {worker.sends_events === false && <span class="warn">sends no events</span>}
               </>
             ) : (
               <a href={link('workers')}>
-                {name} <State of="lost" /> <RelativeTime time={lost_since} />
+                {worker.name} <State of="lost" /> <RelativeTime time={worker.lost_since} />
               </a>
             ),
         },
         {
           title: 'Running',
           kind: 'number',
-          cell: ({ name, active, concurrency, lost_since }) =>
-            lost_since === null && (
-              <>
-                <Count of={active.length} href={link('tasks', { worker: name, state: 'STARTED' })} /> of{' '}
-                {concurrency ?? '?'}
-              </>
-            ),
+          cell: (worker) => worker.lost_since === null && <RunningCount worker={worker} />,
         },
         {
           title: 'Accepted',
           kind: 'number',
-          cell: ({ name, accepted, lost_since }) =>
-            lost_since === null && <Count of={accepted} href={link('tasks', { worker: name })} />,
+          cell: (worker) => worker.lost_since === null && <AcceptedCount worker={worker} />,
         },
       ]}
     />

@@ -1,11 +1,20 @@
 import { path, query, useApi } from '../api.ts';
 import type { Api, QueueTrend } from '../documents.ts';
 import { count, percent, rate } from '../format.ts';
-import { Card, DetailList, Count, Empty, Figure, Loaded, Page, RelativeTime } from '../parts/basics.tsx';
+import { Card, DetailList, Empty, Loaded, Page, RelativeTime } from '../parts/basics.tsx';
+import { Count, CountFigure, Figure } from '../parts/count.tsx';
 import { Chart } from '../parts/chart.tsx';
 import { CoverageNotes } from '../parts/coverage.tsx';
 import { SelectFilter } from '../parts/filters.tsx';
-import { QueueActions, Rate, TimeUntilEmpty, waitingIn } from '../parts/queue-parts.tsx';
+import {
+  QueueActions,
+  Rate,
+  rateLink,
+  TimeUntilEmpty,
+  WaitingCount,
+  waitingIn,
+  waitingLink,
+} from '../parts/queue-parts.tsx';
 import { SendTask } from '../parts/send-task.tsx';
 import { Table } from '../parts/table.tsx';
 import { link, type Route } from '../route.ts';
@@ -36,13 +45,11 @@ export function QueueView({ id: name, params }: Route) {
   return (
     <Page title={`Queue ${name}`} actions={actions}>
       <div class="figures">
-        <Figure label="Waiting now" href={link('waiting', { queue: name })}>
-          {queue === undefined ? '–' : count(waitingIn(queue))}
-        </Figure>
-        <Figure label="In" href={link('waiting', { queue: name })}>
+        <CountFigure label="Waiting now" of={queue && waitingIn(queue)} href={waitingLink(name, 'due')} />
+        <Figure label="In" href={rateLink(name, 'in')}>
           <Rate trend={trend} of="in" />
         </Figure>
-        <Figure label="Out" href={link('tasks', { queue: name })}>
+        <Figure label="Out" href={rateLink(name, 'out')}>
           <Rate trend={trend} of="out" />
         </Figure>
         <Figure label="Until empty">
@@ -73,9 +80,10 @@ export function QueueView({ id: name, params }: Route) {
                       </a>
                     ),
                     Paused: queue.paused_since && <RelativeTime time={queue.paused_since} />,
-                    Queued: <Count of={queue.queued} href={link('queues', name, { state: 'queued' })} />,
-                    Limited: <Count of={queue.limited} href={link('queues', name, { state: 'limited' })} />,
-                    Scheduled: <Count of={queue.scheduled} href={link('queues', name, { state: 'scheduled' })} />,
+                    Queued: <WaitingCount queue={queue} state="queued" />,
+                    Limited: <WaitingCount queue={queue} state="limited" />,
+                    Scheduled: <WaitingCount queue={queue} state="scheduled" />,
+                    Reserved: <WaitingCount queue={queue} state="reserved" />,
                     'Dead letters': <Count of={queue.dead_letters} href={link('dead-letters', { queue: name })} />,
                   }}
                 />
@@ -146,7 +154,7 @@ function Composition({ queue }: { queue: string }) {
                 title: 'Task',
                 kind: 'wide',
                 cell: ({ name }) =>
-                  name === null ? 'Unreadable messages' : <a href={link('queues', queue, { name })}>{name}</a>,
+                  name === null ? 'Unreadable messages' : <a href={waitingLink(queue, 'due', name)}>{name}</a>,
               },
               {
                 title: 'Share',
@@ -162,7 +170,11 @@ function Composition({ queue }: { queue: string }) {
                 cell: ({ name, share }) => (
                   <>
                     {isSample && '≈ '}
-                    <Count of={Math.round(share * total)} href={link('queues', queue, { name: name ?? '' })} />
+                    {name === null ? (
+                      count(Math.round(share * total))
+                    ) : (
+                      <Count of={Math.round(share * total)} href={waitingLink(queue, 'due', name)} />
+                    )}
                   </>
                 ),
               },

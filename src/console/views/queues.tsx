@@ -1,8 +1,18 @@
 import { useApi } from '../api.ts';
 import type { Api, Queue, QueueTrend } from '../documents.ts';
 import { duration, pluralize } from '../format.ts';
-import { Card, Count, Loaded, Page, Unknown } from '../parts/basics.tsx';
-import { QueueActions, QueueLink, Rate, TimeUntilEmpty } from '../parts/queue-parts.tsx';
+import { Card, Loaded, Page, Unknown } from '../parts/basics.tsx';
+import { Count } from '../parts/count.tsx';
+import {
+  countOf,
+  QueueActions,
+  QueueLink,
+  Rate,
+  rateLink,
+  TimeUntilEmpty,
+  WaitingCount,
+  waitingLink,
+} from '../parts/queue-parts.tsx';
 import { Sparkline } from '../parts/sparkline.tsx';
 import { Table, type Column } from '../parts/table.tsx';
 import { link } from '../route.ts';
@@ -26,14 +36,16 @@ function QueueTable({ queues, trends }: { queues: readonly Queue[]; trends: read
   const waiting = (title: string, state: 'queued' | 'limited' | 'scheduled' | 'reserved'): Column<Queue> => ({
     title,
     kind: 'number',
-    // `reserved` counts all that workers hold, which includes Python's scheduled tasks. They come first without a filter.
-    cell: (queue) => (
-      <Count
-        of={queue[state]}
-        href={link('waiting', { queue: queue.name, state: state === 'reserved' ? '' : state })}
-      />
-    ),
-    sortBy: (queue) => queue[state],
+    cell: (queue) => <WaitingCount queue={queue} state={state} />,
+    sortBy: (queue) => countOf(queue, state),
+  });
+  const flow = (title: string, direction: 'in' | 'out'): Column<Queue> => ({
+    title,
+    kind: 'number',
+    cell(queue) {
+      const shown = <Rate trend={trendOf(queue)} of={direction} />;
+      return trendOf(queue)?.rates[direction] ? <a href={rateLink(queue.name, direction)}>{shown}</a> : shown;
+    },
   });
   return (
     <Table
@@ -71,20 +83,18 @@ function QueueTable({ queues, trends }: { queues: readonly Queue[]; trends: read
         {
           title: 'Oldest',
           kind: 'number',
-          cell: ({ oldest_seconds, queued }) =>
-            oldest_seconds === null && queued > 0 ? (
-              <Unknown why="The message does not say when it was sent" />
-            ) : (
-              duration(oldest_seconds)
-            ),
+          cell({ name, oldest_seconds: seconds, queued }) {
+            if (seconds !== null) return <a href={waitingLink(name, 'due')}>{duration(seconds)}</a>;
+            return queued > 0 ? <Unknown why="The message does not say when it was sent" /> : '–';
+          },
           sortBy: ({ oldest_seconds }) => oldest_seconds,
         },
         {
           title: 'Last hour',
           cell: (queue) => <Sparkline values={trendOf(queue)?.series.depth ?? []} label={`Depth of ${queue.name}`} />,
         },
-        { title: 'In', kind: 'number', cell: (queue) => <Rate trend={trendOf(queue)} of="in" /> },
-        { title: 'Out', kind: 'number', cell: (queue) => <Rate trend={trendOf(queue)} of="out" /> },
+        flow('In', 'in'),
+        flow('Out', 'out'),
         { title: 'Until empty', kind: 'number', cell: (queue) => <TimeUntilEmpty trend={trendOf(queue)} /> },
         { title: 'Actions', kind: 'end', cell: (queue) => <QueueActions queues={[queue]} on={queue.name} /> },
       ]}

@@ -27,9 +27,9 @@ export function Statistics({ params }: Route) {
     `statistics/tasks${query({ period, by, search, sort, order })}`,
     10_000,
   );
-  const suggestions = useSuggestions()?.[by === 'name' ? 'names' : 'queues'];
+  const suggestions = useSuggestions()[by === 'name' ? 'names' : 'queues'];
   // The manager sorts, because it returns only the first rows of what may be thousands.
-  const columns = Object.entries(figureColumns(by, period ?? '24h'));
+  const columns = Object.entries(figureColumns(by, figures.data?.from));
   const sorting = {
     title: columns.find(([field]) => field === sort)?.[1].title ?? '',
     isDescending: order === 'desc',

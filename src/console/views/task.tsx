@@ -12,6 +12,7 @@ import { Sentence } from '../parts/sentence.tsx';
 import { isRevocable, Rerun, Revoke, RevokeWaiting, StartNow } from '../parts/task-actions.tsx';
 import { argumentsOf, TaskLink } from '../parts/task-link.tsx';
 import { link, type Route } from '../route.ts';
+import { useSteady } from '../steady.ts';
 
 /** The routes `why` and `workflow` scan the queues in Redis for messages, so they are polled rarely. */
 const SEARCH_EVERY_MS = 15_000;
@@ -162,7 +163,7 @@ function nextStepOf(why: Whereabouts): ComponentChildren {
 }
 
 function Workflow({ workflow, current }: { workflow: Api<'WorkflowDocument'>; current: string }) {
-  const blocking = workflow.tasks.filter(({ is_blocking }) => is_blocking);
+  const blocking = useSteady(workflow.tasks.filter(({ is_blocking }) => is_blocking));
   return (
     <Card title="Canvas">
       <p class="prose">
@@ -198,12 +199,15 @@ function Timeline({ steps }: { steps: readonly Step[] }) {
   const elapsed = (time: string): string => `+${duration(Math.max(0, Date.parse(time) - start) / 1000)}`;
   return (
     <ol class="timeline">
-      {steps.map(({ state, time, worker, exception, is_derived }, at) => (
+      {steps.map(({ state, time, worker, exception, is_derived, former_name }, at) => (
         <li class={toneOf(state)}>
           <time dateTime={time}>{at === 0 ? absolute(time) : elapsed(time)}</time>
           <span>
             <strong>{state === 'PENDING' && !is_derived ? 'sent' : state.toLowerCase()}</strong>{' '}
-            <span class="quiet">{worker}</span> {exception !== null && <code>{exception}</code>}
+            <span class="quiet">
+              {worker} {former_name !== null && `as ${former_name}`}
+            </span>{' '}
+            {exception !== null && <code>{exception}</code>}
           </span>
         </li>
       ))}

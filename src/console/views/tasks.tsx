@@ -1,7 +1,8 @@
 import { query, useApi } from '../api.ts';
-import type { Api, Task } from '../documents.ts';
+import type { Api, Coverage, Task } from '../documents.ts';
 import { pluralize, duration } from '../format.ts';
-import { Card, Loaded, Page, State, RelativeTime } from '../parts/basics.tsx';
+import { Card, Loaded, Page, State, Steady, RelativeTime } from '../parts/basics.tsx';
+import { Count, Shortfall } from '../parts/count.tsx';
 import { CoverageNotes, reachOf } from '../parts/coverage.tsx';
 import { HistoryFilters, LinkedFilter, optionsOf, Pager, SelectFilter, TextFilter } from '../parts/filters.tsx';
 import { SendTask } from '../parts/send-task.tsx';
@@ -17,10 +18,19 @@ const STATES = optionsOf([
   'RESUMED', 'LOST', 'UNKNOWN',
 ]);
 
+const VERBS: Readonly<Record<string, string>> = {
+  STARTED: 'started',
+  SUCCESS: 'succeeded',
+  FAILURE: 'failed',
+  FINISHED: 'succeeded or failed',
+  RETRY: 'ended in a retry',
+};
+
 export function Tasks({ params }: Route) {
-  const { cursor, search, name, queue, worker, since, error, group, min_runtime, retried } = params;
+  const { cursor, search, name, queue, worker, since, error, group, min_runtime } = params;
   const state = params['state']?.toUpperCase();
-  const filter = { search, state, name, queue, worker, since, error, group, min_runtime, retried };
+  const step = params['step']?.toUpperCase();
+  const filter = { search, state, step, name, queue, worker, since, error, group, min_runtime };
   const page = useApi<Api<'PastTaskList'>>(`history/tasks${query({ ...filter, cursor, limit: '50' })}`);
   return (
     <Page title="Tasks" actions={<SendTask />}>
@@ -37,37 +47,43 @@ export function Tasks({ params }: Route) {
           Only tasks that ran for {duration(Number(min_runtime))} or longer.
         </LinkedFilter>
       )}
-      {retried !== undefined && <LinkedFilter names={['retried']}>Only tasks that were retried.</LinkedFilter>}
+      {step !== undefined && (
+        <LinkedFilter names={['step']}>
+          Only tasks with a run that {VERBS[step] ?? `was ${step.toLowerCase()}`}, whatever became of them.
+        </LinkedFilter>
+      )}
       {/* A task that no worker has received has no events, so a search also looks in the queues. */}
-      {search !== undefined && state === undefined && worker === undefined && cursor === undefined && (
+      {search !== undefined && (state ?? step ?? worker) === undefined && cursor === undefined && (
         <WaitingTasks title="Waiting" filter={{ search, name, queue }} />
       )}
       <Loaded from={page}>
-        {({ tasks, total, next_cursor, coverage }) => {
+        {({ tasks, total, total_by_state: byState, total_steps: runs, next_cursor, coverage }) => {
           // On the first page, set `until` to the time of the newest task shown. Bulk actions then exclude tasks that
           // changed after the page was loaded, which the user has not seen.
           const choice = { filter: { ...filter, until: cursor === undefined ? tasks[0]?.time : undefined } };
           const all = pluralize(total, 'task');
-          const aside = total > 0 && state !== undefined && (
+          const failed = (state ?? step) === 'FAILURE' ? (byState['FAILURE'] ?? 0) : 0;
+          const aside = total > 0 && (
             <>
-              {state === 'FAILURE' && (
-                <a href={link('errors', { search, name, queue, worker, since })}>Group by error</a>
-              )}
-              {state === 'FAILURE' && <RerunMany label="Run all again" total={total} choice={choice} />}
-              {isRevocable(state) && <Revoke label="Revoke all" on={all} choice={choice} />}
+              {failed > 0 && <a href={link('errors', { search, name, queue, worker, since })}>Group by error</a>}
+              {failed > 0 && <RerunMany label="Run all again" total={failed} choice={choice} />}
+              {isRevocable(state ?? '') && <Revoke label="Revoke all" on={all} choice={choice} />}
             </>
           );
           return (
             <>
               <CoverageNotes of={coverage} />
               <Card title={`${all} in the history`} aside={aside}>
+                <Shortfall listed={state === undefined ? (runs ?? total) : total}>
+                  {runs === null || state !== undefined
+                    ? 'The others have changed their state since, or have left the history.'
+                    : whyFewer(since, coverage)}
+                </Shortfall>
+                {runs !== null && state === undefined && <Outcomes runs={runs} byState={byState} filter={filter} />}
                 <TaskTable tasks={tasks} filter={filter} />
                 <div class="card-foot">
                   <p class="prose quiet">
                     {reachOf((state === 'FAILURE' ? coverage.failures_since : null) ?? coverage.since)}{' '}
-                    {state !== undefined &&
-                      since !== undefined &&
-                      'This lists tasks by their present state, while charts and statistics also count earlier runs.'}{' '}
                     {search !== undefined && 'Long arguments are stored and searched only in part.'}
                   </p>
                   <Pager cursor={cursor} next={next_cursor} />
@@ -78,6 +94,35 @@ export function Tasks({ params }: Route) {
         }}
       </Loaded>
     </Page>
+  );
+}
+
+/** Explains why the history has fewer runs than a statistic or a worker has counted. */
+function whyFewer(since: string | undefined, { since: reach, missing }: Coverage): string {
+  if (missing.some(({ what }) => what === 'older'))
+    return `The count covers more than the history keeps. ${reachOf(reach)}`;
+  if (reach !== null && Date.parse(since ?? '') < Date.parse(reach))
+    return `The count may begin before the history. ${reachOf(reach)}`;
+  return 'The history lacks runs whose events were not sent or not recorded, and the early attempts of a task that was retried very often.';
+}
+
+/** Says how many runs the listed tasks have, and what their states are now. */
+function Outcomes(props: { runs: number; byState: Readonly<Record<string, number>>; filter: Route['params'] }) {
+  const { runs, byState, filter } = props;
+  const states = Object.entries(byState).sort(([a], [b]) => (a < b ? -1 : 1));
+  return (
+    <Steady>
+      {runs > 0 && (
+        <p class="prose outcomes">
+          <span>They have {pluralize(runs, 'such run')}, and are now:</span>{' '}
+          {states.map(([state, total]) => (
+            <span>
+              <State of={state} /> <Count of={total} href={link('tasks', { ...filter, state })} />{' '}
+            </span>
+          ))}
+        </p>
+      )}
+    </Steady>
   );
 }
 
@@ -108,7 +153,7 @@ function TaskTable({ tasks, filter }: { tasks: readonly Task[]; filter: Route['p
       selection={{ labelOf: labelOfTask, actions: (selected) => <SelectionActions tasks={selected} /> }}
       columns={[
         { title: 'State', cell: ({ state }) => <State of={state} /> },
-        { title: 'Task', kind: 'name', cell: ({ id, name }) => <TaskLink id={id} name={name} /> },
+        { title: 'Task', kind: 'name', cell: (task) => <TaskName task={task} /> },
         {
           title: 'Error and arguments',
           kind: 'wide',
@@ -134,6 +179,15 @@ function TaskTable({ tasks, filter }: { tasks: readonly Task[]; filter: Route['p
         },
       ]}
     />
+  );
+}
+
+function TaskName({ task: { id, name, steps } }: { task: Task }) {
+  const first = steps.find(({ former_name }) => former_name !== null)?.former_name;
+  return (
+    <>
+      <TaskLink id={id} name={name} /> {first && <span class="quiet">was {first}</span>}
+    </>
   );
 }
 

@@ -1,13 +1,15 @@
+import { useState } from 'preact/hooks';
 import { path, post, useApi } from '../api.ts';
 import type { ActionResult, Api, Worker } from '../documents.ts';
-import { count, duration, pluralize } from '../format.ts';
+import { duration, pluralize } from '../format.ts';
 import { Action, forEach, Warning, type Values } from '../parts/action.tsx';
-import { Card, Count, Loaded, Page, Steady, Unknown } from '../parts/basics.tsx';
+import { Card, Loaded, Page, Steady, Unknown } from '../parts/basics.tsx';
 import { EnableEvents } from '../parts/coverage.tsx';
 import { Table } from '../parts/table.tsx';
-import { TaskLink } from '../parts/task-link.tsx';
+import { AcceptedCount, RunningCount, WorkerLink } from '../parts/worker-parts.tsx';
 import { link } from '../route.ts';
 import { DepartedWorkerCard, needsAttention, StoppedWorkers } from './departed-workers.tsx';
+import { RunningTasks } from './running.tsx';
 
 export function Workers() {
   const response = useApi<Api<'WorkerList'>>('cluster/workers');
@@ -24,7 +26,7 @@ export function Workers() {
           const workers = data.workers.filter(({ lost_since }) => lost_since === null);
           return (
             <>
-              <Card title={pluralize(workers.length, 'responding worker')}>
+              <Card title={pluralize(processesIn(workers), 'responding worker')}>
                 <WorkerTable workers={workers} keepsEventsOn={data.keeps_events_on} />
               </Card>
               <RunningTasks workers={workers} />
@@ -47,13 +49,15 @@ function WorkerTable({ workers, keepsEventsOn }: { workers: readonly Worker[]; k
       empty="No worker responds."
       selection={{
         labelOf: ({ name }) => name,
-        actions: (selected) => <ShutDown chosen={selected} all={workers} on={pluralize(selected.length, 'worker')} />,
+        actions: (selected) => (
+          <ShutDown chosen={selected} all={workers} on={pluralize(processesIn(selected), 'worker')} />
+        ),
       }}
       columns={[
         {
           title: 'Worker',
           kind: 'name',
-          cell: ({ name }) => <a href={link('tasks', { worker: name })}>{name}</a>,
+          cell: (worker) => <WorkerLink worker={worker} />,
           sortBy: ({ name }) => name,
         },
         {
@@ -71,25 +75,25 @@ function WorkerTable({ workers, keepsEventsOn }: { workers: readonly Worker[]; k
             </div>
           ),
         },
-        { title: 'Pool', cell: (worker) => <span title={worker.pool ?? undefined}>{poolOf(worker)}</span> },
+        { title: 'Pool', cell: (worker) => <Pools worker={worker} /> },
         {
           title: 'Running',
           kind: 'number',
-          cell: ({ name, active, concurrency }) => (
-            <>
-              <Count of={active.length} href={link('tasks', { worker: name, state: 'STARTED' })} /> of{' '}
-              {concurrency === null ? '?' : count(concurrency)}
-            </>
-          ),
-          sortBy: ({ active }) => active.length,
+          cell: (worker) => <RunningCount worker={worker} />,
+          sortBy: ({ running }) => running,
         },
         {
           title: 'Accepted',
           kind: 'number',
-          cell: ({ name, accepted }) => <Count of={accepted} href={link('tasks', { worker: name })} />,
+          cell: (worker) => <AcceptedCount worker={worker} />,
           sortBy: ({ accepted }) => accepted,
         },
-        { title: 'Uptime', kind: 'number', cell: ({ uptime }) => duration(uptime), sortBy: ({ uptime }) => uptime },
+        {
+          title: 'Uptime',
+          kind: 'number',
+          cell: ({ processes }) => processes.map(({ uptime }) => <span class="line">{duration(uptime)} </span>),
+          sortBy: ({ uptime }) => uptime,
+        },
         {
           title: 'Events',
           cell: ({ name, sends_events: isOn }) =>
@@ -122,10 +126,34 @@ function WorkerTable({ workers, keepsEventsOn }: { workers: readonly Worker[]; k
   );
 }
 
-/** Returns the pool's short name: `prefork` for `celery.concurrency.prefork:TaskPool`. */
-function poolOf({ pool, autoscale }: Worker): string {
-  const name = /(\w+)(?::\w+)?$/u.exec(pool ?? '')?.[1] ?? 'unknown';
-  return autoscale === null ? name : `${name}, ${autoscale.min} to ${autoscale.max}`;
+const LANGUAGES = { node: 'Node.js', python: 'Python' };
+
+/** Shows the language and the pool of each worker with this name. */
+function Pools({ worker: { processes, autoscale } }: { worker: Worker }) {
+  return processes.map(({ language, pool, pid }) => (
+    <span class="line" title={pool ?? undefined}>
+      {language !== null && `${LANGUAGES[language]}, `}
+      {/* `prefork` is short for `celery.concurrency.prefork:TaskPool`. */}
+      {/(\w+)(?::\w+)?$/u.exec(pool ?? '')?.[1] ?? 'unknown'}
+      {autoscale !== null && `, ${autoscale.min} to ${autoscale.max}`}{' '}
+      {processes.length > 1 && <span class="quiet">pid {pid ?? 'unknown'} </span>}
+    </span>
+  ));
+}
+
+const processesIn = (workers: readonly Worker[]): number =>
+  workers.reduce((sum, { processes }) => sum + Math.max(1, processes.length), 0);
+
+/** Warns that a command reaches more workers than the user has chosen. */
+function Namesakes({ chosen }: { chosen: readonly Worker[] }) {
+  return chosen
+    .filter(({ processes }) => processes.length > 1)
+    .map(({ name, processes }) => (
+      <Warning>
+        This reaches all {processes.length} workers that are named {name}. To tell them apart, start each with its own
+        name.
+      </Warning>
+    ));
 }
 
 function Resize({ worker: { name, pool_size, autoscale } }: { worker: Worker }) {
@@ -135,11 +163,15 @@ function Resize({ worker: { name, pool_size, autoscale } }: { worker: Worker }) 
       <input name={key} type="number" required min={min} defaultValue={String(value ?? '')} />
     </label>
   );
-  const resize = (values: Values): Promise<ActionResult> =>
-    post(
-      path`cluster/workers/${name}/pool`,
-      Object.fromEntries(Object.entries(values).map(([key, text]) => [key, Number(text)])),
-    );
+  const current: Readonly<Record<string, number | null>> = autoscale ?? { size: pool_size };
+  // Only changed fields are sent, so that the dialog cannot undo what was changed elsewhere after it opened.
+  const resize = async (values: Values): Promise<ActionResult> => {
+    const changes = Object.entries(values)
+      .map(([key, text]) => [key, Number(text)] as const)
+      .filter(([key, value]) => value !== current[key]);
+    if (changes.length === 0) return { message: 'Nothing was changed.' };
+    return post(path`cluster/workers/${name}/pool`, Object.fromEntries(changes));
+  };
   return (
     <Action label="Resize" on={name} asks="The new size lasts until the worker restarts." run={resize}>
       {autoscale === null ? (
@@ -171,16 +203,30 @@ function CancelQueue({ worker, all }: { worker: Worker; all: readonly Worker[] }
       asks="The worker takes no more tasks from this queue until its restart."
       run={(values) => post(path`cluster/workers/${worker.name}/cancel-queue`, values)}
     >
-      <LastConsumers chosen={[worker]} all={all} />
+      <Namesakes chosen={[worker]} />
+      <QueueChoice worker={worker} all={all} />
+    </Action>
+  );
+}
+
+/** Starts without a choice, so that confirming the dialog unchanged cancels nothing. */
+function QueueChoice({ worker, all }: { worker: Worker; all: readonly Worker[] }) {
+  const [queue, setQueue] = useState('');
+  return (
+    <>
       <label>
         Queue
-        <select name="queue">
-          {worker.queues.map((queue) => (
-            <option value={queue}>{queue}</option>
+        <select name="queue" required onChange={({ currentTarget }) => setQueue(currentTarget.value)}>
+          <option value="">Choose a queue</option>
+          {worker.queues.map((each) => (
+            <option value={each}>{each}</option>
           ))}
         </select>
       </label>
-    </Action>
+      <div aria-live="polite">
+        {queue !== '' && <LastConsumers chosen={[{ ...worker, queues: [queue] }]} all={all} />}
+      </div>
+    </>
   );
 }
 
@@ -199,39 +245,8 @@ function ShutDown({ chosen, all, on }: { chosen: readonly Worker[]; all: readonl
         )
       }
     >
+      <Namesakes chosen={chosen} />
       <LastConsumers chosen={chosen} all={all} />
     </Action>
-  );
-}
-
-function RunningTasks({ workers }: { workers: readonly Worker[] }) {
-  const rows = workers.flatMap(({ name: worker, active }) => active.map((task) => ({ ...task, worker })));
-  return (
-    <Card title="Running now">
-      <Table
-        label="Running tasks"
-        rows={rows}
-        keyOf={({ id, worker }) => `${worker} ${id}`}
-        pageSize={20}
-        sortedBy="Running for"
-        empty="No task is running."
-        columns={[
-          {
-            title: 'Task',
-            kind: 'wide',
-            cell: ({ id, name }) => <TaskLink id={id} name={name} />,
-            sortBy: ({ name }) => name,
-          },
-          { title: 'Worker', cell: ({ worker }) => worker, sortBy: ({ worker }) => worker },
-          {
-            title: 'Running for',
-            kind: 'number',
-            cell: ({ started }) =>
-              started === null ? <Unknown /> : duration(Math.max(0, Date.now() / 1000 - started)),
-            sortBy: ({ started }) => (started === null ? null : -started),
-          },
-        ]}
-      />
-    </Card>
   );
 }

@@ -19,7 +19,12 @@ export const Filter = z.strictObject({
   until: text.describe('Same format as since'),
   search: text.describe('Text to find in the id, name, arguments, result or error'),
   error: text.describe('The error of a group from /history/errors'),
-  group: text.describe('The id of a group from /history/error-groups'),
+  group: z
+    .string()
+    .min(1)
+    .max(2000)
+    .optional()
+    .describe('Ids of groups from /history/error-groups, with commas between them'),
   min_runtime: z.coerce.number().min(0).optional().describe('Successful tasks that ran for at least this many seconds'),
   retried: z.union([z.boolean(), z.stringbool()]).optional().describe('Tasks that were retried, or were not'),
 });

@@ -1,0 +1,232 @@
+/**
+ * Each number of the console opens exactly the tasks that it counts. The data has what makes counts and lists differ: reruns,
+ * retries, a replacement, tasks in a Python worker's memory, keys that contain each other, and two workers with one name.
+ */
+import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { join } from 'node:path';
+import { brokerSettings } from '../../../src/broker/base/settings.ts';
+import { HistoryKeys } from '../../../src/history/keys.ts';
+import { Celeriac } from '../../../src/index.ts';
+import { hasChromium, Operator, yes } from '../../support/console.ts';
+import { killLeftovers, launch, startPythonWorker, startWorker } from '../../support/processes.ts';
+import { freePort, testRedis, type TestRedis } from '../../support/redis.ts';
+import { until } from '../../support/until.ts';
+
+const root = join(import.meta.dirname, '..', '..', '..');
+const shop = join(root, 'test', 'fixtures', 'apps', 'console-numbers.mjs');
+const COUNTS = 'main a[href*="counted="]';
+/** Lists the whole numbers above zero in figures, details and tables that are not links to what they count. */
+const UNLINKED = `[...document.querySelectorAll('.figure strong, .facts dd, td.number')]
+  .filter((each) => /^[1-9][\\d,]*( of |$)/.test(each.innerText.trim()))
+  .filter((each) => !each.closest('[href*="counted="]') && !each.querySelector('[href*="counted="]'))
+  .map((each) => each.outerHTML)`;
+
+(hasChromium ? describe : describe.skip)('the numbers of the console', () => {
+  let redis: TestRedis;
+  let app: Celeriac;
+  let operator: Operator;
+  const followed = new Set<string>();
+
+  const send = async (name: string, args: unknown[], more = {}): Promise<string> =>
+    (await app.sendTask(name, { args, ...more })).id;
+  const sendEach = async (name: string, values: readonly unknown[], more = {}): Promise<string[]> => {
+    const ids = [];
+    for (const value of values) ids.push(await send(name, [value], more));
+    return ids;
+  };
+  const steps = (step: string, total: number): Promise<void> =>
+    until(`${total} steps ${step}`, async () => (await app.history.list({ step })).totalSteps === total);
+  const loaded = (): Promise<void> =>
+    until('all parts to be loaded', async () => {
+      await operator.page.evaluate('new Promise(requestAnimationFrame)');
+      return (await operator.page.locator('.loading').count()) === 0;
+    });
+
+  beforeAll(async () => {
+    redis = await testRedis();
+    const [broker, port] = [redis.freshDb(), String(await freePort())];
+    app = new Celeriac('client', { brokerUrl: broker, resultBackend: broker, taskSendSentEvent: true });
+    const manager = [join(root, 'dist', 'cli', 'main.js'), '-b', broker, '--result-backend', broker, 'manager'];
+    const python = ['-E', '-n', 'celery@shop-2', '-Q', 'legacy', '-P', 'threads', '-c', '1'];
+    [operator] = await Promise.all([
+      Operator.start(`http://127.0.0.1:${port}`),
+      launch(process.execPath, [...manager, '--open-access', '--port', port], {}, /manager ready/u),
+      startWorker({ broker }, { app: shop, args: ['-E', '-n', 'celery@shop-1'], env: { SHOP_HANGS: '1' } }),
+      startWorker({ broker }, { app: shop, args: ['-E', '-n', 'celery@shop-2', '-Q', 'media,spare', '-c', '5'] }),
+      startPythonWorker({ broker }, { app: 'shop_app', args: python }),
+    ]);
+    await until('the manager to record', async () => (await app.history.coverage()).isRecording);
+    await fill();
+  });
+
+  afterAll(async () => {
+    await Promise.all([operator.browser.close(), killLeftovers(), app.close()]);
+    await redis.stop();
+  });
+
+  async function fill(): Promise<void> {
+    const legacy = { queue: 'legacy' };
+    await sendEach('mails.send', ['ann@example.com', 'bob@example.com', 'cy@example.com']);
+    await sendEach('mails.send', ['dee@example.com', 'eve@example.com'], legacy);
+    await send('reports.plan', ['north']);
+    await send('stock.sync', []);
+    await send('orders.charge', [1040], legacy);
+    const [fixed = '', stillBad = ''] = await sendEach('orders.charge', [1041, 1042, 1043]);
+    await steps('FAILURE', 5);
+    await app.history.rerun(fixed, { kwargs: { card: 'valid' } });
+    await app.history.rerun(stillBad);
+
+    await sendEach('exports.render', ['acme', 'acme', 'acme', 'acme-labs', 'acme-labs']);
+    await sendEach('exports.render', ['acme'], { queue: 'media' });
+    await sendEach('ledger.post', ['a-17', 'a-17']);
+    await send('videos.upload', ['intro.mp4']);
+    await send('videos.encode', ['tour.mp4'], { queue: 'media' });
+    await send('mails.send', ['later@example.com'], { countdown: 3600 });
+    await send('mails.send', ['later@example.com'], { countdown: 3600, ...legacy });
+    await sendEach('videos.encode', ['a.mp4', 'b.mp4', 'c.mp4'], legacy);
+    await sendEach('archive.pack', [...Array(52).keys()], { queue: 'archive' });
+    await sendEach('archive.index', [2023, 2024], { queue: 'archive' });
+    await send('archive.pack', [2025], { queue: 'archive', countdown: 3600 });
+    await app.broker.command('LPUSH', 'celery', '{"task": "orders.refund", "order": 1041');
+
+    await Promise.all([steps('SUCCESS', 7), steps('FAILURE', 6), steps('RETRY', 3), steps('STARTED', 22)]);
+    await until('the statistics', async () => (await app.history.taskStatistics()).all.count === 13);
+    for (const [state, total] of [
+      ['limited', 5],
+      ['scheduled', 4],
+      ['reserved', 2],
+    ] as const)
+      await until(`${total} ${state}`, async () => (await app.control.listWaiting({ state })).tasks.length === total);
+    await until('the dead letter', async () => (await app.deadLetters.list()).length === 1);
+  }
+
+  /** Counts the rows of all pages. A list of runs has a row for each task, and says how many runs those have. */
+  async function listed(): Promise<number> {
+    const { page } = operator;
+    let rows = 0;
+    for (let hasNext = true; hasNext;) {
+      await loaded();
+      rows += await page.locator('tbody tr').count();
+      hasNext = await operator.button('Next page').isVisible();
+      if (hasNext) await operator.button('Next page').click();
+    }
+    const [outcomes] = await page.locator('.outcomes').allInnerTexts();
+    if (outcomes === undefined) return rows;
+    const [runs = 0, ...byState] = outcomes.match(/\d+/gu)?.map(Number) ?? [];
+    expect(byState.reduce((sum, tasks) => sum + tasks, 0)).toBe(rows);
+    return runs;
+  }
+
+  test.each<[view: string, numbers: number[]]>([
+    ['', [7, 6, 3, 60, 2, 1, 1, 55, 4, 1, 3, 17, 2, 5]],
+    ['queues', [55, 4, 2, 1, 1, 2, 1, 1, 1, 1, 3, 1, 1]],
+    ['queues/archive', [55, 53, 2, 55]],
+    ['queues/legacy', [0, 1, 2]],
+    ['workers', [3, 17, 2, 5]],
+    ['errors', [2, 1, 1]],
+    ['statistics', [6, 5, 5, 1, 1, 1]],
+    ['statistics?by=queue&period=1h', [10, 5, 3, 1]],
+    ['tasks?step=FAILURE', [4, 1]],
+  ])('in #/%s, each opens as many tasks as it says', async (view, numbers) => {
+    const { page } = operator;
+    // A failure rate is a link too, but no count.
+    const counts = page.locator(COUNTS).filter({ hasNotText: '%' });
+    const open = async (): Promise<void> => {
+      await operator.open(view);
+      await loaded();
+    };
+    await open();
+    const shown = (await counts.allInnerTexts()).map((text) => Number(/\d+/u.exec(text)?.[0]));
+    expect(shown).toEqual(numbers);
+    expect(await page.evaluate(UNLINKED)).toEqual([]);
+    for (const [at, number] of numbers.entries()) {
+      const href = (await counts.nth(at).getAttribute('href')) ?? '';
+      if (followed.has(href)) continue;
+      followed.add(href);
+      await counts.nth(at).click();
+      await operator.moveAway();
+      await page.waitForURL(/counted=/u);
+      expect([href, await listed()]).toEqual([href, number]);
+      expect(await page.locator('.shortfall').count()).toBe(0);
+      await open();
+    }
+  });
+
+  test.each([
+    ['runs', 'tasks?step=FAILURE&counted=9'],
+    ['permits', 'permits/ledger?key=a-17&state=reserved'],
+    ['running', 'running?worker=celery%40shop-2'],
+    ['limited', 'waiting?limit_name=renderer&limit_key=acme'],
+    ['namesakes', 'workers'],
+  ])('the list of %s is accessible, and fits a phone', async (name, fragment) => {
+    await operator.open(fragment);
+    await operator.page.locator('tbody tr').first().waitFor();
+    await operator.inspect(`numbers-${name}`);
+  });
+
+  test('two workers with one name are shown as two, and a dialog warns that a command reaches both', async () => {
+    await operator.open('workers');
+    await operator.sees('3 responding workers');
+    const row = await operator.row('Workers', 'celery@shop-2').innerText();
+    for (const text of ['2 workers have this name', 'Python, thread pid', 'Node.js, async pid', '2 of 6'])
+      expect(row).toContain(text);
+    await operator.button('Shut down: celery@shop-2').click();
+    await operator.sees('This reaches all 2 workers that are named celery@shop-2', operator.page.getByRole('dialog'));
+    await operator.inspect('numbers-dialog');
+    await operator.page.keyboard.press('Escape');
+  });
+
+  test('confirming a dialog unchanged changes nothing', async () => {
+    const { page } = operator;
+    const posts: string[] = [];
+    page.on('request', (request) => request.method() === 'POST' && posts.push(request.url()));
+    await operator.open('workers');
+    await operator.act('Resize: celery@shop-1', 'Nothing was changed.', yes);
+    await operator.button('Cancel a queue: celery@shop-2').click();
+    const dialog = page.getByRole('dialog');
+    await dialog.locator('[type=submit]').click();
+    await dialog.getByRole('combobox').selectOption('spare');
+    await operator.sees('No other worker consumes spare.', dialog);
+    await page.keyboard.press('Escape');
+    await operator.open('queues');
+    await operator.act('Change: ledger', 'Nothing was changed.', yes);
+    expect(posts).toEqual([]);
+  });
+
+  test('a task that replaced itself is found under both names', async () => {
+    for (const name of ['reports.plan', 'reports.part']) {
+      await operator.open(`tasks?name=${name}`);
+      await loaded();
+      await operator.row('Tasks', /success.*reports\.part.*was reports\.plan/su).waitFor();
+    }
+  });
+
+  test('filters suggest the queues that no event names', async () => {
+    await operator.open('waiting');
+    await operator.page.locator('datalist option[value="spare"]').waitFor({ state: 'attached' });
+  });
+
+  test('a selection of errors runs again', async () => {
+    await operator.open('errors');
+    await operator.row('Errors', 'stock.sync').getByRole('checkbox').check();
+    await operator
+      .row('Errors', /order 104[23]/u)
+      .getByRole('checkbox')
+      .check();
+    await operator.act('Run all again: 3 tasks', '3 tasks sent again.', yes);
+    await steps('FAILURE', 9);
+  });
+
+  test('a list that lacks some of the counted runs says so, with both figures', async () => {
+    await app.broker.command('XTRIM', new HistoryKeys(brokerSettings(app.config, 'read').keys).events, 'MAXLEN', 0);
+    await sendEach('mails.send', ['fay@example.com', 'gus@example.com']);
+    await steps('SUCCESS', 2);
+    await operator.open();
+    await operator.follow('Succeeded 9');
+    await operator.sees(/This list has 2 of the 9 that were counted\. .*The history reaches back/u);
+    await operator.type('Search', 'fay@');
+    await operator.sees('1 task in the history');
+    expect(await operator.page.locator('.shortfall').count()).toBe(0);
+    expect(operator.troubles).toEqual([]);
+  });
+});
