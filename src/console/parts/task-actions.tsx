@@ -93,7 +93,7 @@ export function Revoke({ choice, on, label = 'Revoke' }: { choice: TaskSelection
       label={label}
       on={on}
       isDangerous
-      asks={REVOKE_TEXT}
+      asks={`${REVOKE_TEXT} Running tasks continue, unless you terminate them.`}
       run={({ terminate }) => post('history/revoke', { ...choice, terminate: terminate !== undefined })}
     >
       <label class="check">

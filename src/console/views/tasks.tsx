@@ -114,7 +114,7 @@ function Outcomes(props: { runs: number; byState: Readonly<Record<string, number
     <Steady>
       {runs > 0 && (
         <p class="prose outcomes">
-          <span>They have {pluralize(runs, 'such run')}, and are now:</span>{' '}
+          <span>{pluralize(runs, 'such run')}. The tasks are now:</span>{' '}
           {states.map(([state, total]) => (
             <span>
               <State of={state} /> <Count of={total} href={link('tasks', { ...filter, state })} />{' '}

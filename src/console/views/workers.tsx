@@ -91,7 +91,7 @@ function WorkerTable({ workers, keepsEventsOn }: { workers: readonly Worker[]; k
         {
           title: 'Uptime',
           kind: 'number',
-          cell: ({ processes }) => processes.map(({ uptime }) => <span class="line">{duration(uptime)} </span>),
+          cell: ({ processes }) => processes.map(({ uptime }) => <div>{duration(uptime)}</div>),
           sortBy: ({ uptime }) => uptime,
         },
         {
@@ -106,7 +106,11 @@ function WorkerTable({ workers, keepsEventsOn }: { workers: readonly Worker[]; k
                 ) : (
                   <span class="warn">sends no events</span>
                 )}
-                {!keepsEventsOn && <EnableEvents worker={name} />}
+                {!keepsEventsOn && (
+                  <span class="line">
+                    <EnableEvents worker={name} />
+                  </span>
+                )}
               </>
             ),
         },
@@ -131,13 +135,13 @@ const LANGUAGES = { node: 'Node.js', python: 'Python' };
 /** Shows the language and the pool of each worker with this name. */
 function Pools({ worker: { processes, autoscale } }: { worker: Worker }) {
   return processes.map(({ language, pool, pid }) => (
-    <span class="line" title={pool ?? undefined}>
+    <div title={pool ?? undefined}>
       {language !== null && `${LANGUAGES[language]}, `}
       {/* `prefork` is short for `celery.concurrency.prefork:TaskPool`. */}
       {/(\w+)(?::\w+)?$/u.exec(pool ?? '')?.[1] ?? 'unknown'}
       {autoscale !== null && `, ${autoscale.min} to ${autoscale.max}`}{' '}
-      {processes.length > 1 && <span class="quiet">pid {pid ?? 'unknown'} </span>}
-    </span>
+      {processes.length > 1 && <span class="quiet">pid {pid ?? 'unknown'}</span>}
+    </div>
   ));
 }
 
@@ -150,7 +154,7 @@ function Namesakes({ chosen }: { chosen: readonly Worker[] }) {
     .filter(({ processes }) => processes.length > 1)
     .map(({ name, processes }) => (
       <Warning>
-        This reaches all {processes.length} workers that are named {name}. To tell them apart, start each with its own
+        This reaches the {processes.length} workers that are named {name}. To tell them apart, start each with its own
         name.
       </Warning>
     ));

@@ -171,7 +171,7 @@ const UNLINKED = `[...document.querySelectorAll('.figure strong, .facts dd, td.n
     for (const text of ['2 workers have this name', 'Python, thread pid', 'Node.js, async pid', '2 of 6'])
       expect(row).toContain(text);
     await operator.button('Shut down: celery@shop-2').click();
-    await operator.sees('This reaches all 2 workers that are named celery@shop-2', operator.page.getByRole('dialog'));
+    await operator.sees('This reaches the 2 workers that are named celery@shop-2', operator.page.getByRole('dialog'));
     await operator.inspect('numbers-dialog');
     await operator.page.keyboard.press('Escape');
   });

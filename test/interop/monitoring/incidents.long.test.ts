@@ -206,7 +206,7 @@ const reach = (state: string, ids: readonly string[]): Promise<void> =>
     await worker.stop();
 
     await operator.open();
-    await operator.follow('Waiting now');
+    await operator.follow('Waiting', operator.page.getByRole('navigation'));
     await operator.row('Waiting tasks', /bob@.*python@shop-2 keeps it in memory, so it cannot be run now/su).waitFor();
     await operator.inspect('incident-waiting');
     await operator.act(`Run now: mails.send ${later[0]?.slice(0, 8)}`, /now/u, yes);
