@@ -2,17 +2,16 @@
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import {
-  Application,
-  Converter,
-  DeclarationReflection,
-  ReferenceType,
-  ReflectionKind,
-  type Context,
-  type Reflection,
-  type TypeDocOptions,
-} from 'typedoc';
+import { Application, Converter, ReflectionKind, type ProjectReflection, type TypeDocOptions } from 'typedoc';
 import type { PluginOptions } from 'typedoc-plugin-markdown';
+import { tidy } from './api-markdown.ts';
+import {
+  arrange,
+  prune,
+  removeInheritedSummaries,
+  removeRepeatedSummaries,
+  undocumentedInlineMembers,
+} from './api-model.ts';
 
 const root = join(import.meta.dirname, '..', '..');
 
@@ -32,7 +31,9 @@ const OPTIONS: TypeDocOptions & PluginOptions = {
   tsconfig: join(root, 'tsconfig.build.json'),
   entryPoints: Object.values(ENTRIES).map((file) => join(root, file)),
   readme: 'none',
-  logLevel: 'Error',
+  logLevel: 'Warn',
+  validation: { notDocumented: true, invalidLink: true, notExported: false },
+  requiredToBeDocumented: ['Class', 'Interface', 'TypeAlias', 'Function', 'Variable', 'Property', 'Accessor', 'Method'],
   skipErrorChecking: true,
   excludeInternal: true,
   excludeExternals: true,
@@ -52,76 +53,58 @@ const OPTIONS: TypeDocOptions & PluginOptions = {
   typeAliasPropertiesFormat: 'table',
   typeDeclarationFormat: 'table',
   propertyMembersFormat: 'table',
+  groupOrder: [
+    'Functions',
+    'Classes',
+    'Variables',
+    'Errors',
+    'Interfaces',
+    'Type Aliases',
+    'Constructors',
+    'Properties',
+    'Accessors',
+    'Methods',
+    '*',
+  ],
   indexFormat: 'table',
-  tableColumnSettings: { hideInherited: true, hideOverrides: true, hideModifiers: true },
+  // The column of defaults would show the initializers of fields, and `undefined` for an option without the tag.
+  tableColumnSettings: { hideDefaults: true, hideInherited: true, hideOverrides: true, hideModifiers: true },
 };
 
-/** Returns the text of each page by its file name. */
-export async function apiDocuments(): Promise<Map<string, string>> {
+export interface ApiDocuments {
+  /** The text of each page by its file name. */
+  readonly pages: ReadonlyMap<string, string>;
+  /** False if a public name has no doc comment, or a link in one leads nowhere. TypeDoc has printed which. */
+  readonly isValid: boolean;
+}
+
+export async function apiDocuments(): Promise<ApiDocuments> {
   const out = mkdtempSync(join(tmpdir(), 'celeriac-api-'));
   try {
     const app = await Application.bootstrapWithPlugins({ ...OPTIONS, out });
-    app.converter.on(Converter.EVENT_RESOLVE_BEGIN, prune);
+    app.converter.on(Converter.EVENT_RESOLVE_BEGIN, ({ project }) => {
+      nameModules(project);
+      prune(project);
+      arrange(project);
+    });
     const project = await app.convert();
     if (project === undefined) throw new Error('TypeDoc could not read the sources; its errors are printed above');
+    removeInheritedSummaries(project);
+    app.options.setValue('intentionallyNotDocumented', undocumentedInlineMembers(project));
+    app.validate(project);
+    removeRepeatedSummaries(project);
     await app.generateOutputs(project);
-    return new Map(readdirSync(out).map((name) => [name, tidy(readFileSync(join(out, name), 'utf8'))]));
+    return {
+      pages: new Map(readdirSync(out).map((name) => [name, tidy(readFileSync(join(out, name), 'utf8'))])),
+      isValid: app.logger.validationWarningCount === 0,
+    };
   } finally {
     rmSync(out, { recursive: true, force: true });
   }
 }
 
-/** Names the modules as programs import them, and removes what programs should not use or can read elsewhere. */
-function prune({ project }: Context): void {
+/** Names the modules as programs import them. */
+function nameModules(project: ProjectReflection): void {
   for (const [at, module] of project.getChildrenByKind(ReflectionKind.Module).entries())
     module.name = Object.keys(ENTRIES)[at] ?? module.name;
-  const reflections = Object.values(project.reflections);
-  for (const reflection of reflections.filter(
-    (each) => isDeprecated(each) || isInnerConstructor(each) || isRepeated(each),
-  ))
-    project.removeReflection(reflection);
-}
-
-const hasTag = (reflection: Reflection): boolean => reflection.comment?.getTag('@deprecated') !== undefined;
-
-const isDeprecated = (reflection: Reflection): boolean =>
-  hasTag(reflection) ||
-  (reflection instanceof DeclarationReflection &&
-    reflection.getAllSignatures().length > 0 &&
-    reflection.getAllSignatures().every(hasTag));
-
-/** True for a constructor without parameters, or with one whose type the package does not export. */
-function isInnerConstructor(reflection: Reflection): boolean {
-  if (!(reflection instanceof DeclarationReflection && reflection.kindOf(ReflectionKind.Constructor))) return false;
-  const parameters = reflection.signatures?.flatMap((signature) => signature.parameters ?? []) ?? [];
-  return (
-    parameters.length === 0 ||
-    parameters.some(
-      ({ name, type }) =>
-        name !== 'options' &&
-        type instanceof ReferenceType &&
-        type.package === 'celeriac' &&
-        !type.refersToTypeParameter &&
-        type.reflection === undefined,
-    )
-  );
-}
-
-/** True for a member that a class inherits from a class which has its own entry. */
-function isRepeated(reflection: Reflection): boolean {
-  const { parent } = reflection;
-  if (!(reflection instanceof DeclarationReflection && parent instanceof DeclarationReflection)) return false;
-  if (reflection.inheritedFrom === undefined || !parent.kindOf(ReflectionKind.Class)) return false;
-  return parent.extendedTypes?.some((type) => type instanceof ReferenceType && type.reflection !== undefined) ?? false;
-}
-
-/** Names destructured parameters, and removes the sections that only repeat the signature above them. */
-function tidy(page: string): string {
-  return page
-    .replaceAll('__namedParameters', 'options')
-    .replaceAll(
-      /^#+ (?:Implementation of|Inherited from|Overrides|Returns)\n\n.+\n(?:\n(?=#|<a id|\*\*\*)|$(?![^]))/gmu,
-      '',
-    )
-    .replaceAll(/^#+ (?:Type )?Parameters\n\n\|(?!.*Description).+\n(?:\|.+\n)+\n?/gmu, '');
 }

@@ -1,6 +1,6 @@
 /*
  * Writes the pages of the manual that are made from the code. With --check, it lists those that are stale instead, and
- * exits with 1 if there are any.
+ * exits with 1 if there are any. In both modes, it exits with 1 if a public name has no doc comment.
  *
  * Usage: npm run docs -- [--check]
  */
@@ -18,11 +18,17 @@ const inRoot = (path: string): string => join(import.meta.dirname, '..', '..', p
 const textOf = (path: string): string | undefined =>
   existsSync(inRoot(path)) ? readFileSync(inRoot(path), 'utf8') : undefined;
 
+const api = await apiDocuments();
+if (!api.isValid) {
+  process.stdout.write('The API reference is incomplete: write the doc comments named above, or tag them @internal\n');
+  process.exitCode = 1;
+}
+
 const pages = new Map([
   ['docs/settings.md', settingsDocument()],
   ['docs/reference/task-options.md', taskOptionsDocument()],
   ['docs/reference/commands.md', await commandsDocument()],
-  ...[...(await apiDocuments())].map(([name, text]) => [`${API}/${name}`, text] as const),
+  ...[...api.pages].map(([name, text]) => [`${API}/${name}`, text] as const),
 ]);
 const paths = new Set([...pages.keys(), ...readdirSync(inRoot(API)).map((name) => `${API}/${name}`)]);
 

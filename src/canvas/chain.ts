@@ -44,6 +44,7 @@ const CHAIN_OPTIONS: ReadonlySet<string> = new Set([
   'task_id',
 ]);
 
+/** Tasks that run one after another, each with the result of the one before. `chain()` creates it. */
 export class Chain<in Accepts extends Args = Args, out Result = unknown> extends Signature<Accepts, Result> {
   /** @param tasks - the steps of the chain. The array is not copied. */
   constructor(tasks: Signature[], options: WireOptions = {}, app?: CanvasApp) {

@@ -40,6 +40,7 @@ interface RunOptions {
   readonly delay: WireOptions;
 }
 
+/** A group of tasks (the header), and a task that receives all their results (the body). `chord()` creates it. */
 export class Chord<in Accepts extends Args = Args, out Result = unknown> extends Signature<Accepts, Result> {
   /** @param header - a group, or a list of tasks. */
   constructor(

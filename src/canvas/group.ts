@@ -35,6 +35,7 @@ interface Prepared {
   readonly result: ResultBase;
 }
 
+/** Tasks that run in parallel, and whose results are returned as one list. `group()` creates it. */
 export class Group<in Accepts extends Args = Args, out Results extends Args = Args> extends Signature<
   Accepts,
   Results

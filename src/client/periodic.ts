@@ -8,6 +8,7 @@ import type { PeriodicSchedule } from '../config/entries.ts';
 import { InvalidSignatureError } from '../errors.ts';
 import { toWireOptions, type SendOptions } from '../tasks/options/send-options.ts';
 
+/** Options of `app.addPeriodicTask()`: the name of the entry, and the options with which beat sends the task. */
 export interface PeriodicOptions extends SendOptions {
   /** Name of the schedule entry. @defaultValue the call as Python prints it, such as `tasks.add(2, 2)` */
   readonly name?: string;

@@ -34,7 +34,7 @@ export interface RemoteKeywordTask<Args extends readonly unknown[], Result, Kwar
 
 /**
  * A typed handle for a task that another program defines, such as a Python worker. It can be sent and used in a canvas,
- * but not run in this process. `app.remoteTask()` returns it.
+ * but not run in this process. `app.remote()` returns it.
  */
 export class RemoteTask<
   Args extends readonly unknown[] = readonly unknown[],

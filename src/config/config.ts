@@ -29,7 +29,10 @@ export type Config = { readonly [N in SettingName as CamelCase<N>]: Value<N> } &
   readonly warnings: readonly string[];
 };
 
-/** Settings as passed to an app, or given in a module or on the command line. Names can be snake_case or camelCase. */
+/**
+ * Settings as passed to an app, or given in a module or on the command line. Names can be snake_case or camelCase.
+ * docs/settings.md lists them.
+ */
 export type Settings = { readonly [N in SettingName]?: Value<N> | undefined } & {
   readonly [N in SettingName as CamelCase<N>]?: Value<N> | undefined;
 };

@@ -6,11 +6,13 @@ import type { HistoryKeys } from './keys.ts';
 import type { RecordedTasks } from './recorded-tasks.ts';
 import { readSpan } from './statistics/span.ts';
 
+/** The period that the history covers. Check it before you conclude that a task did not run. */
 export interface Coverage {
   /** True if a manager (celeriac's HTTP server) is currently recording task events in Redis. */
   readonly isRecording: boolean;
   /** Time of the oldest recorded event in milliseconds since the epoch, or null if there is none. */
   readonly sinceMs: number | null;
+  /** The periods in which no events were recorded. */
   readonly gaps: readonly Gap[];
   /** True if the history has any task event. */
   readonly hasEvents: boolean;

@@ -21,7 +21,7 @@ export interface TaskFilter {
   readonly worker?: string | undefined;
   /** Matches tasks whose last state change was at or after this time. */
   readonly since?: Date | undefined;
-  /** Matches tasks whose last state change was before this time. */
+  /** Matches tasks whose last state change was at or before this time. */
   readonly until?: Date | undefined;
   /** A substring to find in the task's id, name, arguments, result or error. Case-insensitive. */
   readonly search?: string | undefined;

@@ -43,22 +43,33 @@ export const OPEN_STATES: ReadonlySet<string> = new Set<HistoryState>([
  * format, with secrets masked.
  */
 export interface TaskFacts {
+  /** The task's registered name, if it is known. */
   name?: string;
   /** The task's queue. celeriac workers report it. For Python workers, the sender needs `task_send_sent_event`. */
   queue?: string;
+  /** The positional arguments, such as `(2, 2)`. */
   args?: string;
+  /** The keyword arguments, such as `{'width': 200}`. */
   kwargs?: string;
+  /** The return value of a successful task. */
   result?: string;
+  /** The error of the latest failure or retry, such as `KeyError('id')`. */
   exception?: string;
+  /** The stack trace of the error, in the format of the worker's language. */
   traceback?: string;
+  /** The place in the application's code where the error was thrown. */
   origin?: ErrorOrigin;
   /** When the message was sent, in Unix milliseconds, if a celeriac worker could read that from the message. */
   sentAtMs?: number;
   /** The task's run time, in seconds. */
   runtime?: number;
+  /** Number of retries before this attempt. */
   retries?: number;
+  /** The earliest start time, in ISO 8601. */
   eta?: string;
+  /** The id of the first task of the workflow. */
   rootId?: string;
+  /** The id of the task that sent this one. */
   parentId?: string;
   /** Id of the group, or of the chord's header, that the task belongs to. */
   groupId?: string;
@@ -70,18 +81,23 @@ export interface TaskFacts {
 
 /** The innermost frame of the application in the traceback of a failure. */
 export interface ErrorOrigin {
+  /** The path of the source file, as the traceback gives it. */
   readonly file: string;
+  /** The line number in that file. */
   readonly line: number;
+  /** The name of the function, or null if the frame has none. */
   readonly function: string | null;
 }
 
 /** One state change of a task. */
 export interface TaskStep {
+  /** The state that the task entered. */
   readonly state: HistoryState;
   /** Time of the state change, in Unix milliseconds. */
   readonly atMs: number;
   /** Node name of the worker. For PENDING, this is the name of the sender. */
   readonly worker: string;
+  /** The error that caused a FAILURE or RETRY. */
   readonly exception?: string;
   /** For PENDING and RECEIVED, the number of retries before this attempt. Absent if there were none. */
   readonly retries?: number;
@@ -93,11 +109,15 @@ export interface TaskStep {
   readonly queue?: string;
 }
 
+/** A task's details, current state and state changes, as the history has recorded them. */
 export interface TaskRecord extends TaskFacts {
+  /** The task's id, as in `AsyncResult.id`. */
   readonly id: string;
+  /** The task's latest known state. */
   state: HistoryState;
   /** Time at which the task entered its current state, in Unix milliseconds. */
   atMs: number;
+  /** The node name of the worker that had the task last, or null if none is known. */
   worker: string | null;
   /** The task's state changes in the order in which they happened. Each has the time on its sender's clock. */
   readonly steps: TaskStep[];

@@ -20,17 +20,20 @@ export interface WorkerInstance {
   stop(mode?: 'warm' | 'cold'): Promise<void>;
 }
 
+/** The payload of `workerInit`, `workerReady`, `workerShutdown` and `heartbeatSent`. */
 export interface WorkerPayload extends SignalPayload {
   readonly sender: string;
   /** The worker that sends the signal. */
   readonly instance: WorkerInstance;
 }
 
+/** The payload of `celerydAfterSetup`, sent before the worker starts to consume. */
 export interface WorkerSetupPayload extends WorkerPayload {
   /** The worker's effective settings. */
   readonly conf: Config;
 }
 
+/** The payload of `workerShuttingDown`, sent as soon as the worker is asked to stop. */
 export interface ShuttingDownPayload extends SignalPayload {
   readonly sender: string;
   /**
@@ -44,6 +47,7 @@ export interface ShuttingDownPayload extends SignalPayload {
   readonly exitcode: number;
 }
 
+/** The payload of `workerProcessShutdown`, sent in a pool's process or thread after its last task. */
 export interface ProcessShutdownPayload extends SignalPayload {
   /** The id of the process that is ending. */
   readonly pid: number;
@@ -51,6 +55,7 @@ export interface ProcessShutdownPayload extends SignalPayload {
   readonly exitcode: number;
 }
 
+/** The payload of `beforeTaskPublish`: a message that is about to be sent, and can still be changed. */
 export interface BeforePublishPayload extends SignalPayload {
   /** The task's name. */
   readonly sender: string;
@@ -69,12 +74,14 @@ export interface BeforePublishPayload extends SignalPayload {
 /** The payload of `afterTaskPublish`: the message that has been sent. */
 export type AfterPublishPayload = Omit<BeforePublishPayload, 'properties'>;
 
+/** The payload of `taskReceived`: a task that has reached the worker and not yet started. */
 export interface ReceivedPayload extends SignalPayload {
   readonly sender: string;
   /** The task's message headers. They do not include the decoded arguments. */
   readonly request: TaskHeaders;
 }
 
+/** The payload of `taskPrerun`: a run whose handler is about to be called. */
 export interface RunPayload extends SignalPayload {
   readonly sender: string;
   /** The id of the task, as in `task.request.id`. */
@@ -87,6 +94,7 @@ export interface RunPayload extends SignalPayload {
   readonly kwargs: Readonly<Record<string, unknown>>;
 }
 
+/** The payload of `taskPostrun`: a run that has ended, with any outcome. */
 export interface PostrunPayload extends RunPayload {
   /** The value that the handler returned or threw. */
   readonly retval: unknown;
@@ -94,6 +102,7 @@ export interface PostrunPayload extends RunPayload {
   readonly state: string;
 }
 
+/** The payload of `taskSuccess`, sent after the result is stored. */
 export interface SuccessPayload extends SignalPayload {
   readonly sender: string;
   /** The id of the task, as in `task.request.id`. */
@@ -104,6 +113,7 @@ export interface SuccessPayload extends SignalPayload {
   readonly result: unknown;
 }
 
+/** The payload of `taskFailure`, sent after a task has failed permanently. */
 export interface FailurePayload extends SignalPayload {
   readonly sender: string;
   /** The id of the task, as in `task.request.id`. */
@@ -123,6 +133,7 @@ export interface FailurePayload extends SignalPayload {
   readonly traceback: string | null;
 }
 
+/** The payload of `taskRetry`, sent after the next attempt has been sent. */
 export interface RetryPayload extends SignalPayload {
   readonly sender: string;
   /** The context of the running task, the same object that a bound task's handler receives. */
@@ -133,6 +144,7 @@ export interface RetryPayload extends SignalPayload {
   readonly reason: Retry;
 }
 
+/** The payload of `taskRevoked`: a task that was revoked or terminated, or has expired. */
 export interface RevokedPayload extends SignalPayload {
   readonly sender: string;
   /** The headers of the revoked task's message. */
@@ -153,6 +165,7 @@ export interface RefusedMessage {
   readonly raw: string;
 }
 
+/** The payload of `taskRejected`: a message that cannot be decoded, is not accepted, or is not a task. */
 export interface RejectedPayload extends SignalPayload {
   /** The message as it was received. */
   readonly message: RefusedMessage;
@@ -160,6 +173,7 @@ export interface RejectedPayload extends SignalPayload {
   readonly exc: unknown;
 }
 
+/** The payload of `taskUnknown`: a message for a task that this worker does not have. */
 export interface UnknownPayload extends SignalPayload {
   readonly sender: string;
   /** The message as it was received. */
@@ -172,6 +186,7 @@ export interface UnknownPayload extends SignalPayload {
   readonly id: string;
 }
 
+/** The payload of `taskInternalError`: a failure of the worker or of a hook, not of the task. */
 export interface InternalErrorPayload extends SignalPayload {
   readonly sender: string;
   /** The id of the task, as in `task.request.id`. */
@@ -192,12 +207,14 @@ export interface BeatInstance {
   stop(): Promise<void>;
 }
 
+/** The payload of `beatInit` and `beatEmbeddedInit`, sent before beat sends its first task. */
 export interface BeatPayload extends SignalPayload {
   readonly sender: 'beat';
   /** The beat that has started. */
   readonly instance: BeatInstance;
 }
 
+/** The payload of `setupLogging`: the log options, for a receiver that returns a logger of its own. */
 export interface LoggingPayload extends SignalPayload {
   /** The log level name, such as `info`. */
   readonly loglevel: string;
@@ -209,13 +226,14 @@ export interface LoggingPayload extends SignalPayload {
   readonly colorize: boolean;
 }
 
+/** The payload of `afterSetupLogger`: celeriac's own logger and its options. */
 export interface LoggerPayload extends LoggingPayload {
   /** The logger that has been set up. */
   readonly logger: Logger;
 }
 
 /**
- * Celery's signals, to which you can connect functions.
+ * Celery's signals, to which you can connect functions. docs/reference/signals.md lists them.
  * @example
  * ```ts
  * import { signals } from 'celeriac';

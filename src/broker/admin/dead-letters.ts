@@ -36,7 +36,7 @@ export interface DeadLetter {
   readonly message: Buffer;
 }
 
-/** The filter and paging options of `app.deadLetters.list()`. */
+/** The filter and paging options of `app.deadLetters.page()`. */
 export interface DeadLetterQuery {
   /** Returns only dead letters that came from this queue, or whose `deadLetterQueue` has this name. */
   readonly queue?: string | undefined;
@@ -46,7 +46,7 @@ export interface DeadLetterQuery {
   readonly cursor?: string | null | undefined;
 }
 
-/** One page of the result of `app.deadLetters.list()`. */
+/** One page of the result of `app.deadLetters.page()`. */
 export interface DeadLetterPage {
   /** The dead letters on this page, newest first. */
   readonly deadLetters: readonly DeadLetter[];

@@ -17,6 +17,7 @@ import { Inspect, type InspectOptions } from './inspect.ts';
 import { Mailbox, type BroadcastOptions, type MailboxPorts, type NodeReply } from './mailbox.ts';
 import type { Revoked } from './revoked.ts';
 
+/** Options of `app.control.revoke()`: whether to stop a running task, and which workers to notify. */
 export interface RemoteRevokeOptions extends BroadcastOptions {
   /** Also terminates the task if it is already running. @defaultValue false */
   readonly terminate?: boolean;
@@ -24,6 +25,7 @@ export interface RemoteRevokeOptions extends BroadcastOptions {
   readonly signal?: string;
 }
 
+/** Options of `app.control.addConsumer()`: how the queue is bound, and which workers consume it. */
 export interface ConsumerOptions extends BroadcastOptions {
   /** @defaultValue the queue's name */
   readonly exchange?: string | null;
@@ -35,8 +37,11 @@ export interface ConsumerOptions extends BroadcastOptions {
   readonly options?: Readonly<Record<string, unknown>>;
 }
 
+/** Options of `app.control.poolRestart()`. */
 export interface PoolRestartOptions extends BroadcastOptions {
+  /** The modules that a Python worker imports first. celeriac workers ignore it. */
   readonly modules?: readonly string[] | null;
+  /** If true, a Python worker reloads modules that it has already imported. celeriac workers ignore it. */
   readonly reload?: boolean;
 }
 
@@ -85,6 +90,7 @@ export class Control {
     return this.#mailbox.broadcast(method, args, options);
   }
 
+  /** Returns one reply from each worker that responds within the timeout. */
   ping(options: Omit<BroadcastOptions, 'reply'> = {}): Replies {
     return this.broadcast('ping', {}, { ...options, reply: true });
   }
@@ -140,26 +146,32 @@ export class Control {
     return this.broadcast('cancel_consumer', { queue }, options);
   }
 
+  /** Makes workers send task events, as the option `-E` does. */
   enableEvents(options: BroadcastOptions = {}): Replies {
     return this.broadcast('enable_events', {}, options);
   }
 
+  /** Makes workers stop sending task events. */
   disableEvents(options: BroadcastOptions = {}): Replies {
     return this.broadcast('disable_events', {}, options);
   }
 
+  /** Increases the pool size of each worker by `n`. Workers that autoscale refuse it. */
   poolGrow(n = 1, options: BroadcastOptions = {}): Replies {
     return this.broadcast('pool_grow', { n }, options);
   }
 
+  /** Decreases the pool size of each worker by `n`. Workers that autoscale refuse it. */
   poolShrink(n = 1, options: BroadcastOptions = {}): Replies {
     return this.broadcast('pool_shrink', { n }, options);
   }
 
+  /** Replaces the processes or threads of each worker's pool. The workers need `worker_pool_restarts`. */
   poolRestart({ modules = null, reload = false, ...options }: PoolRestartOptions = {}): Replies {
     return this.broadcast('pool_restart', { modules, reload, reloader: null }, options);
   }
 
+  /** Changes the range of the pool size, in workers that were started with `--autoscale`. */
   autoscale(max: number, min: number, options: BroadcastOptions = {}): Replies {
     return this.broadcast('autoscale', { max, min }, options);
   }

@@ -40,8 +40,10 @@ import { rerun, type Rerun, type RerunOptions } from './rerun.ts';
 import { SourceQueues } from './source-queues.ts';
 import { TaskStates, type WatchPorts } from './task-states.ts';
 
+/** A task in the history, with its state, details and state changes. */
 export type PastTask = Readonly<TaskRecord>;
 
+/** A filter for the history, with paging options. */
 export interface TaskQuery extends TaskFilter {
   /** Maximum number of tasks per page. @defaultValue 100 */
   readonly limit?: number | undefined;
@@ -49,6 +51,7 @@ export interface TaskQuery extends TaskFilter {
   readonly cursor?: string | null | undefined;
 }
 
+/** One page of the tasks that match a `TaskQuery`. */
 export interface TaskPage {
   /** The tasks on this page, newest first. */
   readonly tasks: readonly PastTask[];
@@ -58,13 +61,17 @@ export interface TaskPage {
   readonly totalByState: Readonly<Partial<Record<HistoryState, number>>>;
   /** With the filter `step`, the number of matching steps of these tasks. Otherwise null. */
   readonly totalSteps: number | null;
+  /** The cursor of the next page, or null on the last page. */
   readonly nextCursor: string | null;
   /** The number of tasks whose queue is not known, and that match the rest of the filter. */
   readonly withoutQueue: number;
 }
 
+/** The outcome of rerunning several tasks. */
 export interface RerunReport {
+  /** The tasks that were sent again. */
   readonly sent: readonly Rerun[];
+  /** The tasks that were not sent, each with the reason. */
   readonly refused: readonly { readonly taskId: string; readonly reason: string }[];
 }
 

@@ -11,49 +11,39 @@ export type TaskPlace = (typeof TASK_PLACES)[number];
 
 /** The reason why a task is waiting. */
 export type WaitsFor =
-  /**
-   * No worker is consuming the task's queue. If `needs` is set, the queue has workers, but none of them has this task:
-   * it waits for a Python worker (`python`), or for any worker that has it (`other`).
-   */
   | {
-      /** No worker that could run the task consumes its queue. */
+      /** No worker that has the task is consuming its queue. */
       readonly kind: 'consumer';
-      /** Set if the queue has workers, but the task needs a Python worker or another worker. */
+      /**
+       * Set if the queue has workers, but none of them has this task: it waits for a Python worker (`python`), or for
+       * any worker that has it (`other`).
+       */
       readonly needs?: 'python' | 'other';
     }
-  /** The task is waiting for a free worker slot, behind the tasks ahead of it. */
   | {
-      /** The task waits for a free worker slot. */
+      /** The task is waiting for a free worker slot, behind the tasks ahead of it. */
       readonly kind: 'slot';
     }
-  /** The task is waiting for its ETA, its next retry or the end of its debounce period. */
   | {
-      /** The task waits for its ETA, its next retry or the end of its debounce period. */
+      /** The task is waiting for its ETA, its next retry or the end of its debounce period. */
       readonly kind: 'time';
       /** The time at which the task is due. */
       readonly until: Date;
     }
-  /** The task's queue is paused and must be resumed. */
   | {
-      /** The task's queue is paused. */
+      /** The task's queue is paused and must be resumed. */
       readonly kind: 'queue-resume';
     }
-  /** The task is a job (a pausable task) that was paused and must be resumed. */
   | {
-      /** The task is a paused job. */
+      /** The task is a job (a pausable task) that was paused and must be resumed. */
       readonly kind: 'job-resume';
     }
-  /** The task's message must be recovered from a dead or unresponsive worker. */
   | {
       /** The task's message must be recovered from a dead or unresponsive worker. */
       readonly kind: 'recovery';
     }
-  /**
-   * The task option `fairBy` serves the values of one argument round-robin, and the task is waiting for the turn of its
-   * value, `key`.
-   */
   | {
-      /** The task waits for the turn of its `fairBy` key. */
+      /** The option `fairBy` serves the values of one argument round-robin, and the task is waiting for its turn. */
       readonly kind: 'turn';
       /** The value of the task's `fairBy` argument. */
       readonly key: string | null;
@@ -81,18 +71,16 @@ export type WaitsFor =
       /** The limit's rate, such as `10/s`, or null if it has none. */
       readonly rate: string | null;
     }
-  /** Another task has the same unique key and must finish first. */
   | {
-      /** The task waits for another task with the same unique key. */
+      /** Another task has the same unique key and must finish first. */
       readonly kind: 'unique';
       /** The unique key that is in use. */
       readonly key: string;
       /** The id of the task that has the key, or null if it is not known. */
       readonly holder: string | null;
     }
-  /** The task has not been sent yet. It is sent when the preceding task, `taskId`, finishes. */
   | {
-      /** The task is sent when the preceding task finishes. */
+      /** The task has not been sent yet. It is sent when the preceding task, `taskId`, finishes. */
       readonly kind: 'task';
       /** The id of the preceding task. */
       readonly taskId: string;

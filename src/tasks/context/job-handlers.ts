@@ -15,6 +15,7 @@ import type {
 import type { TaskLogger } from '../outcome/task-logger.ts';
 import { defineResource, type Resource } from './resources.ts';
 
+/** Base class for a handler whose every run is a job, with the methods that tasks of Python job managers have. */
 export abstract class BaseTask<App = unknown> extends TaskHandler<App> {
   /** Marks every run of this task as a job. */
   readonly isJobTask = true;

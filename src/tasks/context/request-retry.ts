@@ -7,6 +7,7 @@ import { pyRepr, Tuple } from '../../protocol/values/python-repr.ts';
 import { Retry, type RetryMessageOptions } from '../outcome/predicates.ts';
 import { type TaskRequest } from '../outcome/request.ts';
 
+/** Options of `task.retry()`: when the next attempt runs, and with which arguments. */
 export interface RetryOptions extends RetryMessageOptions {
   /** The error that caused the retry. It is stored with the RETRY state, and is thrown if no retries are left. */
   readonly exc?: unknown;
