@@ -1,6 +1,7 @@
 /** What the job manager knows of workers: whether any is there, and which tasks they have. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { join } from 'node:path';
+import { backlogName } from '../../../src/broker/base/keys.ts';
 import { Celeriac } from '../../../src/index.ts';
 import { startTestWorker } from '../../../src/testing/index.ts';
 import { keyOf, startJobApi, type JobApi } from '../../support/job-api.ts';
@@ -74,4 +75,14 @@ test('a task whose name has spaces is known, with or without a rate limit', asyn
     await Promise.all([manager.stop(), worker.stop()]);
     await app.close();
   }
+});
+
+test('canceling a queue succeeds only if the worker confirms it', async () => {
+  await startWorker({ broker: url }, { args: ['-n', 'mailer@h', '-Q', 'mails'] });
+  const cancel = (queue: string) => api.ask(keyOf('root'), 'POST', '/cluster/workers/mailer@h/cancel-queue', { queue });
+  expect(await cancel(backlogName('mails'))).toMatchObject({
+    status: 400,
+    body: { detail: expect.stringMatching(/^mailer@h refused to cancel the queue: .* is not a queue/u) },
+  });
+  expect((await cancel('mails')).body).toEqual({ message: 'mailer@h no longer consumes mails.' });
 });

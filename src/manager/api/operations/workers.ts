@@ -2,6 +2,7 @@
 import { z } from 'zod';
 import { backlogOwner } from '../../../broker/base/keys.ts';
 import type { WorkerProcess } from '../../../history/roster.ts';
+import { InputError } from '../../../errors.ts';
 import * as documents from '../documents.ts';
 import type { EventSenders } from '../event-senders.ts';
 import { lostWorkers } from './incidents.ts';
@@ -95,12 +96,16 @@ export const WORKER_OPERATIONS = [
     input: z.strictObject({ queue: z.string().min(1).max(255) }),
     output: documents.ActionResult,
     async handle({ app, id, input: { queue } }) {
-      const replies = await app.control.cancelConsumer(queue, {
-        destination: [id],
-        reply: true,
-        timeout: CONFIRM_TIMEOUT,
-      });
-      return replies.length === 0 ? null : { message: `${id} no longer consumes ${queue}.` };
+      const replies = await broadcast(
+        app,
+        'cancel_consumer',
+        { queue },
+        { destination: [id], timeout: CONFIRM_TIMEOUT },
+      );
+      if (replies.size === 0) return null;
+      const { error } = fieldsOf([...replies.values()][0]);
+      if (typeof error === 'string') throw new InputError(`${id} refused to cancel the queue: ${error}`);
+      return { message: `${id} no longer consumes ${queue}.` };
     },
   }),
   operation({
