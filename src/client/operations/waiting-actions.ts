@@ -50,6 +50,8 @@ export async function revokeWaiting(
   ids: readonly string[],
   options: RevokeWaitingOptions = {},
 ): Promise<RevokeReport> {
+  // A string is iterable too, and each of its characters would be revoked.
+  if (typeof ids === 'string') throw new TypeError('revokeWaiting() needs an array of task ids');
   if (ids.length === 0) return { found: [], notFound: [] };
   const unique = [...new Set(ids)];
   // Search before revoking, because workers discard some messages as soon as they hear of the revoke, and those would

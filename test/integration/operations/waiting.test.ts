@@ -129,6 +129,7 @@ test('revoking changes only the expiry time of the selected messages', async () 
   expect(await messages()).toEqual(before.map((raw, i) => (i === 1 || i === 2 ? expired(raw) : raw)));
   expect((await app.control.listWaiting()).tasks.map(({ isRevoked }) => isRevoked)).toEqual([false, true, true, false]);
   expect(await idsOf({ cursor: nextCursor as string })).toEqual(['t3']);
+  await expect(app.control.revokeWaiting('t0' as never)).rejects.toThrow('needs an array of task ids');
 });
 
 test.each(['/history/revoke', '/waiting/revoke'])(
