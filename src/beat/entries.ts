@@ -9,6 +9,7 @@ import { parseNumber } from '../config/env-values.ts';
 import { ConfigError } from '../errors.ts';
 import { checkedOptions } from '../protocol/call-options.ts';
 import { fromWireOptions, toWireOptions } from '../tasks/options/send-options.ts';
+import { errorMessage } from '../util/values/error-message.ts';
 import { nearestName } from '../util/values/nearest.ts';
 import type { EntryDefinition } from './entry.ts';
 import { readSchedule } from './schedules/read-schedule.ts';
@@ -95,7 +96,7 @@ function optionsOf(
   try {
     return checkedOptions(withTrimmedNames(fromWireOptions(toWireOptions(options))));
   } catch (error) {
-    return fail(error instanceof Error ? error.message : String(error), error);
+    return fail(errorMessage(error), error);
   }
 }
 

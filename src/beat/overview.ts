@@ -1,6 +1,6 @@
 /**
- * Tells operators which periodic tasks exist, which are overdue, and whether a beat runs. Works outside the beat
- * process. Where the state of a beat cannot be known, as with Python's default scheduler, it is reported as unknown.
+ * Reports which periodic tasks exist, which are overdue, and whether a beat runs. Works outside the beat process. If
+ * the state of a beat cannot be known, as with Python's default scheduler, it is reported as unknown.
  */
 import type { Celeriac } from '../client/app.ts';
 import { ConfigError } from '../errors.ts';
@@ -21,7 +21,7 @@ export interface EntryOverview {
   /** The task name, or null if the entry uses a format that only Python can read. */
   readonly task: string | null;
   readonly schedule: string;
-  /** Where the entry is defined: in Redis, in the settings of a celeriac app, or in those of a Python app. */
+  /** The origin of the entry: Redis, the settings of a celeriac app, or those of a Python app. */
   readonly source: 'redbeat' | 'settings' | 'python';
   readonly isEnabled: boolean;
   /** True if this process knows the entry's arguments, so that it can send its task. */

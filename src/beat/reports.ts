@@ -4,11 +4,11 @@
  */
 import { brokerSettings } from '../broker/base/settings.ts';
 import type { Celeriac } from '../client/app.ts';
-import { errorMessage } from '../redis/base/classify-error.ts';
 import { withUnlimitedRetries } from '../redis/base/options.ts';
 import { openRedis } from '../redis/connection/connection.ts';
 import { periodic } from '../util/async/periodic.ts';
 import { withTimeout } from '../util/async/with-timeout.ts';
+import { errorMessage } from '../util/values/error-message.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
 import type { EntryStatus } from './scheduler.ts';
 

@@ -2,11 +2,12 @@
 import type { Celeriac } from '../client/app.ts';
 import { zoneOf } from '../config/zone.ts';
 import { sentences } from '../log.ts';
-import { isOutage, errorMessage } from '../redis/base/classify-error.ts';
+import { isOutage } from '../redis/base/classify-error.ts';
 import { toWireOptions } from '../tasks/options/send-options.ts';
 import type { DueEntry, Headers } from '../tasks/tracing/instrument.ts';
 import { instrumentDue } from '../tasks/tracing/instruments.ts';
 import { OutageLog } from '../util/async/outage-log.ts';
+import { errorMessage } from '../util/values/error-message.ts';
 import type { EntryDefinition } from './entry.ts';
 
 /** Delay before beat tries again to send a due task that it could not send because the broker was unavailable. */

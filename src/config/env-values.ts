@@ -92,7 +92,7 @@ export function normalizeRate(text: string): string | undefined {
 const BYTES: Readonly<Record<string, number>> = { '': 1, k: 1024, m: 1024 ** 2, g: 1024 ** 3 };
 
 /** Converts a size such as `200MB`, `200Mi` or `1.5 GiB` to bytes or KiB. */
-export function parseByteSize(text: string, unit: 'bytes' | 'KiB'): number | undefined {
+function parseByteSize(text: string, unit: 'bytes' | 'KiB'): number | undefined {
   const [, amount, prefix = ''] = /^\s*(\d+(?:\.\d+)?)\s*([kmg]?)(?:i?b?|bytes)\s*$/iu.exec(text) ?? [];
   if (amount === undefined) return undefined;
   return Math.ceil((Number(amount) * (BYTES[prefix.toLowerCase()] ?? 1)) / (unit === 'KiB' ? 1024 : 1));

@@ -11,6 +11,7 @@ import { encodeEnvelope } from '../protocol/envelope.ts';
 import { encodePayload } from '../protocol/serializers/serializers.ts';
 import type { RedisCommand, RedisPort } from '../redis/base/port.ts';
 import { OutageLog } from '../util/async/outage-log.ts';
+import { errorMessage } from '../util/values/error-message.ts';
 import type { Event, JsonEvents } from './event.ts';
 
 export interface EventPublisherOptions {
@@ -92,7 +93,7 @@ export class EventPublisher {
     } catch (error) {
       // Split a batch, so that only the faulty event is dropped.
       if (Array.isArray(payload) && payload.length > 1) for (const event of payload) this.#send([event], routingKey);
-      else this.#options.logger.error(`An event could not be serialized: ${messageOf(error)}`);
+      else this.#options.logger.error(`An event could not be serialized: ${errorMessage(error)}`);
       return;
     }
     this.#inFlight += 1;
@@ -151,7 +152,7 @@ export class EventPublisher {
     // Log when publishing starts to fail (no permission to publish, or a closed connection), and when it works again.
     // Events whose PUBLISH failed are lost: they are not sent a second time.
     if (error === null) this.#outageLog.recovered((seconds) => `Events can be sent again, after ${seconds} s`);
-    else this.#outageLog.failed(messageOf(error), `Events cannot be sent: ${messageOf(error)}`);
+    else this.#outageLog.failed(errorMessage(error), `Events cannot be sent: ${errorMessage(error)}`);
     this.#flushBuffer();
     if (this.#inFlight > 0) return;
     const waiting = this.#idleWaiters;
@@ -189,8 +190,4 @@ export class EventPublisher {
 function countOf(payload: Payload): number {
   if ('json' in payload && 'count' in payload && typeof payload.count === 'number') return payload.count;
   return Array.isArray(payload) ? payload.length : 1;
-}
-
-function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }

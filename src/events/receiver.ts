@@ -8,6 +8,7 @@ import type { FanoutChannels } from '../broker/base/fanout.ts';
 import type { Logger } from '../log.ts';
 import { decodeEnvelope, readBody } from '../protocol/envelope.ts';
 import type { SubscriberPort } from '../redis/base/port.ts';
+import { errorMessage } from '../util/values/error-message.ts';
 import { LamportClock } from '../util/values/lamport-clock.ts';
 import type { Event } from './event.ts';
 import { UnreadableEvents } from './unreadable.ts';
@@ -137,7 +138,7 @@ export class EventReceiver {
     try {
       handler?.(event);
     } catch (error) {
-      logger.error(`A handler of ${event.type} failed: ${error instanceof Error ? error.message : String(error)}`);
+      logger.error(`A handler of ${event.type} failed: ${errorMessage(error)}`);
     }
   }
 }

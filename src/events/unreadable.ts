@@ -3,6 +3,7 @@
  * every 1,000th is logged.
  */
 import type { Logger } from '../log.ts';
+import { errorMessage } from '../util/values/error-message.ts';
 
 const LOG_EVERY = 1000;
 
@@ -17,7 +18,7 @@ export class UnreadableEvents {
   drop(error: unknown): void {
     this.#count += 1;
     if (this.#count % LOG_EVERY !== 1) return;
-    const reason = error instanceof Error ? error.message : String(error);
+    const reason = errorMessage(error);
     this.#logger.warn(`An event can't be read and is dropped (${this.#count} so far): ${reason}`);
   }
 }

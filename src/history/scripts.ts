@@ -22,7 +22,7 @@ export interface Replacement {
   readonly ttlMs: number;
 }
 
-/** What to append to a stream, and the limits to which it is then trimmed. */
+/** A batch to append to a stream, and the limits to which the stream is then trimmed. */
 export interface Appending {
   readonly batch: Buffer | null;
   /** How much the batch counts toward `bounds.tasks`. */

@@ -3,6 +3,7 @@
  * thrown.
  */
 import type { RedisPort } from '../redis/base/port.ts';
+import { errorMessage } from '../util/values/error-message.ts';
 import type { JobKeys } from './keys.ts';
 import { mergeMeta, readMeta, type JobMeta } from './meta.ts';
 import { readRecord, type JobRecord } from './record.ts';
@@ -57,7 +58,7 @@ function parseJob(keys: JobKeys, id: string, { strings, record }: Row): SizedJob
     try {
       return readMeta(key, textOf(text));
     } catch (error) {
-      problems.push({ key, message: error instanceof Error ? error.message : String(error) });
+      problems.push({ key, message: errorMessage(error) });
       return null;
     }
   };

@@ -33,6 +33,7 @@ import { Repair } from './repair.ts';
 import { conflict, Resumption } from './resumption.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
 import { sleep } from '../util/async/sleep.ts';
+import { errorMessage } from '../util/values/error-message.ts';
 
 export type { CreateJobOptions };
 
@@ -281,7 +282,7 @@ export class JobManager {
     try {
       return { savedAt: savedAtOf(key, text), data: readCheckpoint(key, text) };
     } catch (error) {
-      throw new JobConflictError(error instanceof Error ? error.message : String(error), status);
+      throw new JobConflictError(errorMessage(error), status);
     }
   }
 

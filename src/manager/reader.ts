@@ -29,7 +29,7 @@ export interface JobBatch {
 
 const MAX_BATCH_JOBS = 100;
 /** Maximum stored size, in bytes, of a result that is included in a job list. */
-export const MAX_LISTED_RESULT_BYTES = 65_536;
+const MAX_LISTED_RESULT_BYTES = 65_536;
 /** Maximum total size, in bytes, of the jobs read in one Redis call. */
 const MAX_BATCH_BYTES = 2_097_152;
 

@@ -15,7 +15,7 @@ import type { EventSenders } from './api/event-senders.ts';
 
 const REFRESH_SECONDS = 5;
 const STOP_MS = 2000;
-/** Nobody waits for this scan of the keys, so it may take only a five-hundredth of the time of Redis. */
+/** Caches the scan for bound queues for this multiple of its duration, so that it uses at most 0.2% of Redis' time. */
 const SCAN_CACHE_FACTOR = 500;
 
 /** Starts recording task events. Returns a function that stops the recording. */

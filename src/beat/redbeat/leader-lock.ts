@@ -8,7 +8,7 @@ import { randomUUID } from 'node:crypto';
 import type { Logger } from '../../log.ts';
 import { RELEASE_LOCK } from '../../redis/scripting/lock.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
-import { errorMessage } from '../../redis/base/classify-error.ts';
+import { errorMessage } from '../../util/values/error-message.ts';
 import type { RedBeatKeys } from './keys.ts';
 import { READ_DUE, type Lock } from './scripts.ts';
 import type { RawEntry } from './store.ts';

@@ -35,11 +35,7 @@ export interface RedBeatEntryOptions {
 
 /**
  * Creates, reads and changes the periodic tasks of the `redbeat.RedBeatScheduler` scheduler. Works with both celeriac's
- * beat and Python's:
- *
- *     const redbeat = new RedBeat(app);
- *     await redbeat.save({ name: 'report-7', task: 'reports.make', schedule: crontab({ hour: 6 }), args: [7] });
- *     await redbeat.disable('report-7');
+ * beat and Python's.
  * @example
  * ```ts
  * import { RedBeat } from 'celeriac';

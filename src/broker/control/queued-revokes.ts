@@ -20,6 +20,7 @@ import * as reply from '../../redis/scripting/reply.ts';
 import { defineScript } from '../../redis/scripting/script.ts';
 import { OutageLog } from '../../util/async/outage-log.ts';
 import { sleep } from '../../util/async/sleep.ts';
+import { errorMessage } from '../../util/values/error-message.ts';
 import { LimitedSet } from '../../util/values/limited-set.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { PLACES } from '../places/place-names.ts';
@@ -232,7 +233,7 @@ export class QueuedRevokes {
   }
 
   #failed(error: unknown): number {
-    const reason = error instanceof Error ? error.message : String(error);
+    const reason = errorMessage(error);
     if (!this.#options.signal.aborted)
       this.#outageLog.failed(reason, `Cannot search the queues for revoked tasks: ${reason}`);
     this.#isStale = true;

@@ -11,6 +11,7 @@ import * as reply from '../../redis/scripting/reply.ts';
 import { defineScript } from '../../redis/scripting/script.ts';
 import { OutageLog } from '../../util/async/outage-log.ts';
 import { sleep } from '../../util/async/sleep.ts';
+import { errorMessage } from '../../util/values/error-message.ts';
 import type { DeferredMessage, PlaceSettings } from '../places/place.ts';
 import { literalPartOf, Places } from '../places/places.ts';
 
@@ -135,7 +136,7 @@ export class RevokeSearch {
 
   #report(error: unknown): void {
     if (this.#options.signal.aborted) return;
-    const reason = error instanceof Error ? error.message : String(error);
+    const reason = errorMessage(error);
     this.#outageLog.failed(reason, `Cannot search Redis for revoked tasks: ${reason}`);
   }
 }

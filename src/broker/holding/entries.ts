@@ -7,6 +7,7 @@ import { BrokerConnectionError, DecodeError, RedisReplyError } from '../../error
 import { decodeEnvelope } from '../../protocol/envelope.ts';
 import { markRedelivered, parseEntry } from '../../protocol/redelivery.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
+import { errorMessage } from '../../util/values/error-message.ts';
 import type { Bindings } from '../routing/bindings.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { priorityStep } from '../base/priorities.ts';
@@ -94,7 +95,7 @@ export class EntryReader {
         // Rethrow Redis errors, because they say nothing about this message. Any other error means that the message is
         // invalid or cannot be routed, so it is reported as unrestorable, which can make it a dead letter.
         if (error instanceof RedisReplyError || error instanceof BrokerConnectionError) throw error;
-        report.unrestorable.push({ field, entry, reason: error instanceof Error ? error.message : String(error) });
+        report.unrestorable.push({ field, entry, reason: errorMessage(error) });
       }
     }
     return report;

@@ -17,8 +17,8 @@ export interface IsolationRun {
 }
 
 /**
- * What a worker stores in Redis (in its `member:<instance>` hash) so that, if it dies, other workers can tell whether a
- * task may have crashed it.
+ * The record that a worker keeps in its `member:<instance>` hash. If it dies, other workers use the record to decide
+ * whether a task may have crashed it.
  */
 export interface RunState {
   readonly state: 'runs' | 'stops';

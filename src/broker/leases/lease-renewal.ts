@@ -3,6 +3,7 @@
  * of its messages in `unacked_index`, and reports the outcome. Runs in the lease thread or in the main thread.
  */
 import type { RedisPort } from '../../redis/base/port.ts';
+import { errorMessage } from '../../util/values/error-message.ts';
 import { RENEW, type LeaseKeys } from './scripts.ts';
 
 export type { LeaseKeys };
@@ -62,7 +63,7 @@ export class LeaseRenewal {
       if (before < requestedAtMs || before > Date.now()) Atomics.store(confirmed, 0, BigInt(requestedAtMs));
       if (Date.now() >= before + leaseSeconds * 1000) this.#report({ kind: 'renewed-late', instance });
     } catch (error) {
-      this.#report({ kind: 'trouble', message: error instanceof Error ? error.message : String(error) });
+      this.#report({ kind: 'trouble', message: errorMessage(error) });
     }
   }
 }

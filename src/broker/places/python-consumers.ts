@@ -3,6 +3,12 @@ import type { BrokerKeys } from '../base/keys.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 
 /**
+ * Stands among a queue's workers for those that received a discovery query but did not reply, and so may consume any
+ * queue. It is not a valid node name.
+ */
+export const UNRESPONSIVE = '?';
+
+/**
  * Returns the node names of the known workers that consume the queue and are not celeriac workers.
  *
  * @param memorySeconds - the `celeriac_neighbour_memory` setting
@@ -22,8 +28,8 @@ export async function pythonConsumers(
     ['ZRANGEBYSCORE', keys.workers(queue), `(${time}`, '+inf'],
     ['ZRANGE', keys.consumers(queue), 0, -1],
   ])) as [string[], string[]];
-  const nodes = await redis.pipeline(instances.map((instance) => ['HGET', keys.member(instance), 'node'] as const));
-  // Remove the celeriac workers (`nodes`) from the queue's workers. Also remove "?", which is not a node name: it is
-  // stored when some worker received the broadcast that asks for its queues and tasks, but did not reply.
-  return workers.filter((name) => name !== '?' && !nodes.includes(name));
+  const celeriacNodes = await redis.pipeline(
+    instances.map((instance) => ['HGET', keys.member(instance), 'node'] as const),
+  );
+  return workers.filter((name) => name !== UNRESPONSIVE && !celeriacNodes.includes(name));
 }

@@ -19,7 +19,7 @@ export interface SearchOptions {
   /** If true, also returns messages of other queues, except those still in their queue's list. @defaultValue false */
   readonly otherQueues?: boolean;
   /**
-   * Where in Redis to search (see place-names.ts).
+   * The places to search (see place-names.ts).
    * @defaultValue everywhere
    */
   readonly places?: readonly Place[];

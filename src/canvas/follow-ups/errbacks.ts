@@ -12,6 +12,7 @@ import { TaskContext } from '../../tasks/context/context.ts';
 import { createRequest, type TaskRequest } from '../../tasks/outcome/request.ts';
 import type { TaskDefinition } from '../../tasks/task.ts';
 import { callDirectly } from '../../tasks/trace.ts';
+import { errorMessage } from '../../util/values/error-message.ts';
 import type { FollowUpPorts, Failed } from './ports.ts';
 
 type ErrbackPorts = Pick<FollowUpPorts, 'app' | 'runtime' | 'logger'>;
@@ -42,7 +43,7 @@ function readErrback(errback: unknown, { id, task }: TaskRequest, { app, logger 
   try {
     return asSignature(errback, app);
   } catch (error) {
-    const text = error instanceof Error ? error.message : String(error);
+    const text = errorMessage(error);
     logger.error(`An errback of task ${task}[${id}] is not a valid signature: ${text}`, {
       task_id: id,
       task_name: task,

@@ -7,6 +7,7 @@ import type { Celeriac } from '../../client/app.ts';
 import type { Settings } from '../../config/config.ts';
 import { DEFAULT_BROKER } from '../../config/fallbacks.ts';
 import { findApp } from '../../tasks/loader.ts';
+import { errorMessage } from '../../util/values/error-message.ts';
 import { CommandError, EX_USAGE } from './exit-codes.ts';
 import { warn } from './printing.ts';
 
@@ -105,7 +106,7 @@ async function opened(source: AppSource): Promise<SourcedApp> {
   try {
     return await openApp(source);
   } catch (cause) {
-    const reason = cause instanceof Error ? cause.message : String(cause);
+    const reason = errorMessage(cause);
     const python = reason.includes('there is no such module') ? findPythonModule(source) : undefined;
     const hint =
       python && `-A ${source.spec}: ${python} is Python, which celeriac does not run; name a module in JavaScript`;

@@ -3,6 +3,7 @@ import { InvalidArgumentError, Option } from 'commander';
 import { jsonHint, parseNumber, parseQuantity } from '../../config/env-values.ts';
 import { parseLenientJson } from '../../config/lenient-json.ts';
 import { parseIso8601 } from '../../protocol/values/iso8601.ts';
+import { errorMessage } from '../../util/values/error-message.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 
 /**
@@ -144,7 +145,7 @@ function json(text: string, expected: string): unknown {
   } catch (error) {
     const written = parseLenientJson(text);
     if (written !== undefined) return written;
-    const reason = error instanceof Error ? error.message : String(error);
+    const reason = errorMessage(error);
     throw new InvalidArgumentError(`It must be ${expected}, but is not valid JSON: ${reason}${jsonHint(text)}.`);
   }
 }

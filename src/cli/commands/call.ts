@@ -4,6 +4,7 @@ import type { Celeriac } from '../../client/app.ts';
 import type { AsyncResult } from '../../results/async-result.ts';
 import { nearestName } from '../../util/values/nearest.ts';
 import { sleep } from '../../util/async/sleep.ts';
+import { errorMessage } from '../../util/values/error-message.ts';
 import { loadCommandApp } from '../base/app-option.ts';
 import { CommandError, EX_USAGE } from '../base/exit-codes.ts';
 import { jsonDict, jsonList, futureDateTime, seconds, secondsOrDateTime, wholeNumber } from '../base/options.ts';
@@ -92,7 +93,7 @@ async function checkCall(app: Celeriac, name: string, { args, kwargs, wait }: Ca
   try {
     await app.loadTasks();
   } catch (error) {
-    warn(`the call is not checked: ${error instanceof Error ? error.message : String(error)}`);
+    warn(`the call is not checked: ${errorMessage(error)}`);
     return;
   }
   const task = app.registry.find(name);
@@ -104,7 +105,7 @@ async function checkCall(app: Celeriac, name: string, { args, kwargs, wait }: Ca
   try {
     if (task.options.typing && task.kind === 'function') await task.bind(args, kwargs);
   } catch (cause) {
-    const reason = cause instanceof Error ? cause.message : String(cause);
+    const reason = errorMessage(cause);
     if (wait !== undefined) throw new CommandError(EX_USAGE, `Error: ${reason}`, { cause });
     warn(`${reason}. Sending it anyway.`);
   }

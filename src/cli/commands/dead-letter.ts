@@ -9,6 +9,7 @@ import { printable } from '../../log/celery-log-lines.ts';
 import { bodyBytes, decodeEnvelope, type Envelope } from '../../protocol/envelope.ts';
 import { dumps } from '../../protocol/serializers/json.ts';
 import { pyRepr } from '../../protocol/values/python-repr.ts';
+import { errorMessage } from '../../util/values/error-message.ts';
 import { confirm } from '../base/confirm.ts';
 import { CommandError, EX_FAILURE, EX_USAGE } from '../base/exit-codes.ts';
 import { jsonArray, jsonObject, wholeNumber } from '../base/options.ts';
@@ -245,7 +246,7 @@ async function formatBody(envelope: Envelope, maxBytes: number): Promise<string>
   try {
     return truncate(pyRepr(await readAnyBody(envelope, maxBytes)));
   } catch (error) {
-    const reason = error instanceof Error ? error.message : String(error);
+    const reason = errorMessage(error);
     return `${formatRawBody(envelope)} (${reason})`;
   }
 }

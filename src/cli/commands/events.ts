@@ -10,6 +10,7 @@ import { createLogger } from '../../log.ts';
 import { printable } from '../../log/celery-log-lines.ts';
 import { loadModule } from '../../tasks/loader.ts';
 import { periodic } from '../../util/async/periodic.ts';
+import { errorMessage } from '../../util/values/error-message.ts';
 import { loadCommandApp, type GlobalOptions } from '../base/app-option.ts';
 import { daemonOptions, levelOption, type DaemonFlags } from '../process/daemon.ts';
 import { detach } from '../process/detach.ts';
@@ -122,7 +123,7 @@ async function runCamera(app: Celeriac, spec: string, flags: EventFlags): Promis
     stopController.signal,
     () => Promise.resolve(camera(state)),
     (error) => {
-      app.logger.error(`The camera failed: ${error instanceof Error ? error.message : String(error)}`);
+      app.logger.error(`The camera failed: ${errorMessage(error)}`);
     },
   );
   await signalled(['SIGINT', 'SIGTERM'], app.logger);

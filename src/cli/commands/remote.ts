@@ -8,6 +8,7 @@ import type { CommandInfo, CommandKind } from '../../client/control/commands.ts'
 import type { BroadcastOptions } from '../../client/control/mailbox.ts';
 import { BrokerConnectionError } from '../../errors.ts';
 import { printable } from '../../log/celery-log-lines.ts';
+import { errorMessage } from '../../util/values/error-message.ts';
 import { loadCommandApp, type GlobalOptions } from '../base/app-option.ts';
 import { CommandError, EX_UNAVAILABLE, EX_USAGE } from '../base/exit-codes.ts';
 import { list, seconds } from '../base/options.ts';
@@ -147,7 +148,7 @@ export async function broadcastAndPrint(app: Celeriac, request: RemoteRequest, c
  * bin/base.py.
  */
 export function unavailableError(error: unknown, what: string): CommandError {
-  const reason = error instanceof Error ? error.message : String(error);
+  const reason = errorMessage(error);
   const message =
     error instanceof BrokerConnectionError
       ? `Error: Could not connect to the message broker. Please make sure your broker (e.g., RabbitMQ or Redis) is running and the connection settings are correct. Reason: ${reason}`

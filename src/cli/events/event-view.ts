@@ -12,6 +12,7 @@ import { renderScreen, maxTaskRows, type Page } from './event-screen.ts';
 import { packageVersion } from '../../util/system/package-version.ts';
 import { pythonStr } from '../base/wire-json.ts';
 import { setInterval } from '../../util/async/timers.ts';
+import { errorMessage } from '../../util/values/error-message.ts';
 
 const REDRAW_MS = 250;
 const ENTER_SCREEN = '\u001b[?1049h\u001b[?25l';
@@ -152,7 +153,7 @@ export class EventView {
         this.#draw();
       },
       (error: unknown) => {
-        this.#page = { title, lines: [error instanceof Error ? error.message : String(error)] };
+        this.#page = { title, lines: [errorMessage(error)] };
         this.#draw();
       },
     );

@@ -25,6 +25,7 @@ import { LamportClock } from '../../util/values/lamport-clock.ts';
 import { pause } from '../../util/async/sleep.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import { setTimeout } from '../../util/async/timers.ts';
+import { errorMessage } from '../../util/values/error-message.ts';
 
 /** One worker's reply, keyed by its node name. */
 export type NodeReply = Readonly<Record<string, unknown>>;
@@ -254,7 +255,7 @@ export class Mailbox {
       body = await readBody(envelope, { accept: acceptSet(acceptContent), maxBytes: celeriacMaxMessageBytes });
       if (!isReply(body)) throw new TypeError('it is not an object keyed by node name');
     } catch (error) {
-      const reason = error instanceof Error ? error.message : String(error);
+      const reason = errorMessage(error);
       logger().warn(`A reply to remote control can't be read and is dropped: ${reason}`);
       return;
     }

@@ -11,6 +11,7 @@ import { pyRepr } from '../../protocol/values/python-repr.ts';
 import { encodePayload, type EncodedPayload } from '../../protocol/serializers/serializers.ts';
 import type { SubscriberPort } from '../../redis/base/port.ts';
 import type { Kwargs } from '../../tasks/arguments/binding.ts';
+import { errorMessage } from '../../util/values/error-message.ts';
 import { globToRegExp } from '../../util/values/glob.ts';
 import type { LamportClock } from '../../util/values/lamport-clock.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
@@ -103,9 +104,7 @@ export class Pidbox {
     // Run the command in the background. Nothing waits for it, not even `stop()`, because a user-defined command that
     // never finishes would then block the shutdown.
     this.#handle(payload).catch((error: unknown) => {
-      this.#options.logger.error(
-        `Control message could not be handled: ${error instanceof Error ? error.message : String(error)}`,
-      );
+      this.#options.logger.error(`Control message could not be handled: ${errorMessage(error)}`);
     });
   }
 

@@ -1,6 +1,6 @@
 /**
- * Ends the states that no event will end. Events are lost, and some outcomes have none, so a task that has been quiet
- * for a while is checked against the other sources. If they disagree with its events, the result is a finding.
+ * Corrects the states of tasks whose events have stopped. Events can be lost, and some outcomes have none, so such a
+ * task is checked against its result, its message and the workers. If they contradict its events, that is a finding.
  */
 import type { Finding } from '../../history/findings.ts';
 import { OPEN_STATES, type TaskRecord } from '../../history/record.ts';
@@ -58,7 +58,7 @@ export class StateChecker {
     await Promise.all([this.#checkIn(this.#running, running), this.#checkIn(this.#others, others)]);
   }
 
-  /** Checks one task that somebody is looking at, unless that was done a moment ago. */
+  /** Checks a task that a caller has requested by id, unless it was checked a moment ago. */
   async checkOne(task: TaskRecord): Promise<void> {
     const maxPause = task.state === 'STARTED' ? QUIET_MS : 15_000;
     if (isCheckable(task) && isDue(task, this.#checkedAt.get(task.id), Date.now(), maxPause))

@@ -8,6 +8,7 @@ import type { JobManager } from '../manager.ts';
 import { startRecording } from '../recording.ts';
 import { ConfigError, UnauthenticatedError } from '../../errors.ts';
 import { setTimeout } from '../../util/async/timers.ts';
+import { errorMessage } from '../../util/values/error-message.ts';
 import { Audit } from './audit.ts';
 import { Authenticator } from './auth.ts';
 import { jsonBody } from './body.ts';
@@ -188,7 +189,7 @@ function trustProxies(app: express.Express, proxies: readonly string[]): void {
   try {
     app.set('trust proxy', [...proxies]);
   } catch (cause) {
-    const reason = cause instanceof Error ? cause.message : String(cause);
+    const reason = errorMessage(cause);
     throw new ConfigError(`celeriac_manager_trusted_proxies: ${reason}`, { cause });
   }
 }

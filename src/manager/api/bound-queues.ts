@@ -6,11 +6,8 @@ import { brokerSettings } from '../../broker/base/settings.ts';
 import type { Config } from '../../config/config.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 
-/**
- * A scan result is cached for at least this long, or by default for `CACHE_FACTOR` times the duration of the scan if that is
- * longer.
- */
 const MIN_CACHE_MS = 5000;
+/** By default, the result of a scan is cached for this multiple of the scan's duration. */
 const CACHE_FACTOR = 50;
 
 export class BoundQueues {

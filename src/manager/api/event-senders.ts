@@ -59,7 +59,7 @@ export class EventSenders {
     this.#period.abort();
   }
 
-  /** Tells that the recorder's subscription has started, also after a reconnect, or that it has ended. */
+  /** Called with true whenever the recorder has subscribed to task events, and with false when it unsubscribes. */
   setFed(isFed: boolean): void {
     if (!isFed && !this.#isFed) return;
     this.#isFed = isFed;

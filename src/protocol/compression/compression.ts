@@ -7,6 +7,7 @@
  */
 import { brotliCompressSync, brotliDecompressSync, deflateSync, inflateSync } from 'node:zlib';
 import { DecodeError, EncodeError } from '../../errors.ts';
+import { errorMessage } from '../../util/values/error-message.ts';
 import { saferepr } from '../values/saferepr.ts';
 
 export interface Compressed {
@@ -126,6 +127,6 @@ function toDecodeError(error: unknown, contentType: string, maxBytes: number): D
   if ((error as { code?: unknown }).code === 'ERR_BUFFER_TOO_LARGE') {
     return new DecodeError(`${contentType} content decompresses to more than ${maxBytes} bytes`);
   }
-  const reason = error instanceof Error ? error.message : String(error);
+  const reason = errorMessage(error);
   return new DecodeError(`cannot decompress ${contentType}: ${reason}`, { cause: error });
 }

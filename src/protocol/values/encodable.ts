@@ -4,6 +4,7 @@
  */
 import { types } from 'node:util';
 import { EncodeError } from '../../errors.ts';
+import { errorMessage } from '../../util/values/error-message.ts';
 import { isTooLongInt, formatNumber } from './python-number.ts';
 
 /**
@@ -36,7 +37,7 @@ export function enterObject(value: object, ancestors: object[]): void {
 
 /** Converts an error thrown during encoding to an EncodeError that states which part of the value failed, and why. */
 export function toEncodeError(error: unknown, ancestors: readonly object[]): EncodeError {
-  const reason = error instanceof Error ? error.message : String(error);
+  const reason = errorMessage(error);
   const message = `cannot encode ${describePath(ancestors, error)}: ${reason}`;
   return error instanceof Refusal ? new EncodeError(message) : new EncodeError(message, { cause: error });
 }

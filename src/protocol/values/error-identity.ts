@@ -136,7 +136,7 @@ const JS_BUILTINS: ReadonlySet<string> = new Set([
 ]);
 
 /** Returns the Python module for an error class that does not declare one. */
-export function defaultModule(excType: string): string {
+function defaultModule(excType: string): string {
   return PYTHON_BUILTINS.has(excType) ? BUILTINS : JS_ERROR_MODULE;
 }
 

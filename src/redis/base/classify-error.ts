@@ -52,6 +52,4 @@ export function isOutage(error: unknown): boolean {
   return error instanceof BrokerConnectionError || (error instanceof RedisReplyError && isTransientReply(error.reply));
 }
 
-export function errorMessage(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
-}
+export { errorMessage } from '../../util/values/error-message.ts';

@@ -4,6 +4,7 @@
  */
 import { basename } from 'node:path';
 import { RedisReplyError } from '../../errors.ts';
+import { errorMessage } from '../../util/values/error-message.ts';
 import { withIncludes } from './lua-includes.ts';
 import type { RedisArgument, RedisPort, Script } from '../base/port.ts';
 import type { Reader } from './reply.ts';
@@ -49,7 +50,7 @@ export class TypedScript<Input extends readonly unknown[], Output> implements Sc
     try {
       return this.#definition.reply(reply);
     } catch (cause) {
-      const problem = cause instanceof Error ? cause.message : String(cause);
+      const problem = errorMessage(cause);
       throw new RedisReplyError('UNEXPECTED', `script ${this.name}: unexpected reply: ${problem}`, { cause });
     }
   };

@@ -7,6 +7,7 @@
 import type { z } from 'zod';
 import { DateTime, Decimal, PlainDate, PlainTime, Uuid } from '../../protocol/values/typed-values.ts';
 import { zod } from '../../util/packages.cjs';
+import { errorMessage } from '../../util/values/error-message.ts';
 
 /** Schemas for Python's typed values, for use in the schema of a task's arguments. */
 export const valueSchemas = lazily({
@@ -48,7 +49,7 @@ function valueSchema<Value>(
     try {
       return read(text);
     } catch (error) {
-      context.addIssue({ code: 'custom', message: error instanceof Error ? error.message : String(error) });
+      context.addIssue({ code: 'custom', message: errorMessage(error) });
       return NEVER;
     }
   });

@@ -8,6 +8,7 @@
  */
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import { dumps, EncodedJson, loads } from '../../protocol/serializers/json.ts';
+import { errorMessage } from '../../util/values/error-message.ts';
 import type { Checkpoint } from './checkpoint.ts';
 import { DoneItems } from './done-items.ts';
 import { ItemResults, resultsInOrder, type CollectOptions } from './item-results.ts';
@@ -247,10 +248,6 @@ function storable(item: unknown): unknown {
   } catch {
     return String(item);
   }
-}
-
-function errorMessage(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }
 
 /**

@@ -8,6 +8,7 @@
  */
 import type * as Api from '@opentelemetry/api';
 import { importShared } from '../../util/system/shared-packages.ts';
+import { errorMessage } from '../../util/values/error-message.ts';
 import type { TaskContext } from '../context/context.ts';
 import type { Headers, Instrument, RunEnd } from './instrument.ts';
 
@@ -110,7 +111,7 @@ class OpenTelemetry implements Instrument {
           this.inject(headers);
           return await publish();
         } catch (error) {
-          this.#fail(span, codes.ERROR, error instanceof Error ? error.message : String(error));
+          this.#fail(span, codes.ERROR, errorMessage(error));
           throw error;
         } finally {
           span.end();

@@ -11,6 +11,7 @@ import type { Logger } from '../../log.ts';
 import type { TaskMeta } from '../../protocol/result-meta.ts';
 import type { LimitedSet } from '../../util/values/limited-set.ts';
 import { isFollowed } from '../../canvas/follow-ups/followers.ts';
+import { errorMessage } from '../../util/values/error-message.ts';
 import type { FollowUps } from './follow-ups.ts';
 import type { Request } from '../request/request.ts';
 
@@ -39,7 +40,7 @@ export async function checkEarlierSuccess(request: Request, ports: Deduplication
     } catch (error) {
       // The result backend could not be read, so it is unknown whether this redelivered task already succeeded. Run it
       // again, as Celery does.
-      const reason = error instanceof Error ? error.message : String(error);
+      const reason = errorMessage(error);
       logger.warn(
         `Task ${name}[${id}] is delivered again, and its result cannot be read: it runs again (${reason})`,
         request.logFields,
@@ -71,7 +72,7 @@ async function sendMissingFollowUps(
     if (isFollowed(embed) && (children ?? []).length === 0) await followUps.sendFollowUps(request, result, undefined);
     if (embed.chord !== null) await followUps.count(request, 'SUCCESS', result, undefined);
   } catch (error) {
-    const text = error instanceof Error ? error.message : String(error);
+    const text = errorMessage(error);
     logger.error(
       `Task ${name}[${id}] has succeeded before, but its follow-up tasks could not be sent: ${text}`,
       request.logFields,

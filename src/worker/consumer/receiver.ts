@@ -24,6 +24,7 @@ import {
   type TaskHeaders,
 } from '../../protocol/task-message.ts';
 import type { Background } from '../../util/async/background.ts';
+import { errorMessage } from '../../util/values/error-message.ts';
 import { emitRejected } from '../reporting/worker-signals.ts';
 import type { Strategy } from './strategy.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
@@ -158,7 +159,7 @@ export class Receiver {
   #reject(delivery: Delivery, error: unknown): void {
     const { logger, background, hidesArguments } = this.#options;
     const raw = hidesArguments ? HIDDEN : delivery.raw;
-    const reason = error instanceof Error ? error.message : String(error);
+    const reason = errorMessage(error);
     const context = { queue: delivery.queue, delivery_tag: delivery.field, [JSON_ONLY]: true };
     if (error instanceof UnknownMessage) logger.warn(sentences.unknownMessage(raw), context);
     else if (error instanceof InvalidTaskError) logger.error(sentences.invalidTask(reason, raw), context);

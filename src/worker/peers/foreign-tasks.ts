@@ -24,6 +24,7 @@ import type { AdoptedTasks } from '../../tasks/adopted-tasks.ts';
 import { Batcher } from '../../util/async/batcher.ts';
 import { OutageLog } from '../../util/async/outage-log.ts';
 import { Wakeup } from '../../util/async/wakeup.ts';
+import { errorMessage } from '../../util/values/error-message.ts';
 import type { TaskDiscovery } from './task-discovery.ts';
 
 export interface ForeignTasksOptions {
@@ -160,7 +161,7 @@ export class ForeignTasks {
         await this.#check();
         this.#outageLog.recovered((seconds) => `Task discovery works again after ${seconds} s`);
       } catch (error) {
-        const reason = error instanceof Error ? error.message : String(error);
+        const reason = errorMessage(error);
         this.#outageLog.failed(
           reason,
           `Cannot find out which workers run the tasks that are not registered here: ${reason}`,

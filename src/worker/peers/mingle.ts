@@ -9,6 +9,7 @@
  */
 import { PythonError } from '../../protocol/exceptions.ts';
 import { pyRepr } from '../../protocol/values/python-repr.ts';
+import { errorMessage } from '../../util/values/error-message.ts';
 import type { LimitedSet } from '../../util/values/limited-set.ts';
 import { broadcastRequest, type BroadcastRequestOptions } from './broadcast-request.ts';
 
@@ -51,7 +52,7 @@ function mergeReply({ clock, learn, logger }: MingleOptions, node: string, reply
     clock.adjust(time);
     learn(readRevoked(revoked));
   } catch (error) {
-    logger.error(`mingle: sync with ${node} failed: ${error instanceof Error ? error.message : String(error)}`);
+    logger.error(`mingle: sync with ${node} failed: ${errorMessage(error)}`);
   }
 }
 
@@ -83,7 +84,7 @@ export function readRevoked(revoked: unknown): Map<string, number> {
 }
 
 /** Serializes the unexpired revoked ids in the format that Python workers use. */
-export function writeRevoked(revoked: LimitedSet): Record<string, [time: number, id: string]> {
+function writeRevoked(revoked: LimitedSet): Record<string, [time: number, id: string]> {
   const times: Record<string, [number, string]> = {};
   for (const [id, time] of revoked.entries()) times[id] = [asFloat(time), id];
   return times;

@@ -8,6 +8,7 @@
 import type { Channel } from '../../broker/channel.ts';
 import { backlogOwner } from '../../broker/base/keys.ts';
 import type { PeerRegistry } from '../../broker/control/neighbour-memory.ts';
+import { UNRESPONSIVE } from '../../broker/places/python-consumers.ts';
 import { registeredNames } from '../../client/control/registered-names.ts';
 import { sleep } from '../../util/async/sleep.ts';
 import type { BroadcastReplies } from './broadcast-request.ts';
@@ -40,11 +41,6 @@ const JOIN_DELAY_MS = 3000;
 const MAX_JOIN_DELAY_MS = 30_000;
 /** How long to wait for another worker's query to finish. This is longer than the query timeout. */
 const QUERY_WAIT_MS = 2000;
-/**
- * Placeholder name for workers that received the query but did not reply, and so may consume any queue. It is not a
- * valid node name.
- */
-const UNRESPONSIVE = '?';
 
 export class TaskDiscovery {
   readonly #options: TaskDiscoveryOptions;

@@ -21,6 +21,7 @@ import {
   type ProbeThreadData,
 } from './protocol.ts';
 import { setInterval, setTimeout } from '../../util/async/timers.ts';
+import { errorMessage } from '../../util/values/error-message.ts';
 
 /** How long to wait for the worker's main thread to produce the metrics. */
 const METRICS_TIMEOUT_MS = 2000;
@@ -176,5 +177,5 @@ const watching = setInterval(watch, 500);
 try {
   await start();
 } catch (error) {
-  report({ kind: 'failed', message: error instanceof Error ? error.message : String(error) });
+  report({ kind: 'failed', message: errorMessage(error) });
 }

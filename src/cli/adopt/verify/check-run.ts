@@ -1,5 +1,6 @@
 /** Runs checks one after another, each within a time limit, and prints one line for each. */
 import type { Logger } from '../../../log.ts';
+import { errorMessage } from '../../../util/values/error-message.ts';
 import { maskUrl } from '../../../util/values/masked-url.ts';
 import { pluralize, print } from '../../base/printing.ts';
 import type { Advice, Topic } from './advice.ts';
@@ -75,7 +76,7 @@ export class CheckRun implements Checker {
       await unlessAborted(run(), timeout);
       return null;
     } catch (error) {
-      const problem = timeout.aborted ? this.#timeoutText() : error instanceof Error ? error.message : String(error);
+      const problem = timeout.aborted ? this.#timeoutText() : errorMessage(error);
       // Python's errors may span several lines, and quote a URL with its password.
       return problem.trim().split(/\s+/u).map(maskUrl).join(' ').replace(/\.$/u, '');
     }

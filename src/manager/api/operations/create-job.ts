@@ -7,6 +7,7 @@ import { ForbiddenError, InputError, JobConflictError } from '../../../errors.ts
 import { METADATA_HEADER } from '../../../jobs/message.ts';
 import { dumps } from '../../../protocol/serializers/json.ts';
 import { validateEnvelope } from '../../../protocol/validate-envelope.ts';
+import { errorMessage } from '../../../util/values/error-message.ts';
 import type { CreateJobOptions } from '../../manager.ts';
 import { locationOf, principalOf, type ApiContext } from '../context.ts';
 import type { JobDocument } from '../documents.ts';
@@ -100,7 +101,7 @@ function assertRunnable({ metadata, countdown = 0, eta, expires }: Body): void {
     const properties = { delivery_info: {}, delivery_tag: '' };
     validateEnvelope(dumps({ body: '', headers: { [METADATA_HEADER]: metadata ?? {} }, properties }));
   } catch (cause) {
-    const message = cause instanceof Error ? cause.message : String(cause);
+    const message = errorMessage(cause);
     throw new InputError('the metadata cannot be sent in a task message', [{ path: 'metadata', message }]);
   }
   if (expires === undefined) return;

@@ -16,6 +16,7 @@ import {
   type LinkHandlers,
 } from '../wire/link.ts';
 import { setTimeout } from '../../../util/async/timers.ts';
+import { errorMessage } from '../../../util/values/error-message.ts';
 
 /** How long a killed thread may continue loading modules before it is terminated. */
 const LOADING_MS = 60_000;
@@ -59,7 +60,7 @@ function connect(thread: Worker, handlers: LinkHandlers): ChildLink {
   });
   thread.on('error', (error: unknown) => {
     cause = {
-      reason: error instanceof Error ? error.message : String(error),
+      reason: errorMessage(error),
       isOutOfHeap: (error as NodeJS.ErrnoException | null)?.code === 'ERR_WORKER_OUT_OF_MEMORY',
     };
   });

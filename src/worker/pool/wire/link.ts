@@ -1,5 +1,6 @@
 /** The transport interface between the pool and a child, implemented for both processes and threads. */
 import { exitStatus } from '../../../util/system/process-signals.ts';
+import { errorMessage } from '../../../util/values/error-message.ts';
 import type { Frame } from './frames.ts';
 
 export interface ChildExit {
@@ -46,7 +47,7 @@ export interface LaunchOptions {
  * memory, processes or file descriptors.
  */
 export function failedLaunch(error: unknown, { exit }: LinkHandlers): ChildLink {
-  const reason = error instanceof Error ? error.message : String(error);
+  const reason = errorMessage(error);
   setImmediate(() => exit({ exitCode: null, signal: null, reason }));
   return { pid: undefined, send: () => undefined, kill: () => undefined };
 }

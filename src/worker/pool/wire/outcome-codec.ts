@@ -12,6 +12,7 @@ import { isResult } from '../../../protocol/values/python-repr.ts';
 import { saferepr } from '../../../protocol/values/saferepr.ts';
 import { describeError, tracebackOf } from '../../../tasks/outcome/failure.ts';
 import type { RunOutcome, SuccessOutcome } from '../../../tasks/outcome/outcome.ts';
+import { errorMessage } from '../../../util/values/error-message.ts';
 import { FRAME, type Frame } from './frames.ts';
 import type { SuccessHead } from './messages.ts';
 
@@ -81,7 +82,7 @@ function dumpsChecked(outcome: RunOutcome): string {
     loads(text);
     return text;
   } catch (cause) {
-    const why = cause instanceof Error ? cause.message : String(cause);
+    const why = errorMessage(cause);
     throw new EncodeError(`the task ended with data that cannot be read again: ${why}`, { cause });
   }
 }
