@@ -42,11 +42,3 @@ export function printValue(value: unknown): void {
   if (process.stdout.isTTY) print(text);
   else printStyled(text);
 }
-
-/**
- * Returns the noun in singular or plural form, as in `1 message` and `2 messages`. Celery: pluralize in
- * celery/utils/text.py.
- */
-export function pluralize(count: number, noun: string): string {
-  return count === 1 ? noun : `${noun}s`;
-}

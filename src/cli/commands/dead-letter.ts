@@ -10,11 +10,12 @@ import { bodyBytes, decodeEnvelope, type Envelope } from '../../protocol/envelop
 import { dumps } from '../../protocol/serializers/json.ts';
 import { pyRepr } from '../../protocol/values/python-repr.ts';
 import { errorMessage } from '../../util/values/error-message.ts';
+import { pluralize } from '../../util/values/pluralize.ts';
 import { confirm } from '../base/confirm.ts';
 import { CommandError, EX_FAILURE, EX_USAGE } from '../base/exit-codes.ts';
 import { jsonArray, jsonObject, wholeNumber } from '../base/options.ts';
 import { readAnyBody } from '../base/message-body.ts';
-import { printableJson, pluralize, print, printJson, warn } from '../base/printing.ts';
+import { printableJson, print, printJson, warn } from '../base/printing.ts';
 import { withApp } from './with-app.ts';
 
 interface JsonFlag {
@@ -129,7 +130,7 @@ function requeueCommand(): Command {
         return app.deadLetters.requeue(choice);
       });
       if (flags.json === true) printJson({ requeued });
-      else print(`${requeued.length} ${pluralize(requeued.length, 'message')} requeued.`);
+      else print(`${pluralize(requeued.length, 'message')} requeued.`);
       expectAll(ids, requeued);
     });
 }
@@ -154,7 +155,7 @@ function discardCommand(): Command {
         return app.deadLetters.discard(choice);
       });
       if (flags.json === true) printJson({ discarded });
-      else print(`${discarded.length} ${pluralize(discarded.length, 'message')} discarded.`);
+      else print(`${pluralize(discarded.length, 'message')} discarded.`);
       expectAll(ids, discarded);
     });
 }

@@ -9,9 +9,10 @@ import { open, type FileHandle } from 'node:fs/promises';
 import { fileErrorReason } from '../../util/system/file-errors.ts';
 import { InputError } from '../../errors.ts';
 import { positionOf, type ArchivePosition, type JobArchive } from '../../manager/archive.ts';
+import { pluralize } from '../../util/values/pluralize.ts';
 import type { GlobalOptions } from '../base/app-option.ts';
 import { CommandError, EX_CANTCREAT, EX_FAILURE, EX_USAGE } from '../base/exit-codes.ts';
-import { pluralize, print, warn } from '../base/printing.ts';
+import { print, warn } from '../base/printing.ts';
 import { textLines } from '../base/text-lines.ts';
 import { withJobs } from './with-jobs.ts';
 
@@ -47,7 +48,7 @@ export function exportCommand(): Command {
           }
           return done;
         });
-        const text = `${count} ${pluralize(count, 'job')} exported`;
+        const text = `${pluralize(count, 'job')} exported`;
         if (file !== null) print(after === undefined ? text : `${text}, appended to the existing export`);
       } finally {
         await file?.close();
@@ -81,7 +82,7 @@ export function importCommand(): Command {
         }
         await Promise.all(batch);
       });
-      print(`${counts.new} ${pluralize(counts.new, 'job')} imported, ${counts.known} already existed`);
+      print(`${pluralize(counts.new, 'job')} imported, ${counts.known} already existed`);
       if (counts.bad > 0) throw new CommandError(EX_FAILURE, `Error: ${counts.bad} lines could not be read`);
     });
 }

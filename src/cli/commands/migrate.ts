@@ -9,10 +9,11 @@ import { printable } from '../../log/celery-log-lines.ts';
 import type { Envelope } from '../../protocol/envelope.ts';
 import { anonNodename } from '../../protocol/nodename.ts';
 import { pyRepr } from '../../protocol/values/python-repr.ts';
+import { pluralize } from '../../util/values/pluralize.ts';
 import { loadCommandApp, type GlobalOptions } from '../base/app-option.ts';
 import { readAnyBody } from '../base/message-body.ts';
 import { queueListWarning, list, seconds, wholeNumber } from '../base/options.ts';
-import { pluralize, print, warn } from '../base/printing.ts';
+import { print, warn } from '../base/printing.ts';
 import { signalled } from '../process/signalled.ts';
 import { settingsWarnings } from '../../worker/settings-warnings.ts';
 import { NO_CONNECT_RETRY, unavailableError } from './remote.ts';
@@ -84,7 +85,7 @@ export function migrateCommand(): Command {
               print(fitToTerminal(`Migrating task ${done}/${total}: ${await formatBody(envelope, maxBytes)}`));
           },
         });
-        print(`${count} ${pluralize(count, 'message')} ${flags.ackMessages === true ? 'moved' : 'copied'}.`);
+        print(`${pluralize(count, 'message')} ${flags.ackMessages === true ? 'moved' : 'copied'}.`);
       } catch (error) {
         throw error instanceof BrokerConnectionError ? unavailableError(error, 'migrate') : error;
       } finally {

@@ -1,9 +1,10 @@
 /** `celeriac purge`: deletes the messages waiting in queues. Counterpart: celery/bin/purge.py, 5.6.3. */
 import { Command } from 'commander';
+import { pluralize } from '../../util/values/pluralize.ts';
 import { loadCommandApp } from '../base/app-option.ts';
 import { confirm } from '../base/confirm.ts';
 import { queueListWarning, list } from '../base/options.ts';
-import { pluralize, print, printJson, warn } from '../base/printing.ts';
+import { print, printJson, warn } from '../base/printing.ts';
 
 interface PurgeFlags {
   readonly force?: boolean;
@@ -28,14 +29,14 @@ export function purgeCommand(): Command {
       if (names.length === 0) return;
       const advice = queueListWarning(flags.queues, (name) => app.queues.has(name));
       if (advice !== undefined) warn(advice);
+      const queues = names.length === 1 ? 'queue' : 'queues';
       if (flags.force !== true) {
-        const warning = `This will remove all tasks from ${pluralize(names.length, 'queue')}: ${names.join(', ')}.`;
+        const warning = `This will remove all tasks from ${queues}: ${names.join(', ')}.`;
         await confirm(warning, 'Are you sure you want to delete all tasks?');
       }
       const erased = await app.control.purge({ queues: names }).finally(() => app.close());
-      const queues = pluralize(names.length, 'queue');
       if (flags.json === true) printJson({ purged: erased, queues: names });
       else if (erased === 0) print(`No messages purged from ${names.length} ${queues}.`);
-      else print(`Purged ${erased} ${pluralize(erased, 'message')} from ${names.length} known task ${queues}.`);
+      else print(`Purged ${pluralize(erased, 'message')} from ${names.length} known task ${queues}.`);
     });
 }

@@ -9,11 +9,12 @@ import { findOrphans, removeOrphans, type Orphan } from '../../broker/admin/orph
 import type { Celeriac } from '../../client/app.ts';
 import { pause } from '../../util/async/sleep.ts';
 import { printable } from '../../log/celery-log-lines.ts';
+import { pluralize } from '../../util/values/pluralize.ts';
 import { loadCommandApp } from '../base/app-option.ts';
 import { withBroker } from '../base/broker.ts';
 import { CommandError, EX_USAGE } from '../base/exit-codes.ts';
 import { seconds } from '../base/options.ts';
-import { pluralize, print, printJson, warn } from '../base/printing.ts';
+import { print, printJson, warn } from '../base/printing.ts';
 
 interface RecoverFlags {
   readonly orphans?: boolean;
@@ -76,7 +77,7 @@ async function requeueAndReport(app: Celeriac, { json = false }: RecoverFlags): 
     messages: await requeueAbandoned({ redis, settings, logger, quarantineMaxLength }),
   }));
   if (json) printJson({ messages });
-  else print(`${messages} ${pluralize(messages, 'message')} requeued.`);
+  else print(`${pluralize(messages, 'message')} requeued.`);
   if (leased.length > 0) warn(leaseNote(leased));
 }
 
@@ -85,8 +86,8 @@ function leaseNote(leased: readonly Member[]): string {
   const names = leased.map(({ node }) => printable(node)).join(', ');
   const wait = Math.ceil(Math.max(...leased.map(({ leaseSecondsLeft }) => leaseSecondsLeft)));
   return (
-    `Skipped ${leased.length} ${pluralize(leased.length, 'worker')} whose lease has not expired: ${names}. ` +
-    `If a skipped worker is dead, run this command again in ${wait} ${pluralize(wait, 'second')}.`
+    `Skipped ${pluralize(leased.length, 'worker')} whose lease has not expired: ${names}. ` +
+    `If a skipped worker is dead, run this command again in ${pluralize(wait, 'second')}.`
   );
 }
 
@@ -96,6 +97,6 @@ function report(orphans: readonly Orphan[], { dryRun = false, json = false }: Re
     return;
   }
   for (const { kind, owner } of orphans) print(`${printable(owner)}: ${KINDS[kind]}`);
-  const count = `${orphans.length} ${pluralize(orphans.length, 'orphan')}`;
+  const count = pluralize(orphans.length, 'orphan');
   print(dryRun ? `${count} found.` : `${count} removed.`);
 }

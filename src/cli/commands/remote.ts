@@ -9,10 +9,11 @@ import type { BroadcastOptions } from '../../client/control/mailbox.ts';
 import { BrokerConnectionError } from '../../errors.ts';
 import { printable } from '../../log/celery-log-lines.ts';
 import { errorMessage } from '../../util/values/error-message.ts';
+import { pluralize } from '../../util/values/pluralize.ts';
 import { loadCommandApp, type GlobalOptions } from '../base/app-option.ts';
 import { CommandError, EX_UNAVAILABLE, EX_USAGE } from '../base/exit-codes.ts';
 import { list, seconds } from '../base/options.ts';
-import { pluralize, print } from '../base/printing.ts';
+import { print } from '../base/printing.ts';
 import { toDisplayReply, getPrintOptions, printReply, type PrintOptions } from '../base/replies.ts';
 import { dumpJson } from '../base/wire-json.ts';
 
@@ -140,7 +141,7 @@ export async function broadcastAndPrint(app: Celeriac, request: RemoteRequest, c
     return;
   }
   if (!showsCount || (printing.isQuiet && showsReply)) return;
-  print(`\n${nodes.size} ${pluralize(nodes.size, 'node')} online.`);
+  print(`\n${pluralize(nodes.size, 'node')} online.`);
 }
 
 /**

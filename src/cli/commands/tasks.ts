@@ -8,11 +8,12 @@ import { InputError } from '../../errors.ts';
 import type { TaskFilter } from '../../history/query.ts';
 import { printable } from '../../log/celery-log-lines.ts';
 import { cutText } from '../../util/values/cut-text.ts';
+import { pluralize } from '../../util/values/pluralize.ts';
 import { snakeCaseKeys } from '../../util/values/snake-case.ts';
 import { confirm } from '../base/confirm.ts';
 import { CommandError, EX_FAILURE, EX_USAGE } from '../base/exit-codes.ts';
 import { jsonDict, jsonList, pastDateTime, wholeNumber } from '../base/options.ts';
-import { pluralize, print, printJson, warn } from '../base/printing.ts';
+import { print, printJson, warn } from '../base/printing.ts';
 import { withApp } from './with-app.ts';
 
 interface JsonFlag {
@@ -141,7 +142,7 @@ function rerunCommand(): Command {
       if (json === true) printJson(snakeCaseKeys({ sent, refused }));
       else {
         for (const { taskId, notes } of sent) for (const note of notes) print(printable(`${taskId}: ${note}`));
-        print(`${sent.length} ${pluralize(sent.length, 'task')} sent again.`);
+        print(`${pluralize(sent.length, 'task')} sent again.`);
       }
       if (refused.length > 0)
         throw new CommandError(EX_FAILURE, refused.map(({ reason }) => `Error: ${printable(reason)}`).join('\n'));
@@ -154,7 +155,7 @@ async function rerunMatching({ history }: Celeriac, given: TaskFilter, isForced:
   if (latest === undefined) return { sent: [], refused: [] };
   if (latest.state !== 'FAILURE')
     throw new CommandError(EX_USAGE, 'error: only failed tasks can be rerun: omit --state');
-  if (!isForced) await confirm(`This will run ${total} failed ${pluralize(total, 'task')} again.`, 'Are you sure?');
+  if (!isForced) await confirm(`This will run ${pluralize(total, 'failed task')} again.`, 'Are you sure?');
   // Rerun only the tasks that failed no later than the newest one counted above. More tasks may have failed while the
   // prompt was open, and the user has not confirmed those.
   return history.rerunAll({ ...given, until: new Date(latest.atMs) });

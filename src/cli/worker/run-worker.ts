@@ -28,11 +28,11 @@ import { removeEarlyStop } from '../process/early-stop.ts';
 import { CommandError, EX_FAILURE, EX_OK, EX_USAGE } from '../base/exit-codes.ts';
 import { queueListWarning } from '../base/options.ts';
 import { acquirePidfileUntilExit } from '../process/pidfile.ts';
-import { pluralize } from '../base/printing.ts';
 import { dropPrivileges } from '../process/privileges.ts';
 import { pid1Warning } from '../process/pid1.ts';
 import { openProcessLog } from '../process/process-log.ts';
 import { saveOriginals, redirectToLog, type Originals } from '../../log/redirect.ts';
+import { pluralize } from '../../util/values/pluralize.ts';
 import { runReloading } from '../process/reload.ts';
 import { reportReady, waitForLocalRedis } from '../process/reload-child.ts';
 import { settingsWarnings } from '../../worker/settings-warnings.ts';
@@ -257,7 +257,7 @@ async function purge(app: Celeriac, queues: readonly QueueDeclaration[], origina
   // The connection that `withBroker` opens is not used. Opening it retries until Redis is up, so `--purge` waits for
   // the broker as the rest of the worker's startup does.
   const erased = await withBroker(app, 'write', () => app.control.purge({ queues: names }));
-  if (erased > 0) originals.stdout(`purge: Erased ${erased} ${pluralize(erased, 'message')} from the queue.\n\n`);
+  if (erased > 0) originals.stdout(`purge: Erased ${pluralize(erased, 'message')} from the queue.\n\n`);
 }
 
 function logMethodFor(level: string): LogMethod {

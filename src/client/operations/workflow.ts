@@ -1,4 +1,5 @@
 /** Implements `app.history.workflow()`: the tasks of a workflow with their states, and what blocks it. */
+import { pluralize } from '../../util/values/pluralize.ts';
 import { Fleet } from './fleet.ts';
 import type { OperationsPorts } from './ports.ts';
 import { Survey, type Surveyed } from './survey.ts';
@@ -125,7 +126,7 @@ function unknownsOf(
   if (unidentified > 0)
     add(
       'task_track_started',
-      `${count(unidentified, 'part')} cannot be identified. Such a part may not have been sent yet, have been purged, ` +
+      `${pluralize(unidentified, 'part')} cannot be identified. Such a part may not have been sent yet, have been purged, ` +
         'or have raised Ignore, which a chord never counts. ' +
         'If a Python worker runs it or died with it, only task_track_started shows which chord it belongs to.',
     );
@@ -165,14 +166,12 @@ function summaryOf(tasks: readonly WorkflowTask[], chords: readonly WorkflowChor
     const where = worker === null || state === 'PENDING' ? '' : ` on ${worker}`;
     return `${name === null ? id : `${name}[${id}]`} (${state ?? (isSent ? 'not found' : 'not sent')}${where})`;
   });
-  if (blocking.length > MAX_NAMED) named.push(count(blocking.length - MAX_NAMED, 'more task'));
+  if (blocking.length > MAX_NAMED) named.push(pluralize(blocking.length - MAX_NAMED, 'more task'));
   const unidentified = chords.reduce((sum, chord) => sum + chord.unidentified, 0);
-  if (unidentified > 0) named.push(`${count(unidentified, 'part')} that cannot be identified`);
+  if (unidentified > 0) named.push(`${pluralize(unidentified, 'part')} that cannot be identified`);
   if (named.length === 0) return 'All known tasks of this workflow have finished.';
   const open = chords.find(({ size, finished }) => size !== null && (finished ?? 0) < size);
   const subject =
     open === undefined ? 'The workflow' : `Chord ${open.groupId} has ${open.finished} of ${open.size} parts, and`;
   return `${subject} is held up by ${named.join(', ')}.`;
 }
-
-const count = (number: number, noun: string): string => `${number} ${noun}${number === 1 ? '' : 's'}`;

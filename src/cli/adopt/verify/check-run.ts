@@ -2,7 +2,8 @@
 import type { Logger } from '../../../log.ts';
 import { errorMessage } from '../../../util/values/error-message.ts';
 import { maskUrl } from '../../../util/values/masked-url.ts';
-import { pluralize, print } from '../../base/printing.ts';
+import { pluralize } from '../../../util/values/pluralize.ts';
+import { print } from '../../base/printing.ts';
 import type { Advice, Topic } from './advice.ts';
 import type { Checker } from './checks.ts';
 
@@ -64,8 +65,8 @@ export class CheckRun implements Checker {
   summary(): string {
     const { ok, FAILED: failed } = this.#counts;
     return failed === 0
-      ? `${ok} ${pluralize(ok, 'check')} passed. The app's own tasks, queues and routes were not tested.`
-      : `${failed} of ${ok + failed} ${pluralize(ok + failed, 'check')} failed. If Python's settings have changed, run adopt without --verify.`;
+      ? `${pluralize(ok, 'check')} passed. The app's own tasks, queues and routes were not tested.`
+      : `${failed} of ${pluralize(ok + failed, 'check')} failed. If Python's settings have changed, run adopt without --verify.`;
   }
 
   /** Resolves to the problem in one line, or to null. */
