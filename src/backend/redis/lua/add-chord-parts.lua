@@ -15,8 +15,8 @@
 --       { 'refused', error }  the counters are corrupt, and the caller now has the lock
 --
 -- A redelivered part is counted once. Workers before Celery 5.7 do not maintain the set of counted parts, so a part
--- with
--- an index is also looked up in the sorted set. There, a success replaces any other outcome, unless it is compressed.
+-- with an index is also looked up in the sorted set. There, a success replaces any other outcome, unless it is
+-- compressed.
 --- @include "backend/redis/lua/chord-lock.lua"
 
 local ordered, ttl, header_ttl = ARGV[1] == '1', tonumber(ARGV[2]), tonumber(ARGV[3])

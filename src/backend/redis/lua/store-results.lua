@@ -17,9 +17,8 @@
 -- On a read-only replica, the whole call fails with the READONLY error.
 --
 -- Only the first bytes of a stored value are inspected, since it may be megabytes long. JSON and msgpack metas from
--- both
--- celeriac and Python begin with the status. Other values (YAML, which sorts its keys, or compressed data) are returned
--- for the caller to decode. cjson is unsuitable because it accepts invalid JSON and rejects deep nesting.
+-- both celeriac and Python begin with the status. Other values (YAML, which sorts its keys, or compressed data) are
+-- returned for the caller to decode. cjson is unsuitable because it accepts invalid JSON and rejects deep nesting.
 
 local count = #KEYS
 local replies = {}
