@@ -143,3 +143,27 @@ test("redbeat's settings are read as redbeat reads them: also in uppercase, and 
     redbeat_lock_key: null,
   });
 });
+
+test('a local zone without a name is reported, not taken for UTC', () => {
+  const more = `import os, shutil, time
+os.environ['TZ'] = shutil.copy('/usr/share/zoneinfo/Asia/Tokyo', '${project.path('localtime')}')
+time.tzset()`;
+  const found = adopted(`${database('sqlite3', "'NAME': 'db'")}, USE_TZ=False`, 'django-db', more);
+  expect([found['celeriac_django_database_timezone'], found['notes']]).toEqual([
+    undefined,
+    [expect.stringMatching(/^celeriac_django_database_timezone: .*no name/u)],
+  ]);
+});
+
+test('models that all refer to each other get a type of bounded size', () => {
+  const names = ['A', 'B', 'C', 'D', 'E', 'F', 'G', 'H'];
+  const fields = names.map((name) => `    ${name.toLowerCase()}: '${name}'`).join('\n');
+  const models = names.map((name) => `class ${name}(TypedDict):\n${fields}`).join('\n');
+  project.write(
+    'graph.py',
+    `from typing import TypedDict\nfrom celery import Celery\napp = Celery()\n${models}\n@app.task\ndef load() -> A: pass`,
+  );
+  const result = inspectPythonApp('graph', findPython() as string).tasks[0]?.result ?? '';
+  expect(result.slice(0, 25)).toBe('{ "a": unknown; "b": { "a');
+  expect(result.length).toBeLessThan(30_000);
+});

@@ -2,6 +2,7 @@
 import os
 import re
 import sys
+import time
 from urllib.parse import parse_qsl, quote, urlencode, urlsplit
 
 from celery.app import backends
@@ -126,14 +127,18 @@ def django_database(backend, found):
     return {
         "result_backend": "django-db",
         "celeriac_django_database_url": django_database_url(connection, found),
-        "celeriac_django_database_timezone": connection.timezone_name if settings.USE_TZ else local_zone(),
+        "celeriac_django_database_timezone": connection.timezone_name if settings.USE_TZ else local_zone(found),
     }
 
 
-def local_zone():
+def local_zone(found):
     """Returns the zone of this process. Django sets TZ to TIME_ZONE, except after `settings.configure()`."""
     zone = os.environ.get("TZ", "").lstrip(":") or "/etc/localtime"
-    return (os.path.realpath(zone).partition("zoneinfo/")[2] or "UTC") if zone.startswith("/") else zone
+    name = os.path.realpath(zone).partition("zoneinfo/")[2] if zone.startswith("/") else zone
+    if name or (time.timezone, time.altzone) == (0, 0):
+        return name or "UTC"
+    found("setting", "celeriac_django_database_timezone", "Django writes local times, and the system's zone has no name")
+    return OMITTED
 
 
 def django_database_url(connection, found):

@@ -3,6 +3,7 @@ import collections.abc
 import datetime
 import decimal
 import enum
+import itertools
 import json
 import re
 import sys
@@ -17,6 +18,8 @@ SCALARS = [
     (datetime.datetime, "Date"), (datetime.date, "PlainDate"), (datetime.time, "PlainTime"),
     (decimal.Decimal, "Decimal"), (uuid.UUID, "Uuid"), (type(None), "null"),
 ]
+# A model is written out wherever it is used, so models that refer to each other would grow exponentially.
+MAX_MODELS = 200
 
 
 def union(members):
@@ -44,11 +47,15 @@ def hints_of(owner):
         return hints
 
 
-def typescript(hint, outer=()):
-    """Returns the TypeScript type of the value that celeriac receives for a Python type hint."""
+def typescript(hint, outer=(), models=None):
+    """Returns the TypeScript type of the value that celeriac receives for a Python type hint.
+
+    `outer` has the hints that contain this one, and `models` counts the models that have been written out.
+    """
+    models = models or itertools.count()
     if hint in outer:
         return "unknown"
-    inner = lambda each: typescript(each, (*outer, hint))
+    inner = lambda each: typescript(each, (*outer, hint), models)
     origin, members = typing.get_origin(hint) or hint, typing.get_args(hint)
     if hasattr(hint, "__supertype__"):
         return inner(hint.__supertype__)
@@ -63,6 +70,8 @@ def typescript(hint, outer=()):
     for classes, name in SCALARS:
         if issubclass(origin, classes):
             return name
+    if (hasattr(origin, "__total__") or hasattr(origin, "model_fields")) and next(models) >= MAX_MODELS:
+        return "unknown"
     if hasattr(origin, "__total__"):
         optional = getattr(origin, "__optional_keys__", ())
         return object_type((name, name in optional, inner(each)) for name, each in hints_of(origin).items())
