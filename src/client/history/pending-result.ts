@@ -19,14 +19,18 @@ export class FailedResults {
     this.#records = records;
   }
 
-  /** Reads the results of these tasks. A result that cannot be decoded is deleted, which also makes it PENDING. */
-  static async read(backend: Backend, taskIds: readonly string[]): Promise<FailedResults> {
+  /**
+   * Reads the results of these tasks. A result that cannot be decoded is deleted, which also makes it PENDING.
+   * @param lostState - if the first task was lost, the state that it left, which counts as a failure
+   */
+  static async read(backend: Backend, taskIds: readonly string[], lostState?: string): Promise<FailedResults> {
     const metas = backend.isEnabled ? await backend.fetchMany(taskIds) : [];
     const records: ResultRecord[] = [];
     for (const [at, taskId] of taskIds.entries()) {
       const meta = metas[at];
       if (meta instanceof Error) await backend.forget(taskId);
-      else if (meta?.status === FAILURE) records.push(recordOf(taskId, meta));
+      else if (meta !== undefined && (meta.status === FAILURE || (at === 0 && meta.status === lostState)))
+        records.push(recordOf(taskId, meta));
     }
     return new FailedResults(backend, records);
   }

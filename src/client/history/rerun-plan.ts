@@ -1,7 +1,7 @@
 /**
- * Works out how a failed task can be rerun, without changing anything. The message comes from the first of these sources
- * that has it: the failures that celeriac workers keep, the dead letters, or a result stored with `result_extended`.
- * Arguments are never reconstructed from a `repr`.
+ * Works out how a failed or lost task can be rerun, without changing anything. The message comes from the first of these
+ * sources that has it: the hold of a dead worker, the failures that celeriac workers keep, the dead letters, or a result
+ * stored with `result_extended`. Arguments are never reconstructed from a `repr`.
  */
 import { newDeliveryTag } from '../../broker/base/delivery-tag.ts';
 import { priorityStep } from '../../broker/base/priorities.ts';
@@ -9,18 +9,19 @@ import { unsentTasks } from '../../canvas/follow-ups/unsent-tasks.ts';
 import { InputError } from '../../errors.ts';
 import type { Failure, Failures } from '../../history/failures.ts';
 import type { HistoryKeys } from '../../history/keys.ts';
-import type { TaskFacts } from '../../history/record.ts';
+import type { TaskRecord } from '../../history/record.ts';
 import type { RerunMessage, RerunSource } from '../../history/scripts.ts';
 import { decodeEnvelope, encodeEnvelope, readBody, type Envelope } from '../../protocol/envelope.ts';
 import { RERUN_HEADER } from '../../protocol/origin.ts';
 import type { TaskMeta } from '../../protocol/result-meta.ts';
 import { SENT_AT } from '../../protocol/sent-at.ts';
 import { acceptSet } from '../../protocol/serializers/serializers.ts';
-import { FAILURE, PENDING } from '../../protocol/states.ts';
+import { FAILURE, PENDING, READY_STATES, RETRY } from '../../protocol/states.ts';
 import { readTaskBody, type TaskBody } from '../../protocol/task-message.ts';
 import { withCommand } from '../../util/values/command-advice.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
+import type { LostRun } from './lost-run.ts';
 import { whyNeverRan, type NeverRanPorts } from './never-ran.ts';
 import { storedResult } from './ports.ts';
 import { isChanged, replaceArguments, reprsOf, withOverrides, type ArgumentChanges } from './rerun-arguments.ts';
@@ -31,7 +32,7 @@ export interface RerunPorts extends NeverRanPorts {
   readonly failures: Failures;
   readonly sourceQueues: SourceQueues;
   /** Returns the task's details from the recorded events. */
-  readonly recorded: (taskId: string) => Promise<TaskFacts | undefined>;
+  readonly recorded: (taskId: string) => Promise<TaskRecord | undefined>;
 }
 
 export interface RerunPlan {
@@ -40,8 +41,22 @@ export interface RerunPlan {
   readonly source: RerunSource;
   /** Ids of the later tasks of its chain, which the rerun can still complete. */
   readonly following: readonly string[];
+  /** If the task was lost, the state that its last run left in the result backend. */
+  readonly lostState?: string;
   /** Builds the message and passes it to `push`. */
   readonly publish: (push: (message: RerunMessage) => Promise<void>) => Promise<void>;
+}
+
+/** The rerun of a task whose message a dead worker holds. A copy would run a second time when that is recovered. */
+export interface RequeuePlan extends Pick<RerunPlan, 'taskName' | 'notes'> {
+  /** Returns false if the message is no longer held by the dead worker. */
+  readonly requeue: () => Promise<boolean>;
+}
+
+/** A call, as a result stored with `result_extended` has it. */
+interface StoredCall extends Pick<TaskBody, 'args' | 'kwargs'> {
+  readonly taskName: string;
+  readonly routingKey: string | null;
 }
 
 /** A complete message that a worker has kept, and the queues that it goes to. */
@@ -54,23 +69,71 @@ interface KeptMessage {
 
 const JOB_REFUSAL = withCommand('it is a job, so restart it instead', 'celeriac jobs restart');
 const CHORD_NOTE = "It is a part of a chord. If the chord has failed already, the chord's body will not run.";
+const LOST_NOTE = 'Its worker died while it ran, so it may have done some or all of its work already.';
+const HELD_NOTE =
+  'Its worker died, and may have begun its work. Its message is requeued now, as it would be later anyway.';
+const EARLIER_NOTE = 'Its arguments are those of an earlier attempt. If the last attempt had others, they are lost.';
 const RESULT_NOTE = 'It is sent from its stored result, which has no chain, chord or callbacks: these will not run.';
 
 /** @throws InputError with the reason if the task cannot be rerun */
-export async function planRerun(ports: RerunPorts, taskId: string, changes: ArgumentChanges): Promise<RerunPlan> {
+export async function planRerun(
+  ports: RerunPorts,
+  taskId: string,
+  changes: ArgumentChanges,
+): Promise<RerunPlan | RequeuePlan> {
   const [kept, stored] = await Promise.all([ports.failures.read(taskId), storedResult(ports, taskId)]);
   const state = stored?.status ?? PENDING;
   // The state is PENDING if the task's result was ignored or has expired, or if a client died during a rerun.
-  if (state !== FAILURE && state !== PENDING) refuse(taskId, `its state is ${state}, and only failed tasks run again`);
+  const mayHaveFailed = state === FAILURE || state === PENDING;
   const failure = kept?.failure;
-  if (failure?.withoutMessage === 'job') refuse(taskId, JOB_REFUSAL);
-  const message =
-    kept === null || kept.message === null
-      ? await deadLetterOf(ports, taskId, failure)
-      : keptFailure(kept.failure, kept.message);
-  return message === null
-    ? fromResult(ports, taskId, stored, failure, changes)
-    : fromMessage(ports, taskId, message, changes);
+  if (mayHaveFailed && failure?.withoutMessage === 'job') refuse(taskId, JOB_REFUSAL);
+  if (READY_STATES.has(state) && state !== FAILURE) refuseState(taskId, state);
+  const keptMessage = async (): Promise<KeptMessage | null> =>
+    kept?.message == null ? deadLetterOf(ports, taskId, failure) : keptFailure(kept.failure, kept.message);
+
+  if (mayHaveFailed) {
+    const message = await keptMessage();
+    if (message !== null) return fromMessage(ports, taskId, message, changes);
+    const hasFailed =
+      state === FAILURE || (await ports.redis.command('EXISTS', ports.historyKeys.unsentRerun(taskId))) === 1;
+    if (hasFailed || failure !== undefined) {
+      await refuseJob(ports, taskId);
+      const call = await failedCall(ports, taskId, stored, failure);
+      if (!hasFailed) refuse(taskId, 'it has been sent again already');
+      return fromResult(ports, taskId, call, failure, changes);
+    }
+  }
+
+  const lost = await lostRun(ports, taskId);
+  if (lost === null) return mayHaveFailed ? refuse(taskId, 'no failure of it is stored') : refuseState(taskId, state);
+  if (lost.kind === 'held') {
+    if (isChanged(changes)) refuse(taskId, 'its arguments cannot be changed, since its message is requeued as it is');
+    return { taskName: lost.taskName, notes: [HELD_NOTE], requeue: lost.requeue };
+  }
+  await refuseJob(ports, taskId);
+  const message = await keptMessage();
+  const plan = await (message === null
+    ? fromResult(ports, taskId, lostCall(taskId, stored), failure, changes)
+    : fromMessage(ports, taskId, message, changes));
+  const isEarlier = message !== null || state === RETRY;
+  return { ...plan, lostState: state, notes: [LOST_NOTE, ...(isEarlier ? [EARLIER_NOTE] : []), ...plan.notes] };
+}
+
+async function lostRun(ports: RerunPorts, taskId: string): Promise<LostRun | null> {
+  // Asking the workers takes seconds, which a bulk rerun must not spend on each task that is known to have ended.
+  if (READY_STATES.has((await ports.recorded(taskId))?.state ?? '')) return null;
+  const { lostRunOf } = await import('../operations/on-demand.ts');
+  return lostRunOf(ports.operations(), taskId);
+}
+
+/** A job whose worker died has no kept failure that says that it is a job. */
+async function refuseJob(ports: RerunPorts, taskId: string): Promise<void> {
+  const { storedState } = await import('../operations/on-demand.ts');
+  if ((await storedState(ports, taskId)).isJob) refuse(taskId, JOB_REFUSAL);
+}
+
+function refuseState(taskId: string, state: string): never {
+  refuse(taskId, `its state is ${state}, and only failed tasks run again, or those whose worker has died`);
 }
 
 export function refuse(taskId: string, reason: string): never {
@@ -129,34 +192,58 @@ async function fromMessage(
   };
 }
 
-async function fromResult(
+function callIn(stored: TaskMeta | null): StoredCall | null {
+  const { name, args, kwargs, queue } = stored?.extra ?? {};
+  const taskName = textOrNull(name);
+  if (taskName === null || !Array.isArray(args) || !isObjectNotArray(kwargs)) return null;
+  return { taskName, args, kwargs, routingKey: textOrNull(queue) };
+}
+
+async function failedCall(
   ports: RerunPorts,
   taskId: string,
   stored: TaskMeta | null,
   failure: Failure | undefined,
-  changes: ArgumentChanges,
-): Promise<RerunPlan> {
-  const hasFailed =
-    stored?.status === FAILURE || (await ports.redis.command('EXISTS', ports.historyKeys.unsentRerun(taskId))) === 1;
-  if (!hasFailed && failure === undefined) refuse(taskId, 'no failure of it is stored');
+): Promise<StoredCall> {
   const neverRan = stored === null || failure !== undefined ? null : await whyNeverRan(ports, stored);
   if (neverRan !== null) refuse(taskId, neverRan);
-  const { name, args, kwargs, queue: routingKey } = stored?.extra ?? {};
-  const taskName = textOrNull(name);
-  if (taskName === null || !Array.isArray(args) || !isObjectNotArray(kwargs)) {
+  return (
+    callIn(stored) ??
     refuse(
       taskId,
       failure?.withoutMessage === 'too-large'
         ? 'its message was too large to keep: raise celeriac_failed_max_bytes'
         : 'its arguments are not stored. For Python workers set result_extended = True (django-db stores only their text); ' +
             'for celeriac workers leave celeriac_keep_failed on',
-    );
-  }
-  if (!hasFailed) refuse(taskId, 'it has been sent again already');
+    )
+  );
+}
+
+function lostCall(taskId: string, stored: TaskMeta | null): StoredCall {
+  // A PENDING result is left from an earlier rerun, which may have changed the arguments or still be on its way.
+  const hasState = stored !== null && stored.status !== PENDING;
+  const missing = hasState ? 'result_extended' : 'a result backend, result_extended and task_track_started';
+  return (
+    (hasState ? callIn(stored) : null) ??
+    refuse(
+      taskId,
+      `its message was lost with its worker, and its arguments are not stored. To store them, workers need ${missing} ` +
+        '(django-db stores only their text). With task_acks_late, the message survives the worker',
+    )
+  );
+}
+
+async function fromResult(
+  ports: RerunPorts,
+  taskId: string,
+  { taskName, args, kwargs, routingKey }: StoredCall,
+  failure: Failure | undefined,
+  changes: ArgumentChanges,
+): Promise<RerunPlan> {
   // Logs and events show a task's arguments as `argsrepr`, which the original sender may have customized to mask
   // secrets. A stored result lacks that text, so take it from the task history instead of printing the real arguments.
   const known = failure ?? (await ports.recorded(taskId));
-  const queue = failure?.queue ?? (await sourceQueue(ports, taskId, textOrNull(routingKey), known?.queue));
+  const queue = failure?.queue ?? (await sourceQueue(ports, taskId, routingKey, known?.queue));
   const options = {
     taskId,
     ...withOverrides({ args, kwargs }, changes),

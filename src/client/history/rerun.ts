@@ -1,5 +1,5 @@
 /**
- * Reruns a failed task with the same id. The result backend and the broker cannot be changed in one step, so the order
+ * Reruns a failed or lost task with the same id. The result backend and the broker cannot be changed in one step, so the order
  * of the steps makes sure that the task is either sent or can still be rerun:
  *
  *   step                                          if the client dies after it
@@ -13,9 +13,9 @@ import { RerunLock } from '../../history/rerun-lock.ts';
 import type { RerunReply } from '../../history/scripts.ts';
 import { FailedResults } from './pending-result.ts';
 import type { ArgumentChanges } from './rerun-arguments.ts';
-import { planRerun, refuse, type RerunPlan, type RerunPorts } from './rerun-plan.ts';
+import { planRerun, refuse, type RequeuePlan, type RerunPlan, type RerunPorts } from './rerun-plan.ts';
 
-/** Options for rerunning a failed task, including changes to its arguments. */
+/** Options for rerunning a failed or lost task, including changes to its arguments. */
 export interface RerunOptions extends ArgumentChanges {
   /** Called with the task's name before anything is changed. Throw an error to cancel the rerun. */
   readonly check?: ((taskName: string) => void) | undefined;
@@ -23,7 +23,7 @@ export interface RerunOptions extends ArgumentChanges {
   readonly dryRun?: boolean | undefined;
 }
 
-/** A failed task that was sent again under its id. */
+/** A failed or lost task that was sent again under its id. */
 export interface Rerun {
   /** The task's id, as in `AsyncResult.id`. */
   readonly taskId: string;
@@ -34,9 +34,10 @@ export interface Rerun {
 }
 
 const SENT_BY_ANOTHER = 'another client has just sent it';
+const NOT_REQUEUED = 'its message could not be requeued. It may have just been recovered';
 
 export async function rerun(ports: RerunPorts, taskId: string, options: RerunOptions): Promise<Rerun> {
-  const prepare = async (): Promise<RerunPlan> => {
+  const prepare = async (): Promise<RerunPlan | RequeuePlan> => {
     const plan = await planRerun(ports, taskId, options);
     options.check?.(plan.taskName);
     return plan;
@@ -48,14 +49,15 @@ export async function rerun(ports: RerunPorts, taskId: string, options: RerunOpt
 async function prepareAndSend(
   ports: RerunPorts,
   taskId: string,
-  prepare: () => Promise<RerunPlan>,
-): Promise<RerunPlan> {
+  prepare: () => Promise<RerunPlan | RequeuePlan>,
+): Promise<RerunPlan | RequeuePlan> {
   const lock = new RerunLock(ports.redis, ports.historyKeys, taskId);
   try {
     const waited = await lock.acquire();
     if (waited !== 'acquired') refuse(taskId, waited === 'sent' ? SENT_BY_ANOTHER : 'another client is sending it now');
     const plan = await prepare();
-    const results = await FailedResults.read(await ports.backend(), [taskId, ...plan.following]);
+    if ('requeue' in plan) return (await plan.requeue()) ? plan : refuse(taskId, NOT_REQUEUED);
+    const results = await FailedResults.read(await ports.backend(), [taskId, ...plan.following], plan.lostState);
     await plan.publish(async (message) => {
       const unsentSeconds = plan.source.kind === 'result' ? ports.config.celeriacFailedMaxAge : 0;
       if (!(await lock.begin(unsentSeconds))) refuse(taskId, 'reading its failure took too long. Try again');

@@ -30,6 +30,8 @@ export interface StoredState {
   readonly exception: string | null;
   /** Why the task is REVOKED, unless it was simply revoked. */
   readonly revokeNote: string | null;
+  /** True if celeriac has a record of it as a job. */
+  readonly isJob: boolean;
   readonly resumedAs: string | null;
   /** Node name of the worker that stored the STARTED state, if that is the current state. */
   readonly startedBy: string | null;
@@ -48,6 +50,7 @@ const NO_STATE: StoredState = {
   doneAtMs: null,
   exception: null,
   revokeNote: null,
+  isJob: false,
   resumedAs: null,
   startedBy: null,
   worker: null,
@@ -99,6 +102,7 @@ function stateOf(meta: TaskMeta, job: StoredJob | undefined, { config }: Ports):
     doneAtMs: dateDone === null ? null : (parseIso8601(dateDone)?.epochMs ?? null),
     exception: error === null ? null : maskedText(exceptionRepr(error), MAX_TEXT_LENGTH, config.celeriacSecretNames),
     revokeNote: state === REVOKED ? revokeNote([readWireException(result)?.exc_message].flat()[0]) : null,
+    isJob: job?.record != null,
     resumedAs: job?.record?.resumedAs ?? null,
     startedBy: state === STARTED && isObjectNotArray(result) ? textOrNull(result['hostname']) : null,
     worker: textOrNull(extra['worker']),

@@ -69,6 +69,8 @@ function remedyOf({ kind, subject }: Finding): ComponentChildren {
       return subject === null ? <EnableEvents /> : <EnableEvents worker={subject} />;
     case 'lost-worker':
       return <a href={link('workers')}>See its tasks</a>;
+    case 'hung-chord':
+      return <a href={subject === null ? link('workers') : link('tasks', subject)}>See the lost part</a>;
     case 'no-workers':
     case 'abandoned-tasks':
       return <a href={link('workers')}>Open the workers</a>;

@@ -9,7 +9,7 @@ import { Unknowns } from '../parts/coverage.tsx';
 import { QueueLink } from '../parts/queue-parts.tsx';
 import { SendTask } from '../parts/send-task.tsx';
 import { Sentence } from '../parts/sentence.tsx';
-import { isRevocable, Rerun, Revoke, RevokeWaiting, StartNow } from '../parts/task-actions.tsx';
+import { isRevocable, Rerun, RerunMany, Revoke, RevokeWaiting, StartNow } from '../parts/task-actions.tsx';
 import { argumentsOf, TaskLink } from '../parts/task-link.tsx';
 import { link, type Route } from '../route.ts';
 import { useSteady } from '../steady.ts';
@@ -80,12 +80,15 @@ function Actions(props: { id: string; name: string; state: string; queue: string
   if (state === 'FAILURE') return <Rerun task={task ?? { id, args: null, kwargs: null }} on={name} />;
   if (state === 'LOST' && task !== undefined)
     return (
-      <SendTask name={task.name ?? ''} queue={queue ?? ''}>
-        <p>
-          The message of a lost task is gone, so enter its arguments again. They were recorded as{' '}
-          <code>{argumentsOf(task) || '()'}</code>.
-        </p>
-      </SendTask>
+      <>
+        <Rerun task={task} on={name} />
+        <SendTask name={task.name ?? ''} queue={queue ?? ''}>
+          <p>
+            This sends a new task, for a lost one whose arguments are not stored. They were recorded as{' '}
+            <code>{argumentsOf(task) || '()'}</code>.
+          </p>
+        </SendTask>
+      </>
     );
   if (!isRevocable(state)) return null;
   return state === 'STARTED' || state === 'PAUSED' ? (
@@ -126,6 +129,8 @@ function nextStepOf(why: Whereabouts): ComponentChildren {
   if (why.will_be_discarded !== null) return null;
   if (resumed_as !== null) return <a href={link('jobs', resumed_as)}>Open the resumed job</a>;
   if (dead_letter !== null) return <a href={link('dead-letters', { queue: queue ?? '' })}>Open the dead letters</a>;
+  if (worker?.is_alive === false && waitsFor?.kind === 'recovery')
+    return <RerunMany choice={{ ids: [id] }} total={1} label="Run again now" />;
   if (worker?.is_alive === false) return <a href={link('workers')}>Open the workers</a>;
   switch (waitsFor?.kind) {
     case 'queue-resume':

@@ -253,6 +253,7 @@ print('null')`,
       await send('incidents.late', `main@${language}`, [gates[language][1].path], { taskId: `late-${language}` });
       await Promise.all([listed(`early-${language}`, 'STARTED'), listed(`late-${language}`, 'STARTED')]);
     }
+    await listed(await send('incidents.early-job', 'main@node', [], { taskId: 'lost-job' }), 'STARTED');
     await listed(await send('tasks.echo', 'main@python', [1], { taskId: 'later-python', countdown: 900 }), 'RECEIVED');
     const scheduled = async (): Promise<unknown> =>
       (await get<'WaitingTaskList'>('/waiting?search=later-python')).tasks;
@@ -269,7 +270,7 @@ print('null')`,
         expect(why).toMatchObject({ place: 'unknown', worker: { name: `main@${language}`, is_alive: false } });
       }),
     );
-    await listed('late-node', 'SUCCESS');
+    await Promise.all([listed('late-node', 'SUCCESS'), listed('lost-job', 'FAILURE')]);
     const [late, chord] = await Promise.all([expectEverywhere('late-python', 'PENDING'), workflow('dead-body')]);
     expect(late).toMatchObject({ waits_for: { kind: 'recovery' }, worker: { name: 'main@python', is_alive: false } });
     await listed('later-python', 'PENDING');
@@ -291,7 +292,7 @@ print('null')`,
         language: 'node',
         status: 'lost',
         isBack: true,
-        tasks: { 'early-node': 'LOST', 'late-node': 'SUCCESS' },
+        tasks: { 'early-node': 'LOST', 'late-node': 'SUCCESS', 'lost-job': 'FAILURE' },
       },
       'main@python': {
         language: 'python',
@@ -325,6 +326,27 @@ print('null')`,
     expect(warnings.map(({ summary }) => summary)).toContain(
       `Worker main@python died, and 1 task was lost. It was last seen at ${lost?.since}`,
     );
+    expect(warnings.filter(({ kind }) => kind === 'hung-chord')).toMatchObject([
+      {
+        subject: 'early-node',
+        summary: expect.stringMatching(/cannot finish, because its part tasks\.gated was lost/u),
+      },
+    ]);
+
+    const rerun = async (body: object): Promise<Document<'RerunResult'>> =>
+      (await api.ask(keyOf('root'), 'POST', '/history/rerun', body)).body as Document<'RerunResult'>;
+    const reasons = async (body: object): Promise<string[]> => (await rerun(body)).refused.map(({ reason }) => reason);
+    expect(await Promise.all(LANGUAGES.map((language) => reasons({ ids: [`early-${language}`] })))).toEqual(
+      LANGUAGES.map(() => [expect.stringMatching(/lost with its worker.*result_extended and task_track_started/u)]),
+    );
+    expect(await reasons({ ids: ['lost-job'] })).toEqual([expect.stringMatching(/is a job, so restart it instead$/u)]);
+    expect(await reasons({ ids: ['late-python'], args: [1] })).toEqual([expect.stringContaining('cannot be changed')]);
+    // The held message itself is requeued, once, so that no copy is left for the visibility timeout.
+    const both = await Promise.all([rerun({ ids: ['late-python'] }), rerun({ ids: ['late-python'] })]);
+    expect(both.flatMap(({ sent }) => sent)).toHaveLength(1);
+    expect(await app.broker.command('LLEN', 'main@python')).toBe(1);
+    expect(String(await app.broker.command('HVALS', 'unacked'))).not.toContain('late-python');
+
     const dismiss = (user: 'vera' | 'root') => api.ask(keyOf(user), 'POST', `/history/workers/${lost?.id}/dismiss`, {});
     expect([(await dismiss('vera')).status, (await dismiss('root')).status, (await dismiss('root')).status]).toEqual([
       403, 200, 404,

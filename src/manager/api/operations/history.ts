@@ -67,7 +67,7 @@ export const HISTORY_OPERATIONS = [
     id: 'rerunTasks',
     method: 'post',
     path: '/history/rerun',
-    summary: 'Run failed tasks again under their ids',
+    summary: 'Run failed tasks again under their ids, and tasks whose worker has died if they are named by id',
     input: TaskSelection.extend({
       args: z.array(z.unknown()).optional().describe('With one id: other positional arguments'),
       kwargs: z.record(z.string(), z.unknown()).optional().describe('With one id: keyword arguments to change'),

@@ -1,10 +1,12 @@
 /** The route for the warnings of the console's overview: the checks of `celeriac doctor`, schedules and events. */
 import { describeSchedule } from '../../../beat/overview.ts';
 import type { Celeriac } from '../../../client/app.ts';
+import type { DepartedWorker } from '../../../client/history/departed-workers.ts';
 import { withoutCommands } from '../../../util/values/command-advice.ts';
 import type { Warning } from '../context.ts';
 import * as documents from '../documents.ts';
 import type { EventSenders } from '../event-senders.ts';
+import { hungChords } from '../hung-chords.ts';
 import { lostWorkers } from './incidents.ts';
 import { isoTime, NoInput, operation, pluralize } from './operation.ts';
 import { broadcastToProcesses } from './replies.ts';
@@ -14,6 +16,8 @@ import { sendsEvents } from './workers.ts';
 const MAX_OVERDUE = 3;
 /** Maximum number of lost workers that get a warning each. */
 const MAX_LOST = 10;
+/** Maximum number of hung chords that get a warning each. */
+const MAX_CHORDS = 5;
 
 export const WARNING_OPERATIONS = [
   operation({
@@ -30,9 +34,14 @@ export const WARNING_OPERATIONS = [
           app.logger.warn(`Cannot check ${check}`, { error });
           return [warning('surprises', 'other', null, `Cannot check ${check}`, "see the manager's log")];
         });
+      const lost = lostWorkers(app);
       const [findings, ...others] = await Promise.all([
         examine(),
-        orFailure('for lost workers', lostWorkerWarnings(app)),
+        orFailure('for lost workers', lost.then(lostWorkerWarnings)),
+        orFailure(
+          'for hung chords',
+          lost.then((workers) => chordWarnings(app, workers)),
+        ),
         orFailure('the schedules', scheduleWarnings(app)),
         orFailure('the events of workers', eventWarnings(app, eventSenders)),
       ]);
@@ -55,8 +64,7 @@ function warning(
 }
 
 /** Warns once for each name, unless the worker is back and all that it had is known to have gone on. */
-async function lostWorkerWarnings(app: Celeriac): Promise<Warning[]> {
-  const lost = await lostWorkers(app);
+function lostWorkerWarnings(lost: readonly DepartedWorker[]): Warning[] {
   const warnings = [...new Set(lost.map(({ name }) => name))].flatMap((name) => {
     const deaths = lost.filter((worker) => worker.name === name);
     const tasks = deaths.flatMap((worker) => worker.tasks);
@@ -75,6 +83,19 @@ async function lostWorkerWarnings(app: Celeriac): Promise<Warning[]> {
   const cost = warnings.slice(MAX_LOST).some((each) => each.cost === 'loses') ? 'loses' : 'delays';
   const more = `${pluralize(warnings.length - MAX_LOST, 'more worker')} died`;
   return [...warnings.slice(0, MAX_LOST), warning(cost, 'lost-worker', null, more, 'see the list of workers')];
+}
+
+async function chordWarnings(app: Celeriac, lost: readonly DepartedWorker[]): Promise<Warning[]> {
+  const hung = (subject: string | null, summary: string): Warning =>
+    warning('loses', 'hung-chord', subject, summary, 'send the whole chord again, and consider acks_late');
+  const chords = await hungChords(app, lost);
+  const warnings = chords.slice(0, MAX_CHORDS).map(({ groupId, lostParts }) => {
+    const [{ id, name }] = lostParts as [(typeof lostParts)[number]];
+    const parts = lostParts.length === 1 ? `its part ${name ?? id} was` : `${lostParts.length} of its parts were`;
+    return hung(id, `Chord ${groupId} cannot finish, because ${parts} lost with a worker`);
+  });
+  const more = chords.length - warnings.length;
+  return more === 0 ? warnings : [...warnings, hung(null, `${pluralize(more, 'more chord')} cannot finish`)];
 }
 
 async function scheduleWarnings(app: Celeriac): Promise<Warning[]> {
