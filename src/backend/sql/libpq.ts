@@ -12,7 +12,7 @@ type Parameters = Readonly<Record<string, string | undefined>>;
 const FROM_VARIABLES = 'host hostaddr port user password passfile options sslmode sslrootcert sslcert sslkey'.split(
   ' ',
 );
-/** Where the usual builds of libpq look for the server's socket. */
+/** The folders in which the usual builds of libpq look for the server's socket. */
 const SOCKET_FOLDERS = ['/var/run/postgresql', '/tmp'];
 const DEFAULT_PORT = '5432';
 

@@ -109,7 +109,7 @@ export function parseDatabaseUrl(url: string, setting: string): DatabaseTarget {
   const host = hostAddress ?? hostName ?? (engine === 'postgresql' ? defaultSocketFolder(portText) : undefined);
   const isSocket = host?.startsWith('/') === true;
   const { tls, isTlsOptional } = tlsOf(engine, options, isSocket, fail);
-  const login = { user: options.take('user'), database: options.take('database', 'db', 'dbname') };
+  const login = { user: options.take('user'), database: options.take('database', 'dbname', 'db') };
   // The driver reads ~/.pgpass itself, for each connection, but does not take a socket for `localhost`.
   const passfile = options.take('passfile') ?? (engine === 'postgresql' && isSocket ? homeFile('.pgpass') : undefined);
   return {
@@ -119,7 +119,7 @@ export function parseDatabaseUrl(url: string, setting: string): DatabaseTarget {
     port: portText === undefined ? undefined : Number(portText),
     ...login,
     password:
-      options.take('passwd', 'password') ??
+      options.take('password', 'passwd') ??
       passwordIn(passfile, { ...login, host: hostName ?? hostAddress, port: portText }),
     // With `hostaddr`, libpq uses `host` only to check the certificate.
     tls: tls === null || hostAddress === undefined || hostName === undefined ? tls : { ...tls, servername: hostName },

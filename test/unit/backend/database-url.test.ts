@@ -22,6 +22,7 @@ test.each<[string, object]>([
   ['postgresql://db:5433/app?user=ann@db', { user: 'ann@db', host: 'db', port: 5433 }],
   ['postgresql://u@/app?host=db:5433', { host: 'db', port: 5433 }],
   ['postgresql://u@db/app?sslcert=/no/client.crt&sslkey=/no/client.key', { tls: { rejectUnauthorized: false } }],
+  ['mysql://u:first@db/first?passwd=a&db=app', { password: 'first', database: 'first' }],
   ['mysql://u@db/?passwd=a&db=app', { password: 'a', database: 'app', warnings: [] }],
   ['postgres://%2Fvar%2Frun%2Fpostgresql/app', { host: '/var/run/postgresql', tls: null }],
   ['postgresql:///app?host=/cloudsql/a:b:c&user=u', { host: '/cloudsql/a:b:c', user: 'u', database: 'app' }],
