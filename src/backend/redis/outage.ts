@@ -7,7 +7,7 @@
  */
 import type { Logger } from '../../log.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
-import { errorMessage } from '../../redis/base/classify-error.ts';
+import { errorMessage } from '../../util/values/error-message.ts';
 import type { RetryPolicy } from '../retry-policy.ts';
 import { WriteOutageLog } from '../write-outage-log.ts';
 import { setTimeout } from '../../util/async/timers.ts';

@@ -11,7 +11,7 @@
 import { BackendError } from '../../errors.ts';
 import { JSON_ONLY, type Logger } from '../../log.ts';
 import type { SubscriberPort } from '../../redis/base/port.ts';
-import { errorMessage } from '../../redis/base/classify-error.ts';
+import { errorMessage } from '../../util/values/error-message.ts';
 import { AwaitedResults, type Awaited, type HasStatus } from '../awaited-results.ts';
 import type { ResultKeys } from './keys.ts';
 

@@ -1,7 +1,8 @@
 /** Retries Redis commands during an outage, within the limits of the retry policy. */
 import { BrokerConnectionError } from '../../errors.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
-import { isRetryable, errorMessage } from '../../redis/base/classify-error.ts';
+import { isRetryable } from '../../redis/base/classify-error.ts';
+import { errorMessage } from '../../util/values/error-message.ts';
 import { runWithRetries, type RetryOptions } from '../retry.ts';
 import { setTimeout } from '../../util/async/timers.ts';
 

@@ -51,5 +51,3 @@ export function isRetryable(error: unknown): boolean {
 export function isOutage(error: unknown): boolean {
   return error instanceof BrokerConnectionError || (error instanceof RedisReplyError && isTransientReply(error.reply));
 }
-
-export { errorMessage } from '../../util/values/error-message.ts';
