@@ -3,6 +3,7 @@ import { RedisReplyError } from '../../errors.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import type { BackoffPolicy } from '../../util/async/backoff.ts';
 import { withCommand } from '../../util/values/command-advice.ts';
+import { errorMessage } from '../../util/values/error-message.ts';
 import type { BrokerKeys } from './keys.ts';
 
 /**
@@ -15,7 +16,7 @@ export function aclRule(keys: BrokerKeys): string {
 }
 
 export function explainError(error: unknown, keys: BrokerKeys): string {
-  const message = error instanceof Error ? error.message : String(error);
+  const message = errorMessage(error);
   switch (error instanceof RedisReplyError ? error.reply : '') {
     case 'NOPERM':
       return withCommand(

@@ -100,4 +100,4 @@ export function accessOf({ access, method }: Operation): Access {
 export const NoInput = z.strictObject({});
 
 export const isoTime = (atMs: number): string => new Date(atMs).toISOString();
-export const pluralize = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? '' : 's'}`;
+export { pluralize } from '../../../util/values/pluralize.ts';
