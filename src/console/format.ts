@@ -14,8 +14,9 @@ export function duration(seconds: number | null): string {
 
 export const percent = (share: number): string => `${Number((share * 100).toPrecision(share < 0.1 ? 2 : 3))}%`;
 
-export function rate(perSecond: number): string {
-  const [value, unit] = perSecond === 0 || perSecond >= 1 ? [perSecond, 's'] : [perSecond * 60, 'min'];
+/** @param largest - decides the unit, so that all values of an axis have the same */
+export function rate(perSecond: number, largest = perSecond): string {
+  const [value, unit] = largest === 0 || largest >= 1 ? [perSecond, 's'] : [perSecond * 60, 'min'];
   return `${count(Number(value.toPrecision(value < 10 ? 2 : 3)))}/${unit}`;
 }
 

@@ -110,11 +110,16 @@ const MAX_SCANS = 8;
 
 /**
  * Truncates a string to `maxLength` characters, and masks passwords in URLs, tokens, and values whose names look like
- * secrets.
+ * secrets. A truncated string ends in `...`.
  *
  * @param secretNames - the setting `celeriac_secret_names`
  */
 export function maskedText(input: string, maxLength: number, secretNames: SecretNames): string {
+  if (input.length <= maxLength) return maskedStart(input, maxLength, secretNames);
+  return `${maskedStart(input, Math.max(0, maxLength - 3), secretNames)}...`;
+}
+
+function maskedStart(input: string, maxLength: number, secretNames: SecretNames): string {
   const text = cutText(
     input.includes('://') ? input.slice(0, 2 * maxLength).replace(URL_PASSWORD, '$1**@') : input,
     maxLength,

@@ -107,7 +107,9 @@ export function senderOf(
   processes: readonly WorkerProcess[],
   { worker, atMs }: { readonly worker: string; readonly atMs: number },
 ): WorkerProcess | undefined {
-  return processes.findLast(({ name, fromMs }) => name === worker && fromMs <= atMs);
+  const started = processes.filter(({ name, fromMs }) => name === worker && fromMs <= atMs);
+  // An older process with the same name can outlive a newer one.
+  return started.findLast(({ leftByMs }) => leftByMs === null || atMs <= leftByMs) ?? started.at(-1);
 }
 
 function parseProcess(json: string): WorkerProcess | null {

@@ -33,18 +33,29 @@ export interface DepartedWorker {
 
 /** Maximum number of tasks that are kept for a worker. Running tasks come before prefetched ones. */
 const MAX_TASKS = 200;
+/** A worker and its successor can seem to overlap for this long, because start times are derived from uptimes. */
+const MAX_OVERLAP_MS = 5000;
+
+const SHARED_NAME: Unknown = {
+  text: 'Another worker had the same name, and events do not say which of them had a task. So tasks may be missing here, or be those of the other one.',
+  setting: null,
+};
 
 /** Returns the workers that have left and were not dismissed, the latest first. */
 export function departedWorkers(past: Past): DepartedWorker[] {
   const online = new Set(past.workers.filter(({ status }) => status === 'online').map(({ name }) => name));
   const departed = past.workers.filter(({ status, isDismissed }) => status !== 'online' && isDismissed !== true);
   return [...unfinishedTasks(departed, past.workers, past)]
-    .map(([{ id, name, language, pid, status, lastSeenMs: sinceMs, active }, tasks]) => ({
-      ...{ id, name, language, pid, sinceMs, active, tasks },
-      status: status as Departure,
-      isBack: online.has(name),
-      unknowns: status === 'stopped' ? [] : unknownsOf(active, tasks),
-    }))
+    .map(([process, tasks]) => {
+      const { id, name, language, pid, status, lastSeenMs: sinceMs, active } = process;
+      const isShared = past.workers.some((other) => ranBeside(process, other));
+      return {
+        ...{ id, name, language, pid, sinceMs, active, tasks },
+        status: status as Departure,
+        isBack: online.has(name),
+        unknowns: status === 'stopped' ? [] : isShared ? [SHARED_NAME] : unknownsOf(active, tasks),
+      };
+    })
     .sort((a, b) => b.sinceMs - a.sinceMs);
 }
 
@@ -112,6 +123,12 @@ function wasInterrupted(process: WorkerProcess, step: TaskStep, next: TaskStep |
   // A celeriac worker leaves waiting tasks in Redis, and a worker that shuts down requeues those it has prefetched.
   if (step.state === 'RECEIVED' && (process.language === 'node' || process.status === 'stopped')) return false;
   return next === undefined || next.atMs > process.lastSeenMs;
+}
+
+/** True if two processes had the same name at the same time. */
+function ranBeside(one: WorkerProcess, other: WorkerProcess): boolean {
+  if (one === other || one.name !== other.name || one.startedMs === null || other.startedMs === null) return false;
+  return Math.min(one.lastSeenMs, other.lastSeenMs) - Math.max(one.startedMs, other.startedMs) > MAX_OVERLAP_MS;
 }
 
 function unknownsOf(active: number | null, tasks: readonly UnfinishedTask[]): Unknown[] {

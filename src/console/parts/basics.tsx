@@ -1,8 +1,9 @@
 /** Basic UI components shared by all views. */
 import type { ComponentChildren } from 'preact';
+import { useRef } from 'preact/hooks';
 import type { Resource } from '../api.ts';
 import { absolute, relative } from '../format.ts';
-import { useSteady } from '../steady.ts';
+import { useSteady, useWouldShift } from '../steady.ts';
 
 export function Page({
   title,
@@ -56,8 +57,15 @@ export function Loaded<T>({
   from: Resource<T>;
   children: (data: T) => ComponentChildren;
 }) {
-  if (data !== undefined) return <>{children(data)}</>;
-  return error === undefined ? <p class="empty loading">Loading…</p> : <Empty>{error.message}</Empty>;
+  const placeholder = useRef<HTMLParagraphElement>(null);
+  const wouldShift = useWouldShift(placeholder);
+  if (data !== undefined && !wouldShift) return <>{children(data)}</>;
+  if (error !== undefined) return <Empty>{error.message}</Empty>;
+  return (
+    <p ref={placeholder} class="empty loading">
+      {data === undefined ? 'Loading…' : 'This appears when the pointer leaves the rows below.'}
+    </p>
+  );
 }
 
 const TONES: Readonly<Record<string, string>> = {

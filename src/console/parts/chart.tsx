@@ -15,7 +15,8 @@ interface ChartProps {
   /** Timestamps of the data points, in Unix seconds. */
   readonly times: readonly number[];
   readonly series: readonly Series[];
-  readonly format: (value: number) => string;
+  /** For a label of the axis, it also gets the largest one. */
+  readonly format: (value: number, largest?: number) => string;
   readonly isWhole?: boolean;
 }
 
@@ -75,7 +76,7 @@ function optionsOf({ times, series, format, isWhole = false }: ChartProps, eleme
         ...axis,
         size: 56,
         grid: { stroke: color('line'), width: 1 },
-        values: (_plot, ticks) => ticks.map(format),
+        values: (_plot, ticks) => ticks.map((tick) => format(tick, ticks.at(-1))),
         ...(isWhole && { incrs: INTEGER_STEPS }),
       },
     ],

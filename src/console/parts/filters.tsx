@@ -16,7 +16,7 @@ export function SelectFilter(props: {
   const { name, label, value = '', options } = props;
   const all = options.some(([known]) => known === value) ? options : [...options, [value, labelOf(value)] as const];
   return (
-    <label>
+    <label class={all === options ? undefined : 'roomy'}>
       {label}
       <select value={value} onChange={({ currentTarget }) => setParams({ [name]: currentTarget.value })}>
         {all.map(([each, text]) => (

@@ -38,7 +38,7 @@ export function QueueLink({ name, isPaused = false }: { name: string; isPaused?:
 
 export function TimeUntilEmpty({ trend }: { trend: QueueTrend | undefined }) {
   const { seconds_until_empty: seconds = null, growth = null } = trend ?? {};
-  if (seconds === 0) return <span class="quiet">empty</span>;
+  if (seconds === 0) return <span class="quiet">is empty</span>;
   if (seconds !== null) return <>{duration(seconds)}</>;
   if (growth === null) return <Unknown why="The manager has too few samples of this queue" />;
   return growth > 0 ? <span class="bad">grows by {rate(growth)}</span> : <span class="warn">does not shrink</span>;

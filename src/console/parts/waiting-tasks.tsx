@@ -128,7 +128,7 @@ function WaitsFor({
     return (
       <>
         another worker
-        <div class="quiet">
+        <div class="quiet lines aside">
           {worker ?? 'Its worker'} died. The task returns to its queue after the visibility timeout at the latest, if a
           worker runs
         </div>
@@ -141,7 +141,7 @@ function WaitsFor({
     <>
       its time, <RelativeTime time={eta} />
       {is_in_worker && (
-        <div class="quiet">{worker ?? 'a Python worker'} keeps it in memory, so it cannot be run now</div>
+        <div class="quiet lines aside">{worker ?? 'a Python worker'} keeps it in memory, so it cannot be run now</div>
       )}
     </>
   );

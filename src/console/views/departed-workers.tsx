@@ -37,7 +37,7 @@ export function DepartedWorkerCard({ worker }: { worker: DepartedWorker }) {
       <p class="prose">
         {EXPLANATIONS[status]} It was last seen <RelativeTime time={since} />, at {absolute(since)}
         {active !== null && active > tasks.length && `, and reported ${pluralize(active, 'running task')}`}.{' '}
-        {is_back && 'A worker of this name runs again.'}
+        {is_back && 'Another worker with this name is running.'}
       </p>
       <Table
         label={`Tasks of ${name}`}

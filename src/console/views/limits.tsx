@@ -9,26 +9,26 @@ import { useSteady } from '../steady.ts';
 
 export function Limits() {
   const limits = useApi<Api<'LimitList'>>('cluster/limits', 5000);
-  const shown = useSteady(limits.data?.limits.map(({ name }) => name));
+  return <Loaded from={limits}>{(data) => <LimitCards {...data} />}</Loaded>;
+}
+
+function LimitCards({ limits, is_truncated: isTruncated }: Api<'LimitList'>) {
+  const shown = useSteady(limits).map((held) => limits.find(({ name }) => name === held.name) ?? held);
+  if (shown.length === 0)
+    return (
+      <Card title="Limits">
+        <Empty>
+          No running worker has a limit. The task option <code>limits</code> sets one across all celeriac workers.
+        </Empty>
+      </Card>
+    );
   return (
-    <Loaded from={limits}>
-      {(data) => (
-        <>
-          {(shown ?? []).map((name) => {
-            const limit = data.limits.find((each) => each.name === name);
-            return limit && <LimitCard key={name} limit={limit} />;
-          })}
-          {data.is_truncated && <p class="quiet">There may be more keys. Those with waiting tasks are listed first.</p>}
-          {data.limits.length === 0 && (
-            <Card title="Limits">
-              <Empty>
-                No running worker has a limit. The task option <code>limits</code> sets one across all celeriac workers.
-              </Empty>
-            </Card>
-          )}
-        </>
-      )}
-    </Loaded>
+    <>
+      {shown.map((limit) => (
+        <LimitCard key={limit.name} limit={limit} />
+      ))}
+      {isTruncated && <p class="quiet">There may be more keys. Those with waiting tasks are listed first.</p>}
+    </>
   );
 }
 

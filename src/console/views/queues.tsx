@@ -39,14 +39,15 @@ function QueueTable({ queues, trends }: { queues: readonly Queue[]; trends: read
     cell: (queue) => <WaitingCount queue={queue} state={state} />,
     sortBy: (queue) => countOf(queue, state),
   });
-  const flow = (title: string, direction: 'in' | 'out'): Column<Queue> => ({
-    title,
-    kind: 'number',
-    cell(queue) {
-      const shown = <Rate trend={trendOf(queue)} of={direction} />;
-      return trendOf(queue)?.rates[direction] ? <a href={rateLink(queue.name, direction)}>{shown}</a> : shown;
-    },
-  });
+  const flow = (queue: Queue, direction: 'in' | 'out') => {
+    const shown = <Rate trend={trendOf(queue)} of={direction} />;
+    return (
+      <span class="line">
+        {trendOf(queue)?.rates[direction] ? <a href={rateLink(queue.name, direction)}>{shown}</a> : shown}{' '}
+        <span class="quiet">{direction} </span>
+      </span>
+    );
+  };
   return (
     <Table
       label="Queues"
@@ -63,10 +64,10 @@ function QueueTable({ queues, trends }: { queues: readonly Queue[]; trends: read
           title: 'Queue',
           kind: 'wide',
           cell: ({ name, paused_since, consumers }) => (
-            <>
+            <div class="lines">
               <QueueLink name={name} isPaused={paused_since !== null} />{' '}
-              {consumers.length === 0 && <span class="bad">no consumer</span>}
-            </>
+              {consumers.length === 0 && <span class="bad line">no consumer</span>}
+            </div>
           ),
           sortBy: ({ name }) => name,
         },
@@ -93,8 +94,7 @@ function QueueTable({ queues, trends }: { queues: readonly Queue[]; trends: read
           title: 'Last hour',
           cell: (queue) => <Sparkline values={trendOf(queue)?.series.depth ?? []} label={`Depth of ${queue.name}`} />,
         },
-        flow('In', 'in'),
-        flow('Out', 'out'),
+        { title: 'Rates', kind: 'number', cell: (queue) => [flow(queue, 'in'), flow(queue, 'out')] },
         { title: 'Until empty', kind: 'number', cell: (queue) => <TimeUntilEmpty trend={trendOf(queue)} /> },
         { title: 'Actions', kind: 'end', cell: (queue) => <QueueActions queues={[queue]} on={queue.name} /> },
       ]}

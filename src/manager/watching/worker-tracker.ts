@@ -171,7 +171,8 @@ export class WorkerTracker {
     if (misses < MIN_MISSES) return null;
     // A successor has its own lease and the same mailbox, so these say nothing about this process.
     const hasSuccessor = this.#hasSuccessor(process);
-    const leases = members.filter(({ node }) => node === process.name);
+    // A Python worker has no lease, even if a celeriac worker has the same name.
+    const leases = process.language === 'python' ? [] : members.filter(({ node }) => node === process.name);
     if (leases.length > 0 && !hasSuccessor) return leases.some(({ isAlive }) => isAlive) ? null : 'lost';
     if (silenceMs <= 2 * overdueMs(process)) return null;
     if (hasSuccessor || process.language !== 'python' || process.startedMs === null) return this.#unannounced(process);

@@ -93,7 +93,7 @@ const UNLINKED = `[...document.querySelectorAll('.figure strong, .facts dd, td.n
     await until('the statistics', async () => (await app.history.taskStatistics()).all.count === 13);
     for (const [state, total] of [
       ['limited', 5],
-      ['scheduled', 4],
+      ['scheduled', 3],
       ['reserved', 2],
     ] as const)
       await until(`${total} ${state}`, async () => (await app.control.listWaiting({ state })).tasks.length === total);
@@ -153,7 +153,7 @@ const UNLINKED = `[...document.querySelectorAll('.figure strong, .facts dd, td.n
   });
 
   test.each([
-    ['runs', 'tasks?step=FAILURE&counted=9'],
+    ['runs', 'tasks?step=FAILURE&since=2020-01-01T00:00:00.000Z&counted=9'],
     ['permits', 'permits/ledger?key=a-17&state=reserved'],
     ['running', 'running?worker=celery%40shop-2'],
     ['limited', 'waiting?limit_name=renderer&limit_key=acme'],
@@ -199,6 +199,17 @@ const UNLINKED = `[...document.querySelectorAll('.figure strong, .facts dd, td.n
       await loaded();
       await operator.row('Tasks', /success.*reports\.part.*was reports\.plan/su).waitFor();
     }
+  });
+
+  test("the pages of a limit's wait lists neither skip nor repeat a task when the first one leaves", async () => {
+    const query = { limitName: 'renderer', limitKey: 'acme' };
+    const all = (await app.control.listWaiting(query)).tasks.map(({ id }) => id);
+    const first = await app.control.listWaiting({ ...query, limit: 1 });
+    const rest = async (): Promise<unknown[]> =>
+      (await app.control.listWaiting({ ...query, cursor: first.nextCursor ?? '' })).tasks.map(({ id }) => id);
+    expect([first.tasks[0]?.id, ...(await rest())]).toEqual(all);
+    await app.broker.command('LPOP', brokerSettings(app.config, 'read').keys.waitList('celery', 'renderer:acme'));
+    expect(await rest()).toEqual(all.slice(1));
   });
 
   test('filters suggest the queues that no event names', async () => {

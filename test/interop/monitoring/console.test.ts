@@ -240,6 +240,21 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     await rows.first().getByText('third@').waitFor();
   });
 
+  test('a list that loads late does not move the row under the pointer', async () => {
+    let release = (): void => undefined;
+    const isReleased = new Promise<void>((resolve) => (release = resolve));
+    await page.route(/\/waiting\?/u, (request) => isReleased.then(() => request.continue()), { times: 1 });
+    await operator.open('tasks?search=reports.part');
+    const row = operator.row('Tasks', 'north');
+    await row.hover();
+    const box = await row.boundingBox();
+    release();
+    await operator.sees('This appears when the pointer leaves');
+    expect(await row.boundingBox()).toEqual(box);
+    await operator.moveAway();
+    await operator.row('Waiting tasks', 'west').waitFor();
+  });
+
   test('sends a new task and shows its page; filters suggest known values', async () => {
     await operator.open('tasks');
     await page.locator('datalist option[value="orders.charge"]').waitFor({ state: 'attached' });

@@ -30,6 +30,12 @@ test.each([
   expect(maskedText(text, 1024, [])).toBe(masked);
 });
 
+test('a truncated text is marked, also inside a secret', () => {
+  expect(maskedText('0123456789', 10, [])).toBe('0123456789');
+  expect(maskedText('0123456789a', 10, [])).toBe('0123456...');
+  expect(maskedText("{'password': 'hunter2 hunter2'}", 24, [])).toBe("{'password': '********'...");
+});
+
 test('a secret of any shape is hidden, wherever the text is cut', () => {
   fc.assert(
     fc.property(fc.jsonValue(), fc.string(), fc.nat(200), (other, noise, most) => {

@@ -1,6 +1,9 @@
 import { expect, test } from '@jest/globals';
 import type { Member } from '../../../src/broker/places/members.ts';
+import { departedWorkers } from '../../../src/client/history/departed-workers.ts';
+import type { Past } from '../../../src/client/operations/past.ts';
 import type { ReceivedEvent } from '../../../src/events/receiver.ts';
+import { senderOf, type WorkerProcess } from '../../../src/history/roster.ts';
 import { WorkerTracker } from '../../../src/manager/watching/worker-tracker.ts';
 
 /** One worker with pid 1, as in a container, and a manager that has a round every second. */
@@ -57,6 +60,24 @@ test('a celeriac worker is not lost while it renews its lease', () => {
   expect(statusesAfter(100)).toEqual(['online']);
   state.members = lease(false);
   expect(statusesAfter(1)).toEqual(['lost']);
+});
+
+test('a Python worker is lost even if a celeriac worker with its name renews its lease', () => {
+  const { state, statusesAfter } = world();
+  Object.assign(state, { isUp: false, members: lease(true) });
+  expect(statusesAfter(20)).toEqual(['lost']);
+});
+
+test('after one of two workers with the same name has died, events belong to the other, and the report says what is unknown', () => {
+  const common = { name: 'w', tasks: [], active: 0 };
+  const workers = [
+    { ...common, status: 'online', fromMs: 0, startedMs: 0, lastSeenMs: 90_000, leftByMs: null },
+    { ...common, status: 'lost', fromMs: 10_000, startedMs: 10_000, lastSeenMs: 50_000, leftByMs: 56_000 },
+  ] as unknown as WorkerProcess[];
+  expect([20_000, 60_000].map((atMs) => senderOf(workers, { worker: 'w', atMs })?.status)).toEqual(['lost', 'online']);
+  expect(departedWorkers({ workers } as unknown as Past)).toMatchObject([
+    { unknowns: [{ text: expect.stringContaining('Another worker had the same name') }] },
+  ]);
 });
 
 test('a restart with the same pid is told from a reconnect', () => {
