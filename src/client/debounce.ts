@@ -32,9 +32,14 @@ export async function sendDebounced(taskName: string, options: SendOptions, port
   const { debounce, ...call } = options;
   const { key, wait, maxWait } = validateDebounce(taskName, debounce as Debounce, call);
   return ports.debounced().call({ name: `${taskName}:${key}`, queue: ports.queue, wait, maxWait }, (request) => {
-    const { waiting } = request;
-    const taskId = waiting === null || ports.isRevoked(waiting.id) ? randomUUID() : waiting.id;
-    return ports.send({ ...call, taskId, countdown: wait }, request);
+    const { waiting, secondsLeft } = request;
+    if (waiting === null || ports.isRevoked(waiting.id)) {
+      const anew = { ...request, waiting: waiting && { ...waiting, turn: undefined } };
+      return ports.send({ ...call, taskId: randomUUID(), countdown: wait }, anew);
+    }
+    // The ETA must respect `maxWait` too, because a worker goes by it if the message is requeued or its task is unique.
+    const countdown = Math.min(wait, secondsLeft);
+    return ports.send({ ...call, taskId: waiting.id, ...(countdown > 0 && { countdown }) }, request);
   });
 }
 

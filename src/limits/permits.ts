@@ -8,7 +8,7 @@ import type { PlaceSettings } from '../broker/places/place.ts';
 import type { RedisPort } from '../redis/base/port.ts';
 import { Coalescer } from '../util/async/coalescer.ts';
 import { abandonedPermits, type JobLookup } from './retained-permits.ts';
-import { RELEASE_RETAINED, RELEASE_PERMITS, type PermitRelease } from './scripts.ts';
+import { PERMIT_COVERS, RELEASE_RETAINED, RELEASE_PERMITS, type PermitRelease } from './scripts.ts';
 
 export interface PermitsOptions {
   readonly redis: RedisPort;
@@ -51,6 +51,13 @@ export class Permits {
   /** Records that a task in this worker uses this permit (a share of its limits, already acquired in Redis). */
   add(permit: string): void {
     if (permit !== '') this.#inUse.add(permit);
+  }
+
+  /** Returns true if the permit counts against each of these limit keys that restricts anything. */
+  covers(permit: string, limitKeys: readonly string[]): Promise<boolean> {
+    const { redis, settings, calls } = this.#options;
+    const [instance = '', name = ''] = permit.split('/');
+    return calls.retry('check a permit', () => PERMIT_COVERS.run(redis, settings.keys, instance, name, limitKeys));
   }
 
   release(permit: string, use: PermitUsage, done?: () => void): void {

@@ -3,6 +3,7 @@
  * lua/retained-permits.lua. This module finds retained permits whose task will never come back: the message was purged,
  * was run by a Python worker, or was lost with a worker that had acknowledged it early, or the paused job was canceled.
  */
+import { DEBOUNCE_PROPERTY } from '../broker/debounce/debounced.ts';
 import type { Found, PlaceSettings } from '../broker/places/place.ts';
 import { Places } from '../broker/places/places.ts';
 import type { RedisPort } from '../redis/base/port.ts';
@@ -50,7 +51,11 @@ export async function abandonedPermits(
       sought.map(({ messageId }) => messageId),
       { queues, otherQueues: true, places: ['queued', 'arriving', 'held', 'parked'] },
     );
-    const messages = new Map<string | null, Found>(found.map((message) => [message.taskId, message]));
+    // A debounced call that waits for its time has the id of the call that it replaced, but not its turn.
+    const continuing = found.filter(
+      ({ place, envelope }) => place !== 'parked' || !(DEBOUNCE_PROPERTY in envelope.properties),
+    );
+    const messages = new Map<string | null, Found>(continuing.map((message) => [message.taskId, message]));
     const located = sought.flatMap((permit) => {
       const message = messages.get(permit.messageId);
       return message !== undefined && 'field' in message ? [{ ...permit, field: message.field }] : [];

@@ -115,6 +115,15 @@ export const ADMIT = defineScript({
   }),
 });
 
+export const PERMIT_COVERS = defineScript({
+  file: 'limits/lua/permit-covers.lua',
+  call: (keys: BrokerKeys, instance: string, name: string, limitKeys: readonly string[]) => ({
+    keys: [keys.permits(instance)],
+    args: [keys.own, name, ...limitKeys],
+  }),
+  reply: reply.flag,
+});
+
 export const START_WAITING = defineScript({
   file: 'limits/lua/start-waiting.lua',
   call: (keys: BrokerKeys, worker: StartingWorker, queues: readonly string[], ended: readonly string[]) => ({

@@ -3,11 +3,14 @@
  * deletes the message of the pending call with the same debounce name. A record per name identifies the latest call:
  *
  *   state of that call  its message                                       the next call
- *   waiting             is parked, in a wait list, or held by a celeriac  replaces it, unless it is past its `maxWait`
- *                       worker that has not started it                    and already waits for its turn
+ *   waiting             is parked, in a wait list, or held by a celeriac  replaces it
+ *                       worker that has not started it
  *   requeued            is in a list of its queue, or in an inbox         searches those lists, and replaces it
  *   closed              has started or ended, is revoked or purged, or    is a new task
  *                       is held by a Python worker
+ *
+ * Each call waits anew, and then joins the back of any line. After `maxWait`, steady calls would starve the task that
+ * way. So such a call *takes over the turn* instead: it gets the pending message's delivery tag, and overwrites it.
  *
  * A worker closes the record just before it starts the task (worker/gates/debounce-gate.ts), so a call is either
  * replaced or run. A call that is older than the recorded one changes nothing, however late or often it reaches
@@ -15,6 +18,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import { encodeEnvelope, type Envelope } from '../../protocol/envelope.ts';
+import { entryText } from '../../protocol/redelivery.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import * as reply from '../../redis/scripting/reply.ts';
 import { defineScript } from '../../redis/scripting/script.ts';
@@ -24,6 +28,9 @@ import { Places } from '../places/places.ts';
 
 /** The message property with the debounce name. Unlike a header, it is not copied to retries and other tasks. */
 export const DEBOUNCE_PROPERTY = 'celeriac_debounce';
+
+/** The property of a message that has taken over a turn. Its value differs among the messages with one delivery tag. */
+export const TURN_PROPERTY = 'celeriac_debounce_turn';
 
 /** One call with the `debounce` option. */
 export interface DebouncedCall {
@@ -47,6 +54,8 @@ interface CallTime {
 /** The call that a new one replaces. */
 interface PendingCall {
   readonly id: string;
+  /** Its delivery tag, if the new call takes over its turn. */
+  readonly turn?: string | undefined;
   /** Its message and the lists that may contain it, if it is not in `unacked`. */
   readonly listed?: { readonly lists: readonly string[]; readonly raw: string };
 }
@@ -55,6 +64,8 @@ interface PendingCall {
 export interface DebounceRequest extends DebouncedCall {
   readonly time: CallTime;
   readonly waiting: PendingCall | null;
+  /** Time until the pending call's `maxWait` is over. */
+  readonly secondsLeft: number;
 }
 
 /** A reply that took longer than this says too little about the time of the call, so Redis is asked again. */
@@ -74,7 +85,15 @@ const FIND_DEBOUNCED = defineScript({
     keys: keysOf(keys, call.name),
     args: argsOf(keys, call, time),
   }),
-  reply: reply.record({ now: reply.decimal, state: reply.text, id: reply.text, tag: reply.text, queue: reply.text }),
+  reply: reply.record({
+    now: reply.decimal,
+    state: reply.text,
+    id: reply.text,
+    tag: reply.text,
+    queue: reply.text,
+    since: reply.decimal,
+    isMarked: reply.flag,
+  }),
 });
 
 const DEBOUNCE = defineScript({
@@ -82,30 +101,36 @@ const DEBOUNCE = defineScript({
   call: (keys: BrokerKeys, request: DebounceRequest, envelope: Envelope) => {
     const { name, queue, wait, time, waiting } = request;
     return {
-      keys: [...keysOf(keys, name), keys.expiry, ...(waiting?.listed?.lists ?? [])],
+      keys: [...keysOf(keys, name), keys.expiry, keys.debounced, ...(waiting?.listed?.lists ?? [])],
       args: [
         ...argsOf(keys, request, time),
         String(envelope.headers['id']),
         String(envelope.properties['delivery_tag']),
-        // kombu's format for an `unacked` entry: [message, exchange, routing key].
-        `[${encodeEnvelope(envelope)}, "", ${JSON.stringify(queue)}]`,
+        encodeEnvelope(envelope),
+        entryText('', queue).slice(1),
         wait,
         waiting?.id ?? '',
         waiting?.listed?.raw ?? '',
+        waiting?.turn === undefined ? '' : '1',
       ],
     };
   },
   reply: reply.flag,
 });
 
-/** Closes the record of a delivered call. Returns false if a later call has replaced this one. */
+/**
+ * Closes the record of a delivered call. `exists` is false if a later call has deleted its message. `newer` is the entry
+ * of a later call that has taken over its turn.
+ *
+ * @param version - the message's TURN_PROPERTY, or ''.
+ */
 export const CLOSE_DEBOUNCED = defineScript({
   file: 'broker/debounce/lua/close-debounced.lua',
-  call: (keys: BrokerKeys, name: string, field: string) => ({
-    keys: [keys.debounce(name), keys.unacked, keys.expiry],
-    args: [field],
+  call: (keys: BrokerKeys, name: string, field: string, version: string) => ({
+    keys: [keys.debounce(name), keys.unacked, keys.expiry, keys.debounced],
+    args: [field, version],
   }),
-  reply: reply.flag,
+  reply: reply.record({ exists: reply.flag, newer: reply.optional(reply.text) }),
 });
 
 export class Debounced {
@@ -128,11 +153,14 @@ export class Debounced {
     const calledAtMs = performance.now();
     let time: CallTime = { sender: this.#sender, number: (this.#calls += 1), at: null };
     for (;;) {
-      const { now, state, id, tag, queue } = await FIND_DEBOUNCED.run(this.#redis, this.#settings.keys, call, time);
+      const last = await FIND_DEBOUNCED.run(this.#redis, this.#settings.keys, call, time);
+      const { now, state, id } = last;
+      const secondsLeft = last.since + (call.maxWait ?? Infinity) - now;
+      const turn = secondsLeft <= 0 && last.isMarked && last.queue === call.queue ? last.tag : undefined;
       if (state === 'newer') return id;
       if (time.at === null) time = { ...time, at: await this.#timeOf(calledAtMs, now) };
-      const waiting = state === 'requeued' ? await this.#search(id, tag, queue) : state === 'waiting' ? { id } : null;
-      const sent = await send({ ...call, time, waiting });
+      const waiting = state === 'requeued' ? await this.#search(last, turn) : state === 'waiting' ? { id, turn } : null;
+      const sent = await send({ ...call, time, waiting, secondsLeft });
       if (sent !== null) return sent;
     }
   }
@@ -142,7 +170,15 @@ export class Debounced {
    * call has changed since `call` looked it up.
    */
   park(envelope: Envelope, request: DebounceRequest): Promise<boolean> {
-    const properties = { ...envelope.properties, [DEBOUNCE_PROPERTY]: request.name };
+    const { name, time, waiting } = request;
+    const properties = {
+      ...envelope.properties,
+      [DEBOUNCE_PROPERTY]: name,
+      ...(waiting?.turn !== undefined && {
+        delivery_tag: waiting.turn,
+        [TURN_PROPERTY]: `${time.sender} ${time.number}`,
+      }),
+    };
     return DEBOUNCE.run(this.#redis, this.#settings.keys, request, { ...envelope, properties });
   }
 
@@ -154,14 +190,18 @@ export class Debounced {
     return Math.min(replied, Number(seconds) + Number(micros) / 1e6 - elapsedMs / 1000);
   }
 
-  async #search(id: string, tag: string, queue: string): Promise<PendingCall | null> {
+  async #search(
+    { id, tag, queue }: Record<'id' | 'tag' | 'queue', string>,
+    turn?: string,
+  ): Promise<PendingCall | null> {
     const { keys, prioritySteps } = this.#settings;
     const places = new Places(this.#redis, this.#settings);
     const { found } = await places.find([id], { queues: [queue], places: ['queued', 'arriving'] });
     // A Python worker may have run the call. Its retry or replacement has the same id, but another tag.
     const message = found.find(({ envelope }) => envelope.properties['delivery_tag'] === tag);
-    if (message?.place === 'queued') return { id, listed: { lists: [message.list], raw: message.raw } };
+    if (message?.place === 'queued') return { id, turn, listed: { lists: [message.list], raw: message.raw } };
     if (message?.place !== 'arriving' || !(await this.#closesRecords(message.instance))) return null;
+    // A worker claims a message in its inbox by its text, so that one is not overwritten. It has not waited for a turn.
     const lists = prioritySteps.map((step) => keys.inbox(message.instance, keys.list(queue, step)));
     return { id, listed: { lists, raw: message.raw } };
   }

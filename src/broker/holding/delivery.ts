@@ -28,7 +28,7 @@ type Settlement = 'acknowledged' | 'requeued' | 'parked' | 'quarantined' | 'kept
 export class Delivery {
   readonly queue: string;
   /** The envelope as received, not decoded, and without its position. */
-  readonly raw: string;
+  raw: string;
   /** True if the message waited in Redis and is now due by the Redis clock, regardless of the local clock. */
   readonly isDue: boolean;
   /**
@@ -61,7 +61,7 @@ export class Delivery {
   #holder: Unacked | Holder;
   readonly #claim: Claim | undefined;
   readonly #field: string;
-  readonly #envelope: Envelope | undefined;
+  #envelope: Envelope | undefined;
   #settled: Settlement | undefined;
 
   /** @param envelope - the result of validating `raw`. Omitted for a broadcast, which never enters `unacked`. */
@@ -120,6 +120,12 @@ export class Delivery {
   /** Returns the decoded envelope. @throws DecodeError if the message is malformed */
   decode(): Envelope {
     return this.#envelope ?? decodeEnvelope(this.raw);
+  }
+
+  /** Records that a later debounced call has overwritten the message in Redis. */
+  replaceMessage(raw: string, envelope: Envelope): void {
+    this.raw = raw;
+    this.#envelope = envelope;
   }
 
   /** Resolves to true once the message is in `unacked`, or to false if another worker requeued it first. */

@@ -42,7 +42,7 @@ import { HistoryKeys } from '../../history/keys.ts';
 import { CleanupHooks } from '../settling/cleanup-hooks.ts';
 import { ReceivedReporter } from '../reporting/task-received.ts';
 import { Gates } from './gates.ts';
-import { createStrategy, type Strategy, type StrategyPorts } from './strategy.ts';
+import { createStrategy, replaceMessage, type Strategy, type StrategyPorts } from './strategy.ts';
 import type { BrokerSettings } from '../../broker/base/settings.ts';
 import type { Channel } from '../../broker/channel.ts';
 import { pythonConsumers } from '../../broker/places/python-consumers.ts';
@@ -144,6 +144,16 @@ export function openConsumer(ports: ConsumerPorts): Consumer {
     signal: ports.stopSignal,
     removeWaiting: (matches) => [...state.unreserveAll((each) => !matches(each)), ...ports.rateLimits.remove(matches)],
     left: (request) => cleanupHooks.left(request),
+    replaceMessage: async (request, raw) => {
+      await replaceMessage(request, raw, strategyPorts);
+      events.received(request.type, request.headers, request);
+    },
+    keepsResources: async (request) => {
+      const kept = await Promise.all([ports.limits()?.keepsPermit(request), ports.unique()?.keepsKey(request)]);
+      return !kept.includes(false);
+    },
+    state,
+    park: ports.park,
   });
   const cleanupHooks = new CleanupHooks([
     debounce,
@@ -181,6 +191,7 @@ export function openConsumer(ports: ConsumerPorts): Consumer {
     recordFailure: createFailureRecorder(config, { redis: ports.channel.redis, keys: ports.broker.keys }, logger),
     stopSignal: ports.stopSignal,
     successful: state.successful,
+    mayEnd: (request) => debounce.mayEnd(request),
     cleanupHooks,
     observer,
     report: (request, settled) => runInTaskContext(request, runtime, async (task) => reportSettled(task, settled)),

@@ -58,8 +58,6 @@ export class Gates {
   readonly #onArrival: readonly ((request: Request) => GateResult | typeof LATER)[] = [
     (request) => this.#ports.jobs?.complete(request) ?? true,
     (request) => this.#ports.debounce.received(request),
-    // A debounced call that was replaced on its way here must not store its expiry under the id that it shares.
-    (request) => !request.isExpired || this.#ports.debounce.begin(request),
     (request) => this.#checkOnArrival(request),
     (request) => request.hasFutureEta || this.#hasRoomUnderRateLimit(request),
     (request) => this.#reportReceived(request),
@@ -72,7 +70,7 @@ export class Gates {
   // After the checks above, the request waits for a pool slot (dispatcher.ts). The checks below run once it has one.
 
   readonly #withSlot: readonly ((request: Request) => GateResult)[] = [
-    // This comes first, because a replaced call must not store any outcome under the id that it shares.
+    // This comes first, because the other gates must see the message of the latest debounced call.
     (request) => this.#ports.debounce.begin(request),
     (request) => this.#checkBeforeStart(request),
     (request) => this.#jobMayStart(request),

@@ -4,8 +4,8 @@
  */
 import type { Delivery } from '../../broker/holding/delivery.ts';
 import { InvalidTaskError } from '../../errors.ts';
-import type { Envelope } from '../../protocol/envelope.ts';
-import type { TaskBody, TaskHeaders } from '../../protocol/task-message.ts';
+import { decodeEnvelope, type Envelope } from '../../protocol/envelope.ts';
+import { readHeaders, type TaskBody, type TaskHeaders } from '../../protocol/task-message.ts';
 import { parseIso8601 } from '../../protocol/values/iso8601.ts';
 import { instantOf } from '../../protocol/values/wall-clock.ts';
 import { Request } from '../request/request.ts';
@@ -47,6 +47,15 @@ export function createStrategy(type: TaskType, { gates, hostname, timezone, read
     const body = message.body ?? readBody(envelope);
     return body instanceof Promise ? body.then(admit) : admit(body);
   };
+}
+
+/** Gives a request and its delivery another message of protocol 2. Changes nothing if that message is invalid. */
+export async function replaceMessage(request: Request, raw: string, { readBody }: StrategyPorts): Promise<void> {
+  const envelope = decodeEnvelope(raw);
+  const headers = readHeaders(envelope);
+  const expiresAtMs = parseTimeHeader('expires', headers.expires, null);
+  request.replaceMessage({ envelope, headers, expiresAtMs, body: await readBody(envelope) });
+  request.delivery.replaceMessage(raw, envelope);
 }
 
 /**

@@ -1,15 +1,21 @@
 /**
  * The worker's part of the `debounce` option (broker/debounce/debounced.ts). A later call can replace one that this
  * worker has received, by deleting its message in Redis. So a debounced call asks Redis before it starts, and is dropped
- * without an outcome if it was replaced: its task id now belongs to the later call.
+ * without an outcome if it was replaced: its task id now belongs to the later call. If the later call has taken over
+ * its turn, the request carries on with that call's message.
  */
 import type { BrokerKeys } from '../../broker/base/keys.ts';
 import type { Channel } from '../../broker/channel.ts';
-import { CLOSE_DEBOUNCED, DEBOUNCE_PROPERTY } from '../../broker/debounce/debounced.ts';
+import { CLOSE_DEBOUNCED, DEBOUNCE_PROPERTY, TURN_PROPERTY } from '../../broker/debounce/debounced.ts';
+import type { Delivery } from '../../broker/holding/delivery.ts';
+import { splitPosition } from '../../broker/holding/position.ts';
 import type { Logger } from '../../log.ts';
+import { unwrapEntry } from '../../protocol/redelivery.ts';
 import { sleep } from '../../util/async/sleep.ts';
+import { textOrNull } from '../../util/values/text-or-null.ts';
 import type { GateResult } from '../request/gate-result.ts';
 import type { Request } from '../request/request.ts';
+import type { WorkerState } from '../request/state.ts';
 import type { CleanupHook } from '../settling/cleanup-hooks.ts';
 
 export interface DebounceGatePorts {
@@ -22,6 +28,12 @@ export interface DebounceGatePorts {
   readonly removeWaiting: (matches: (request: Request) => boolean) => readonly Request[];
   /** Runs the cleanup hooks of a request that `removeWaiting` returned. */
   readonly left: (request: Request) => void;
+  /** Gives the request another message of its task. Rejects if the message is invalid. */
+  readonly replaceMessage: (request: Request, raw: string) => Promise<void>;
+  /** Returns true if the request's permit and unique key fit its present arguments. Releases those that do not. */
+  readonly keepsResources: (request: Request) => Promise<boolean>;
+  readonly state: Pick<WorkerState, 'revoked' | 'isRevoked'>;
+  readonly park: (delivery: Delivery, etaSeconds: number) => Promise<void>;
 }
 
 const CHECK_MS = 500;
@@ -45,32 +57,61 @@ export class DebounceGate implements CleanupHook {
 
   /** Returns true if the call may start. From then on, it cannot be replaced. */
   begin(request: Request): GateResult {
-    return nameOf(request) === null || this.#begin(request);
+    return nameOf(request) === null || this.#close(request, 'start');
   }
 
-  /** Closes the record of a call that ends without a run, so that no later call shares its outcome. */
-  ending(request: Request): Promise<void> | undefined {
-    return this.#open.size > 0 && this.#open.has(request) ? this.#close(request).then(() => undefined) : undefined;
+  /**
+   * Returns true if the call may end without a run. A replaced call must not store an outcome under the id that it
+   * shares, and a later call must not share the outcome of this one.
+   */
+  mayEnd(request: Request): GateResult {
+    return this.#open.size === 0 || !this.#open.has(request) || this.#close(request, 'end');
   }
 
   left(request: Request): void {
     if (this.#open.size > 0) this.#open.delete(request);
   }
 
-  async #begin(request: Request): Promise<boolean> {
-    const isCurrent = (await request.delivery.whenHeld()) && (await this.#close(request));
-    if (!isCurrent && !request.delivery.isSettled) this.#drop(request);
-    return isCurrent;
+  async #close(request: Request, purpose: 'start' | 'end'): Promise<boolean> {
+    const { channel, keys, state, keepsResources, park } = this.#ports;
+    const { delivery } = request;
+    this.#open.delete(request);
+    // A shutdown can requeue the message during each await.
+    const isOwned = (): boolean => !delivery.isSettled;
+    let closed = { exists: false, newer: null as string | null };
+    if (await delivery.whenHeld()) {
+      await channel.runWithRetry('Closing a debounced call', async () => {
+        const name = String(nameOf(request));
+        closed = await CLOSE_DEBOUNCED.run(channel.redis, keys, name, delivery.field, versionOf(request));
+      });
+    }
+    if (!isOwned()) return false;
+    if (!closed.exists) {
+      this.#drop(request);
+      return false;
+    }
+    const { newer } = closed;
+    if (newer === null && (purpose === 'end' || versionOf(request) === '')) return true;
+    const isRead = newer === null || (await this.#read(request, newer));
+    if (isRead && purpose === 'end' && state.revoked.has(request.id)) return true;
+    // A permit from a wait list was granted to the call that joined that list, even if this one was delivered with it.
+    if ((await keepsResources(request)) && isRead && purpose === 'start') return isOwned();
+    // The gates have decided on another call, so this one passes them again. Its record stays closed: steady calls
+    // with changing keys would otherwise never start.
+    if (isOwned()) await park(delivery, Date.now() / 1000);
+    return false;
   }
 
-  async #close(request: Request): Promise<boolean> {
-    const { channel, keys } = this.#ports;
-    this.#open.delete(request);
-    let isCurrent = false;
-    await channel.runWithRetry('Closing a debounced call', async () => {
-      isCurrent = await CLOSE_DEBOUNCED.run(channel.redis, keys, String(nameOf(request)), request.delivery.field);
-    });
-    return isCurrent;
+  /** Returns false if the message is invalid here. It then becomes a dead letter when it is received again. */
+  #read(request: Request, entry: string): Promise<boolean> {
+    const { state, replaceMessage } = this.#ports;
+    // A revoke by stamp applies to the new message only if that has the stamp too.
+    if (state.isRevoked(request.headers)) request.isRevoked = state.revoked.has(request.id);
+    const { message } = splitPosition(unwrapEntry(entry).raw);
+    return replaceMessage(request, String(message)).then(
+      () => true,
+      () => false,
+    );
   }
 
   #drop({ delivery, name, id, logFields }: Request): void {
@@ -111,4 +152,8 @@ export class DebounceGate implements CleanupHook {
 function nameOf({ envelope }: Request): string | null {
   const name = envelope.properties[DEBOUNCE_PROPERTY];
   return typeof name === 'string' ? name : null;
+}
+
+function versionOf({ envelope }: Request): string {
+  return textOrNull(envelope.properties[TURN_PROPERTY]) ?? '';
 }

@@ -119,6 +119,19 @@ export class LimitGate implements CleanupHook {
     return LATER;
   }
 
+  /** Returns true if the request's permit covers its arguments, which may have been replaced. If not, releases it. */
+  async keepsPermit(request: Request): Promise<boolean> {
+    const { permits } = this.#ports.waitLists;
+    const { delivery } = request;
+    if (!this.appliesTo(request)) return true;
+    const keys = this.#readKeys(request, this.#rulesOf(request));
+    if (!(keys instanceof Error) && (await permits.covers(delivery.permit ?? '', keys.limitKeys))) return true;
+    const { permit } = delivery;
+    delivery.permit = null;
+    if (permit !== null && permit !== '') await permits.releaseAndWait(permit, { hasRun: false, comesAgain: false });
+    return false;
+  }
+
   /**
    * With `keepOrder`, retains the permit of a task that continues as a retry or a replacement, so that no later task
    * overtakes it. Does nothing if the next call has another limit or key.

@@ -120,6 +120,17 @@ export class UniqueGate implements CleanupHook {
     });
   }
 
+  /** Returns true if the request's key is still that of its arguments, which may have been replaced. If not, releases it. */
+  async keepsKey(request: Request): Promise<boolean> {
+    if (request.type.definition.options.unique === undefined) return true;
+    const held = this.#holders.get(request);
+    const key = this.#keyOf(request);
+    if (held === undefined) return key === null || (typeof key !== 'string' && !failsWithoutKey(request));
+    if (held.key === key) return true;
+    await this.#releaseAndWake(request);
+    return false;
+  }
+
   ending(request: Request, end: RequestOutcome): Promise<void> | undefined {
     if (request.type.definition.options.unique === undefined) return undefined;
     const call = this.#holders.get(request);
@@ -142,8 +153,8 @@ export class UniqueGate implements CleanupHook {
 
   async #enterWithoutKey(request: Request, key: BadKey | null): Promise<boolean> {
     const { settle, park, logger } = this.#ports;
-    const { name, id, type } = request;
-    if (key !== null && type.definition.options.unique?.onBadKey === 'fail') {
+    const { name, id } = request;
+    if (key !== null && failsWithoutKey(request)) {
       const error = new PythonError('ValueError', [`the message ${key.reason}, by which it is unique`]);
       await settle(request, { kind: 'refused', error });
       return false;
@@ -280,6 +291,10 @@ export class UniqueGate implements CleanupHook {
   #log({ name, id, logFields }: Request, why: string): void {
     this.#ports.logger.info(`Task ${name}[${id}] does not run: ${why}`, logFields);
   }
+}
+
+function failsWithoutKey({ type }: Request): boolean {
+  return type.definition.options.unique?.onBadKey === 'fail';
 }
 
 /** Returns how the request's run ended, or null if the task has not done its work. */

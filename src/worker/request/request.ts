@@ -23,13 +23,13 @@ import type { TaskType } from './task-type.ts';
 export class Request {
   readonly type: TaskType;
   readonly delivery: Delivery;
-  readonly envelope: OpenedEnvelope;
+  envelope: OpenedEnvelope;
   headers: TaskHeaders;
   body: TaskBody;
   /** The earliest start time in Unix milliseconds, or null if the task has no ETA. */
   readonly etaMs: number | null;
   /** The latest start time in Unix milliseconds, or null if the task does not expire. */
-  readonly expiresAtMs: number | null;
+  expiresAtMs: number | null;
   readonly hostname: string;
   /** Aborted to ask the handler to stop. Node.js creates `controller.signal` lazily, on first access. */
   readonly controller = new AbortController();
@@ -198,6 +198,14 @@ export class Request {
     };
     this.isAdopted = true;
     this.headers = { ...this.headers, group: groupId, groupIndex, rootId: rootId ?? this.headers.rootId, parentId };
+  }
+
+  /** Carries on with the message of a later debounced call, which has taken over this request's turn. */
+  replaceMessage(message: Pick<Request, 'envelope' | 'headers' | 'body' | 'expiresAtMs'>): void {
+    this.envelope = { properties: message.envelope.properties };
+    this.headers = message.headers;
+    this.body = message.body;
+    this.expiresAtMs = message.expiresAtMs;
   }
 
   /** Replaces the arguments that came with the message. */

@@ -8,6 +8,7 @@ import type { Ending, HookFailure } from '../../tasks/hooks.ts';
 import type { RetryOutcome } from '../../tasks/outcome/outcome.ts';
 import type { Settled } from '../../tasks/tracing/instrument.ts';
 import type { LimitedSet } from '../../util/values/limited-set.ts';
+import type { GateResult } from '../request/gate-result.ts';
 import type { Request } from '../request/request.ts';
 import type { TaskEvents, ReceivedEventHeaders } from '../reporting/task-events.ts';
 import type { FollowUps } from '../canvas/follow-ups.ts';
@@ -42,6 +43,8 @@ export interface SettlementPorts {
   readonly recordFailure?: RecordFailure | undefined;
   /** Makes a rerun wait until the task's failure is settled. */
   readonly rerunDelay?: RerunDelay;
+  /** Returns false if the request must not get an outcome, because a later debounced call has replaced it. */
+  readonly mayEnd?: (request: Request) => GateResult;
   readonly cleanupHooks: CleanupHooks;
   readonly observer?: TaskObserver | undefined;
   /** Handles callbacks, errbacks, chains and chords. */

@@ -87,6 +87,8 @@ export class Settlement {
    */
   async settle(request: Request, outcome: RequestOutcome): Promise<void> {
     const ports = this.#ports;
+    const mayEnd = request.startedAt !== null || (ports.mayEnd?.(request) ?? true);
+    if (mayEnd !== true && !(await mayEnd)) return;
     request.advance('settle');
     request.end = outcome;
     try {

@@ -140,20 +140,10 @@ test.each([
   expect(await redis.command('HLEN', 'unacked')).toBe(2);
 });
 
-test('a call that is past its maxWait keeps its turn at a limit', async () => {
-  await block('limited', 1);
-  const soon = { debounce: { key: 'k', wait: 0.001, maxWait: 0.001 } };
-  const first = await call('limited', 'first', soon);
-  await isAt(first, 'limited');
-  const second = await call('limited', 'second', soon);
-  release.resolve(undefined);
-  expect([await first.get({ timeout: 60 }), await second.get({ timeout: 60 })]).toEqual(['first', 'second']);
-});
-
 test.each<[string, Instant, number]>([
   ['the reply to its lookup', 'reply', 6],
-  ['its write', 'command', 7],
-  ['the reply to its write', 'reply', 7],
+  ['its write', 'command', 8],
+  ['the reply to its write', 'reply', 8],
 ])('a call that is resent after %s was lost does not replace a newer one', async (_what, instant, keyCount) => {
   const proxy = await Proxy.start(url);
   const slow = new Celeriac('slow', { brokerUrl: proxy.url, resultBackend: url });

@@ -1,18 +1,30 @@
--- Records that a debounced call starts or ends, so that no later call replaces it. It can be repeated.
+-- Records that a debounced call starts or ends, so that no later call replaces it. It can be repeated, also after the
+-- record has passed to a later series of calls.
 --
--- KEYS  1 debounce:<name>, 2 unacked, 3 expiry    ARGV  1 the message's field in `unacked`
--- Returns 1, or 0 if a later call has already replaced this one.
+-- KEYS  1 debounce:<name>, 2 unacked, 3 expiry, 4 debounced
+-- ARGV  1 the message's field in `unacked`, 2 the version of the message that the worker has (turn.lua)
+-- Returns { 0 if a later call has deleted the message, the entry of the later call that has taken over its turn or nil }.
 --- @include "redis/lua/clock.lua"
 --- @include "redis/lua/full-memory.lua"
+--- @include "broker/debounce/lua/turn.lua"
 
 -- The closed record still tells a call that is resent after an outage that it is not the newest.
 local CLOSED_SECONDS = 3600
 
-local name_key, unacked_key, expiry_key, field = KEYS[1], KEYS[2], KEYS[3], ARGV[1]
+local name_key, unacked_key, expiry_key, open_key = unpack(KEYS)
+local field, version = unpack(ARGV)
 
-if redis.call('HGET', name_key, 'tag') ~= field then return redis.call('HEXISTS', unacked_key, field) end
-allow_when_full(expiry_key)
-redis.call('HSET', name_key, 'closed', 1)
-redis.call('PERSIST', name_key)
-redis.call('ZADD', expiry_key, now_seconds + CLOSED_SECONDS, name_key)
-return 1
+local entry = redis.call('HGET', unacked_key, field)
+local tag, newest = unpack(redis.call('HMGET', name_key, 'tag', 'entry'))
+if tag == field then
+  allow_when_full(expiry_key)
+  if entry and newest then
+    if version_of(entry) ~= version_of(newest) then entry = overwrite_entry(unacked_key, field, entry, newest) end
+    redis.call('HDEL', name_key, 'entry')
+  end
+  redis.call('HSET', name_key, 'closed', 1)
+  redis.call('PERSIST', name_key)
+  redis.call('ZADD', expiry_key, now_seconds + CLOSED_SECONDS, name_key)
+  redis.call('ZREM', open_key, name_key)
+end
+return { (entry or tag == field) and 1 or 0, entry and version_of(entry) ~= version and entry }

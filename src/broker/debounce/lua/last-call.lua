@@ -60,9 +60,5 @@ local function state_of(last, call)
   if last.is_closed or is_revoked then return 'closed' end
   if redis.call('HEXISTS', KEYS[2], last.tag) == 0 then return 'requeued' end
   local owner_key = owner_of(last, call.own)
-  if not owner_key then return 'closed' end
-  -- A replacement starts at the back again, so steady calls would keep the task from ever reaching its turn.
-  local is_overdue = call.max_wait and last.since + call.max_wait <= tonumber(now)
-  if is_overdue and owner_key ~= key_parked(call.own, last.queue) then return 'closed' end
-  return 'waiting', owner_key
+  return owner_key and 'waiting' or 'closed', owner_key
 end
