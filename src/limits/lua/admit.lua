@@ -28,12 +28,17 @@ local function read_message(at, number)
   local field, permit_name, queue, first, task, id, position, expires, ordered, key_count, id_count = unpack(ARGV, at, at + 10)
   local ids_at = at + 11 + tonumber(key_count)
   local next_at = ids_at + tonumber(id_count)
-  local item = { field = field, task = task, id = id, limit_keys = { unpack(ARGV, at + 11, ids_at - 1) } }
+  local item = {
+    field = field,
+    task = task,
+    id = id,
+    limit_keys = { unpack(ARGV, at + 11, ids_at - 1) },
+    ordered = ordered ~= '' and ordered or nil,
+  }
   -- Record the task's expiry only if it is still in the future by Redis' clock. Once it has passed, a waiting message
   -- is handed back to a worker to be discarded. But this worker, whose clock is behind, does not see it as expired and
   -- would send it here again, in a loop.
   if expires ~= '' and tonumber(expires) > ledger.now then item.expires = tonumber(expires) end
-  if ordered ~= '' then item.ordered = ordered end
   item.position = item.ordered and tonumber(position) or (first == '1' and 0 or now_seconds * 1000000 + now_micros + number)
   local continued_ids = { unpack(ARGV, ids_at, next_at - 1) }
   if first == '1' then table.insert(continued_ids, id) end

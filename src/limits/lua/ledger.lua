@@ -32,6 +32,8 @@ local function open_ledger(prefix, ignored)
     configs = configs, -- by limit name
     counters = {}, -- by limit key
     oldest_unsorted = {}, -- by queue (order.lua)
+    last_positions = {}, -- by key of a wait list (order.lua)
+    has_retained = nil, -- false if no permit is retained (retained-permits.lua)
     new_permits = {}, -- name, permit, ... (permits.lua)
   }
 end
@@ -48,13 +50,26 @@ local function read_config(ledger, name)
   }
 end
 
-local function counter_of(ledger, limit_key)
+-- `stored_count` is the value of `running:<limit key>`, if the caller has already read it.
+local function counter_of(ledger, limit_key, stored_count)
   if ledger.counters[limit_key] then return ledger.counters[limit_key] end
   local name = string.match(limit_key, '^[^:]*')
   ledger.configs[name] = ledger.configs[name] or read_config(ledger, name)
   local limit = ledger.configs[name]
-  local counter = { limit = limit, change = 0 }
-  if limit.concurrency then counter.in_use = tonumber(redis.call('GET', key_running(ledger.prefix, limit_key))) or 0 end
+  -- All fields are listed, because Lua allocates a table again each time that it outgrows its size.
+  local counter = {
+    limit = limit,
+    stored = nil, -- the value of `running:<limit key>`
+    in_use = nil, -- that value with this call's changes. Both are set only if the limit has a concurrency
+    change = 0,
+    is_freed = false,
+    has_wait_list = nil, -- this and the next are for wait-lists.lua
+    scheduled_in = nil,
+  }
+  if limit.concurrency then
+    counter.stored = tonumber(stored_count or redis.call('GET', key_running(ledger.prefix, limit_key))) or 0
+    counter.in_use = counter.stored
+  end
   if limit.interval then
     local due, peak = string.match(redis.call('GET', key_rate(ledger.prefix, limit_key)) or '', '^(%S+) (%S+)$')
     counter.due, counter.peak = tonumber(due) or ledger.now, tonumber(peak) or ledger.now
@@ -66,6 +81,14 @@ local function counter_of(ledger, limit_key)
   end
   ledger.counters[limit_key] = counter
   return counter
+end
+
+-- Reads the counters of up to 7,000 limit keys with one command.
+local function read_counters(ledger, limit_keys)
+  if #limit_keys == 0 then return end
+  local keys = {}
+  for i, limit_key in ipairs(limit_keys) do keys[i] = key_running(ledger.prefix, limit_key) end
+  for i, count in ipairs(redis.call('MGET', unpack(keys))) do counter_of(ledger, limit_keys[i], count or 0) end
 end
 
 -- Returns the earliest time at which this limit lets another task start, or math.huge if its concurrency is used up.
@@ -113,11 +136,16 @@ end
 
 -- Writes the changed counters to Redis. Returns the limit keys for which capacity was released.
 local function write_counters(ledger)
-  local freed = {}
+  local freed, counts, unused = {}, {}, {}
   for limit_key, counter in pairs(ledger.counters) do
-    local running_key = key_running(ledger.prefix, limit_key)
-    if counter.change ~= 0 and redis.call('INCRBY', running_key, counter.change) <= 0 then
-      redis.call('DEL', running_key)
+    if counter.change ~= 0 then
+      local running_key = key_running(ledger.prefix, limit_key)
+      local count = (counter.stored or tonumber(redis.call('GET', running_key)) or 0) + counter.change
+      if count > 0 then
+        counts[#counts + 1], counts[#counts + 2] = running_key, string.format('%d', count)
+      else
+        unused[#unused + 1] = running_key
+      end
     end
     if counter.is_paced then
       local ttl = math.max(math.ceil((math.max(counter.due, counter.peak) - ledger.now + MAX_LATENESS) * 1000), 1)
@@ -126,5 +154,7 @@ local function write_counters(ledger)
     end
     if counter.is_freed then freed[#freed + 1] = limit_key end
   end
+  for first = 1, #counts, 2000 do redis.call('MSET', unpack(counts, first, math.min(first + 1999, #counts))) end
+  if #unused > 0 then redis.call('DEL', unpack(unused)) end
   return freed
 end

@@ -46,7 +46,7 @@ end
 local has_opened = 0
 for _, name in ipairs(redis.call('ZRANDMEMBER', wait_lists_key, 100)) do
   local limit_key = parent_limit_of(name)
-  if not (limit_key and has_leader(name, limit_key)) and reopen(ledger, queue, name) then has_opened = 1 end
+  if not (limit_key and has_leader(name, limit_key)) and reopen(ledger, queue, { name }) then has_opened = 1 end
 end
 local is_short = sync_backlog(backlog_key, waiting_key, ARGV[4] == '1')
 return { (#old == PAGE * 2 or is_short) and 1 or 0, has_opened }

@@ -41,15 +41,20 @@ local function recheck_at(ledger, queue)
   return ledger.now + math.min(math.max(unsorted_seconds(ledger, queue) / 2, MIN_RECHECK), MAX_RECHECK)
 end
 
--- Inserts an item behind all items whose position is not later. Returns the new length of the list.
-local function insert_by_position(list_key, item)
+-- Inserts an item behind all items whose position is not later. Returns the new length of the list. The ledger remembers
+-- the position of the item that was appended last, so that a batch in order need not read the list.
+local function insert_by_position(ledger, list_key, item)
   local packed = encode_item(item)
   local function is_later(index)
     local other = redis.call('LINDEX', list_key, index)
     return other and (decode_item(other).position or 0) > (item.position or 0)
   end
   if item.position == 0 then return redis.call('LPUSH', list_key, packed) end
-  if not is_later(-1) then return redis.call('RPUSH', list_key, packed) end
+  local last, position = ledger.last_positions[list_key], item.position or 0
+  if (last and last <= position) or not is_later(-1) then
+    ledger.last_positions[list_key] = position
+    return redis.call('RPUSH', list_key, packed)
+  end
 
   local length = redis.call('LLEN', list_key)
   local low, high = 0, length - 1

@@ -27,7 +27,7 @@ end
 -- Counts a starting task against all its limits, and records this as a permit. Returns the permit's name, or '' if none
 -- of the limits restricts concurrency or rate.
 local function acquire_permit(ledger, queue, item, permit_name)
-  local permit = { limit_keys = {}, id = item.id }
+  local permit = { limit_keys = {}, id = item.id, starts = nil, ordered = nil, queue = nil, position = nil }
   for _, limit_key in ipairs(item.limit_keys) do
     local limit = counter_of(ledger, limit_key).limit
     if limit.concurrency then

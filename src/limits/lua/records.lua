@@ -10,10 +10,15 @@
 --   position    see order.lua
 --   expires     Unix seconds
 local function encode_item(item)
-  local stored = { item.field, unpack(item.limit_keys) }
-  stored.ordered, stored.task, stored.id = item.ordered, item.task, item.id
-  stored.at, stored.expires = item.position, item.expires
-  return cmsgpack.pack(stored)
+  return cmsgpack.pack({
+    ordered = item.ordered,
+    task = item.task,
+    id = item.id,
+    at = item.position,
+    expires = item.expires,
+    item.field,
+    unpack(item.limit_keys),
+  })
 end
 
 local function decode_item(packed)
@@ -38,10 +43,15 @@ end
 --   heir                      instead of `ordered`, once the message that continues the task waits for this permit: its
 --                             `queue` and its encoded `item`
 local function encode_permit(permit)
-  local stored = { unpack(permit.limit_keys) }
-  stored.starts, stored.id, stored.heir = permit.starts, permit.id, permit.heir
-  stored.ordered, stored.q, stored.at = permit.ordered, permit.queue, permit.position
-  return cmsgpack.pack(stored)
+  return cmsgpack.pack({
+    starts = permit.starts,
+    id = permit.id,
+    heir = permit.heir,
+    ordered = permit.ordered,
+    q = permit.queue,
+    at = permit.position,
+    unpack(permit.limit_keys),
+  })
 end
 
 local function decode_permit(packed)

@@ -54,8 +54,14 @@ for i = 3, #ARGV, 4 do
 end
 if #names == 0 then names = { unpack(redis.call('HKEYS', permits_key), 1, 500) } end
 if #names > 0 then
-  for i, packed in ipairs(redis.call('HMGET', permits_key, unpack(names))) do
-    if packed then release(decode_permit(packed), uses[i] or { has_run = true, comes_again = true, queue = '' }) end
+  local permits, limit_keys = redis.call('HMGET', permits_key, unpack(names)), {}
+  for i, packed in ipairs(permits) do
+    permits[i] = packed and decode_permit(packed)
+    for _, limit_key in ipairs(packed and permits[i].limit_keys or {}) do limit_keys[#limit_keys + 1] = limit_key end
+  end
+  read_counters(ledger, limit_keys)
+  for i, permit in ipairs(permits) do
+    if permit then release(permit, uses[i] or { has_run = true, comes_again = true, queue = '' }) end
   end
   redis.call('HDEL', permits_key, unpack(names))
 end

@@ -8,5 +8,5 @@
 
 allow_when_full(KEYS[1])
 local ledger = open_ledger(ARGV[1], ARGV[3])
-for i = 4, #ARGV do reopen(ledger, ARGV[2], ARGV[i]) end
+for i = 4, #ARGV do reopen(ledger, ARGV[2], { ARGV[i] }) end
 commit(ledger)

@@ -11,13 +11,14 @@
 local CHECK_SECONDS = 5
 
 local function read_retained(ledger, id)
-  local json = redis.call('HGET', key_retained(ledger.prefix), id)
+  if ledger.has_retained == nil then ledger.has_retained = redis.call('EXISTS', key_retained(ledger.prefix)) == 1 end
+  local json = ledger.has_retained and redis.call('HGET', key_retained(ledger.prefix), id)
   return json and decode_retained(json) or nil
 end
 
 local function retain_permit(ledger, id, retained)
   if not counter_of(ledger, retained.limit_key).limit.concurrency then return end
-  retained.since = now
+  retained.since, ledger.has_retained = now, true
   if redis.call('HSETNX', key_retained(ledger.prefix), id, encode_retained(retained)) == 0 then return end
   redis.call('ZADD', key_retained_checks(ledger.prefix), now_seconds + CHECK_SECONDS, id)
   change_in_use(ledger, retained.limit_key, 1)

@@ -28,6 +28,20 @@ local MAX_EXAMINED, MAX_SKIPPED = 1000, 100
 local taken, count, bytes, examined, has_left_some = {}, 0, 0, 0, 0
 local unknown, for_token, is_reported, stalled = {}, {}, {}, {}
 
+-- The writes for the lists of one page are collected, because a command costs Redis more than its arguments.
+local page
+
+local function new_page() return { left = {}, has_left = {}, held = {}, scheduled = {} } end
+
+local function write_page(queue)
+  call_in_batches('ZREM', key_waiting(ledger.prefix, queue), page.left)
+  call_in_batches('ZADD', held_key, page.held)
+  call_in_batches('ZADD', index_key, page.held)
+  call_in_batches('ZADD', key_wait_lists(ledger.prefix, queue), page.scheduled)
+end
+
+local function leave_waiting(field) page.left[#page.left + 1], page.has_left[field] = field, true end
+
 local function has_budget() return count < worker.maxCount and bytes < worker.maxBytes and examined < MAX_EXAMINED end
 
 -- Returns the task name of a waiting message. Earlier releases did not store the name in the wait list's item, so it is
@@ -71,20 +85,20 @@ local function start_or_move(number, queue, limit_key, item)
     end
     worker.tokens[task] = worker.tokens[task] and worker.tokens[task] - 1
   end
-  redis.call('ZREM', key_waiting(ledger.prefix, queue), item.field)
+  leave_waiting(item.field)
   local entry = redis.call('HGET', unacked_key, item.field)
   if not entry then return false end
-  set_owner(index_key, held_key, item.field, next_score())
+  page.held[#page.held + 1], page.held[#page.held + 2] = next_score(), item.field
   count, bytes = count + 1, bytes + #entry
   if will_run then permit_name = acquire_permit(ledger, queue, item, now .. ':' .. count) end
-  for _, value in ipairs({ number, item.field, task, permit_name, entry }) do taken[#taken + 1] = value end
+  local n = #taken
+  taken[n + 1], taken[n + 2], taken[n + 3], taken[n + 4], taken[n + 5] = number, item.field, task, permit_name, entry
   return true
 end
 
 -- Returns what to do with the first item of an open wait list: 'drop', 'hold' (the whole list), 'skip' or 'serve'.
 local function action_for(number, queue, limit_key, item)
-  local score = redis.call('ZSCORE', key_waiting(ledger.prefix, queue), item.field)
-  if not is_current(index_key, item.field, score) then return 'drop' end
+  if page.has_left[item.field] or not owns(index_key, key_waiting(ledger.prefix, queue), item.field) then return 'drop' end
   if item.ordered == limit_key and is_behind_unsorted(ledger, queue, item) then return 'hold' end
   item.task = task_of(item)
   if item.task and (is_unknown(number, item.task) or (is_token_list(limit_key) and stays_in_token_list(item.task))) then
@@ -114,7 +128,7 @@ local function serve(number, queue, limit_key, share)
       local overflow = overflow_name(item, limit_key)
       if overflow then promote(ledger, queue, limit_key, overflow) end
       if action == 'drop' then
-        redis.call('ZREM', key_waiting(ledger.prefix, queue), item.field)
+        leave_waiting(item.field)
       elseif start_or_move(number, queue, limit_key, item) then
         served = served + 1
       end
@@ -122,12 +136,12 @@ local function serve(number, queue, limit_key, share)
   end
   call_in_batches('LPUSH', list_key, skipped)
   if action == 'hold' then
-    schedule(ledger, queue, limit_key, recheck_at(ledger, queue))
+    add_scheduled(ledger, page.scheduled, limit_key, recheck_at(ledger, queue))
     if stalled[#stalled] ~= number and is_stalled(ledger, queue) then stalled[#stalled + 1] = number end
   elseif #skipped > 0 and served == 0 and is_open(ledger, limit_key) then
     return true
   elseif redis.call('EXISTS', list_key) == 1 then
-    schedule(ledger, queue, limit_key, opens_at(ledger, limit_key))
+    add_scheduled(ledger, page.scheduled, limit_key, opens_at(ledger, limit_key))
   else
     remove_wait_list(ledger, queue, limit_key)
   end
@@ -139,9 +153,11 @@ end
 local function serve_queue(number, queue)
   local wait_lists_key, passed = key_wait_lists(ledger.prefix, queue), 0
   while has_budget() do
-    local page, soon = math.min(worker.maxCount - count, 100), string.format('%.6f', ledger.soon)
-    local open = redis.call('ZRANGEBYSCORE', wait_lists_key, '-inf', soon, 'LIMIT', passed, page)
+    local size, soon = math.min(worker.maxCount - count, 100), string.format('%.6f', ledger.soon)
+    local open = redis.call('ZRANGEBYSCORE', wait_lists_key, '-inf', soon, 'LIMIT', passed, size)
     if #open == 0 then break end
+    page = new_page()
+    read_counters(ledger, open)
     for _, limit_key in ipairs(open) do
       if not has_budget() then break end
       examined = examined + 1
@@ -157,6 +173,7 @@ local function serve_queue(number, queue)
         passed, has_left_some = passed + 1, 1
       end
     end
+    write_page(queue)
   end
   return passed
 end

@@ -44,8 +44,9 @@ local function wait_list_score(ledger, at)
   return string.format('%.6f', at > ledger.soon and at or ledger.now + ledger.turns / 1000000)
 end
 
-local function schedule(ledger, queue, limit_key, at)
-  redis.call('ZADD', key_wait_lists(ledger.prefix, queue), wait_list_score(ledger, at), limit_key)
+-- Appends to `scored` the arguments of ZADD that schedule a wait list for the time `at`.
+local function add_scheduled(ledger, scored, limit_key, at)
+  scored[#scored + 1], scored[#scored + 2] = wait_list_score(ledger, at), limit_key
 end
 
 local function has_wait_list(ledger, limit_key)
@@ -59,7 +60,7 @@ end
 -- Adds an item to a wait list. `where` is 'front', 'back' or 'by position'.
 local function push(ledger, queue, limit_key, item, where)
   local counter, list_key = counter_of(ledger, limit_key), key_wait_list(ledger.prefix, queue, limit_key)
-  local length = where == 'by position' and insert_by_position(list_key, item)
+  local length = where == 'by position' and insert_by_position(ledger, list_key, item)
     or redis.call(where == 'front' and 'LPUSH' or 'RPUSH', list_key, encode_item(item))
   if length == 1 then redis.call('SADD', key_queues_of(ledger.prefix, limit_key), queue) end
   -- If the list is already scheduled, NX keeps its score, so that a new message does not cost it its round-robin turn.
@@ -142,25 +143,32 @@ local function blocking_limit(ledger, queue, item, from, is_next)
   return nil
 end
 
--- Lowers a wait list's score (when its next message may start) if its limit now allows an earlier start. Returns true
--- if the score changed.
-local function reopen(ledger, queue, limit_key)
-  local score = tonumber(redis.call('ZSCORE', key_wait_lists(ledger.prefix, queue), limit_key) or 0)
-  if score <= ledger.soon or opens_at(ledger, limit_key) + 0.001 >= score then return false end
-  schedule(ledger, queue, limit_key, opens_at(ledger, limit_key))
-  return true
+-- Lowers the scores (when the next message may start) of those wait lists whose limit now allows an earlier start. Takes
+-- 1 to 7,000 limit keys. Returns true if a score changed.
+local function reopen(ledger, queue, limit_keys)
+  local wait_lists_key, scored = key_wait_lists(ledger.prefix, queue), {}
+  for i, stored in ipairs(redis.call('ZMSCORE', wait_lists_key, unpack(limit_keys))) do
+    local score, limit_key = tonumber(stored or 0), limit_keys[i]
+    if score > ledger.soon and opens_at(ledger, limit_key) + 0.001 < score then
+      add_scheduled(ledger, scored, limit_key, opens_at(ledger, limit_key))
+    end
+  end
+  call_in_batches('ZADD', wait_lists_key, scored)
+  return #scored > 0
 end
 
 -- Writes the changed counters, and reschedules the wait lists of limits that have gained capacity. Call this at the end
 -- of a script. Returns the queues in which a waiting message may now start earlier.
 local function commit(ledger)
-  local opened, is_listed = {}, {}
+  local opened, freed = {}, {}
   for _, limit_key in ipairs(write_counters(ledger)) do
     for _, queue in ipairs(redis.call('SMEMBERS', key_queues_of(ledger.prefix, limit_key))) do
-      if reopen(ledger, queue, limit_key) and not is_listed[queue] then
-        opened[#opened + 1], is_listed[queue] = queue, true
-      end
+      freed[queue] = freed[queue] or {}
+      table.insert(freed[queue], limit_key)
     end
+  end
+  for queue, limit_keys in pairs(freed) do
+    if reopen(ledger, queue, limit_keys) then opened[#opened + 1] = queue end
   end
   return opened
 end
