@@ -90,23 +90,43 @@ test('modules do what they say', async () => {
   );
 }, 300_000);
 
-test('the tracing sample puts the spans of a sender and a worker into one trace', async () => {
-  const env = { ...process.env, NODE_OPTIONS: `--import ${modules.find(isTracing)?.file}` };
+test('the tracing samples put the spans of a worker into the traces of senders in both languages', async () => {
+  const env = { ...process.env, NODE_OPTIONS: `--import ${modules.find(isTracing)?.file}`, OTEL_SERVICE_NAME: 'shop' };
   const send =
-    "import { add, app } from './readme/tasks.ts';\nawait (await add.applyAsync({ args: [2, 2], queue: 'traced' })).get();\nawait app.close();";
+    "import { add, app } from './readme/tasks.ts';\nawait (await add.delay(2, 2)).get();\nawait app.close();";
   writeFileSync(join(folder, 'send.mjs'), send);
+  await worker?.stop();
   const app = join(folder, 'readme', 'tasks.ts');
   const traced = await startWorker(
     { broker: urlOf('redis://localhost:6379/0') },
-    { app, env, args: ['-n', 'traced@%h', '-Q', 'traced'] },
+    { app, env, args: ['-n', 'traced@%h'] },
   );
-  const { stdout } = await run(process.execPath, ['--import', 'tsx', 'send.mjs'], { cwd: folder, env });
+  const [node, python] = await Promise.all([
+    run(process.execPath, ['--import', 'tsx', 'send.mjs'], { cwd: folder, env }),
+    run(findPython() as string, [join(folder, 'tracing', 'traced_call.py')]),
+  ]);
   await traced.stop();
-  const [, traceId] = /^ {2}traceId: '(\w+)',(?:\n .*)*?\n {2}name: 'apply_async tasks\.add'/mu.exec(stdout) ?? [];
-  expect(traced.output()).toMatch(
-    new RegExp(`^ {2}traceId: '${traceId}',(?:\\n .*)*?\\n {2}name: 'run tasks\\.add'`, 'mu'),
+
+  const [sent] = printedSpans(node.stdout, 'apply_async tasks.add');
+  const { context } = JSON.parse(python.stdout) as { context: { trace_id: string; span_id: string } };
+  const children = [
+    { trace: sent?.trace, parent: sent?.id },
+    { trace: context.trace_id.slice('0x'.length), parent: context.span_id.slice('0x'.length) },
+  ];
+  expect(printedSpans(traced.output(), 'run tasks.add')).toEqual(
+    expect.arrayContaining(children.map((child) => expect.objectContaining({ ...child, service: 'shop' }))),
   );
 }, 120_000);
+
+/** Reads the spans with this name from the output of OpenTelemetry's ConsoleSpanExporter. */
+function printedSpans(output: string, name: string): Partial<Record<'trace' | 'id' | 'parent' | 'service', string>>[] {
+  return [...output.matchAll(/^\{\n[^]*?^\}$/gmu)]
+    .filter(([span]) => span.includes(`\n  name: '${name}'`))
+    .map(([span]) => {
+      const field = (key: string): string => new RegExp(`${key}: '([^']+)'`, 'u').exec(span)?.[1] ?? `no ${key}`;
+      return { trace: field('traceId'), id: field(' id'), parent: field('spanId'), service: field("'service.name'") };
+    });
+}
 
 /** Runs each script in its page's folder, one after the other, and tells what each printed. */
 const RUN = `
