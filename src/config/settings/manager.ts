@@ -56,7 +56,7 @@ export const MANAGER = {
   celeriac_manager_legacy_conflicts: row(
     flag,
     false,
-    'Respond with 400 instead of 409 if the status of a job does not allow a request, as older Python APIs do.',
+    'Respond with 400 instead of 409 if the status of a job does not allow a request, for clients that expect 400.',
   ),
   celeriac_manager_tasks: row(strings, ['*'], 'Tasks that can run as jobs over HTTP: names, or patterns with *.'),
 } as const;
