@@ -1,6 +1,6 @@
 /*
- * Debian packages without and with root. Without: apt's lists and downloads live in the project's cache, packages are
- * unpacked, nothing is installed. With: a plain install that doesn't start the services it brings.
+ * Gets Debian packages. Without root, they are only unpacked, and apt's lists and downloads stay in the project's
+ * cache. With root, they can be installed, without starting their services.
  */
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -16,7 +16,7 @@ function requireApt() {
   if (!which('apt-get') || !which('dpkg')) throw new Error('this machine has no apt-get');
 }
 
-/** Options that make apt-get keep everything in our cache; it then needs no root. */
+/** Returns the options that keep apt-get's state in the project's cache, so that it needs no root. */
 const ownState = () => {
   const home = inCache('apt');
   for (const folder of ['lists/partial', 'archives/partial']) mkdirSync(join(home, folder), { recursive: true });
@@ -24,9 +24,9 @@ const ownState = () => {
     ['Dir::State::lists', join(home, 'lists')],
     ['Dir::Cache', home],
     ['Dir::Cache::archives', join(home, 'archives')],
-    // As root apt would drop to its own user, who can't write to our folders.
+    // As root, apt would switch to its own user, which cannot write to the cache.
     ['APT::Sandbox::User', 'root'],
-    // Translations and contents are megabytes nobody reads here.
+    // Skips several megabytes of translated package descriptions.
     ['Acquire::Languages', 'none'],
     ['Acquire::Retries', '2'],
     ['Debug::NoLocking', '1'],
@@ -45,14 +45,14 @@ async function updateOwnLists(log) {
 }
 
 /**
- * What installing the packages would bring that the machine lacks, themselves included.
+ * Returns the packages that an install would add: the requested ones and their dependencies, if they are missing.
  * @param {string} simulation the output of `apt-get --simulate install`
  */
 export const packagesToInstall = (simulation) =>
   [...simulation.matchAll(/^Inst (\S+) /gm)].map((match) => /** @type {string} */ (match[1]));
 
 /**
- * Downloads packages, with those they depend on unless the machine has them, and unpacks all into `target`.
+ * Downloads packages, optionally with their missing dependencies, and unpacks them into `target`.
  * @param {readonly string[]} packages
  * @param {string} target
  * @param {{ log: import('./log.mjs').Log, withDependencies: boolean }} options
@@ -81,8 +81,8 @@ export async function unpackPackages(packages, target, { log, withDependencies }
 }
 
 /**
- * Installs packages into the system; needs root. No service is started: Debian starts a server on its well-known port
- * as it installs it, and that port may be somebody's.
+ * Installs packages system-wide, which needs root. Starts no services: Debian would start a server on its default port,
+ * which another program may need.
  * @param {readonly string[]} packages
  * @param {import('./log.mjs').Log} log
  */
@@ -92,7 +92,7 @@ export async function installPackages(packages, log) {
   log.step('apt', `installing ${packages.join(', ')}`);
   const allowServices = forbidServices();
   try {
-    // Lists that can't be refreshed may still do.
+    // If the update fails, the old lists may still work.
     await run('apt-get', ['--quiet', 'update'], { env: env(), limitMs: 300_000 }).catch(() => undefined);
     // prettier-ignore
     const args = ['--quiet', '--yes', '--no-install-recommends', '-o', 'DPkg::Lock::Timeout=120', 'install', ...packages];
@@ -102,7 +102,10 @@ export async function installPackages(packages, log) {
   }
 }
 
-/** Debian's own switch: this program's answer 101 forbids starting services. One that is there already is obeyed. */
+/**
+ * Blocks service starts with a policy-rc.d that exits with 101, and returns a function that removes it. An existing
+ * policy file is left in effect.
+ */
 function forbidServices() {
   const policy = '/usr/sbin/policy-rc.d';
   if (existsSync(policy)) return () => undefined;

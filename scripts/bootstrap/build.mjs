@@ -1,7 +1,7 @@
 /*
- * The whole build: the compiler checks src and writes the declarations, then scripts/build/main.mjs writes dist. An
- * unchanged tree is not built again. npm runs the build whenever a project installs this folder, as tests do while
- * other tests start workers from dist.
+ * The full build: tsc checks src and emits the declarations, then scripts/build/main.mjs writes dist. The build is
+ * skipped if the sources are unchanged, because npm runs it whenever a project installs this folder. Tests do that
+ * while other tests start workers from dist.
  */
 import { createHash } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
@@ -57,7 +57,7 @@ async function compile(log) {
   try {
     await run(process.execPath, args, { cwd: inRoot(), stillDoing: { topic: 'build', text: 'still compiling', log } });
   } catch (error) {
-    // A failed build must not be taken for the last good one.
+    // Discards the incremental state, so that the next run does not treat the failed build as up to date.
     rmSync(state, { force: true });
     if (!(error instanceof CommandError)) throw error;
     throw new BootstrapError(`the build failed:\n${error.stdout.trim() || error.message}`);

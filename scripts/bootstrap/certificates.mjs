@@ -1,6 +1,6 @@
 /*
- * A file of trusted certificates for pip. Debian's Python trusts those of the package ca-certificates, which a bare
- * machine lacks; Node carries its own set and hands it over.
+ * Provides trusted CA certificates for pip. Debian's Python needs the ca-certificates package, which a minimal machine
+ * lacks. In that case, Node's bundled certificates are written to a file.
  */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { rootCertificates } from 'node:tls';
@@ -8,7 +8,7 @@ import { inCache } from './paths.mjs';
 
 const SYSTEM_FILES = ['/etc/ssl/certs/ca-certificates.crt', '/etc/pki/tls/certs/ca-bundle.crt', '/etc/ssl/cert.pem'];
 
-/** @returns {string | undefined} undefined when pip finds certificates without us */
+/** @returns {string | undefined} the file's path, or undefined if pip already has certificates */
 export function certificateFile() {
   if (process.env.PIP_CERT || process.env.SSL_CERT_FILE || process.env.REQUESTS_CA_BUNDLE) return undefined;
   if (SYSTEM_FILES.some((path) => existsSync(path))) return undefined;

@@ -1,6 +1,7 @@
 /*
- * A PostgreSQL or MariaDB of our own on loopback, for the tests and the benchmark of results in a database. The programs are
- * the machine's, or come from Debian's or conda-forge's packages into the project's cache. Commits are as durable as by default.
+ * Starts a temporary PostgreSQL or MariaDB on loopback, for the tests and the benchmark of database result backends.
+ * Uses an installed PostgreSQL if there is one, and otherwise fetches packages from Debian or conda-forge into the
+ * project's cache. Durability settings keep their defaults.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -29,7 +30,7 @@ import { inCache } from './paths.mjs';
  * }} Engine
  */
 
-/** With characters that a URL must escape. */
+/** Contains characters that must be escaped in a URL. */
 const PASSWORD = 'p@ss/w:rd';
 const LOGIN = `celery:${encodeURIComponent(PASSWORD)}`;
 const NOBODY = 65_534;
@@ -62,7 +63,7 @@ const POSTGRESQL = {
     await client.connect();
     await client.query(statement).finally(() => client.end());
   },
-  // Ends all its processes without a checkpoint. After SIGKILL those of the connections would go on.
+  // SIGQUIT stops all server processes without a checkpoint. SIGKILL would leave those that serve connections running.
   crashSignal: 'SIGQUIT',
 };
 
@@ -107,13 +108,13 @@ const MARIADB = {
 /**
  * @param {'postgresql' | 'mariadb'} name
  * @param {{ port: number, log: import('./log.mjs').Log }} options
- * @throws {Error} where its programs cannot be had, or do not start
+ * @throws {Error} if the server cannot be fetched or does not start
  */
 export async function startDatabase(name, { port, log }) {
   const engine = name === 'postgresql' ? POSTGRESQL : MARIADB;
   const { binary, libraryPath } = await withLock(inCache(`${name}.lock`), () => engine.find(log));
   const folder = mkdtempSync(join(tmpdir(), `celeriac-${name}-`));
-  // Neither runs as root.
+  // Both servers refuse to run as root.
   if (isRoot()) chownSync(folder, NOBODY, NOBODY);
   const options = {
     cwd: folder,
@@ -138,7 +139,7 @@ export async function startDatabase(name, { port, log }) {
     if (isRoot()) chownSync(join(folder, file), NOBODY, NOBODY);
     return join(folder, file);
   };
-  /** @param {{ cert: string, key: string }} [tls] in PEM */
+  /** @param {{ cert: string, key: string }} [tls] in PEM format */
   const start = async (tls) => {
     const tlsArgs = tls ? engine.tlsArgs(secretFile('cert.pem', tls.cert), secretFile('key.pem', tls.key)) : [];
     server = launch(binary, [...engine.args(binary, folder, port), ...tlsArgs], options);
@@ -169,7 +170,7 @@ export async function startDatabase(name, { port, log }) {
     start,
     kill,
     stop,
-    /** Makes an empty database, and gives its URL. @param {string} database */
+    /** Creates an empty database and returns its URL. @param {string} database */
     async create(database) {
       await engine.ask(engine.url(port), `CREATE DATABASE ${database}`);
       return engine.url(port, database);

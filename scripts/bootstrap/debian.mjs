@@ -1,5 +1,5 @@
 /*
- * Programs out of Debian's packages, unpacked into the project's cache: no root, no service.
+ * Unpacks programs from Debian packages into the project's cache. Needs no root and starts no services.
  */
 import { existsSync, lstatSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -24,9 +24,9 @@ function libraryFolders(folder) {
  * @param {{
  *   program: string, packages: readonly [string, ...string[]], log: import('./log.mjs').Log,
  *   withDependencies?: boolean, again?: boolean, folder?: string,
- * }} options `again`: also where it is in the cache; `folder`: where the package has the program
+ * }} options `again`: fetch even if it is cached; `folder`: the program's folder in the package
  * @returns {Promise<{ binary: string, libraryPath?: string, origin: string }>}
- * @throws {Error} where it can't be had
+ * @throws {Error} if the program cannot be fetched
  */
 export async function programFromDebian({
   program,

@@ -1,6 +1,6 @@
 /*
- * The environment for Celery programs that the scripts start: without the settings of the person's own Celery, which
- * would send the demonstration to their broker.
+ * Removes the user's `CELERY_*` variables from the environment of the programs that the scripts start. Otherwise demos
+ * and tests would send their tasks to the user's broker.
  */
 
 /**

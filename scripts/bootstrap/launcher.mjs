@@ -1,5 +1,6 @@
 /*
- * A program under a name of its own, wherever it lies and whatever libraries it needs: for a folder on the PATH.
+ * Writes a shell script that runs a binary with its library path set, so that the binary can be put on the PATH under
+ * any name.
  */
 import { mkdirSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -21,7 +22,7 @@ export function writeLauncher(folder, name, { binary, libraryPath, before = LOCA
     '#!/bin/sh',
     ...before,
     ...(libraryPath === undefined ? [] : [`export LD_LIBRARY_PATH=${quoted(libraryPath)}`]),
-    // exec: the process id is the program's own, for whoever wants to kill it.
+    // With exec, the program keeps the launcher's pid, so signals reach it directly.
     `exec ${quoted(binary)} "$@"`,
     '',
   ];

@@ -1,6 +1,6 @@
 /*
- * What a script has to undo when it ends, however it ends: undone backwards, once, past an error, on the normal way
- * out and on the first Ctrl-C alike. A second signal does not wait for it.
+ * Runs a script's cleanup actions once, in reverse order, on `close()` or on the first SIGINT, SIGTERM or SIGHUP. A
+ * failed action does not stop the others. A second signal exits without waiting for the cleanup.
  */
 import { log } from './log.mjs';
 
@@ -28,7 +28,7 @@ export function openLifetime() {
     ['SIGHUP', 1],
   ])) {
     process.on(signal, () => {
-      // A Ctrl-C reaches us from the terminal and may reach us again through npm: that is one signal.
+      // One Ctrl-C can arrive twice, from the terminal and forwarded by npm. Ignore the duplicate.
       if (isStopping && performance.now() - firstAt < 1_000) return;
       if (isStopping) process.exit(128 + number);
       isStopping = true;
@@ -42,7 +42,7 @@ export function openLifetime() {
     /** @param {() => unknown} action runs when the script ends; actions may return a promise */
     defer: (action) => void undo.push(action),
     close,
-    /** Whether a signal has come: what fails from now on fails because we are stopping it. */
+    /** Returns true once a signal has arrived. Errors after that point are caused by the shutdown. */
     isStopping: () => isStopping,
   };
 }

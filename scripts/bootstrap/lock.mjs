@@ -1,6 +1,6 @@
 /*
- * One installer at a time in one checkout: two test runs started together must not build the same folder. The lock
- * is a file holding a process id; one whose process is gone is taken over.
+ * A lock between processes, so that concurrent runs in one checkout do not install or build into the same folder. The
+ * lock file contains the holder's pid. If that process has exited, the lock is taken over.
  */
 import { linkSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { uptime } from 'node:os';
@@ -10,12 +10,12 @@ import { BootstrapError } from './log.mjs';
 
 /**
  * @param {string} path
- * @returns {number | undefined} 0 for a holder that can't be there any more, undefined when nobody holds it
+ * @returns {number | undefined} the holder's pid, 0 if the lock is stale, or undefined if it is free
  */
 function holderOf(path) {
   try {
     const startedAtMs = Date.now() - uptime() * 1_000;
-    // From before the machine's start: the number may be another process's by now.
+    // The lock predates the last boot, so its pid may now belong to another process.
     if (statSync(path).mtimeMs < startedAtMs) return 0;
     return Number(readFileSync(path, 'utf8')) || 0;
   } catch {
@@ -24,7 +24,7 @@ function holderOf(path) {
 }
 
 /**
- * Takes the lock or throws EEXIST; by a link, so that it is never seen without its holder's number.
+ * Takes the lock or throws EEXIST. Uses a hard link, so that the lock file never exists without a pid in it.
  * @param {string} path
  */
 function take(path) {
@@ -39,7 +39,7 @@ function take(path) {
 
 /** @param {number} pid */
 function isAlive(pid) {
-  // 0 would ask for our own process group.
+  // For kill(), pid 0 means the caller's own process group.
   if (pid <= 0) return false;
   try {
     process.kill(pid, 0);

@@ -1,6 +1,6 @@
 /*
- * Progress for people: one plain line a step, the same with and without a terminal, on stderr so that stdout stays
- * for results.
+ * Progress output: one plain line per step, with or without a terminal. It goes to stderr, so that stdout contains only
+ * results.
  */
 
 /** @typedef {{ step(topic: string, text: string): void, plain(text: string): void }} Log */
@@ -14,7 +14,7 @@ export const log = {
 /** @type {Log} */
 export const silentLog = { step: () => undefined, plain: () => undefined };
 
-/** The one way a script ends on a failure that it understands: a message for people, without a stack. */
+/** An expected failure. Scripts print its message without a stack trace. */
 export class BootstrapError extends Error {
   /** @override */
   name = 'BootstrapError';
@@ -24,7 +24,7 @@ export class BootstrapError extends Error {
 export const secondsSince = (startedAtMs) => `${((performance.now() - startedAtMs) / 1000).toFixed(1)} s`;
 
 /**
- * What went wrong, in one line.
+ * Returns the last line of an error's message.
  * @param {unknown} error
  * @returns {string}
  */
@@ -35,7 +35,7 @@ export function reasonOf(error) {
 }
 
 /**
- * What a script says when it ends on an error: the message of a failure that it understands, the stack of any other.
+ * Formats a fatal error: the message of a BootstrapError, or the stack trace of any other error.
  * @param {unknown} error
  * @returns {string}
  */

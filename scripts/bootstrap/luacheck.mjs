@@ -9,7 +9,7 @@ import { which } from './run.mjs';
 /**
  * @param {import('./log.mjs').Log} log
  * @returns {Promise<{ command: string, args: string[], env: NodeJS.ProcessEnv }>}
- * @throws {Error} if it is not on PATH and no package can be had
+ * @throws {Error} if it is not on PATH and the package cannot be fetched
  */
 export async function findLuacheck(log) {
   const installed = which('luacheck');

@@ -1,6 +1,6 @@
 /*
- * Prepares a fresh machine: packages, build, Redis, real Celery; says what it found. `npm run quickstart` and
- * `npm test` do the same by themselves.
+ * Prepares a fresh machine: installs npm packages, builds, finds Redis and Celery, and prints what it found.
+ * `npm run quickstart` and `npm test` do this automatically.
  *
  * Usage: node scripts/bootstrap/main.mjs [--install-redis]
  *   --install-redis   as root, let apt install what is missing (redis-server; python3-celery without a package index)

@@ -1,5 +1,5 @@
 /*
- * `npm ci`, only when what is installed isn't what the lock file says.
+ * Runs `npm ci` if the installed packages do not match the lock file.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
@@ -11,10 +11,10 @@ import { CommandError, run } from './run.mjs';
 /** @typedef {{ packages?: Record<string, { version?: string, optional?: boolean, devOptional?: boolean, peer?: boolean }> }} Lock */
 
 /**
- * Whether each package of the lock file is installed in its version. Optional ones may be absent: those of another
- * platform always are.
+ * Returns true if every package in the lock file is installed at its locked version. Optional and peer packages may be
+ * missing, as those for other platforms always are.
  * @param {Lock} wanted package-lock.json
- * @param {Lock} installed node_modules/.package-lock.json, npm's note of what it installed
+ * @param {Lock} installed node_modules/.package-lock.json, npm's record of what it installed
  */
 export function isInstalled(wanted, installed) {
   return Object.entries(wanted.packages ?? {}).every(([path, entry]) => {
@@ -35,7 +35,7 @@ const isUpToDate = (folder) => {
 };
 
 /**
- * What npm says went wrong, without the manual page that it prints after some errors.
+ * Extracts npm's error message, without the usage text that follows some errors.
  * @param {string} stderr
  */
 export const npmProblem = (stderr) =>
@@ -49,11 +49,11 @@ export const npmProblem = (stderr) =>
 /** Overrides what an outer npm passes on, as in `npm install --global ../celeriac` or `npm pack --dry-run`. */
 const IN_FOLDER = ['--global=false', '--location=project', '--dry-run=false', '--package-lock'];
 
-/** @param {{ log: import('./log.mjs').Log, folder?: string }} options folder: of an example; the checkout by default */
+/** @param {{ log: import('./log.mjs').Log, folder?: string }} options `folder`: an example's; default: the checkout */
 export async function ensureNodeModules({ log, folder = inRoot() }) {
   if (isUpToDate(folder)) return;
   const example = relative(inRoot(), folder);
-  // No package of an example needs its script, and the `prepare` of the linked checkout would build it.
+  // The examples' packages need no install scripts, and `prepare` would rebuild the linked checkout.
   const flags = example === '' ? [] : ['--ignore-scripts'];
   await withLock(
     inCache('npm.lock'),
@@ -65,7 +65,7 @@ export async function ensureNodeModules({ log, folder = inRoot() }) {
         // prettier-ignore
         await run('npm', ['ci', '--no-audit', '--no-fund', '--loglevel', 'error', ...IN_FOLDER, ...flags], {
           cwd: folder,
-          // A production setting on the machine would leave the compiler out.
+          // With production settings, npm would omit the dev dependencies, including the compiler.
           env: { ...process.env, NODE_ENV: 'development', npm_config_omit: '' },
           limitMs: 1_200_000,
           stillDoing: { topic: 'npm', text: 'still installing', log },

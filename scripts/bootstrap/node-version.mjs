@@ -1,5 +1,5 @@
 /*
- * Refuses a Node that is too old before anything else is loaded: import this first. The floor is package.json's.
+ * Exits if Node.js is older than `engines` in package.json allows. Import this file first.
  */
 const FLOOR = /** @type {const} */ ([20, 19]);
 const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);

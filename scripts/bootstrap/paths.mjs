@@ -1,13 +1,13 @@
 /*
- * Where things are: the checkout and its cache. Nothing the scripts install lands outside the two, except what an
- * explicit `--install-redis` or CI asks of apt.
+ * Paths of the checkout and its cache. The scripts install nothing outside these two, except apt packages with
+ * `--install-redis` or in CI.
  */
 import { fileURLToPath } from 'node:url';
 import { join, resolve } from 'node:path';
 
 export const root = fileURLToPath(new URL('../../', import.meta.url));
 
-/** CELERIAC_CACHE_DIR moves it, for a read-only checkout and for tests of the bootstrap itself. */
+/** CELERIAC_CACHE_DIR overrides the location, for read-only checkouts and for tests of the bootstrap. */
 export const cacheDir = process.env.CELERIAC_CACHE_DIR ? resolve(process.env.CELERIAC_CACHE_DIR) : join(root, '.cache');
 
 /** @param {...string} parts */

@@ -1,6 +1,6 @@
 /*
- * Pip's wheel straight from a package index, for a Python without pip on a machine without apt. Only an index that
- * the machine's owner has named is asked: PIP_INDEX_URL, or index-url in a pip configuration file.
+ * Downloads the pip wheel from a package index, for machines that have neither pip nor apt. Uses only an index that the
+ * user has configured: PIP_INDEX_URL, or index-url in a pip configuration file.
  */
 import { createHash } from 'node:crypto';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
@@ -10,7 +10,7 @@ import { join } from 'node:path';
 const LIMIT_MS = 60_000;
 
 /**
- * index-url in the text of a pip configuration file; undefined when it has none.
+ * Returns the index-url in a pip configuration file, or undefined if it has none.
  * @param {string} text
  */
 export const indexUrlIn = (text) => /^\s*index[-_]url\s*[=:]\s*(\S+)/m.exec(text)?.[1];
@@ -33,7 +33,7 @@ function configuredIndex() {
 }
 
 /**
- * The links to pip's wheels in a page of the "simple" API that this Python can use, in the page's order (oldest first).
+ * Extracts the pip wheels that support this Python from a "simple" index page, in page order (oldest first).
  * @param {string} html
  * @param {string} pythonVersion "3.11.2"
  * @returns {Array<{ href: string, sha256: string | undefined, name: string }>}
@@ -47,7 +47,7 @@ export function wheelLinks(html, pythonVersion) {
     const href = unescape(/href="([^"]*)"/i.exec(attributes)?.[1] ?? '');
     const name = decodeURIComponent(href.split('#')[0]?.split('/').at(-1) ?? '');
     const floor = /requires-python="[^"]*?(?:&gt;|>)=\s*3\.(\d+)/i.exec(attributes)?.[1];
-    // Releases only: 26.0b1 and 26.0rc1 are not.
+    // Skips prereleases such as 26.0b1 and 26.0rc1.
     if (!/^pip-[\d.]+-py3-none-any\.whl$/.test(name) || (floor !== undefined && Number(floor) > minor)) return [];
     return [{ href, sha256: /#sha256=([0-9a-f]{64})/.exec(href)?.[1], name }];
   });
@@ -55,14 +55,14 @@ export function wheelLinks(html, pythonVersion) {
 
 /**
  * @param {import('./python-interpreter.mjs').Python} python
- * @param {string} folder where the wheel is put
- * @returns {Promise<string>} its path
+ * @param {string} folder the download folder
+ * @returns {Promise<string>} the wheel's path
  */
 export async function downloadPipWheel(python, folder) {
   const index = configuredIndex();
   if (index === undefined) throw new Error('no package index is configured (PIP_INDEX_URL, pip.conf)');
   const page = new URL('pip/', index.endsWith('/') ? index : `${index}/`);
-  // fetch refuses an URL with a password in it.
+  // fetch rejects URLs that contain credentials.
   const { username, password } = page;
   page.username = page.password = '';
   const headers =

@@ -1,7 +1,7 @@
 /*
- * A pip that runs, also on a Debian whose python3 comes without pip and ensurepip. First that works: the wheel that
- * Python or Debian keeps for making environments; pip as a module; Debian's python3-pip-whl unpacked into our cache;
- * the wheel from the package index that pip's configuration names. A pip wheel runs as it is, nothing is installed.
+ * Finds a working pip, even on Debian, whose python3 comes without pip and ensurepip. Tries, in order: the wheel that
+ * Python or Debian ships for virtual environments, the pip module, Debian's python3-pip-whl unpacked into the cache,
+ * and the wheel from the configured package index. A pip wheel runs without being installed.
  */
 import { copyFileSync, existsSync, mkdirSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -70,7 +70,7 @@ function pipEnv() {
     PIP_DISABLE_PIP_VERSION_CHECK: '1',
     PIP_NO_INPUT: '1',
     PIP_ROOT_USER_ACTION: 'ignore',
-    // Without a network pip would try for minutes.
+    // Without a network, pip would retry for minutes.
     PIP_RETRIES: process.env.PIP_RETRIES ?? '2',
     ...(certificates === undefined ? {} : { PIP_CERT: certificates }),
   };
@@ -80,10 +80,10 @@ function pipEnv() {
 const answers = new Map();
 
 /**
- * Pip for `python`: run `command` with `args`, then pip's own arguments. Looked for once a Python.
+ * Returns pip for `python`: run `command` with `args`, followed by pip's arguments. Cached per interpreter.
  * @param {import('./python-interpreter.mjs').Python} python
  * @param {import('./log.mjs').Log} log
- * @throws {BootstrapError} naming every way tried
+ * @throws {BootstrapError} with the reason why each source failed
  */
 export function findPip(python, log) {
   let answer = answers.get(python.command);

@@ -1,7 +1,7 @@
 /*
- * Programs that the scripts start and must not leave behind. Each runs in a process group of its own (so that a
- * Ctrl-C reaches us alone and we choose the order of stopping), is killed when our process ends in any way that runs
- * code, and, where util-linux's setpriv is at hand, by the kernel when ours is killed without a word.
+ * Starts child processes that must not outlive the script. Each runs in its own process group, so that Ctrl-C reaches
+ * only the script, which then stops them in order. An exit handler kills any that remain. If util-linux's setpriv is
+ * available, the kernel kills them even when the script dies of SIGKILL.
  */
 import { spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
@@ -21,7 +21,7 @@ function watch() {
     ['SIGTERM', 15],
     ['SIGHUP', 1],
   ])) {
-    // A script with an order of its own (lifetime.mjs) listens too and decides; without one the end is immediate.
+    // Exit at once, unless another listener (lifetime.mjs) handles the shutdown.
     process.on(signal, () => {
       if (process.listenerCount(signal) === 1) process.exit(128 + number);
     });
@@ -29,7 +29,7 @@ function watch() {
 }
 
 /**
- * Puts a child, started with `detached`, under the rule above.
+ * Registers a child to be killed when this process exits. The child must have been spawned with `detached`.
  * @template {import('node:child_process').ChildProcess} Child
  * @param {Child} child
  * @returns {Child}
@@ -51,14 +51,14 @@ export function killGroup(child, signal) {
   try {
     process.kill(-child.pid, signal);
   } catch {
-    // gone already
+    // The group has already exited.
   }
 }
 
 const setpriv = ['/usr/bin/setpriv', '/bin/setpriv'].find((path) => existsSync(path));
 
 /**
- * Starts a program that stays until `stopProgram` or our own end.
+ * Starts a program that runs until `stopProgram` is called or this process exits.
  * @param {string} command an absolute path, or a name on the PATH
  * @param {readonly string[]} args
  * @param {import('node:child_process').SpawnOptions} options
@@ -73,7 +73,7 @@ export function startProgram(command, args, options) {
 export const hasEnded = (child) => child.exitCode !== null || child.signalCode !== null || child.pid === undefined;
 
 /**
- * Asks politely, then kills; resolves when the program is gone. Harmless when it is gone already.
+ * Sends SIGTERM, then SIGKILL after `graceMs`. Resolves when the program has exited, at once if it already has.
  * @param {import('node:child_process').ChildProcess} child
  * @param {{ graceMs?: number }} [options]
  */
@@ -81,7 +81,7 @@ export async function stopProgram(child, { graceMs = 5_000 } = {}) {
   if (hasEnded(child)) return;
   const ended = new Promise((resolve) => child.once('exit', resolve));
   const force = setTimeout(() => killGroup(child, 'SIGKILL'), graceMs);
-  // The leader alone: it tells its own children, and a prefork parent wants to do that in its own way.
+  // Signals only the group leader, because a prefork parent must shut down its children itself.
   child.kill('SIGTERM');
   await ended;
   clearTimeout(force);

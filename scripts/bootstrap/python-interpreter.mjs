@@ -1,6 +1,6 @@
 /*
- * The machine's Python: the first one on the PATH that is new enough for a Celery and has the parts of the standard
- * library that a virtual environment needs (Debian's python3-minimal lacks them).
+ * Finds a Python that is new enough for Celery and has the standard library modules that a virtual environment needs.
+ * Debian's python3-minimal lacks them.
  */
 import { isSkipped, SKIPPED } from './skip.mjs';
 import { run, which } from './run.mjs';
@@ -14,14 +14,14 @@ const PROBE =
 /** @type {Promise<Python | { missing: string }> | undefined} */
 let found;
 
-/** @returns {Promise<Python | { missing: string }>} CELERIAC_PYTHON names one; looked for once */
+/** @returns {Promise<Python | { missing: string }>} a cached result; CELERIAC_PYTHON overrides the search */
 export const findPython = () => (found ??= look());
 
 /** @returns {Promise<Python | { missing: string }>} */
 async function look() {
   if (isSkipped('python')) return { missing: SKIPPED };
   const named = process.env.CELERIAC_PYTHON;
-  // A shim on the PATH may stand before a complete /usr/bin/python3.
+  // The python3 on the PATH may be a shim that hides a complete /usr/bin/python3.
   const candidates = named ? [named] : ['python3', '/usr/bin/python3', 'python'];
   let missing = named ? `CELERIAC_PYTHON=${named} is no program` : 'there is no python3 on the PATH';
   for (const candidate of candidates) {
@@ -39,7 +39,7 @@ async function look() {
   return { missing };
 }
 
-/** The environment without what would point a Python at other packages than its own. */
+/** Returns the environment without the variables that redirect Python or pip to other packages. */
 export function cleanPythonEnv() {
   const env = { ...process.env };
   // prettier-ignore

@@ -1,7 +1,7 @@
 /*
- * Real Celery for the quickstart and the interop suites: virtual environments of the project's own with pinned packages,
- * made without ensurepip; where no package index can be reached, Debian's python3-celery. One environment has today's
- * Celery, a second and smaller one 5.6, for the tests that look at both.
+ * Installs Celery for the quickstart and the interop suites, in virtual environments with pinned packages. They are
+ * created without ensurepip. One has the current Celery. A smaller one has 5.6, for the tests that run against both
+ * versions and for Python before 3.11. If no package index is reachable, Debian's python3-celery is used instead.
  */
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -14,7 +14,10 @@ import { cleanPythonEnv, findPython } from './python-interpreter.mjs';
 import { run } from './run.mjs';
 import { isSkipped, SKIPPED } from './skip.mjs';
 
-/** @typedef {{ folder: string, lists: string[] }} Environment `lists`: files of requirements; the first is in every one */
+/**
+ * `lists` are requirements files. If the first one changes, the environment is recreated.
+ * @typedef {{ folder: string, lists: string[] }} Environment
+ */
 
 const [CELERY, FOR_TESTS, CELERY_5_6] = /** @type {[string, string, string]} */ (
   ['requirements.txt', 'requirements-tests.txt', 'requirements-5.6.txt'].map((name) =>
@@ -25,12 +28,12 @@ const [CELERY, FOR_TESTS, CELERY_5_6] = /** @type {[string, string, string]} */ 
 /** @type {Environment} */
 const OLDER = { folder: 'venv-5.6', lists: [CELERY_5_6] };
 
-/** Whether today's Celery runs on it: its redis-py asks for 3.11. */
+/** Returns true if this Python version can run the current Celery, whose redis-py requires 3.11. */
 const isNewEnough = (/** @type {string} */ version) => Number(version.split('.')[1]) >= 11;
 
 /**
  * @typedef {{ python: string, kind: 'venv' | 'system', versions: Record<string, string> }} RealCelery
- * `versions`: of celery, kombu, redis and flower, those that are there
+ * `versions`: the versions of celery, kombu, redis and flower, if installed
  */
 
 const VERSIONS = `
@@ -55,8 +58,9 @@ async function versionsOf(python) {
 }
 
 /**
- * @param {{ log: import('./log.mjs').Log, install?: boolean, forTests?: boolean }} options install: Debian's packages may
- *   be installed into the system (CI, or asked for on the command line); forTests: with all that the tests want
+ * @param {{ log: import('./log.mjs').Log, install?: boolean, forTests?: boolean }} options
+ *   `install`: allows installing Debian's packages system-wide (CI, or `--install-redis`); `forTests`: also installs
+ *   the test requirements
  * @returns {Promise<RealCelery | { missing: string }>}
  */
 export async function ensurePython({ log, install = false, forTests = false }) {
@@ -96,7 +100,7 @@ export async function ensurePython({ log, install = false, forTests = false }) {
 }
 
 /**
- * Celery 5.6 beside today's.
+ * Installs Celery 5.6 in a second environment.
  * @param {{ log: import('./log.mjs').Log }} options
  * @returns {Promise<RealCelery | { missing: string }>}
  */
@@ -133,7 +137,7 @@ async function makeVenv(python, log, { folder, lists }) {
   const home = inCache(folder);
   const venvPython = inCache(folder, 'bin', 'python');
   const stamp = inCache(folder, 'celeriac.json');
-  // The folder is part of it: an environment that has been moved has scripts that point to its old place.
+  // The digest includes the folder, because the scripts of a moved environment still point to its old path.
   const wanted = lists.map((list) => digestOf([python.version, python.command, home, readFileSync(list, 'utf8')]));
   /** @type {{ installed?: string[] }} */
   const { installed = [] } = existsSync(stamp) ? JSON.parse(readFileSync(stamp, 'utf8')) : {};
@@ -154,10 +158,10 @@ async function makeVenv(python, log, { folder, lists }) {
     log.step('python', `installing Celery into an environment of the project's own (Python ${python.version})`);
     rmSync(home, { recursive: true, force: true });
     mkdirSync(inCache(), { recursive: true });
-    // --without-pip: Debian's venv without ensurepip can do that much, and no pip is needed inside.
+    // --without-pip works even on a Debian without ensurepip, and the environment needs no pip of its own.
     await run(python.command, ['-m', 'venv', '--without-pip', home], { env });
   }
-  // With byte code: many images set PYTHONDONTWRITEBYTECODE, and each start of Celery would take three times as long there.
+  // --compile: many images set PYTHONDONTWRITEBYTECODE, and without bytecode Celery takes three times as long to start.
   // prettier-ignore
   const install = [
     'install', '--quiet', '--progress-bar', 'off', '--only-binary', ':all:', '--compile',
@@ -186,13 +190,13 @@ function digestOf(parts) {
  * @returns {Promise<RealCelery>}
  */
 async function systemCelery(python, { log, install }) {
-  // Debian's packages belong to Debian's Python, whichever comes first on the PATH.
+  // Debian's packages are installed for /usr/bin/python3, which may not be the first Python on the PATH.
   const candidates = [...new Set([python.command, '/usr/bin/python3'])].filter((path) => existsSync(path));
   for (const command of candidates) {
     try {
       return { python: command, kind: 'system', versions: await versionsOf(command) };
     } catch {
-      // not in this one
+      // This interpreter has no Celery.
     }
   }
   if (!install || !isRoot()) {

@@ -1,6 +1,6 @@
 /*
- * Commands that run to their end: output captured or shown, a time limit, an error that carries the last words.
- * Programs that stay are in processes.mjs.
+ * Runs a command to completion, with a timeout, and captures or shows its output. The error for a failed command has
+ * its last line of output as the message. For long-running programs, see processes.mjs.
  */
 import { spawn } from 'node:child_process';
 import { accessSync, constants, statSync } from 'node:fs';
@@ -32,7 +32,7 @@ const lastLine = (text) => text.trim().split('\n').at(-1)?.trim() ?? '';
  * @param {{
  *   cwd?: string, env?: NodeJS.ProcessEnv, limitMs?: number, show?: boolean,
  *   stillDoing?: { topic: string, text: string, log?: import('./log.mjs').Log },
- * }} [options] `show` passes the output through instead of capturing it; `stillDoing` says every 15 s that it lives
+ * }} [options] `show` passes the output through instead of capturing it; `stillDoing` logs progress every 15 s
  * @returns {Promise<{ stdout: string, stderr: string }>}
  * @throws {CommandError} when it can't be started, ends with a code other than 0, or takes longer than limitMs
  */
@@ -42,7 +42,7 @@ export function run(command, args, options = {}) {
     const child = spawn(command, args, {
       ...(cwd === undefined ? {} : { cwd }),
       env,
-      // Its own group, so that a time limit reaches what the command itself has started.
+      // A separate process group, so that a timeout also kills the command's children.
       detached: true,
       stdio: show ? ['ignore', 'inherit', 'inherit'] : ['ignore', 'pipe', 'pipe'],
     });
@@ -77,7 +77,7 @@ export function run(command, args, options = {}) {
 }
 
 /**
- * The first of the names that is an executable file on the PATH, with its folder; undefined when none is.
+ * Returns the path of the first name that is an executable file on the PATH, or undefined.
  * @param {...string} names
  */
 export function which(...names) {
@@ -89,7 +89,7 @@ export function which(...names) {
         accessSync(path, constants.X_OK);
         if (statSync(path).isFile()) return path;
       } catch {
-        // not here
+        // Missing or not executable.
       }
     }
   }

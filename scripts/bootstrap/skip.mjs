@@ -1,6 +1,6 @@
 /*
- * CELERIAC_BOOTSTRAP_SKIP: a comma-separated list of ways the bootstrap shall pretend not to have, so that each way
- * can be tried on a machine where an earlier one works.
+ * CELERIAC_BOOTSTRAP_SKIP is a comma-separated list of sources that the bootstrap skips. It allows testing a fallback
+ * on a machine where an earlier source works.
  * Redis: url, path, cache, deb, conda, apt, docker, stand-in. Pip: pip-bundled, pip-module, pip-apt, pip-index.
  * Python: python (none at all), venv, system-celery.
  */

@@ -1,9 +1,9 @@
 /*
- * Bundles src into a few files, because a start is mostly finding, reading and linking modules. Each entry of package.json
- * and each file that starts a thread or a process keeps its place; the code that they share is in dist/parts. Packages
- * stay imports.
+ * Bundles src into a few files, because startup time is mostly spent resolving, reading and linking modules. The entry
+ * points of package.json, threads and child processes keep their paths. Shared code goes to dist/parts. Dependencies
+ * stay external.
  *
- * The output is readable, for stack traces: lines and names stay, only types and comments go.
+ * The output is not minified, so that stack traces are readable. Only types and comments are removed.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { isAbsolute, join, posix, relative } from 'node:path';
@@ -32,8 +32,8 @@ const THREADS = [
 ];
 
 /**
- * Modules that are always loaded together, named by the modules that import them. A module that several parts need is in
- * the first of them.
+ * Chunks of modules that are always loaded together. Each pattern matches a chunk's root modules. A module that several
+ * chunks need goes into the first of them.
  */
 const PARTS = {
   start: /\/src\/cli\/process\/(?:early-stop|closed-pipes)\.ts$/u,
@@ -53,7 +53,7 @@ const PACKAGES = 'util/packages.cjs';
  */
 const WRITER = { module: 'msgpackr/pack.js', file: 'util/msgpackr.cjs' };
 
-/** Files that the code reads at run time, from the place of their module. */
+/** Files that the code reads at run time, by a path relative to their module. */
 const ASSETS = readdirSync(inRoot('src', 'cli/adopt/python'))
   .filter((name) => name.endsWith('.py'))
   .map((name) => `cli/adopt/python/${name}`);
@@ -105,7 +105,7 @@ export async function generate(input, output) {
     ...input,
   });
   try {
-    // Classes of errors and parameters of handlers are recognised by their names.
+    // keepNames: error classes and handler parameters are identified by their names.
     const { output: files } = await bundler.generate({ keepNames: true, comments: false, ...output });
     return files.flatMap((file) => {
       if (file.type !== 'chunk') return [];
@@ -139,8 +139,8 @@ export function sourcePlugins(copied = []) {
 }
 
 /**
- * Modules find their neighbours, such as the files of threads, by `import.meta`. In the bundle it still names the place
- * that the module would have in dist.
+ * Rewrites `import.meta` to the path that the module would have in dist without bundling. Modules use it to find nearby
+ * files, such as the entry points of threads.
  *
  * @param {string} code
  * @param {string} id - the module's path
@@ -154,7 +154,7 @@ function keepPlace(code, id) {
     dirname: `process.getBuiltinModule('url').fileURLToPath(new URL('.', ${place}))`,
   };
   let [kept, from] = ['', 0];
-  // By the syntax tree: the code that `adopt` writes has `import.meta` in a string.
+  // Uses the syntax tree, because the code that `adopt` generates has `import.meta` inside a string.
   new Visitor({
     MemberExpression({ object, property, start, end }) {
       if (object.type !== 'MetaProperty' || property.type !== 'Identifier' || !(property.name in values)) return;
@@ -170,8 +170,8 @@ function renderChunk(code, { fileName }, { format }) {
   const up = posix.relative(posix.dirname(fileName), '.') || '.';
   const finished = code.replaceAll(`"${PACKAGES}"`, `"${up}/${PACKAGES}"`);
   if (!finished.includes('placeInDist(')) return finished;
-  // Not `new URL(..., import.meta.url)`, for which bundlers pack all files of dist, nor the global `URL`, for which Next.js
-  // looks for a module of that name.
+  // Avoids `new URL(..., import.meta.url)`, which makes bundlers include all of dist, and the global `URL`, which makes
+  // Next.js try to resolve the path as a module.
   return `${finished}
 function placeInDist(path) {
   const { URL: Place } = process.getBuiltinModule('url');
@@ -181,7 +181,7 @@ function placeInDist(path) {
 `;
 }
 
-/** Keeps the bundlers of users' programs from looking for modules that are known only at run time. @param {string} code */
+/** Marks computed `import()` calls, so that users' bundlers do not try to resolve them. @param {string} code */
 function withFreeImports(code) {
   return code.replace(/\bimport\((?!["'])/gu, 'import(/* webpackIgnore: true */ /* @vite-ignore */ ');
 }

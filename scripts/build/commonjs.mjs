@@ -1,16 +1,16 @@
 /*
- * What CommonJS projects load: for each entry of package.json that can be required, a small module beside the ES module.
+ * Generates the CommonJS entry points: a small wrapper next to each ES module that package.json exports for `require`.
  *
- * Node.js has required ES modules since 20.19, so `require` and `import` give the same objects. TypeScript's `node16` does
- * not know that, hence separate declarations. jest's `require` cannot do it before Node.js 24.9; in jest the entries load
- * the same code from one CommonJS file, dist/jest.cjs.
+ * Node.js can require ES modules since 20.19, so `require` and `import` return the same objects. TypeScript's `node16`
+ * mode does not allow that, so the wrappers have their own declarations. Jest's `require` cannot do it before Node.js
+ * 24.9, so under Jest the wrappers load the same code from one CommonJS bundle, dist/jest.cjs.
  */
 import { readFileSync } from 'node:fs';
 import { posix } from 'node:path';
 import { inRoot } from '../bootstrap/paths.mjs';
 import { generate, sourcePlugins } from './bundle.mjs';
 
-/** Dependencies that are published only as ES modules. jest cannot require them, so its file has a copy. */
+/** ESM-only dependencies. Jest cannot require them, so they are bundled into dist/jest.cjs. */
 const ESM_ONLY = ['uuid'];
 const FOR_JEST = 'jest.cjs';
 const ALL_ENTRIES = '\0entries';
@@ -77,8 +77,8 @@ export function bundleForJest() {
 }
 
 /**
- * `module.require` keeps the bundlers of users' programs from taking the second file along.
- * The last line never runs. It tells an ES module that imports this file which names there are.
+ * `module.require` stops users' bundlers from including dist/jest.cjs.
+ * The last line never runs. It declares the named exports for ES modules that import the wrapper.
  *
  * @param {string} module @param {string} forJest @param {string} name @param {readonly string[]} names
  */

@@ -1,5 +1,5 @@
 /*
- * The console, for the browser: one script and one style sheet. src/manager/api/operations/console-page.ts serves them.
+ * Bundles the console into one script and one style sheet. src/manager/api/operations/console-page.ts serves them.
  */
 import { readFileSync } from 'node:fs';
 import { rolldown } from 'rolldown';

@@ -1,6 +1,6 @@
 /*
- * The declarations that the compiler has left in the cache, as files of dist. Only those that the entries of package.json
- * import, directly or indirectly, are shipped: its `exports` hide all others from programs.
+ * Copies the type declarations from the compiler's output in the cache to dist. Ships only those that the entry points
+ * import, directly or indirectly, because `exports` in package.json hides all others.
  *
  * Members that only the package needs are marked `@internal` in the source. Programs that use them must still compile, so
  * the declarations keep them, as deprecated: editors strike them through and offer them last.

@@ -1,6 +1,7 @@
 /*
- * Other people's code in dist. `npm ls`, `npm audit` and `npm sbom` cannot see it, so the package ships a bill of materials
- * (CycloneDX) and the licences. Both are made from the sources of the built files, so a new copy cannot be forgotten.
+ * Lists the third-party code that is copied into dist. `npm ls`, `npm audit` and `npm sbom` cannot see it, so the
+ * package ships a bill of materials (CycloneDX) and the licenses. Both are generated from the sources of the built
+ * files, so a new copy cannot be forgotten.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';

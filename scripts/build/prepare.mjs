@@ -1,7 +1,7 @@
 /*
- * Installs the checkout's packages and builds it, as far as that is needed. It runs as `npm run build`, before
- * `npm run worker`, `beat` and `manager`, and as `prepare`, which npm runs when it installs the checkout's packages,
- * packs it, or installs it into a project from git or from a folder.
+ * Installs the checkout's packages and builds it, if needed. It runs as `npm run build`, before `npm run worker`,
+ * `beat` and `manager`, and as `prepare`. npm runs `prepare` when it installs the checkout's packages, packs it, or
+ * installs it into a project from git or from a folder.
  */
 import '../bootstrap/node-version.mjs';
 import { existsSync, realpathSync } from 'node:fs';
@@ -32,9 +32,9 @@ async function prepare() {
   const project = env.npm_config_local_prefix ?? env.INIT_CWD ?? inRoot();
   const isOwnInstall =
     !isPacked && env.npm_config_global !== 'true' && realpathSync(project) === realpathSync(inRoot());
-  // A package manager has just installed what the user asked for. With `--omit=dev` that is no compiler.
+  // The package manager has just installed what the user asked for. With `--omit=dev`, the compiler is missing.
   if (isOwnInstall) return existsSync(TSC) ? build({ log }) : undefined;
-  // npm installs no packages for a linked folder, and a project or a tarball has no use for celeriac without a build.
+  // npm installs no dependencies for a linked folder, and a dependent project or a tarball needs the build.
   return isProduction() && hasBuild() ? undefined : installAndBuild();
 }
 
@@ -60,7 +60,7 @@ function hasBuild() {
   return existsSync(inRoot('dist', 'cli', 'main.js'));
 }
 
-/** npm passes TERM to the shell that runs the script, which ends without passing it on. */
+/** Exits when the parent does. npm forwards SIGTERM to the script's shell, which exits without forwarding it. */
 function exitWithParent() {
   const parent = process.ppid;
   setInterval(() => process.ppid !== parent && process.exit(1), 200).unref();

@@ -1,4 +1,4 @@
-/* Brings a folder up to date while programs may start from it: no reader ever sees half of a file. */
+/* Updates a folder while programs may be starting from it. Each file is replaced atomically. */
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 
@@ -7,7 +7,7 @@ import { dirname, join } from 'node:path';
  *
  * @param {string} folder
  * @param {readonly import('./bundle.mjs').Output[]} outputs
- * @param {(fileName: string) => boolean} isKept - for files in the folder that are not among the outputs
+ * @param {(fileName: string) => boolean} isKept - selects files to keep although they are not among the outputs
  */
 export function writeFolder(folder, outputs, isKept) {
   for (const { fileName, code } of outputs) replaceFile(join(folder, fileName), Buffer.from(code));

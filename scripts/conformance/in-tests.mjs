@@ -1,4 +1,4 @@
-/* Celery's own suite as a part of `npm run test:long`: in four parts side by side, since its tests mostly wait. */
+/* Runs Celery's integration suite within `npm run test:long`, in four concurrent parts, since its tests mostly wait. */
 import { explain, log } from '../bootstrap/log.mjs';
 import { NOTHING } from '../test/tally.mjs';
 import { cut, withoutLong } from './parts.mjs';
@@ -7,7 +7,7 @@ import { baselineOf, hasBaseline } from './suite.mjs';
 
 /**
  * @param {import('../bootstrap/python.mjs').RealCelery | { missing: string }} python
- * @param {Promise<void>} others - what runs beside it
+ * @param {Promise<void>} others - resolves when the concurrent test suites have finished
  * @returns {ReturnType<typeof runConformance>}
  */
 export async function runConformanceInTests(python, others) {

@@ -1,6 +1,6 @@
 /*
- * Celery's own integration suite against a celeriac worker: `npm run test:conformance`. The last line counts as that of
- * `npm test` does.
+ * `npm run test:conformance` runs Celery's own integration suite against a celeriac worker. The last line of output has
+ * the same format as that of `npm test`.
  */
 import '../bootstrap/node-version.mjs';
 import { build } from '../bootstrap/build.mjs';
@@ -48,7 +48,7 @@ async function main() {
   if ('missing' in python) throw new BootstrapError(python.missing);
   const { baseline } = baselineOf(python.versions.celery ?? '');
   const files = [...new Set(baseline.map(({ test }) => test.split('::')[0] ?? ''))];
-  // What pytest's own arguments choose can be cut only when it has been collected.
+  // Tests that pytest's own arguments select are known only after collection, so they run as one part.
   const parts = chosen.length > 0 ? [chosen] : more.length > 0 ? [files] : cut(baseline, 2);
   const worker = own.includes('--python-worker') ? { worker: PYTHON } : {};
   const { tally, unsteady } = own.includes('--postgresql')

@@ -1,17 +1,18 @@
-/* Cuts the suite into parts that take about as long, by what each test took in the baseline. */
+/* Splits the suite into parts of about equal duration, using the test durations in the baseline. */
 
 /** @typedef {import('./suite.mjs').Result} Result */
 
-/** Seconds: what takes longer waits for something not to happen, and is left to the run of the whole suite. */
+/** In seconds. Slower tests wait for something not to happen, and run only in `npm run test:conformance`. */
 const LONG = 20;
 
-/** Between two tests the queue is emptied and the worker is asked what it does. */
+/** The overhead per test, in seconds: between tests, the harness empties the queue and inspects the worker. */
 const BETWEEN = 1;
 
 /**
+ * Assigns the longest tests first, each to the part with the least work so far.
  * @param {readonly Result[]} baseline
  * @param {number} count
- * @returns {string[][]} names in the suite's order; the longest tests went first, each to the part that had least to do
+ * @returns {string[][]} each part's test names, in the suite's order
  */
 export function cut(baseline, count) {
   const parts = Array.from({ length: count }, () => ({ load: 0, tests: new Set() }));

@@ -1,4 +1,4 @@
-/* One run of pytest over tests of the suite, with a Redis and a worker of its own. */
+/* Runs pytest once on tests of the suite, with a separate Redis and worker. */
 import { cpSync, existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -9,10 +9,10 @@ import { startRedis } from '../bootstrap/redis/redis.mjs';
 import { CommandError, run } from '../bootstrap/run.mjs';
 import { readResults } from './suite.mjs';
 
-/** The whole suite takes a quarter of an hour on a quiet machine; a hung one must not run for ever. */
+/** Stops a hung run. The whole suite takes 15 minutes on an idle machine. */
 const LIMIT_MS = 120 * 60_000;
 
-/** Of the suite's source only the tests are taken: the Celery they call is the installed one. */
+/** Only the tests are copied from Celery's source, so that they import the installed Celery. */
 const TAKEN = ['__init__.py', 'canvas_helpers.py', 'integration'];
 
 /**
@@ -23,9 +23,9 @@ const TAKEN = ['__init__.py', 'canvas_helpers.py', 'integration'];
 /**
  * @param {Suite} suite
  * @param {{ name: string, tests: readonly string[], more?: readonly string[] }} chosen
- *   `name`: of the folder in the cache that keeps the logs; `tests`: files or tests; `more`: arguments of pytest's
+ *   `name`: the log folder in the cache; `tests`: files or tests; `more`: extra arguments for pytest
  * @returns {Promise<import('./suite.mjs').Result[]>}
- * @throws when pytest does not get to its end
+ * @throws if pytest does not finish
  */
 export async function runPytest({ tree, excluded, python, worker, newBackend }, { name, tests, more = [] }) {
   const out = inCache('conformance', name);
@@ -59,7 +59,7 @@ export async function runPytest({ tree, excluded, python, worker, newBackend }, 
     };
     const ended = await run(python, [...args, ...more, `@${list}`], { cwd: stage, env, limitMs: LIMIT_MS }).catch(
       (/** @type {unknown} */ error) => {
-        // Code 1 says that tests failed, and no more.
+        // Exit code 1 means only that some tests failed.
         if (error instanceof CommandError && error.code === 1) return error;
         if (error instanceof CommandError) writeFileSync(join(out, 'pytest.log'), `${error.stdout}${error.stderr}`);
         throw new Error(`pytest did not come to its end, see ${join(out, 'pytest.log')}`, { cause: error });

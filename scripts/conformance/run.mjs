@@ -1,4 +1,6 @@
-/* The suite, or parts of it, in runs of pytest side by side: most of their time they wait. What fails gets a second try. */
+/*
+ * Runs parts of the suite in concurrent pytest processes, since the tests mostly wait. Failed tests are retried once.
+ */
 import { log, secondsSince } from '../bootstrap/log.mjs';
 import { inRoot } from '../bootstrap/paths.mjs';
 import { NODE_ZONE } from '../test/time-zones.mjs';
@@ -16,9 +18,9 @@ export const PYTHON =
  * @param {{
  *   python: import('../bootstrap/python.mjs').RealCelery, parts: readonly (readonly string[])[], more?: readonly string[],
  *   worker?: string, others?: Promise<void>, newBackend?: () => Promise<string>,
- * }} request `parts`: files or tests; each part is a run of its own. `others`: what runs beside them, and is over before a
- *   second try. `newBackend`: creates a result backend for a run. The baselines were recorded with results in Redis, so a
- *   Python worker then runs the same tests at the same time, as the control
+ * }} request `parts`: lists of files or tests, one per pytest process. `others`: concurrent work that must finish
+ *   before the retry. `newBackend`: creates a result backend for a run. The baselines were recorded with results in
+ *   Redis, so a Python worker then runs the same tests at the same time, as the control
  * @returns {Promise<{ tally: import('../test/tally.mjs').Tally, unsteady: import('../test/second-try.mjs').Unsteady[] }>}
  */
 export async function runConformance({ python, parts, more = [], worker = CELERIAC, others, newBackend }) {

@@ -1,6 +1,7 @@
 /*
- * Celery's own integration suite, of a version for which test/conformance has a baseline: how each test ended with a Python
- * worker. The tests themselves come from the source distribution on PyPI, fetched into the cache and never committed.
+ * Provides Celery's own integration suite, for the versions that have a baseline in test/conformance. A baseline
+ * records each test's outcome with a Python worker. The tests are fetched from the source distribution on PyPI into the
+ * cache, and never committed.
  */
 import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -32,7 +33,7 @@ export function baselineOf(version) {
 }
 
 /**
- * Celery's source tree in the cache.
+ * Downloads Celery's source tree unless it is cached, and returns its path.
  * @param {string} version
  */
 export async function fetchSuite(version) {

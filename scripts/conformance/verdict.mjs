@@ -1,4 +1,4 @@
-/* What a run says of the worker: each test that passes with a Python worker must pass. */
+/* Compares a run with the baseline: each test that passes with a Python worker must pass. */
 
 /** @typedef {import('./suite.mjs').Result} Result */
 

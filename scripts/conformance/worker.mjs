@@ -11,5 +11,5 @@ process.argv = [
   ...['-A', inRoot('test', 'conformance', 'newer-tasks.mjs'), 'worker', '-P', 'async', '-c', WORKER_CONCURRENCY],
   ...['-n', WORKER_NODENAME, '-E', '-l', 'info'],
 ];
-// The same process, so that its pid and its signals are the worker's.
+// Runs the worker in this process, so that the harness has its pid and can signal it.
 await import('../../dist/cli/main.js');

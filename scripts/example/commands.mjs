@@ -1,13 +1,13 @@
 /*
- * The commands that examples use by their plain names, as a reader would type them: those of this checkout and of its
- * Python environment.
+ * Creates the `celeriac`, `celery` and `python` commands, so that examples can use them as a reader would type them.
+ * They run this checkout and its Python environment.
  */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { inCache, inRoot } from '../bootstrap/paths.mjs';
 
 /**
- * @param {string} python the one with Celery
- * @returns {string} what belongs at the front of the PATH
+ * @param {string} python the interpreter that has Celery
+ * @returns {string} the folder to prepend to the PATH
  */
 export function commandsFolder(python) {
   const folder = inCache('example', 'bin');

@@ -1,5 +1,5 @@
 /*
- * example.yaml: what an example consists of. Its fields are explained in examples/README.md.
+ * Reads example.yaml, which defines an example. Its fields are explained in examples/README.md.
  */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { parse } from 'yaml';

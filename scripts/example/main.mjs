@@ -1,14 +1,14 @@
 /*
- * Runs an example whole: installs what is missing into the checkout, starts a Redis, the example's processes and Flower,
- * shows the work, says where to look, and ends all of it on Ctrl-C, on an error, or by itself.
+ * Runs an example: installs what is missing into the checkout, starts Redis, the example's processes and Flower, runs
+ * the demo, and prints the URLs to open. Stops everything on Ctrl-C, on an error, or with --once after the demo.
  *
  * Usage: npm run example -- [NAME] [--once] [--no-build] [--install-redis]
- *   NAME              a folder in examples/; without one they are listed
- *   --once            ends when the work is done, without Flower: for tests. The exit code is that of the work
- *   --no-build        takes dist/ as it is
- *   --install-redis   as root, let apt install what can't be had otherwise
- * What an example consists of stands in its example.yaml (examples/README.md). Variables: CELERIAC_REDIS_URL,
- * CELERIAC_<PROCESS>_URL (a server of yours instead of that process), CELERIAC_PYTHON, CELERIAC_CACHE_DIR.
+ *   NAME              a folder in examples/; without it, lists the examples
+ *   --once            for tests: runs without Flower, and exits with the demo's exit code
+ *   --no-build        uses dist/ as it is
+ *   --install-redis   as root, lets apt install what is not available otherwise
+ * Each example is defined in its example.yaml (see examples/README.md). Variables: CELERIAC_REDIS_URL,
+ * CELERIAC_<PROCESS>_URL (your own server instead of that process), CELERIAC_PYTHON, CELERIAC_CACHE_DIR.
  */
 import '../bootstrap/node-version.mjs';
 import { parseArgs } from 'node:util';
@@ -59,7 +59,7 @@ async function main({ name, once, help, 'no-build': isBuilt, 'install-redis': in
     return 0;
   }
   await ensureNodeModules({ log });
-  // Only now are the packages there that these files import.
+  // Imported late, because these files need the packages that were just installed.
   const { listExamples, readExample } = await import('./declaration.mjs');
   const { runExample } = await import('./run.mjs');
   if (name === undefined) {

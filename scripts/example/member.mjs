@@ -1,5 +1,5 @@
 /*
- * A process of an example: its output in a file, ready when it says so.
+ * Starts one process of an example, logs its output to a file, and waits for its ready message.
  */
 import { createWriteStream, mkdirSync } from 'node:fs';
 import { join, relative } from 'node:path';
@@ -9,16 +9,16 @@ import { startProgram, stopProgram } from '../bootstrap/processes.mjs';
 
 const READY_LIMIT_MS = 60_000;
 
-/** The words of workers and servers, of beats, and of Flower: with an address for programs and a page for people. */
+/** Matches the ready messages of workers, servers, beat and Flower. Captures the API's and the web page's URL. */
 const READY =
   /\bready\b(?: at (?<address>[^\s,]+))?(?:.* (?:page|console) at (?<page>\S+))?|\bbeat: Starting|Visit me at (?<flower>\S+)/u;
 
 /**
  * @param {string} name
  * @param {readonly [string, ...string[]]} command
- * @param {{ cwd: string, env: NodeJS.ProcessEnv, logs: string }} options logs: the folder for them
+ * @param {{ cwd: string, env: NodeJS.ProcessEnv, logs: string }} options `logs`: the folder for the log file
  * @returns {Promise<{ name: string, address: string | undefined, page: string | undefined, ended: Promise<string>, stop(): Promise<void> }>}
- *   `ended` gives its last words
+ *   `ended` resolves with the exit status and the last lines of output
  */
 export async function startMember(name, [program, ...args], { cwd, env, logs }) {
   mkdirSync(logs, { recursive: true });
@@ -47,7 +47,7 @@ export async function startMember(name, [program, ...args], { cwd, env, logs }) 
     }
   });
   const stop = async () => {
-    // Time for what still runs, as a worker's warm shutdown gives it.
+    // Gives a worker time to finish its running tasks in a warm shutdown.
     await stopProgram(child, { graceMs: 15_000 });
     file.end();
   };

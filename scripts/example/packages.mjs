@@ -1,5 +1,6 @@
 /*
- * An example's own packages. One without a package.json needs only celeriac, and finds the checkout by its name.
+ * Installs an example's npm packages. An example without a package.json needs only celeriac, which Node.js resolves to
+ * this checkout by its package name.
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';

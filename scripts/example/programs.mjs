@@ -1,5 +1,5 @@
 /*
- * Programs that examples need besides Node.js and Python: those of the machine, or else those of Debian's packages.
+ * Provides the programs that examples need besides Node.js and Python, from the PATH or from Debian's packages.
  */
 import { programFromDebian } from '../bootstrap/debian.mjs';
 import { withLock } from '../bootstrap/lock.mjs';
@@ -8,14 +8,14 @@ import { inCache } from '../bootstrap/paths.mjs';
 import { writeLauncher } from '../bootstrap/launcher.mjs';
 import { which } from '../bootstrap/run.mjs';
 
-/** Each is in the package of its name. */
+/** Each program is in the Debian package of the same name. */
 export const PROGRAMS = /** @type {const} */ (['ffmpeg']);
 
 /**
  * @param {ReadonlyArray<(typeof PROGRAMS)[number]>} names
  * @param {import('../bootstrap/log.mjs').Log} log
- * @returns {Promise<string[]>} folders for the PATH; none for what is there already
- * @throws {BootstrapError} for what can't be had
+ * @returns {Promise<string[]>} folders to add to the PATH; empty if all programs are installed
+ * @throws {BootstrapError} if a program cannot be fetched
  */
 export async function programFolders(names, log) {
   const missing = names.filter((name) => which(name) === undefined);

@@ -1,5 +1,5 @@
 /*
- * One run of an example: its processes in their order, the work that it shows, and where to look meanwhile.
+ * Starts an example's processes in order, runs its `show` commands, and prints the URLs to open.
  */
 import { createServer } from 'node:net';
 import { delimiter, join, relative } from 'node:path';
@@ -21,7 +21,7 @@ const FLOWER_PORT = 5555;
  *   redis: import('../bootstrap/redis/redis.mjs').RunningRedis, celery: import('../bootstrap/python.mjs').RealCelery,
  *   once: boolean, lifetime: ReturnType<typeof import('../bootstrap/lifetime.mjs').openLifetime>,
  * }} context
- * @returns {Promise<number>} the exit code of the work
+ * @returns {Promise<number>} the exit code of the `show` commands
  */
 export async function runExample(example, { redis, celery, once, lifetime }) {
   const [broker = 0, results = broker] = redis.databases;
@@ -45,7 +45,7 @@ export async function runExample(example, { redis, celery, once, lifetime }) {
     CELERY_WORKER_SEND_TASK_EVENTS: 'true',
     CELERY_BEAT_SCHEDULE_FILENAME: join(folder, 'celerybeat-schedule'),
   };
-  // The shell splits the command and fills in the addresses that the environment of the example names.
+  // The shell splits each command, and expands variables such as the addresses of other processes.
   const exports = Object.entries(example.env).map(([name, value]) => `export ${name}="${value}"; `);
   const shell = (/** @type {string} */ command) => ['-c', `${exports.join('')}exec ${command}`];
 
@@ -101,7 +101,7 @@ export async function runExample(example, { redis, celery, once, lifetime }) {
   return broken;
 }
 
-/** Flower's usual port, or any where that one is taken. */
+/** Returns Flower's default port, or a free port if that one is taken. */
 function flowerPort() {
   return new Promise((resolve) => {
     const probe = createServer();

@@ -1,12 +1,12 @@
 /*
- * Flower, the pinned one in the project's own Python environment, which is made where it is missing. With the tasks of
- * your app, so that its buttons work for them.
+ * Runs the pinned Flower from the project's Python environment, which is created if needed. Generates a Python stub of
+ * your app's tasks, so that Flower can call them.
  *
  * Usage: npm run flower -- [-A MODULE] [FLOWER OPTIONS]
- *   -A MODULE   of your tasks; CELERY_APP otherwise. Without one Flower shows all and applies nothing
- * Broker and results: CELERY_BROKER_URL and CELERY_RESULT_BACKEND, as for the worker. Flower's own options follow:
- * --port=5555 --basic-auth=user:password ...; each may be a variable, FLOWER_PORT and so on. Passwords belong there:
- * whoever lists the processes sees what stands on the command line.
+ *   -A MODULE   your task module; default: CELERY_APP. Without one, Flower shows all tasks but cannot call them
+ * Set CELERY_BROKER_URL and CELERY_RESULT_BACKEND as for the worker. Flower's own options, such as --port=5555 or
+ * --basic-auth=user:password, can also be set as variables (FLOWER_PORT and so on). Use variables for passwords,
+ * because the command line is visible in the process list.
  */
 import '../bootstrap/node-version.mjs';
 import { spawn } from 'node:child_process';
@@ -54,7 +54,7 @@ async function writeStub(module, file) {
  */
 function start(python, args, folder) {
   const env = { ...cleanPythonEnv(), PYTHONPATH: folder };
-  // The name of the JavaScript module, which Celery would take for a Python one.
+  // CELERY_APP names the JavaScript module, which Celery would try to import as a Python module.
   delete env.CELERY_APP;
   const child = spawn(python, args, { cwd: folder, env, stdio: 'inherit' });
   for (const signal of /** @type {const} */ (['SIGINT', 'SIGTERM', 'SIGHUP']))

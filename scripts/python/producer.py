@@ -1,6 +1,6 @@
 """The quickstart's producer: an ordinary Celery program that has never heard of celeriac.
 
-The functions are empty: a producer needs their names, and what they do is in examples/quickstart/tasks.mjs.
+The functions are empty because a producer needs only their names. examples/quickstart/tasks.mjs implements them.
 Broker and result backend come from CELERY_BROKER_URL and CELERY_RESULT_BACKEND, which Celery reads by itself.
 Exit code 0 only when every result was right.
 """
@@ -15,12 +15,12 @@ app = Celery("producer")
 
 @app.task(name="tasks.add")
 def add(x, y):
-    """x + y, somewhere else."""
+    """Returns x + y."""
 
 
 @app.task(name="tasks.shout")
 def shout(text):
-    """The text in capital letters; anything but a text fails."""
+    """Returns the text in uppercase. Fails for anything but a string."""
 
 
 TIMEOUT_S = 30
@@ -39,7 +39,7 @@ show("add.delay(2, 2).get()", result, result == 4)
 try:
     result = shout.delay(42).get(timeout=TIMEOUT_S)
     show("shout.delay(42).get()", f"returned {result!r}", False)
-except Exception as error:  # Celery raises the class of the name that the task failed with
+except Exception as error:  # Celery raises the exception class that the task result names
     show("shout.delay(42).get()", f"raises {type(error).__name__}: {error}", isinstance(error, TypeError))
 
 sent_at = time.monotonic()

@@ -10,7 +10,7 @@ import os
 import socket
 import sys
 
-# Before Celery is imported, which keeps the name: recordings carry no machine's.
+# Keeps the real host name out of recordings. Must precede the import of Celery, which caches the name.
 socket.gethostname = lambda: "client-host"
 
 from celery import Celery, chain, chord, group  # noqa: E402, F401 -- names for the expression

@@ -1,6 +1,6 @@
 /*
- * The quickstart's last part: a job over HTTP, in the way an application would have it. It is created, paused while it
- * runs, resumed as a new job that goes on from its checkpoint, and watched until it is done.
+ * The last part of the quickstart: controls a job over HTTP, as an application would. Creates the job, pauses it,
+ * resumes it as a new job from its checkpoint, and polls until it is done.
  */
 import { createInterface } from 'node:readline';
 import { pathToFileURL } from 'node:url';
@@ -24,11 +24,11 @@ export async function startManager(lifetime, env) {
 }
 
 /**
- * Gives the console something to show: a task each second, of which each tenth fails, and a job each minute.
+ * Generates traffic for the console: a task every second, of which one in ten fails, and a job every minute.
  *
- * @param {string} url - of the API
- * @param {Record<string, string>} urls - of Redis, by their variables
- * @returns {Promise<() => Promise<void>>} stops it
+ * @param {string} url - the API's URL
+ * @param {Record<string, string>} urls - the Redis URLs, by environment variable
+ * @returns {Promise<() => Promise<void>>} a function that stops the traffic
  */
 export async function keepBusy(url, urls) {
   const { Celeriac } = await import(pathToFileURL(inRoot('dist', 'index.js')).href);
@@ -45,7 +45,7 @@ export async function keepBusy(url, urls) {
       turn % 60 === 0
         ? fetch(`${url}/jobs`, job)
         : app.sendTask(turn % 10 === 3 ? 'tasks.shout' : 'tasks.add', { args: turn % 10 === 3 ? [turn] : [turn, 1] });
-    // Only at the stop.
+    // Sending is expected to fail during shutdown.
     sent.catch(() => undefined);
     turn += 1;
   }, 1000);
@@ -56,7 +56,7 @@ export async function keepBusy(url, urls) {
 }
 
 /**
- * @param {string} url - of the API
+ * @param {string} url - the API's URL
  * @returns {Promise<boolean>} whether the job did all its steps
  */
 export async function showJob(url) {

@@ -1,10 +1,10 @@
 /*
- * celeriac in one command on a fresh machine: installs what is missing into the checkout, starts a Redis and a worker,
- * sends tasks from a real Python Celery program, shows the results and a job over HTTP, stops what it started.
+ * Demonstrates celeriac in one command on a fresh machine: installs what is missing into the checkout, starts Redis and
+ * a worker, sends tasks from a Python Celery program, prints the results, runs a job over HTTP, and stops everything.
  *
  * Usage: npm run quickstart -- [--keep] [--install-redis]
  *   --keep            leaves Redis, the worker and the console running until Ctrl-C, to try things out
- *   --install-redis   as root, let apt install what can't be had otherwise
+ *   --install-redis   as root, lets apt install what is not available otherwise
  * Variables: CELERIAC_REDIS_URL (your own server; only empty databases are used), CELERIAC_PYTHON, CELERIAC_CACHE_DIR,
  * CELERIAC_BOOTSTRAP_SKIP (scripts/bootstrap/skip.mjs). The exit code is 0 only when every result was right.
  */
@@ -77,7 +77,7 @@ async function quickstart(lifetime) {
     ...urls,
   });
   if (lifetime.isStopping()) return false;
-  // The stand-in is too slow for progress that is worth watching.
+  // The job demo is skipped on the in-memory Redis substitute, which is too slow for it.
   const api = redis.kind !== 'stand-in' && isCallRight ? await startManager(lifetime, jobEnvironment(urls)) : undefined;
   const isJobRight = api === undefined || (await showJob(api));
   const isRight = isCallRight && isJobRight;
@@ -119,8 +119,8 @@ function runProducer(lifetime, command, args, env) {
 }
 
 /**
- * Shows how to talk to the worker, and waits for Ctrl-C or its end. The worker's log stays in its file, because it would
- * scroll the console's address away.
+ * Prints commands to try, and waits for Ctrl-C or the worker's exit. The worker's log stays in its file, because it
+ * would scroll the console's address away.
  * @param {Awaited<ReturnType<typeof startWorker>>} worker
  * @param {import('../bootstrap/python.mjs').RealCelery | undefined} python
  * @param {Record<string, string>} urls

@@ -1,5 +1,5 @@
 /*
- * The quickstart's worker: the command line as a user starts it, in a process of its own, its log in a file.
+ * Starts the quickstart's worker through the CLI, as a user would, and logs its output to a file.
  */
 import { createWriteStream, existsSync, mkdirSync } from 'node:fs';
 import { createInterface } from 'node:readline';
@@ -10,7 +10,7 @@ import { hasEnded, startProgram, stopProgram } from '../bootstrap/processes.mjs'
 export const MODULE = 'examples/quickstart/tasks.mjs';
 const READY_LIMIT_MS = 60_000;
 
-/** Celery's sentence, `celery@host ready.`, with or without the dot. */
+/** Extracts the node name from the log line `celery@host ready.`, with or without the period. */
 export const readNodeName = (/** @type {string} */ line) => /(\S+@\S+) ready\.?\s*$/.exec(line)?.[1];
 
 /**
@@ -48,7 +48,7 @@ export async function startWorker(env) {
     }
   });
   const stop = async () => {
-    // A warm shutdown lets running tasks finish; the quickstart's take no time.
+    // A warm shutdown waits for running tasks. The quickstart's tasks are short.
     await stopProgram(child, { graceMs: 15_000 });
     logFile.end();
   };

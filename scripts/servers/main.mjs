@@ -1,7 +1,7 @@
 /*
- * A part of the integration suite on the servers that celeriac promises to work with: Redis 6.2, 7 and 8 and Valkey 9,
- * each from conda-forge, alone and as a cluster of three shards. Then Celery's canvas suite with results in
- * PostgreSQL. The last line counts as that of `npm test` does.
+ * Runs part of the integration suite on each supported server: Redis 6.2, 7 and 8 and Valkey 9, from conda-forge,
+ * standalone and as a cluster of three shards. Then runs Celery's canvas suite with results in PostgreSQL. The last
+ * line of output has the same format as that of `npm test`.
  *
  * Usage: npm run test:servers -- [PATH ...]   (default: PARTS and the canvas suite)
  */
@@ -29,8 +29,8 @@ const SERVERS = [
 ];
 
 /**
- * What depends on how a server words its errors, on what its scripts may do and on what it tells of itself: all of the broker
- * and the results, limits, jobs, evictions, rights, the doctor, and a cluster's failovers and migrations.
+ * The tests that depend on a server's error messages, scripting rules or self-description (such as INFO): the broker,
+ * the result backend, limits, jobs, eviction, ACLs, `doctor`, and cluster failovers and migrations.
  */
 const PARTS = [
   ...['integration/redis', 'integration/broker', 'integration/backend', 'canvas/kill-instants', 'cli/doctor'],

@@ -1,6 +1,6 @@
 /**
- * What the job manager's API costs where its callers are many, greedy or silent: lists of jobs with large results, clients of
- * events that never read, bodies that never end. All of it on loopback.
+ * Measures the job manager's API under costly requests: lists of jobs with large results, event stream clients that
+ * never read, and request bodies that never end. Runs on loopback.
  */
 import { randomUUID } from 'node:crypto';
 import { connect } from 'node:net';
@@ -18,13 +18,13 @@ const RESULTS = 300;
 const MEGABYTE = 1_000_000;
 const SILENT = 20;
 const CHANGES = 100;
-/** What lists may add to the memory of a manager that has just started, in MiB. */
+/** The allowed memory growth of a newly started manager while it serves the lists, in MiB. */
 const MOST_MEBIBYTES = 250;
-/** What silent clients may: a good quarter of what they are told. */
+/** The allowed memory growth for clients that never read: about 30% of the data that is addressed to them. */
 const MOST_SILENT_MEBIBYTES = 600;
 const MOST_LIST_MS = 2000;
 
-/** @returns {Promise<boolean>} whether all stays within its bounds */
+/** @returns {Promise<boolean>} whether all measurements are within their limits */
 export async function measureApi({ server, log }) {
   const { brokerUrl, backendUrl } = server;
   const app = new Celeriac('soak', { brokerUrl, resultBackend: backendUrl });
@@ -112,7 +112,7 @@ async function silentClients({ jobs, manager, log }) {
     await sleep(20);
   }
   const startedAt = performance.now();
-  // Its own end of a connection that is not read is not heard of: writing to it tells.
+  // A socket that is never read does not notice that the server closed it. A write detects that.
   await until(
     () => {
       for (const { socket } of clients) if (!socket.destroyed) socket.write('\r\n');
@@ -154,7 +154,7 @@ function open(line, { reads, headers = '', key = KEY }) {
   return { socket };
 }
 
-/** How much more it had at any moment than now, in MiB. */
+/** Samples the manager's memory. `stop` returns the peak growth since this call, in MiB. */
 function watchMemory(manager) {
   const before = manager.anonymousMebibytes();
   let most = before;

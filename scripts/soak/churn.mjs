@@ -1,6 +1,6 @@
 /**
- * Workers that start and are killed, and clients that ask and are killed, beside one worker that lives: within a minute of
- * the last death nothing of them may be left in Redis that would stay there.
+ * Repeatedly starts and kills workers and remote control clients, while one worker stays alive. Within a minute of the
+ * last kill, Redis must hold nothing of theirs that would never expire.
  */
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -15,8 +15,8 @@ const SIDE_BY_SIDE = 2;
 const START_MS = 120_000;
 
 /**
- * @param {{ deaths: number, together: number, calls: number }} options `deaths`: of workers, so many `together` in one process;
- *   `calls`: of inspect, by a client that lives
+ * @param {{ deaths: number, together: number, calls: number }} options `deaths`: workers to kill;
+ *   `together`: workers per process; `calls`: inspect calls by a client that stays alive
  * @returns {Promise<boolean>}
  */
 export async function churn({ server, log, deaths, together, calls }) {
@@ -39,7 +39,7 @@ export async function churn({ server, log, deaths, together, calls }) {
   const seconds = () => ((performance.now() - startedAt) / 1000).toFixed(0);
   let died = 0;
 
-  /** Every other time under the names of the last, as a service that is started again. */
+  /** Every second round reuses the node names of the first, like a service that restarts. */
   const killAll = async (slot) => {
     for (let round = 0; died < deaths; round += 1) {
       const count = Math.min(together, deaths - died);

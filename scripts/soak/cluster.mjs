@@ -1,6 +1,6 @@
 /**
- * What workers pay for their neighbours: the CPU of the same ten idle workers, alone and in a large cluster, where each hears
- * the heartbeats of all, and what Redis spends on telling them.
+ * Measures the cost of peers: the CPU use of ten idle workers, first alone and then among many others, where each
+ * worker receives all heartbeats. Also reports the CPU use of Redis.
  */
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -11,10 +11,10 @@ import { until } from '../bench/until.mjs';
 const MEASURED = 10;
 const SETTLE_MS = 5000;
 const WINDOW_MS = 30_000;
-/** Of one core. Hearing a heartbeat costs something; so little that nobody would ever look for it. */
+/** The allowed extra CPU use per worker, in percent of one core. */
 const MOST_PERCENT = 1;
 
-/** @returns {Promise<boolean>} whether a neighbour more costs next to nothing */
+/** @returns {Promise<boolean>} whether the extra CPU use is within MOST_PERCENT */
 export async function measureCluster({ server, log, size }) {
   const start = async (count, name) => {
     const args = [join(import.meta.dirname, 'members.mjs'), String(count), name];
@@ -28,7 +28,7 @@ export async function measureCluster({ server, log, size }) {
     await until(isReady, { what: 'members', milliseconds: 120_000 });
     return tree;
   };
-  /** Percent of a core: for each worker, and for Redis. */
+  /** Logs the CPU use per worker and that of Redis, in percent of one core. Returns the former. */
   const measure = async (tree, count) => {
     await sleep(SETTLE_MS);
     const [before, redisBefore, startedAt] = [

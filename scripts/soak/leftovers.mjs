@@ -1,12 +1,12 @@
 /**
- * What in a broker's database nobody would ever take away: keys without a time to live that should have one, and bindings of
- * members that are dead. Looked at when nothing runs and nobody asks.
+ * Finds leaked data in a broker's database: keys that lack a TTL but should have one, and the bindings and records of
+ * dead members. Call it only while no task or remote control request is in progress.
  */
 
-/** What may stay for ever: docs/reference/redis-keys.md. Bindings are looked at one by one. */
+/** Keys that may be permanent (see docs/reference/redis-keys.md). Bindings are checked individually. */
 const LASTING =
   /^(?:_kombu\.binding(?:\.|_permanent\.|_deadlines$)|celeriac:quarantine$|celeriac:(?:members$|expiry$|python-queues$|revoke(?:-checks|-log|d-messages)$|failed(?:-index)?$|consumers:))/u;
-/** What a member has, until it leaves or is recovered. */
+/** Keys that exist until their member leaves or is recovered. */
 const OF_MEMBER = /^celeriac:(?:member|held):(.+)$/u;
 const MAILBOX = '.celery.pidbox';
 
@@ -20,7 +20,7 @@ export async function findLeftovers({ send, alive }) {
   const members = /** @type {string[]} */ (await send('ZRANGE', 'celeriac:members', 0, -1));
   const [now] = /** @type {string[]} */ (await send('TIME'));
   const dead = /** @type {string[]} */ (await send('ZRANGEBYSCORE', 'celeriac:members', '-inf', String(now)));
-  // What workers delete in time.
+  // Keys that workers delete when they are due.
   const listed = /** @type {string[]} */ (await send('ZRANGE', 'celeriac:expiry', 0, -1));
   const found = dead.map((instance) => `celeriac:members: ${instance}`);
   for (const key of keys) {

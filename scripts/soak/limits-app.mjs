@@ -1,4 +1,4 @@
-/** A task that notes when it starts, by Redis' clock, under a limit for all workers together. */
+/** Defines a task with a rate limit that all workers share. It records its start times, by Redis's clock. */
 import { Redis } from 'ioredis';
 import { Celeriac } from 'celeriac';
 

@@ -1,6 +1,6 @@
 /**
- * Five workers under one limit of 10 tasks a second, with many tasks behind it: how many start in a minute, and in any second of
- * it, and whether the workers' memory grows with what waits.
+ * Runs five workers under one limit of 10 tasks per second, with a large backlog. Checks how many tasks start in a
+ * minute and in any one second, and whether the workers' memory grows with the backlog.
  */
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -14,10 +14,10 @@ const RATE = 10;
 const MOST_IN_A_SECOND = RATE + 1;
 const WINDOW_SECONDS = 60;
 const FEW = 1000;
-/** Each worker's, from a thousand tasks that wait to all: what remains of passing them on. */
+/** The allowed growth per worker, from FEW waiting tasks to all. Moving them to the wait list uses some memory. */
 const MOST_GROWTH_MEBIBYTES = 100;
 
-/** @returns {Promise<boolean>} whether the pace is kept and the memory is flat */
+/** @returns {Promise<boolean>} whether the rate and the memory growth are within their limits */
 export async function measureLimits({ server, log, waiting }) {
   const workload = new CeleryWorkload(server);
   const admin = server.connect(0);

@@ -9,8 +9,8 @@
  *        npm run soak -- --model 300 [--seed 7]
  *        npm run soak -- --why 10000
  *
- * What takes too long, or too many workers, for a test. Without one of these options: whether a worker's memory grows.
- * Exit codes: 0 all is well, 1 something is not.
+ * Checks that take too long, or need too many workers, for the test suites. By default, checks a worker's memory
+ * growth. Exit codes: 0 passed, 1 failed.
  */
 import { parseArgs } from 'node:util';
 import { build } from '../bootstrap/build.mjs';
@@ -43,10 +43,10 @@ try {
   log.step('soak', explain(error));
 }
 await server.stop();
-// Whatever still runs after a failure ends with this process.
+// Exits explicitly, because a failed check may leave processes or connections open.
 process.exit(isWell ? 0 : 1);
 
-/** @returns {Promise<boolean>} whether all is well */
+/** @returns {Promise<boolean>} whether the check passed */
 async function run() {
   if (values.churn !== undefined) {
     const { churn } = await import('./churn.mjs');

@@ -1,8 +1,9 @@
 /**
  * Usage: node scripts/soak/members.mjs COUNT NAME [--asking]      with CELERY_BROKER_URL
  *
- * So many workers in one process, each a whole member: connections, lease, mailbox, gossip, heartbeat. Says `ready` when all
- * of them consume. With --asking each also asks the others, again and again, so that a kill meets it while it waits.
+ * Runs COUNT workers in one process, each a full member with its own connections, lease, mailbox, gossip and heartbeat.
+ * Prints `ready` when all are consuming. With --asking, each also pings its peers in a loop, so that a kill can
+ * interrupt a pending request.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Celeriac, createLogger, startWorker } from 'celeriac';
@@ -14,7 +15,7 @@ const apps = Array.from({ length: Number(count) }, () => {
   app.configure({ logger });
   return app;
 });
-// One after the other: together they would keep the event loop from turning.
+// Starts them one at a time, because starting all at once would block the event loop.
 for (const [i, app] of apps.entries())
   await startWorker(app, { hostname: `${name}-${i}@soak`, pool: 'async', concurrency: 1 });
 process.stdout.write('ready\n');

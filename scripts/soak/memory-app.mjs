@@ -1,4 +1,4 @@
-/** The tasks of the soak: small, some failing, some that wait, some that end their process. */
+/** The soak's tasks: one adds, one fails, one waits, and one reports progress. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Celeriac } from 'celeriac';
 

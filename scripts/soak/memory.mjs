@@ -1,7 +1,6 @@
 /**
- * Runs many tasks through one worker and compares its memory, all processes together, after a tenth of them with that at
- * the end: it must not have grown by more than 10 %. (Not PSS, which falls and rises with the number of other processes of
- * Node.)
+ * Runs many tasks through one worker. The anonymous memory of all its processes must grow by at most 10% between the
+ * first tenth of the tasks and the end. PSS is not used, because it varies with the number of other Node.js processes.
  */
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -14,7 +13,7 @@ const BATCH = 2000;
 const DEADLINE_MS = 20 * 60_000;
 const KINDS = ['soak.add', 'soak.add', 'soak.add', 'soak.add', 'soak.progress', 'soak.wait', 'soak.fail', 'soak.add'];
 
-/** @returns {Promise<boolean>} whether it has not grown, and no task was lost */
+/** @returns {Promise<boolean>} whether the growth is within the limit. Throws if a task is lost */
 export async function soakMemory({ server, log, pool, tasks }) {
   const app = join(import.meta.dirname, 'memory-app.mjs');
   const cli = join(projectRoot, 'dist', 'cli', 'main.js');
@@ -43,7 +42,7 @@ export async function soakMemory({ server, log, pool, tasks }) {
           return client.sendTask(name, { args: name === 'soak.add' ? [i, 1] : [] });
         }),
       );
-      // Each has its result, or nothing is proven.
+      // Waits for every result, to prove that the tasks ran.
       await Promise.all(
         results.map((result) =>
           result.get({ timeout: 120 }).catch((error) => {

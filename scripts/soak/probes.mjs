@@ -1,6 +1,6 @@
 /**
- * How long a probe takes while the worker's event loop is never free. What the machine itself takes for such an answer is told
- * by a bare server in a process of its own, asked by turns.
+ * Measures the latency of health probes while the worker's event loop is saturated. A bare HTTP server in another
+ * process is probed alternately, as the machine's baseline.
  */
 import { join } from 'node:path';
 import { request } from 'node:http';
@@ -16,7 +16,7 @@ const BATCH = 5000;
 const PROBES = 2000;
 const MOST_MS = 50;
 
-/** @returns {Promise<boolean>} whether 99 of 100 came in time, or as quickly as from the bare server */
+/** @returns {Promise<boolean>} whether the p99 latency is within MOST_MS, or within 1.5 times the baseline's */
 export async function measureProbes({ server, log }) {
   const node = (...args) =>
     new ProcessTree({ file: process.execPath, args, cwd: projectRoot, env: { CELERY_BROKER_URL: server.brokerUrl } });
@@ -66,7 +66,7 @@ export async function measureProbes({ server, log }) {
   }
 }
 
-/** Milliseconds from a new connection to the end of the answer, as a probe of Kubernetes' has it. */
+/** Returns the milliseconds from opening a connection to the end of the response, as for a Kubernetes probe. */
 function ask(port) {
   const startedAt = performance.now();
   return new Promise((resolve, reject) => {

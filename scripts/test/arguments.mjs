@@ -1,5 +1,5 @@
 /*
- * What `npm test -- ...` asks for: suites by name, test files by path, flags for jest.
+ * Parses the arguments of `npm test -- ...`: suite names, test paths, and flags for Jest.
  */
 
 export const SUITES = /** @type {const} */ ([
@@ -14,7 +14,7 @@ export const SUITES = /** @type {const} */ ([
 const WITH_VALUE = new Set(['-t', '--testNamePattern', '--seed', '--testTimeout']);
 
 /**
- * The suite in whose folder a path lies.
+ * Returns the suite whose folder contains a path.
  * @param {string} path
  */
 export function suiteOf(path) {
@@ -23,8 +23,9 @@ export function suiteOf(path) {
 }
 
 /**
- * Without a suite or a path, all suites. A path below test/ runs in the suite of its folder, any other word is a
- * pattern for jest in all its suites. Without `--long` or `--all` the quick tests run, unless a path or a name selects tests.
+ * Selects all suites, unless a suite or a path is given. A path below test/ selects the suite of its folder. Any other
+ * word is a file pattern for all Jest suites. Without `--long` or `--all`, only quick tests run, unless a path or a
+ * name selects tests.
  * @param {readonly string[]} words
  * @returns {TestRequest}
  */

@@ -1,6 +1,6 @@
 /*
- * How long each test file takes. test/durations.json has the recorded seconds; the runner starts the slowest files first,
- * and a unit test holds their sum against the time budgets. Each run writes an updated copy to the cache.
+ * Tracks how long each test file takes. test/durations.json has the recorded seconds. The runner starts the slowest
+ * files first, and a unit test checks their sum against the time budgets. Each run writes an updated copy to the cache.
  */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, relative } from 'node:path';

@@ -1,5 +1,5 @@
 /*
- * Which test files run, and which of them took longest.
+ * Selects the test files to run, and lists the slowest ones.
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { join, relative } from 'node:path';

@@ -1,6 +1,6 @@
 /*
- * Test files run by jest until each has its result, whatever jest comes to on the way: a file that hangs, or that jest dies
- * of, has failed, and the files that were still to come are run by another jest. Jest's own report goes to the terminal.
+ * Runs Jest until every test file has a result. A file that hangs or crashes Jest counts as failed, and a new Jest
+ * process runs the remaining files. Jest's own report goes to the terminal.
  */
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -10,10 +10,10 @@ import { inCache, inRoot } from '../bootstrap/paths.mjs';
 import { run } from '../bootstrap/run.mjs';
 import { clock, JOURNAL, readJournal } from './journal.mjs';
 
-/** A socket that a test left open keeps jest alive after its last test; so long it may take to end by itself. */
+/** How long Jest may take to exit after its last test. A socket that a test left open keeps it alive. */
 const LINGER_MS = 20_000;
 
-/** Each test has its own limit; only a file that blocks its process, or never ends a hook, takes so long. */
+/** Tests have their own timeouts. Only a file that blocks its process, or whose hook never ends, reaches this one. */
 const FILE_LIMIT_MS = 20 * 60_000;
 
 /**
@@ -27,7 +27,7 @@ const FILE_LIMIT_MS = 20 * 60_000;
 /**
  * @param {JestRequest} request
  * @returns {Promise<Map<string, FileResult>>} by the file's path
- * @throws {BootstrapError} when jest does not get as far as a test file
+ * @throws {BootstrapError} if Jest fails and no test file can be the cause
  */
 export async function runJest(request) {
   /** @type {Map<string, FileResult>} */
@@ -69,7 +69,7 @@ async function listFiles(request) {
 /**
  * @param {JestRequest} request
  * @returns {Promise<{ journal: import('./journal.mjs').Journal, problem?: string, suspects: string[] }>}
- *   `problem`: what jest itself came to; `suspects`: the files that may be the cause
+ *   `problem`: why Jest itself failed; `suspects`: the files that may have caused it
  */
 async function runOnce(request) {
   const { projects, workers, env, fileLimitMs = FILE_LIMIT_MS, lingerMs = LINGER_MS, quiet = false } = request;
@@ -119,7 +119,7 @@ const endOf = ({ signalCode, exitCode }) => signalCode ?? `code ${exitCode}`;
  * @param {import('node:child_process').ChildProcess} child
  * @param {string} path
  * @param {{ fileLimitMs: number, lingerMs: number }} limits
- * @returns {Promise<{ problem: string, suspects: string[] } | undefined>} why it had to be killed
+ * @returns {Promise<{ problem: string, suspects: string[] } | undefined>} the reason, if Jest had to be killed
  */
 async function waitForEnd(child, path, { fileLimitMs, lingerMs }) {
   let text = '';

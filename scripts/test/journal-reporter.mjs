@@ -4,10 +4,10 @@ import { stripVTControlCharacters } from 'node:util';
 import { clock, JOURNAL } from './journal.mjs';
 import { tallyOfFile } from './tally.mjs';
 
-/** So many lines of a failure say what it was; the whole of it stands in jest's own report. */
+/** How many lines of a failure the journal keeps. Jest's own report has the full text. */
 const LINES = 12;
 
-/** Of the places in a stack, those in jest itself. */
+/** Matches stack frames in dependencies, such as Jest, and in anonymous code. */
 const NOT_OURS = /^\s+at .*(?:node_modules|<anonymous>\))/;
 
 /** @param {import('./journal.mjs').Entry} entry */

@@ -1,19 +1,20 @@
 /*
- * What a run of jest tells while it goes on: a line of JSON for each event, in a file. A run that hangs, or dies without
- * a report, has said by then which test files it ended and which it was at.
+ * The journal of a Jest run: a file with one JSON line per event. If Jest hangs or dies without a report, the journal
+ * shows which test files had finished and which were running.
  */
 
 /**
- * @typedef {{ tally: import('./tally.mjs').Tally, failure?: string, seconds?: number }} FileResult `failure`: the first one, in words
+ * @typedef {{ tally: import('./tally.mjs').Tally, failure?: string, seconds?: number }} FileResult
+ *   `failure`: the text of the first failure
  * @typedef {{ event: 'start', file: string, at: number } | ({ event: 'end', file: string } & FileResult) | { event: 'complete' }} Entry
  * @typedef {{ ended: Map<string, FileResult>, running: Map<string, number>, isComplete: boolean }} Journal
- *   `running`: since when, by `clock`
+ *   `running`: each file's start time, by `clock`
  */
 
-/** The variable that names the file to jest's reporter. */
+/** The environment variable that passes the journal's path to the reporter. */
 export const JOURNAL = 'CELERIAC_TEST_JOURNAL';
 
-/** Milliseconds of a clock that all processes of a machine share and nobody sets. */
+/** Returns milliseconds on the monotonic clock that all processes of a machine share. */
 export const clock = () => Number(process.hrtime.bigint() / 1_000_000n);
 
 /**
@@ -23,7 +24,7 @@ export const clock = () => Number(process.hrtime.bigint() / 1_000_000n);
 export function readJournal(text) {
   /** @type {Journal} */
   const journal = { ended: new Map(), running: new Map(), isComplete: false };
-  // What follows the last line break is a line that is being written, or nothing.
+  // The text after the last line break is empty, or a line that is still being written.
   for (const line of text.split('\n').slice(0, -1)) {
     const entry = /** @type {Entry} */ (JSON.parse(line));
     if (entry.event === 'complete') journal.isComplete = true;

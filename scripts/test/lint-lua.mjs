@@ -1,8 +1,9 @@
 /*
- * Runs luacheck on each `.lua` file of src together with its includes, as Redis gets it. So a file that uses a local which
- * it neither declares nor includes is an error.
+ * Runs luacheck on each `.lua` file of src together with its includes, as Redis receives it. This catches a file that
+ * uses a local which it neither declares nor includes.
  *
- * Usage: node --import tsx scripts/test/lint-lua.mjs    Exit codes: 0 all is well, 1 warnings, 77 no luacheck (never in CI)
+ * Usage: node --import tsx scripts/test/lint-lua.mjs
+ * Exit codes: 0 no warnings, 1 warnings, 77 luacheck is missing (1 in CI)
  */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,4 +1,4 @@
-/* `npm run lint`: the static checks but for types. Exit codes: 0 all is well, 1 something is not. */
+/* `npm run lint` runs all static checks except the type checks. Exit codes: 0 passed, 1 failed. */
 import { log } from '../bootstrap/log.mjs';
 import { LINT, runStaticChecks } from './static-checks.mjs';
 

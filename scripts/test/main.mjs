@@ -1,14 +1,15 @@
 /*
- * The tests on any machine: installs what is missing, builds, finds a Redis, runs, counts, stops what it started. Only
- * long files get a second try (second-try.mjs). The last line is
- * always `N passed, N failed, N skipped`; the exit code is 0 only when tests ran and none failed.
+ * The test runner: installs what is missing, builds, finds a Redis, runs the tests, and stops what it started. Only
+ * long files are retried (second-try.mjs). The last line is always `N passed, N failed, N skipped`. The exit code is 0
+ * only if tests ran and none failed.
  *
  * Usage: npm test -- [SUITE ...] [PATH ...] [-t NAME] [--long | --all] [--install-redis]
  *   SUITE   static, unit, golden, integration, compat, interop, conformance (default: all)
  *   PATH    a test file or folder, or a part of its path; other flags go to jest
  *   --long  the long tests instead of the quick ones, as `npm run test:long`; --all: both
- * With CI=true Redis and Python must be had. Variables: CELERIAC_TEST_REDIS_URL (a server whose databases are empty),
- * CELERIAC_PYTHON, CELERIAC_CACHE_DIR, CELERIAC_BOOTSTRAP_SKIP (scripts/bootstrap/skip.mjs).
+ * With CI=true, a missing Python fails the run instead of skipping the interop suite.
+ * Variables: CELERIAC_TEST_REDIS_URL (a server whose databases are empty), CELERIAC_PYTHON, CELERIAC_CACHE_DIR,
+ * CELERIAC_BOOTSTRAP_SKIP (scripts/bootstrap/skip.mjs).
  */
 import '../bootstrap/node-version.mjs';
 import { availableParallelism } from 'node:os';
@@ -32,7 +33,10 @@ import { runStaticChecks } from './static-checks.mjs';
 import { closingLine, isGood, NOTHING, sum } from './tally.mjs';
 import { inPythonZone, NODE_ZONE } from './time-zones.mjs';
 
-/** Tests spend much of their time waiting, for leases to run out and for Python to start. Each has a Redis and workers. */
+/**
+ * More than the number of cores, because tests often wait for leases to expire or for Python to start. Capped, because
+ * each file has its own Redis and workers.
+ */
 const FILES_AT_ONCE = Math.min(Math.ceil(availableParallelism() * 1.5), 12);
 
 const startedAt = performance.now();
@@ -61,10 +65,11 @@ async function runSuites() {
   const needsServer = wants('integration') || wants('compat') || wants('interop') || wants('conformance');
   const env = { ...withoutCelerySettings(process.env), TZ: NODE_ZONE };
 
-  // A first run mostly waits for registries, so Python is installed beside the packages and the tests that need no server.
+  // A first run mostly waits for downloads, so Python's packages are installed concurrently with npm's and with the
+  // tests that need no server.
   const installed = ensureNodeModules({ log });
   const serving = needsServer ? prepareServers(env, installed) : Promise.resolve({ missing: 'no suite wants it' });
-  // Its failure is reported where it is awaited.
+  // Prevents an unhandled rejection. The error is reported where `serving` is awaited.
   const served = serving.catch(() => undefined);
   try {
     await installed;
@@ -104,7 +109,7 @@ async function runSuites() {
     tallies.push({ ...NOTHING, skipped });
   }
   const withServers = hasCelery ? jest('integration', 'compat', 'interop') : jest('integration', 'compat');
-  // Celery's own suite waits for nine tenths of its time.
+  // Celery's own suite runs concurrently, because it spends 90% of its time waiting.
   const conformance = wants('conformance')
     ? runConformanceInTests(celery, withServers)
     : Promise.resolve({ tally: NOTHING, unsteady: [] });
@@ -124,7 +129,7 @@ async function runSuites() {
     }
   });
   for (const line of describeSlowest(results)) log.plain(line);
-  // A run of some tests of a file does not measure the file.
+  // Flags may select only some tests of a file, which would distort its duration.
   if (flags.length === 0) writeDurations(results);
   const allUnsteady = [...celerys.unsteady, ...unsteady];
   for (const line of describeUnsteady(allUnsteady)) log.plain(line);
@@ -132,7 +137,7 @@ async function runSuites() {
 }
 
 /**
- * Finds or installs Celery and Redis, and names them in `env`.
+ * Finds or installs Celery and Redis, and adds their locations to `env`.
  *
  * @param {NodeJS.ProcessEnv} env
  * @param {Promise<void>} installed - the packages from npm, which some sources of Redis need
@@ -159,7 +164,7 @@ async function prepareServers(env, installed) {
   if (redis.binary === undefined) {
     env.CELERIAC_TEST_REDIS_URL = redis.url;
   } else {
-    // Each test file starts servers of its own and does to them what it likes; this one has shown that it can.
+    // Each test file starts its own servers. This one only proved that the binary works.
     await redis.stop();
     env.PATH = `${putOnPath(redis.binary, redis.libraryPath)}${delimiter}${process.env.PATH ?? ''}`;
   }

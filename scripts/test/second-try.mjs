@@ -1,7 +1,7 @@
 /*
- * The second try of long test files. In this product a test that fails once looks exactly like a real race, so quick files
- * get none. A long file runs many processes beside two other files and can starve: if it fails, it runs again alone. At
- * most MAX_UNSTEADY files may pass that way, and each is listed with its first failure.
+ * Retries failed long test files. A flaky failure is indistinguishable from a real race, so quick files are never
+ * retried. A long file runs many processes alongside other files and can be starved of CPU, so if it fails, it runs
+ * again alone. At most MAX_UNSTEADY files may pass that way, and each is listed with its first failure.
  */
 import { relative } from 'node:path';
 import { inRoot } from '../bootstrap/paths.mjs';

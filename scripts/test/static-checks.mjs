@@ -1,5 +1,5 @@
 /*
- * The suite without running code: types, lint, format, layers, the files for containers. Each check counts as one test.
+ * The static suite: checks types, lint, formatting, layers and container files. Each check counts as one test.
  */
 import { availableParallelism } from 'node:os';
 import { reasonOf, secondsSince } from '../bootstrap/log.mjs';
@@ -9,10 +9,10 @@ import { CommandError, run } from '../bootstrap/run.mjs';
 /** @param {...string} parts */
 const tool = (...parts) => inRoot('node_modules', ...parts);
 
-/** The exit code of a check whose tool cannot be had on this machine. */
+/** The exit code of a check whose tool is not available on this machine. */
 const TOOL_MISSING = 77;
 
-// dclint would sort what stands in the order in which it is read.
+// These dclint rules enforce a fixed order, but the Compose file is ordered for reading.
 const UNSORTED = ['service-keys-order', 'services-alphabetical-order', 'top-level-properties-order'];
 
 // The examples need their own packages: test/interop/examples/static.long.test.ts installs them, and lints them.
@@ -30,7 +30,7 @@ const CHECKS = [
   ...['Dockerfile', 'flower.Dockerfile'].map((file) => ({ name: `${file} (dockerfile-utils)`, args: [tool('dockerfile-utils', 'bin', 'dockerfile-utils'), 'lint', file] })),
 ];
 
-/** Without types. */
+/** All checks except the type checks. */
 export const LINT = CHECKS.filter(({ name }) => !name.startsWith('types'));
 
 /**

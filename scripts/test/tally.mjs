@@ -1,5 +1,5 @@
 /*
- * The count over all suites and its closing line.
+ * Sums test results across suites, and formats the summary line.
  */
 
 /** @typedef {{ passed: number, failed: number, skipped: number }} Tally */
@@ -25,13 +25,13 @@ export const sum = (tallies) =>
 export const closingLine = ({ passed, failed, skipped }) => `${passed} passed, ${failed} failed, ${skipped} skipped`;
 
 /**
- * Nothing failed, and something ran at all.
+ * Returns true if no test failed and at least one passed.
  * @param {Tally} tally
  */
 export const isGood = ({ passed, failed }) => failed === 0 && passed > 0;
 
 /**
- * The count of a test file, from jest's result. One that could not be loaded, or whose process died, is one failed test.
+ * Converts Jest's result for a file. A file that failed to load, or whose process died, counts as one failed test.
  * @param {{ numPassingTests: number, numFailingTests: number, numPendingTests: number, numTodoTests: number, testExecError?: unknown }} result
  * @returns {Tally}
  */

@@ -1,6 +1,6 @@
 /*
- * The Redis URLs a person may hand to the bootstrap, read without any dependency: redis, rediss, and a unix socket in
- * redis-py's (unix://) and Celery's (redis+socket://) spelling.
+ * Parses the Redis URLs that the bootstrap accepts, without any dependency: redis://, rediss://, and Unix sockets as
+ * redis-py (unix://) and Celery (redis+socket://) write them.
  */
 import { BootstrapError } from '../log.mjs';
 
@@ -49,7 +49,7 @@ export function readRedisUrl(url) {
 }
 
 /**
- * The same server, another database.
+ * Returns the URL of another database on the same server.
  * @param {string} url
  * @param {number} database
  */
@@ -66,7 +66,7 @@ export function withDatabase(url, database) {
 }
 
 /**
- * For printing.
+ * Masks the password in a URL, for printing.
  * @param {string} url
  */
 export const hidePassword = (url) => url.replace(/^([^/]*\/\/[^:@/]*):[^@]*@/, '$1:***@');

@@ -1,6 +1,6 @@
 /*
- * The server binary kept in the project's cache, so that a second start needs no network: one manifest names it, and
- * a rung that fetched one puts it in here.
+ * Records the location of the last fetched server binary in a manifest in the cache, so that later runs need no
+ * network.
  */
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { relative, resolve } from 'node:path';
@@ -12,7 +12,7 @@ const folder = () => inCache('redis');
 const manifest = () => inCache('redis', 'current.json');
 
 /**
- * Paths are kept relative, since a checkout may be moved with its cache.
+ * Writes the manifest. Paths are relative, because a checkout may be moved together with its cache.
  * @param {CachedServer} server
  */
 export function rememberServer({ binary, libraryPath, origin }) {
@@ -30,7 +30,7 @@ export function rememberServer({ binary, libraryPath, origin }) {
 
 /**
  * @returns {CachedServer}
- * @throws {Error} when nothing usable is kept
+ * @throws {Error} if no server is cached, or its binary is missing
  */
 export function recallServer() {
   if (!existsSync(manifest())) throw new Error('nothing fetched yet');

@@ -1,5 +1,6 @@
 /*
- * Redis in a container, where a container engine answers; the container goes with us (testcontainers' reaper).
+ * Starts Redis in a container, if a container engine is available. Testcontainers' reaper removes the container when
+ * this process exits.
  */
 import { checkServer } from './redis-facts.mjs';
 
@@ -7,7 +8,7 @@ const IMAGE = 'redis:7.4-alpine';
 
 /** @returns {Promise<import('./redis-process.mjs').OwnServer>} */
 export async function startInDocker() {
-  // Lazy: a package, which is there only after npm ci, and which takes a second to load.
+  // Imported lazily: the package exists only after `npm ci`, and takes a second to load.
   const { GenericContainer, Wait, getContainerRuntimeClient } = await import('testcontainers');
   await getContainerRuntimeClient();
   const container = await new GenericContainer(IMAGE)

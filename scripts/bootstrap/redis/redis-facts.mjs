@@ -1,10 +1,10 @@
 /*
- * What the bootstrap must know of a server before it hands it on: new enough, and which databases nobody uses.
+ * Checks a server before the bootstrap uses it: whether its version is supported, and which databases are empty.
  */
 import { askRedis } from './resp.mjs';
 import { withDatabase } from './redis-address.mjs';
 
-/** BLMOVE, on which waiting without losing stands, came with Redis 6.2; Valkey began at 7.2. */
+/** Lossless blocking reads need BLMOVE, added in Redis 6.2. Valkey's versions start at 7.2. */
 const FLOOR = /** @type {const} */ ([6, 2]);
 
 /**
@@ -30,7 +30,7 @@ export function readServerInfo(info) {
  * @param {string} url
  * @param {{ limitMs?: number }} [options]
  * @returns {Promise<string>} for printing: "Valkey 9.1.2"
- * @throws {Error} when it doesn't answer, refuses us, or is too old
+ * @throws {Error} if the server does not respond, denies access, or is too old
  */
 export async function checkServer(url, options) {
   const [info] = await askRedis(url, [['INFO', 'server']], options);
@@ -41,13 +41,13 @@ export async function checkServer(url, options) {
 }
 
 /**
- * Which databases of a server that isn't ours are empty and which hold keys. Looking is all that is done to it.
+ * Lists the empty and the non-empty databases of a user's server, without modifying it.
  * @param {string} url
- * @returns {Promise<{ empty: number[], taken: number[] }>} those that can't be looked into are in neither
+ * @returns {Promise<{ empty: number[], taken: number[] }>} inaccessible databases are in neither list
  */
 export async function lookIntoDatabases(url) {
   const [config] = await askRedis(withDatabase(url, 0), [['CONFIG', 'GET', 'databases']]);
-  // CONFIG is refused by managed servers and narrow ACLs; 16 is Redis's default, and SELECT refuses what isn't there.
+  // Managed servers and strict ACLs deny CONFIG. Then assume the default of 16: SELECT fails for any that do not exist.
   const count = Array.isArray(config) ? Math.min(Number(config[1] ?? 16), 64) : 16;
   const commands = Array.from({ length: count }, (_, number) => [['SELECT', String(number)], ['DBSIZE']]).flat();
   const replies = await askRedis(withDatabase(url, 0), commands);

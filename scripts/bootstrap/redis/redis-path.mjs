@@ -1,6 +1,6 @@
 /*
- * A folder for the PATH in which `redis-server` and `valkey-server` are the server that the bootstrap found, so that tests
- * can start it by its usual name. `redis-cli` is the one beside it.
+ * Creates a folder for the PATH in which `redis-server` and `valkey-server` run the server that the bootstrap found, so
+ * that tests can start it by name. Adds `redis-cli` if a client is next to the server binary.
  */
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';

@@ -1,6 +1,6 @@
 /*
- * A Redis or Valkey server process of our own: free port, loopback only, its own temporary folder, nothing kept on
- * disk, stopped by its process id.
+ * Starts a temporary Redis or Valkey process: on a free loopback port, in its own temporary folder, without
+ * persistence. It is stopped by its pid.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
@@ -15,7 +15,7 @@ const DATABASES = 64;
 const START_LIMIT_MS = 60_000;
 
 /**
- * `binary` and `libraryPath` are there where it is a program of this machine: more servers can be started from them.
+ * `binary` and `libraryPath` are set if the server is a local program, so that callers can start more servers.
  * @typedef {{
  *   url: string, host: string, port: number, version: string, databases: number[], stop(): Promise<void>,
  *   binary?: string, libraryPath?: string,
@@ -36,9 +36,9 @@ export function freePort() {
 }
 
 /**
- * Waits until the server at `url` answers and is new enough.
+ * Waits until the server at `url` responds, and returns its version. Throws if it is too old.
  * @param {string} url
- * @param {() => string | undefined} whyEnded a reason once the server's process has ended
+ * @param {() => string | undefined} whyEnded returns a reason once the server process has exited
  */
 export async function waitForServer(url, whyEnded) {
   const deadline = performance.now() + START_LIMIT_MS;
@@ -89,7 +89,7 @@ async function startOnce(binary, libraryPath) {
       '--dir', folder, '--databases', String(DATABASES), '--loglevel', 'warning',
     ],
     {
-      // A locale that the machine doesn't have stops Redis 7 at start.
+      // Redis 7 refuses to start in a locale that the machine doesn't have.
       env: { ...process.env, LC_ALL: 'C', ...(libraryPath === undefined ? {} : { LD_LIBRARY_PATH: libraryPath }) },
       stdio: ['ignore', 'pipe', 'pipe'],
     },

@@ -1,6 +1,7 @@
 /*
- * The last resort of the quickstart: js-redis-server, an in-memory stand-in written in JavaScript, in a child process
- * (its work must not stall the script's own loop). Good for a demonstration, not for tests, benchmarks or durability.
+ * The quickstart's last resort: js-redis-server, an in-memory Redis substitute written in JavaScript. It runs in a
+ * child process, so that it cannot block the script's event loop. Suitable only for a demo: not for tests, benchmarks
+ * or durable data.
  */
 import { startProgram, hasEnded, stopProgram } from '../processes.mjs';
 import { inRoot } from '../paths.mjs';

@@ -1,7 +1,6 @@
 /*
- * A Redis for the quickstart and the tests: the first way that works, each tried in turn and the one taken printed.
- * What we start is ours and empty; what somebody else's URL names is only looked at, and we stay in databases that
- * are empty.
+ * Provides a Redis for the quickstart and the tests. Tries each source in turn, and prints the one that worked. A
+ * server that is started here is empty. On a server that the user names by URL, only empty databases are used.
  */
 import { dirname } from 'node:path';
 import { installPackages } from '../apt.mjs';
@@ -21,14 +20,14 @@ import { isSkipped, SKIPPED } from '../skip.mjs';
 
 /** @typedef {import('./redis-process.mjs').OwnServer} OwnServer */
 
-/** The server's program is a link into redis-tools. */
+/** The redis-server package has only a symlink to the binary, which is in redis-tools. */
 const DEBIAN = /** @type {const} */ ({ program: 'redis-server', packages: ['redis-server', 'redis-tools'] });
 
-/** Where there is no other way to a server. */
+/** The fallback from conda-forge, for machines that cannot use Debian's package. */
 export const VALKEY = { program: 'valkey-server', from: 'valkey-server==9.1.0' };
 
 /**
- * `url` names the first of `databases`, which are empty and in this order ours to use; `urlOf(n)` names another one.
+ * `databases` lists the empty databases, in order of preference. `url` points to the first, `urlOf(n)` to any other.
  * @typedef {{
  *   url: string, host: string, port: number, version: string, databases: number[],
  *   kind: 'url' | 'path' | 'cache' | 'deb' | 'conda' | 'apt' | 'docker' | 'stand-in',
@@ -40,12 +39,12 @@ export const VALKEY = { program: 'valkey-server', from: 'valkey-server==9.1.0' }
  * @param {{
  *   log: import('../log.mjs').Log, allowStandIn?: boolean, install?: boolean, urlFrom?: string, wholeServer?: boolean,
  * }} options
- *   allowStandIn: a JavaScript stand-in will do when there is no Redis (the quickstart);
- *   install: as root, apt may install redis-server (CI, or asked for on the command line);
- *   urlFrom: the environment variable that may name a server; wholeServer: all of its databases must be empty, since
- *   all will be used and emptied (the tests)
+ *   allowStandIn: falls back to the JavaScript substitute if there is no Redis (for the quickstart);
+ *   install: as root, apt may install redis-server (CI, or `--install-redis`);
+ *   urlFrom: the environment variable that may hold a server's URL;
+ *   wholeServer: requires all databases to be empty, because they will be used and flushed (for the tests)
  * @returns {Promise<RunningRedis>}
- * @throws {BootstrapError} naming each way with the reason why it didn't work
+ * @throws {BootstrapError} with the reason why each source failed
  */
 export async function startRedis({
   log,
@@ -55,7 +54,7 @@ export async function startRedis({
   wholeServer = false,
 }) {
   const given = isSkipped('url') ? undefined : process.env[urlFrom];
-  // Somebody who names a server wants that one: no other is started behind their back.
+  // If the user names a server, never fall back to another one.
   if (given) return await useGiven(given, { log, urlFrom, wholeServer });
 
   const fetched = (/** @type {() => Promise<import('./redis-cache.mjs').CachedServer>} */ fetchServer) => async () => {
@@ -134,7 +133,7 @@ async function startFromPath() {
   const reasons = [];
   for (const name of ['valkey-server', 'redis-server']) {
     const binary = which(name);
-    // The folder of our launchers may be on the PATH, too: one of them would start itself, for ever.
+    // Skips our own launchers, which may be on the PATH: one would be rewritten to run itself forever.
     if (binary === undefined || dirname(binary) === inCache('bin')) continue;
     try {
       return await startServer(binary);

@@ -1,6 +1,6 @@
 /*
- * A Redis conversation of a few lines, for the questions asked before any package is installed: does it answer, which
- * version is it, which databases are empty. RESP2 only, replies in the order of the commands.
+ * A minimal RESP2 client, for checks that run before any npm package is installed: whether a server responds, its
+ * version, and which databases are empty.
  */
 import { connect as connectTcp } from 'node:net';
 import { connect as connectTls } from 'node:tls';
@@ -9,7 +9,7 @@ import { readRedisUrl } from './redis-address.mjs';
 /** @typedef {string | number | null | Error | unknown[]} Reply */
 
 /**
- * One reply read from `bytes` at `at`, and where the next one starts; undefined while it is incomplete.
+ * Parses the reply at offset `at`. Returns it with the offset of the next reply, or undefined if it is incomplete.
  * @param {Buffer} bytes
  * @param {number} at
  * @returns {{ reply: Reply, next: number } | undefined}
@@ -55,13 +55,13 @@ const encode = (words) =>
   `*${words.length}\r\n${words.map((word) => `$${Buffer.byteLength(word)}\r\n${word}\r\n`).join('')}`;
 
 /**
- * Sends commands over one connection of their own (after AUTH and SELECT as the URL says) and gives their replies.
- * An error reply to one of `commands` is a value, so that a refused question doesn't spoil the others.
+ * Sends commands over a new connection, after any AUTH and SELECT that the URL requires, and returns their replies in
+ * order. An error reply is returned as a value, so that one denied command does not fail the others.
  * @param {string} url
  * @param {ReadonlyArray<readonly string[]>} commands
  * @param {{ limitMs?: number }} [options]
  * @returns {Promise<Reply[]>}
- * @throws {Error} when nobody answers in time, or AUTH or SELECT is refused
+ * @throws {Error} if the server does not respond in time, or AUTH or SELECT fails
  */
 export function askRedis(url, commands, { limitMs = 30_000 } = {}) {
   const address = readRedisUrl(url);
