@@ -1,4 +1,4 @@
-/** A project in a temporary folder in which `celeriac adopt` runs, with the checkout and tsx installed. */
+/** A temporary project for running `celeriac adopt`, with this checkout and tsx installed. */
 import { execFile } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

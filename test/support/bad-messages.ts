@@ -1,12 +1,12 @@
-/** Messages that are wrong in one way each, and what a worker is to make of them. */
+/** Messages with one defect each, and how a worker must handle them. */
 import { deflateSync } from 'node:zlib';
 
 export interface BadMessage {
   readonly what: string;
   readonly raw: string | Buffer;
-  /** What the log says about it, in one line. */
+  /** Matches the line that the worker logs for it. */
   readonly reason: RegExp;
-  /** The task id that Celery answers under; absent: nobody is answered. */
+  /** The task id under which Celery stores a failure. Absent if no result is stored. */
   readonly answered?: string;
 }
 
@@ -21,7 +21,7 @@ interface Parts {
 
 let count = 0;
 
-/** A sound message of tasks.add(2, 2), with what is wrong laid over it. undefined takes a key away. */
+/** Returns a valid message for tasks.add(2, 2), overridden by `parts`. An undefined value removes its key. */
 export function message(id: string, parts: Parts = {}): string {
   const body = parts.body ?? [[2, 2], {}, { callbacks: null, errbacks: null, chain: null, chord: null }];
   const bytes = parts.bodyBytes ?? Buffer.from(parts.bodyText ?? JSON.stringify(body));
@@ -63,7 +63,7 @@ export function message(id: string, parts: Parts = {}): string {
   });
 }
 
-/** Larger than BAD_MESSAGES_MAX_BYTES when it is decompressed, 200 kB before. */
+/** A 200 kB body that decompresses to more than BAD_MESSAGES_MAX_BYTES. */
 const bomb = (): Buffer => deflateSync(Buffer.alloc(200_000_000, 0x20));
 export const BAD_MESSAGES_MAX_BYTES = 100_000_000;
 
@@ -215,7 +215,7 @@ function badBodies(): BadMessage[] {
   ];
 }
 
-/** Tasks that nobody registered, under names that must mean nothing special. */
+/** Messages for unregistered tasks, with names that must get no special treatment. */
 function badCalls(): BadMessage[] {
   const unknown = (what: string, id: string, task: unknown, shown: string, parts: Parts = {}): BadMessage => ({
     what,
@@ -255,7 +255,7 @@ function badCalls(): BadMessage[] {
   ];
 }
 
-/** Messages that look wrong and run: both workers give the same answer. */
+/** Messages that look invalid but run, with the same result on celeriac and Python workers. */
 export function oddMessages(): { what: string; id: string; raw: string }[] {
   const odd = (
     what: string,

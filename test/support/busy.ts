@@ -1,9 +1,9 @@
-/** A server that runs somebody's script, and refuses all else (BUSY) until that is killed. */
+/** Blocks a Redis server with an endless script, so that it rejects other commands with BUSY. */
 import { openRedis } from '../../src/redis/connection/connection.ts';
 import { parseRedisTarget } from '../../src/redis/address/url.ts';
 import { until } from './until.ts';
 
-/** Settles when the server is busy. @returns what ends that */
+/** Resolves once the server is busy, with a function that kills the script. */
 export async function keepBusy(url: string): Promise<() => Promise<void>> {
   const target = parseRedisTarget(url);
   const admin = openRedis(target);
@@ -12,7 +12,7 @@ export async function keepBusy(url: string): Promise<() => Promise<void>> {
   await admin.command('CONFIG', 'SET', 'lua-time-limit', 1);
   const script = admin.command('EVAL', 'while true do end', 0).catch(String);
   await until('it is busy', async () => {
-    // This one gives up with the first refusal.
+    // This connection fails on the first BUSY error instead of retrying.
     const hasty = openRedis(target, { busyLimitMs: 0, maxRetries: 1 });
     const outcome = await hasty.connect().then(String, String);
     hasty.destroy();

@@ -1,4 +1,4 @@
-/** What becomes of a canvas, in Python and in TypeScript, in a form in which the two can be compared. */
+/** Sends a canvas from Python and from TypeScript, and normalizes the outcomes so that they can be compared. */
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import type { Celeriac } from '../../src/index.ts';
@@ -24,9 +24,9 @@ export interface Message {
 }
 
 /**
- * Whether ours sends something else on purpose. Celery runs what follows a group once for each of its tasks, where ours
- * makes a chord of the two; and callbacks of a chord within a message are read by Celery 5.7 alone, where ours has them at
- * the body.
+ * Returns whether celeriac deliberately sends this canvas differently from Celery. There are two cases:
+ * - Celery runs the step after a group once per task of the group. celeriac combines the two into a chord.
+ * - Only Celery 5.7 reads the callbacks of a chord inside a message. celeriac attaches them to the chord's body.
  */
 export function isSentOtherwise({ messages }: Answer): boolean {
   return hasSignature(messages, (kind, options) => {
@@ -44,7 +44,7 @@ function hasSignature(value: unknown, matches: Matches): boolean {
   return Object.values(value).some((part) => hasSignature(part, matches));
 }
 
-/** Composes and sends it here; `redis` is the app's. */
+/** Builds and sends a canvas with celeriac. `redis` must point to the app's database, which is flushed first. */
 export async function sentByUs(app: Celeriac, redis: RedisPort, each: CanvasCase): Promise<Answer> {
   await redis.command('FLUSHDB');
   const signature = build(app, each.spec);
@@ -56,7 +56,7 @@ export async function sentByUs(app: Celeriac, redis: RedisPort, each: CanvasCase
   return { composed, ...frozen, result, messages: await messages(redis), kept: await kept(redis) };
 }
 
-/** The same of Celery's own client: canvas_app.py does it. */
+/** Builds and sends canvases with Celery's client, by running canvas_app.py. */
 export async function sentByCelery(
   python: string,
   url: string,
@@ -99,7 +99,10 @@ async function kept(redis: RedisPort): Promise<Record<string, string>> {
 const UUID = /[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}/g;
 const TIME = /\d{4}-\d\d-\d\dT[\d:.]+\+00:00/g;
 
-/** Ids are renamed in the order in which they come, messages sorted by their arguments, and what is of a run taken out. */
+/**
+ * Makes answers comparable: numbers the ids in order of appearance, sorts the messages by task and arguments, and
+ * removes values that vary between runs.
+ */
 export function normalised(answer: Answer): unknown {
   const { messages = [], kept = {}, ...rest } = answer;
   const composed = 'frozen' in rest ? { ...rest, frozen: withoutChords(rest.frozen) } : rest;
@@ -121,7 +124,10 @@ export function normalised(answer: Answer): unknown {
   return [JSON.parse(text), keptNow.toSorted()];
 }
 
-/** What a frozen header says of its body, in Python a copy made too early at times; it is said anew when the header is sent. */
+/**
+ * Removes the `chord` option, a frozen header's copy of its body. Python sometimes makes that copy too early, and it is
+ * set again when the header is sent.
+ */
 function withoutChords(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(withoutChords);
   if (typeof value !== 'object' || value === null) return value;
@@ -129,7 +135,7 @@ function withoutChords(value: unknown): unknown {
   return Object.fromEntries(entries.map(([name, item]) => [name, withoutChords(item)]));
 }
 
-/** Its own argument, which no other message has. */
+/** Returns a message's sort key. It is unique because each task has a different argument. */
 function keyOf({ headers }: Pick<Message, 'headers'>): string {
   return `${String(headers['task'])} ${String(headers['argsrepr'])} ${String(headers['kwargsrepr'])}`;
 }
@@ -146,18 +152,18 @@ const SETS: ReadonlySet<string> = new Set([
   'ebk',
 ]);
 
-/** Keys in one order, so that ids get the same names; names of stamps are a set in Python. */
+/** Sorts keys, so that both sides number their ids alike. Also sorts stamp names, which are a set in Python. */
 function ordered(value: unknown, key = ''): unknown {
   if (Array.isArray(value)) {
     const items = value.map((item) => ordered(item));
-    // A stamp that is a list is one list for all tasks in Python, which grows with each of them.
+    // In Python, all tasks share a list-valued stamp and each appends to it, so remove the duplicates.
     return SETS.has(key) ? [...new Set(items)].toSorted() : items;
   }
   if (typeof value !== 'object' || value === null) return key === 'reply_to' ? 'reply' : value;
   const stamps = { ...value, ...('stamps' in value ? (value.stamps as object) : {}) };
   return Object.fromEntries(
     Object.entries(value)
-      // The list of names is shared in Python too, and names what only others have.
+      // Python also shares the list of stamp names, so it can include stamps that only other tasks have.
       .map(
         ([name, item]) =>
           [

@@ -1,4 +1,7 @@
-/** Canvases described as data, so that Python and TypeScript compose the same one: made at random, built here. */
+/**
+ * Describes canvases as data, so that Python and TypeScript can build the same one. Generates random descriptions, and
+ * builds canvases from them.
+ */
 import * as fc from 'fast-check';
 import {
   chain,
@@ -18,7 +21,7 @@ export interface CanvasSpec {
   readonly args?: readonly unknown[];
   readonly kwargs?: Readonly<Record<string, unknown>>;
   readonly immutable?: boolean;
-  /** Celery's names. */
+  /** Options, under their names in Celery. */
   readonly options?: Readonly<Record<string, unknown>>;
   readonly parts?: readonly CanvasSpec[];
   readonly body?: CanvasSpec;
@@ -28,18 +31,18 @@ export interface CanvasSpec {
   readonly size?: number;
   readonly link?: readonly CanvasSpec[];
   readonly link_error?: readonly CanvasSpec[];
-  /** To JSON and back before it goes on. */
+  /** Round-trips the signature through JSON before it is used further. */
   readonly json?: boolean;
   readonly stamps?: Readonly<Record<string, unknown>>;
   readonly visitor?: 'replace' | 'append';
-  /** Options that are set on the whole construct; Celery's names. */
+  /** Options to set on the whole canvas, under their names in Celery. */
   readonly set?: Readonly<Record<string, unknown>>;
 }
 
 export interface CanvasCase {
   readonly spec: CanvasSpec;
   readonly freeze: boolean;
-  /** Of the call; Celery's names. */
+  /** Options for `applyAsync`, under their names in Celery. */
   readonly options: Readonly<Record<string, unknown>>;
   /** Callbacks and errbacks of the call. */
   readonly link?: CanvasSpec;
@@ -55,7 +58,7 @@ const visitor: StampingVisitor = {
   onErrback: () => ({ ebk: 'e' }),
 };
 
-/** With the options of its call. */
+/** Sends a signature with the options, callbacks and errbacks of its test case. */
 export function send(app: Celeriac, signature: AnySignature, each: CanvasCase): Promise<ResultBase> {
   const { options, link, link_error: linkError } = each;
   return signature.applyAsync({
@@ -104,7 +107,7 @@ export function build(app: Celeriac, spec: CanvasSpec): AnySignature {
   return signature;
 }
 
-/** Every task has an argument of its own, by which messages are told apart. */
+/** Generates random test cases. Each task gets a unique argument, which identifies its message. */
 export function canvasCases(count: number, seed: number): CanvasCase[] {
   let next = 0;
   const task = (): fc.Arbitrary<CanvasSpec> =>
@@ -162,7 +165,7 @@ export function canvasCases(count: number, seed: number): CanvasCase[] {
         arbitrary: fc.tuple(tie('any'), tie('any')).map(([left, right]): CanvasSpec => ({ kind: 'pipe', left, right })),
       },
     );
-    // Within others only: by itself, Celery forgets the options of one.
+    // Only generated inside other canvases: at the top level, Celery drops their options.
     const maps = fc.oneof(
       fc.integer({ min: 1, max: 4 }).map((n): CanvasSpec => ({ kind: 'chunks', items: itemsOf(n), size: 2 })),
       fc.integer({ min: 1, max: 3 }).map((n): CanvasSpec => ({ kind: 'starmap', items: itemsOf(n) })),

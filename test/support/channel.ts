@@ -1,4 +1,4 @@
-/** Channels on a real Redis for broker tests, with demand and deliveries in the test's hands. */
+/** Creates channels on a real Redis for broker tests. The test sets the demand and receives the deliveries. */
 import { randomUUID } from 'node:crypto';
 import type { ChannelOptions } from '../../src/broker/channel-options.ts';
 import { Channel } from '../../src/broker/channel.ts';
@@ -35,7 +35,8 @@ export function testChannel(url: string, overrides: Partial<ChannelOptions> = {}
     nodename: 'celery@test',
     prioritySteps: DEFAULT_PRIORITY_STEPS,
     queueOrderStrategy: 'round_robin',
-    // Longer than anything stands still: of two members in one process the first to go on would bury the other.
+    // Longer than any stall. Otherwise, of two members in one process, the first to resume would declare the other
+    // dead.
     leaseSeconds: 60,
     recoveryIntervalSeconds: 0.3,
     visibilityTimeoutSeconds: 3600,
@@ -60,7 +61,7 @@ export function testPort(url: string): RedisPort {
   return openRedis(parseRedisTarget(url));
 }
 
-/** An envelope as kombu writes one, with anything the test wants changed. */
+/** Returns a message envelope in kombu's format, with optional overrides. */
 export function envelope(overrides: Record<string, unknown> = {}, properties: Record<string, unknown> = {}): string {
   const id = randomUUID();
   return JSON.stringify({

@@ -1,4 +1,4 @@
-/** A real Redis Cluster on loopback, and what operators and accidents do to it. */
+/** A real Redis Cluster on loopback, with helpers for failovers, node crashes and hash slot migrations. */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -11,17 +11,17 @@ const SLOTS = 16_384;
 export interface ClusterNode {
   readonly id: string;
   readonly port: number;
-  /** Database 0. */
+  /** The URL of database 0. */
   readonly url: string;
-  /** A command to this node alone: redirects are errors. */
+  /** Sends a command to this node only. A redirect is an error. */
   call(name: string, ...args: (string | number)[]): Promise<unknown>;
 }
 
-/** A slot whose keys are on two nodes. */
+/** A hash slot migration in progress: the slot's keys are split between two nodes. */
 export interface Migration {
-  /** False: none was left. */
+  /** Moves up to `count` keys. Returns false if none were left. */
   moveKeys(count: number): Promise<boolean>;
-  /** Moves the rest, and gives the slot to its new owner. */
+  /** Moves the remaining keys and assigns the hash slot to its new owner. */
   finish(): Promise<void>;
 }
 
@@ -34,7 +34,7 @@ export class TestCluster {
     this.#directory = directory;
   }
 
-  /** Settles when every node serves, and every replica has its primary's data. The first nodes get the given ports. */
+  /** Starts a cluster, and waits until all nodes are up and all replicas are in sync. The first nodes use `ports`. */
   static async start(shards: number, replicasEach: number, ports: readonly number[] = []): Promise<TestCluster> {
     const cluster = new TestCluster(await mkdtemp(join(tmpdir(), 'celeriac-cluster-')));
     const { nodes } = cluster;
@@ -58,7 +58,7 @@ export class TestCluster {
     return cluster;
   }
 
-  /** Settles when all nodes serve and know of so many replicas, and these are connected. */
+  /** Waits until every node is healthy and knows `replicas` replicas, and all replicas are connected. */
   async settled(replicas: number): Promise<void> {
     for (const node of this.nodes) {
       await until(`node ${node.port} to be well`, async () => {
@@ -70,7 +70,7 @@ export class TestCluster {
     }
   }
 
-  /** The running primary that says that it has the slot of this key. */
+  /** Returns the running primary that serves the key's hash slot. */
   async owner(key: string): Promise<ClusterNode> {
     let found: ClusterNode | undefined;
     await until(`an owner of ${key}`, async () => {
@@ -81,14 +81,14 @@ export class TestCluster {
     return found as ClusterNode;
   }
 
-  /** A primary that does not have the slot of this key. */
+  /** Returns a primary that does not serve the key's hash slot. */
   async otherPrimary(key: string): Promise<ClusterNode> {
     const owner = await this.owner(key);
     const roles = await Promise.all(this.nodes.map((node) => roleOf(node)));
     return this.nodes.find((node, index) => node !== owner && roles[index]?.[0] === 'master') as ClusterNode;
   }
 
-  /** A planned failover: the replica takes over when it has all writes. */
+  /** Performs a manual failover: the replica takes over once it has all writes. */
   async failOver(key: string): Promise<void> {
     const { port } = await this.owner(key);
     const roles = await Promise.all(this.nodes.map((node) => roleOf(node)));
@@ -110,7 +110,7 @@ export class TestCluster {
     await this.#startNode(this.nodes.indexOf(node), node.port);
   }
 
-  /** Begins to move the slot of this key to another primary, key by key. */
+  /** Starts migrating the key's hash slot to another primary. The caller moves the keys. */
   async migrate(key: string): Promise<Migration> {
     const [from, to] = [await this.owner(key), await this.otherPrimary(key)];
     const slot = Number(await from.call('CLUSTER', 'KEYSLOT', key));
@@ -149,7 +149,7 @@ export class TestCluster {
   }
 }
 
-/** Undefined for a node that is down. */
+/** Returns the reply to ROLE, or undefined if the node is down. */
 async function roleOf(node: ClusterNode): Promise<readonly unknown[] | undefined> {
   return (await node.call('ROLE')) as readonly unknown[] | undefined;
 }

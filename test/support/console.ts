@@ -12,7 +12,7 @@ const executablePath: string | undefined = which('chromium', 'chromium-browser',
 /** Without a Chromium on the PATH, the console's tests count as skipped. */
 export const hasChromium = executablePath !== undefined;
 
-/** The folder in which `npm run screenshots` wants the pictures. */
+/** The output folder for `npm run screenshots`. */
 export const SCREENSHOTS = process.env['CELERIAC_TEST_SCREENSHOTS'];
 
 /** Lists what overflows the screen or its own box. Only the graph of a canvas may scroll sideways. */

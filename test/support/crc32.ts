@@ -1,4 +1,4 @@
-/** CRC-32 as Python's zlib.crc32; node:zlib has it only from 22.2. */
+/** Computes CRC-32 like Python's zlib.crc32. node:zlib only has it since Node.js 22.2. */
 export function crc32(data: Uint8Array): number {
   let crc = 0xffffffff;
   for (const byte of data) {

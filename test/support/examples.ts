@@ -1,4 +1,7 @@
-/** The code of the documents as files: a folder for each page, as a reader would have them, with the README's tasks beside. */
+/**
+ * Writes the code blocks of the docs to files, as a reader would: one folder per page, each with access to the README's
+ * tasks.
+ */
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
@@ -11,13 +14,13 @@ export interface Example {
   readonly language: string;
   readonly code: string;
   readonly file: string;
-  /** What it prints, by the comments behind its console.log. */
+  /** The expected output, taken from the comments after its `console.log` calls. */
   readonly prints: readonly string[];
 }
 
 const isFrom = (name: string, { code }: Example): boolean => code.includes(`from '${name}'`);
 
-/** Those of tests want a process of their own. */
+/** Examples that are tests themselves need their own process. */
 export const isTest = (example: Example): boolean =>
   isFrom('node:test', example) || isFrom('celeriac/testing', example);
 
@@ -31,7 +34,7 @@ const PARTS = ['getting-started.md', 'django.md', 'nestjs.md'];
 
 const ENDINGS: Readonly<Record<string, string>> = { ts: 'ts', js: 'mjs', yaml: 'yaml', json: 'json', python: 'py' };
 
-/** @param urlOf - of the Redis that stands for one of the documents' own. */
+/** @param urlOf - maps a Redis URL in the docs to the URL of a test database. */
 export function writeExamples(urlOf: (url: string) => string): {
   readonly folder: string;
   readonly examples: Example[];

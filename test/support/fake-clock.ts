@@ -1,6 +1,6 @@
 import type { Clock } from '../../src/util/async/clock.ts';
 
-/** A clock that stands still until it is moved; timers fire in order, at their moment. */
+/** A manually advanced clock. Timers fire in order, each at its scheduled time. */
 export class FakeClock implements Clock {
   #now = 0;
   #timers: { at: number; run: () => void }[] = [];
@@ -19,7 +19,7 @@ export class FakeClock implements Clock {
     return this.#timers.length;
   }
 
-  /** Time passes while the event loop is blocked: no timer fires. */
+  /** Simulates a blocked event loop: advances the time without firing timers. */
   block(ms: number): void {
     this.#now += ms;
   }
@@ -30,7 +30,7 @@ export class FakeClock implements Clock {
       const next = this.#timers.filter(({ at }) => at <= end).sort((a, b) => a.at - b.at)[0];
       if (next === undefined) break;
       this.#timers = this.#timers.filter((timer) => timer !== next);
-      // Late where the loop was blocked.
+      // A timer fires late if `block()` moved the clock past it.
       this.#now = Math.max(this.#now, next.at);
       next.run();
     }

@@ -1,4 +1,4 @@
-/** The real Flower, started by `npm run flower`, beside a celeriac worker that it watches. */
+/** Starts the real Flower with `npm run flower`, and a celeriac worker for it to monitor. */
 import { join } from 'node:path';
 import type { Celeriac } from '../../src/client/app.ts';
 import { launch, SHORT_GRACE, startWorker, type RunningWorker } from './processes.ts';
@@ -7,20 +7,20 @@ import { until } from './until.ts';
 
 export interface WatchedWorker {
   readonly worker: RunningWorker;
-  /** Its node name. */
+  /** The worker's node name. */
   readonly node: string;
   readonly flower: RunningWorker;
-  /** Where Flower's pages are. */
+  /** Flower's base URL. */
   readonly base: string;
 }
 
-/** Settles when Flower knows the worker and hears of its tasks. */
+/** Resolves once Flower lists the worker and task events are enabled. */
 export async function startWithFlower(app: Celeriac, broker: string): Promise<WatchedWorker> {
   const module = join(import.meta.dirname, '..', 'fixtures', 'apps', 'interop.mjs');
   const port = await freePort();
   const base = `http://127.0.0.1:${port}`;
   const settings = { worker_pool_restarts: true, celeriac_queue_limits: { turns: { fairBy: '0' } } };
-  // Without -E: Flower itself switches the events on.
+  // No -E flag: Flower enables the events itself.
   const [worker, flower] = await Promise.all([
     startWorker({ broker }, { args: ['-P', 'prefork', '-c', '2'], settings, env: SHORT_GRACE }),
     launch(

@@ -1,10 +1,13 @@
-/** A run that ends when the test says so, and says that it has begun: `tasks.gated` of interop.mjs and interop_app.py. */
+/**
+ * Controls a run of `tasks.gated` (in interop.mjs and interop_app.py). The task signals that it has started, then
+ * blocks until the test opens the gate.
+ */
 import { existsSync, mkdtempSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
 export interface Gate {
-  /** The task's argument: a file, which is there once the gate is open. */
+  /** Pass this as the task's argument. The gate is open once this file exists. */
   readonly path: string;
   hasBegun(): boolean;
   open(): void;

@@ -1,9 +1,12 @@
-/** Members that hear each other: what is broadcast is lost on whoever does not listen yet, and nobody waits for long. */
+/**
+ * Helpers that avoid races with broadcasts. A member misses any broadcast that is sent before it subscribes, and
+ * senders wait only briefly for replies.
+ */
 import type { Celeriac } from '../../src/client/app.ts';
 import type { RunningWorker } from './processes.ts';
 import { until } from './until.ts';
 
-/** A Python worker says that it is ready a moment before it subscribes to anything. */
+/** Waits until a worker answers a ping. A Python worker logs "ready" shortly before it subscribes. */
 export async function untilHearing(app: Celeriac, worker: RunningWorker): Promise<void> {
   const node = /(\S+@\S+) ready\./u.exec(worker.output())?.[1] ?? '';
   await until(`${node} hears`, async () => {
@@ -12,7 +15,7 @@ export async function untilHearing(app: Celeriac, worker: RunningWorker): Promis
   });
 }
 
-/** Starts a worker until the others have answered its hello: whoever starts waits for them for a second, no longer. */
+/** Restarts a worker until mingle succeeds. A starting worker waits only one second for its peers to reply. */
 export async function startMingled(start: () => Promise<RunningWorker>): Promise<RunningWorker> {
   for (;;) {
     const worker = await start();

@@ -1,4 +1,4 @@
-/** The job manager's API with its callers, for tests: a server on a free loopback port, and how to ask it. */
+/** Starts the job manager's HTTP API on a free loopback port, and provides test credentials and request helpers. */
 import { SignJWT } from 'jose';
 import { Celeriac, JobManager } from '../../src/index.ts';
 import { serve, type RunningServer } from '../../src/manager/api/server.ts';
@@ -18,7 +18,7 @@ export function keyOf(user: keyof typeof API_KEYS): Headers {
   return { 'x-api-key': API_KEYS[user].key };
 }
 
-/** A JSON Web Token. */
+/** Returns an authorization header with a signed JSON Web Token. */
 export async function tokenOf(sub: string, role = 'user', secret = SECRET): Promise<Headers> {
   const token = await new SignJWT({ role })
     .setProtectedHeader({ alg: 'HS256' })
@@ -32,7 +32,7 @@ export interface Answer {
   readonly status: number;
   readonly headers: globalThis.Headers;
   readonly text: string;
-  /** Empty where the answer is no JSON object. */
+  /** The parsed body, or an empty object if the response is not a JSON object. */
   readonly body: Readonly<Record<string, unknown>>;
 }
 
@@ -40,16 +40,16 @@ export interface JobApi {
   readonly app: Celeriac;
   readonly manager: JobManager;
   readonly server: RunningServer;
-  /** What was logged. */
+  /** The app's log lines. */
   readonly lines: readonly string[];
-  /** A text is sent as it is, anything else as JSON. */
+  /** Sends a request. A string body is sent unchanged, and any other body as JSON. */
   ask(caller: Headers, method: string, path: string, body?: unknown): Promise<Answer>;
-  /** Creates a job; its id. */
+  /** Creates a job and returns its id. */
   create(caller: Headers, body: Readonly<Record<string, unknown>>): Promise<string>;
   stop(): Promise<void>;
 }
 
-/** @param url - of the broker and the results. */
+/** @param url - the URL of the broker and the result backend. */
 export async function startJobApi(
   url: string,
   settings: Record<string, unknown> = {},

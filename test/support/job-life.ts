@@ -1,6 +1,7 @@
 /**
- * The life of one job among users who change their minds, and what must be true of it: it ends as it was last told to, its
- * items are done in order and in one place, and what waits for it goes on, or fails, once.
+ * Runs a job through random pause, resume, cancel and restart requests, and checks these invariants: its final status
+ * matches the last request, its items run in order and in one run at a time, and the chain or chord that waits for it
+ * continues or fails exactly once.
  */
 import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
@@ -16,12 +17,15 @@ const COMPANIES = ['alone', 'in a chain', 'in a chord'] as const;
 const TROUBLES: readonly Trouble[] = ['none', 'none', 'fails', 'retries', 'expires'];
 type Verb = 'pause' | 'resume' | 'cancel' | 'restart';
 
-/** What came of a verb: the id to go on with, or why it was refused. */
+/** The outcome of a request: the job id to use from now on, or the conflict that rejected it. */
 type Answer = { readonly id: string; readonly status?: JobStatus } | JobConflictError;
 
 const wait = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
-/** Some lives at once, while a worker or a manager comes to its end. @throws with the story of the first that went wrong */
+/**
+ * Runs several jobs concurrently, and may stop a worker or kill a worker or manager meanwhile.
+ * @throws an error with the history of the first job that failed a check
+ */
 export async function playLives(world: JobWorld, seed: number): Promise<void> {
   const random = seededRandom(seed);
   const lives = Array.from({ length: 6 }, (_, i) => new JobLife(world, seed, i));
@@ -43,10 +47,10 @@ class JobLife {
   readonly #random: Random;
   readonly #company: (typeof COMPANIES)[number];
   readonly #trouble: Trouble;
-  /** Its first id: for whoever waits for the job. */
+  /** The job's original id, which a chain or chord waits for. */
   readonly #first: string = randomUUID();
   #id = this.#first;
-  /** How it may stand once nothing moves any more. */
+  /** The statuses that the job may have once it is stable. */
   #ends: ReadonlySet<JobStatus>;
   readonly #story: string[] = [];
 
@@ -59,7 +63,7 @@ class JobLife {
     this.#ends = this.#goesOn;
   }
 
-  /** For who has to find out what went wrong. */
+  /** Returns the job's history and stored state, for debugging a failed test. */
   async story(): Promise<string> {
     const ids = [...new Set([this.#first, this.#id])];
     const known = await Promise.all(ids.map((id) => this.#world.about(id)));
@@ -68,7 +72,7 @@ class JobLife {
     );
   }
 
-  /** What a job that goes on comes to. */
+  /** The statuses in which the job may end if no request interrupts it. */
   get #goesOn(): ReadonlySet<JobStatus> {
     const more: Partial<Record<Trouble, JobStatus>> = { fails: 'failed', expires: 'cancelled' };
     return new Set(['completed', more[this.#trouble] ?? 'completed']);
@@ -96,7 +100,7 @@ class JobLife {
     }
   }
 
-  /** It comes to stand as it was told to; then it is gone on with if it is paused, and ends. */
+  /** Waits until the job is paused or finished, and checks its status. A paused job is then resumed and must finish. */
   async settle(): Promise<void> {
     const isSteady = ({ status }: Job): boolean => FINAL_STATUSES.has(status) || status === 'paused';
     let job = await this.#untilIt('stands still', isSteady);
@@ -109,9 +113,9 @@ class JobLife {
     assert(this.#ends.has(job.status), `it is ${job.status}, not ${[...this.#ends].join(' or ')}`);
   }
 
-  /** All that ever came of it has ended, each in its order. */
+  /** Waits until the job and all its successors have finished, then checks their items and the chain or chord. */
   async check(): Promise<void> {
-    // One that expired before a worker had met it is in no list.
+    // A job that expired before any worker received it is not listed.
     const jobs = new Map<string, Job>([[this.#first, await this.#manager().getJob(this.#first)]]);
     await until(`all of ${this.name} to end`, async () => {
       const { jobs: found } = await this.#manager().listJobs({ jobType: this.name });
@@ -138,7 +142,7 @@ class JobLife {
     for (const { run: its, pid: place, item, what } of did) {
       if (its !== run) {
         assert(!over.has(its), `two of its runs went on at the same time: ${run} and ${its}`);
-        // What a worker did right before it died may not be saved.
+        // A killed worker may not have saved a checkpoint for its last item.
         const isSaved = item === done || (item === done - 1 && this.#world.killed.has(pid));
         assert(isSaved, `after ${done} items a run began with item ${item}`);
         over.add(run);
@@ -148,7 +152,7 @@ class JobLife {
     }
     if (last.status !== 'completed') return;
     assert.deepEqual(last.result, { processed: ITEMS, total: ITEMS });
-    // One that was paused and restarted has the other's outcome.
+    // A job that was paused and then restarted takes its outcome from its successor.
     if (last.resumedAs === null) assert.equal(done, ITEMS);
   }
 
@@ -192,7 +196,7 @@ class JobLife {
     if (!(answer instanceof Error)) this.#id = answer.id;
   }
 
-  /** Two people at two managers, who do not know of each other. */
+  /** Sends a pause and a resume concurrently, as two independent users would. Either order is valid. */
   async #both(): Promise<void> {
     const before = this.#ends;
     const [paused, resumed] = await Promise.all([this.#ask('pause', this.#id), this.#ask('resume', this.#id)]);
@@ -204,7 +208,7 @@ class JobLife {
     if (!(resumed instanceof Error)) this.#id = resumed.id;
   }
 
-  /** Who gets no answer asks again, elsewhere. */
+  /** Sends a request, and retries on a random manager after a connection error. */
   async #ask(verb: Verb, id: string): Promise<Answer> {
     for (let isAgain = false; ; isAgain = true) {
       const manager = this.#manager();
@@ -220,7 +224,7 @@ class JobLife {
           throw error;
         }
         const { resumedAs } = await this.#manager().getJob(id);
-        // It had been done, and nobody had heard of it.
+        // An earlier attempt succeeded, but its reply was lost.
         if (isAgain && resumedAs !== null && verb !== 'pause') return { id: resumedAs };
         return error;
       }
@@ -240,11 +244,11 @@ class JobLife {
       return FINAL_STATUSES.has(status) ? new Set([status]) : before;
     }
     if (verb === 'resume' || verb === 'restart') return this.#goesOn;
-    // It may expire before a worker has met it, paused or not.
+    // Even a paused job may expire before a worker receives it.
     if (verb === 'pause' && (answer.status !== 'paused' || this.#trouble === 'expires'))
       return new Set(['paused', ...before]);
     if (verb === 'pause') return new Set(['paused']);
-    // It may be past its last item.
+    // The job may already have processed its last item.
     return new Set(answer.status === 'cancelled' ? ['cancelled', ...before] : [answer.status as JobStatus]);
   }
 

@@ -1,6 +1,6 @@
 /**
- * Two workers, two managers and a Redis in which jobs can be steered while workers and managers come and go. Each item that
- * a job does leaves a line, so that a test can see what ran, where, and in which order.
+ * A test environment for jobs: one Redis, two workers and two managers, which a test can stop or kill and replace. Jobs
+ * log each item that they process, so a test can check what ran, in which process and in which order.
  */
 import { randomUUID } from 'node:crypto';
 import { rm, writeFile } from 'node:fs/promises';
@@ -19,7 +19,7 @@ import { testRedis, type TestRedis } from './redis.ts';
 
 const root = join(import.meta.dirname, '..', '..');
 
-/** What can happen to a job, once: at its item 3, or before it starts. */
+/** A fault that hits a job once: it fails or retries at item 3, or expires before it starts. */
 export type Trouble = 'none' | 'fails' | 'retries' | 'expires';
 
 const sourceFor = (checkout: string): string => `
@@ -50,7 +50,7 @@ app.task('jobs.follow', { acksLate: true }, (_result, name) => redis('RPUSH', 'f
 app.task('jobs.failed', { acksLate: true }, (_id, name) => redis('RPUSH', 'failed:' + name, 'run'));
 `;
 
-/** An item that began, or that ended. */
+/** A log entry for the start or the end of an item. */
 export interface Did {
   readonly run: string;
   readonly job: string;
@@ -67,9 +67,9 @@ interface Office {
 
 export class JobWorld {
   readonly port: RedisPort;
-  /** For what is no job manager's business. */
+  /** A client for operations that do not go through a job manager. */
   readonly app: Celeriac;
-  /** Processes that died. */
+  /** The pids of killed workers. */
   readonly killed = new Set<number>();
   readonly lines: string[] = [];
   readonly #redis: TestRedis;
@@ -78,7 +78,7 @@ export class JobWorld {
   readonly #workers: RunningWorker[] = [];
   readonly #outputs: (() => string)[] = [];
   readonly #offices: Office[] = [];
-  /** Whose builds the workers run. */
+  /** The checkout whose build each worker runs. */
   readonly #checkouts: readonly string[];
 
   private constructor(redis: TestRedis, checkouts: readonly string[]) {
@@ -90,7 +90,7 @@ export class JobWorld {
     this.#modules = checkouts.map(() => join(tmpdir(), `celeriac-world-${randomUUID()}.mjs`));
   }
 
-  /** @param checkouts - whose builds the workers run. @defaultValue two of this one */
+  /** @param checkouts - the checkout whose build each worker runs. By default, two workers run this checkout. */
   static async start(checkouts: readonly string[] = [root, root]): Promise<JobWorld> {
     const world = new JobWorld(await testRedis(), checkouts);
     const hire = async (checkout: string, place: number): Promise<void> => {
@@ -107,7 +107,7 @@ export class JobWorld {
     return random.pick(this.#offices).manager;
   }
 
-  /** A worker dies, and its lease runs out; another takes its place. */
+  /** Kills a random worker, expires its lease, and starts a replacement. */
   async killWorker(random: Random): Promise<void> {
     const place = random.below(this.#workers.length);
     const worker = this.#workers[place] as RunningWorker;
@@ -128,7 +128,7 @@ export class JobWorld {
     await this.#hire(place);
   }
 
-  /** Whatever it was about to do stays half done. */
+  /** Disconnects a random manager from Redis, leaving its operations half done, and starts a replacement. */
   async killManager(random: Random): Promise<void> {
     const place = random.below(this.#offices.length);
     const { proxy, app, manager } = this.#offices[place] as Office;
@@ -144,7 +144,7 @@ export class JobWorld {
     return lines.map((line) => JSON.parse(line) as Did);
   }
 
-  /** What is kept of a job, and what the workers wrote of it: for who has to find out what went wrong. */
+  /** Returns a job's stored state and the worker log lines that mention it, for debugging a failed test. */
   async about(id: string): Promise<string> {
     const kept = await this.port.pipeline([
       ['HGETALL', STANDARD_KEYS.record(id)],

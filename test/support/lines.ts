@@ -1,4 +1,4 @@
-/** What waits for limits, on a real Redis without a worker. */
+/** Helpers for testing the wait lists of limits on a real Redis, without a worker. */
 import type { Holder } from '../../src/broker/base/holder.ts';
 import { Delivery } from '../../src/broker/holding/delivery.ts';
 import { BrokerKeys } from '../../src/broker/base/keys.ts';
@@ -10,10 +10,10 @@ import { parseRedisTarget } from '../../src/redis/address/url.ts';
 import { keepingLogger } from './quiet-logger.ts';
 
 const keys = new BrokerKeys();
-/** While `blocked`, a worker has no free slot. */
+/** The simulated workers. A worker has no free slot while `blocked` is above zero. */
 const workers = new WeakMap<WaitLists, { blocked: number }>();
 
-/** Of the instance `w`, which consumes `celery`. */
+/** Opens the wait lists for a simulated instance `w` that consumes the queue `celery`. */
 export function openLines(url: string, redis: RedisPort, overrides: Partial<WaitListsOptions> = {}): WaitLists {
   const worker = { blocked: 0 };
   const lines = new WaitLists({
@@ -44,7 +44,10 @@ export function openLines(url: string, redis: RedisPort, overrides: Partial<Wait
   return lines;
 }
 
-/** A message that this worker holds asks for its limit; where it cannot start here, it waits. */
+/**
+ * Creates a message held by `w` and requests a permit for it. The message joins the wait list if it cannot start, which
+ * `mustWait` forces by leaving the worker no free slot.
+ */
 export async function stand(
   lines: WaitLists,
   redis: RedisPort,

@@ -1,6 +1,6 @@
 /**
- * Damages recorded messages in every way a message was ever seen damaged, and some more. Two levels: the message as a
- * value (another type here, a key more, a body that is compressed wrongly), then its bytes (flips, cuts, splices).
+ * Corrupts recorded messages for fuzz tests, in all ways seen so far and some more. It mutates the structure (wrong
+ * types, extra keys, wrong compression) and then the bytes (flips, truncations, splices).
  */
 import { randomUUID } from 'node:crypto';
 import { brotliCompressSync, deflateSync, gzipSync } from 'node:zlib';
@@ -22,13 +22,13 @@ type Dict = { [key: string]: Json };
 export interface Recording {
   readonly envelope: Dict;
   readonly body: Json;
-  /** The body exactly as recorded, where it was. */
+  /** The body exactly as recorded, if available. */
   readonly encoded?: string;
 }
 
 const deep = (levels: number, open = '[', close = ']'): Raw => new Raw(open.repeat(levels) + close.repeat(levels));
 
-/** Values that stand where others are expected. */
+/** Unexpected values to substitute for valid ones. */
 const ODD: readonly Json[] = [
   ...[null, true, false, 0, -1, 1.5, 1e308, 2 ** 53, '', ' ', 'x', 'é', '\u0000', '\u001b[31mred', '\ufffd', '💥'],
   ...['2020-13-45T99:99:99', '2038-01-19T03:14:08', '9999-12-31T23:59:59.999999+00:00', 'NaN', '__proto__', '../etc'],
@@ -65,7 +65,7 @@ const COMPRESSIONS: readonly Json[] = [
   ...['application/x-gzip', 'gzip', 'zlib', 'application/x-bz2', 'bzip2', 'application/x-lzma', 'xz'],
   ...['application/x-brotli', 'brotli', 'application/zstd', 'zstd', 'lz4', '', null, 7, {}],
 ];
-/** What a body may be compressed to, whatever its header says. */
+/** Compressors to apply to a body, regardless of its compression header. */
 const PACKERS: readonly ((bytes: Buffer) => Buffer)[] = [
   deflateSync,
   gzipSync,
@@ -75,7 +75,7 @@ const PACKERS: readonly ((bytes: Buffer) => Buffer)[] = [
   () => deflateSync(Buffer.alloc(4_000_000)),
   (bytes) => bytes,
 ];
-/** Bodies no JSON writer makes, for whatever content type. */
+/** Malformed bodies, used with any content type. */
 const BODIES: readonly (string | Buffer)[] = [
   ...['', 'null', '[]', '[[], {}]', '[[], {}, {}, {}]', '{"task": "t.add"}', '"x"', '[[1, 2], {}', '[[1,2],{},null]x'],
   ...[
@@ -94,7 +94,7 @@ const BODIES: readonly (string | Buffer)[] = [
   ],
 ];
 
-/** One damaged message. Its task id and its delivery tag are its own, unless the damage is there. */
+/** Returns one corrupted message. Its task id and delivery tag are unique, unless the mutation hits them. */
 export function mutate(recordings: readonly Recording[], random: Random): Buffer {
   const { envelope: recorded, body: recordedBody, encoded } = random.pick(recordings);
   const envelope = copy(recorded) as Dict;
@@ -108,7 +108,7 @@ export function mutate(recordings: readonly Recording[], random: Random): Buffer
   return damages === 0 || random.next() < 0.1 ? damageBytes(bytes, recordings, random) : bytes;
 }
 
-/** Odd where a member that is careful enough carries it along, so that oddities get as far as into results. */
+/** Puts odd values only in fields that a tolerant worker passes on, so that they reach the stored results. */
 function mildlyDamaged(envelope: Dict, body: Json, random: Random): Buffer {
   const { headers, properties } = envelope;
   const odd = oddity(random);
@@ -123,7 +123,10 @@ function mildlyDamaged(envelope: Dict, body: Json, random: Random): Buffer {
   return Buffer.from(write(envelope));
 }
 
-/** Damages the message as a value so many times, and writes it. A body that is null is in the envelope already. */
+/**
+ * Applies `damages` structural mutations and serializes the message. A null body means that the envelope already
+ * contains it.
+ */
 function damageValue(envelope: Dict, body: Json, damages: number, random: Random): Buffer {
   let written: string | Buffer | null = null;
   for (let time = 0; time < damages; time += 1) {
@@ -222,7 +225,7 @@ function damageBytes(bytes: Buffer, recordings: readonly Recording[], random: Ra
   }
 }
 
-/** A copy, so that later damage stays with this message. */
+/** Returns a copy of a random odd value, so that later mutations do not affect other messages. */
 function oddity(random: Random): Json {
   return copy(random.pick(ODD));
 }
@@ -233,7 +236,7 @@ function identify(envelope: Dict): void {
   if (isDict(properties)) properties['delivery_tag'] = randomUUID();
 }
 
-/** All places in a value: the container and the key. */
+/** Lists every property in a value, recursively, as its container and key. */
 function places(value: Json, found: { holder: Dict; key: string }[] = []): { holder: Dict; key: string }[] {
   if (typeof value !== 'object' || value === null || value instanceof Raw) return found;
   for (const key of Object.keys(value)) {

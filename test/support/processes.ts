@@ -1,4 +1,6 @@
-/** Real workers and Python programs as child processes; whatever a test leaves running is ended with the test process. */
+/**
+ * Runs real workers and Python programs as child processes. Any that still run are killed when the test process exits.
+ */
 import { execFile, spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
@@ -14,14 +16,17 @@ process.on('exit', () => {
   for (const child of running) child.kill('SIGKILL');
 });
 
-/** For afterEach: what a failed test left running would take part in the next one, and keep jest from ending. */
+/**
+ * Kills all child processes. Call it in `afterEach`: leftovers of a failed test would interfere with the next test and
+ * keep Jest from exiting.
+ */
 export async function killLeftovers(): Promise<void> {
   const exits = [...running].map((child) => once(child, 'exit'));
   for (const child of running) child.kill('SIGKILL');
   await Promise.all(exits);
 }
 
-/** Today's Celery, or 5.6.3. */
+/** `today` is Celery 5.7, and `5.6` is Celery 5.6.3. */
 export type CeleryVersion = 'today' | '5.6';
 
 const PYTHONS: Readonly<Record<CeleryVersion, readonly [variable: string, folder: string]>> = {
@@ -29,7 +34,10 @@ const PYTHONS: Readonly<Record<CeleryVersion, readonly [variable: string, folder
   '5.6': ['CELERIAC_TEST_PYTHON_5_6', 'venv-5.6'],
 };
 
-/** The interpreter with Celery in it, or undefined: npm test says why and counts the suite as skipped. */
+/**
+ * Returns the path of a Python with Celery installed, or undefined. In that case `npm test` prints the reason and skips
+ * the suite.
+ */
 export function findPython(version: CeleryVersion = 'today'): string | undefined {
   const [variable, folder] = PYTHONS[version];
   const given = process.env[variable];
@@ -41,11 +49,13 @@ export function findPython(version: CeleryVersion = 'today'): string | undefined
 export interface RunningWorker {
   readonly child: ChildProcess;
   readonly pid: number;
-  /** Everything it has written so far. */
+  /** Returns stdout and stderr so far. */
   output(): string;
-  /** Its exit code, null after a signal, once it has ended and `output()` has all it wrote. */
+  /**
+   * Resolves with the exit code (null if killed by a signal) once the process has exited and `output()` is complete.
+   */
   readonly ended: Promise<number | null>;
-  /** TERM, and then as `ended`. */
+  /** Sends SIGTERM and returns `ended`. */
   stop(): Promise<number | null>;
   kill(signal?: NodeJS.Signals): Promise<void>;
 }
@@ -56,7 +66,7 @@ interface Urls {
 }
 
 function environment({ broker, backend }: Urls, more: NodeJS.ProcessEnv = {}): NodeJS.ProcessEnv {
-  // What the test run itself is told is none of a worker's settings.
+  // The CELERIAC_TEST_* variables configure the test run. A worker must not read them as settings.
   const own = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('CELERIAC_TEST_')));
   return { ...own, INTEROP_BROKER: broker, INTEROP_BACKEND: backend ?? broker, ...more };
 }
@@ -92,7 +102,7 @@ export async function startWorker(
   return launch(process.execPath, args, env, options.awaitReady === false ? null : / ready\./);
 }
 
-/** A Python worker, ready. */
+/** Starts a Python worker and waits until it is ready. */
 export async function startPythonWorker(
   urls: Urls,
   options: {
@@ -126,7 +136,7 @@ export async function startPythonWorker(
   return launch(python, args, env, / ready\./);
 }
 
-/** Python's beat with redbeat, which holds the lock. */
+/** Starts Celery's beat with RedBeat, and waits until it holds the lock unless `awaitLock` is false. */
 export async function startPythonBeat(
   urls: Urls,
   options: { settings: Record<string, unknown>; awaitLock?: boolean },
@@ -140,7 +150,7 @@ export async function startPythonBeat(
   return launch(findPython() as string, [...args, '-S', 'redbeat.RedBeatScheduler'], env, ready);
 }
 
-/** Runs a Python program with `interop_app` at hand; what it prints, as JSON. */
+/** Runs Python code with `interop_app` imported, and parses the last line of its output as JSON. */
 export async function python(
   urls: Urls,
   program: string,
@@ -169,7 +179,7 @@ export async function launch(
   running.add(child);
   let output = '';
   for (const stream of [child.stdout, child.stderr]) {
-    // Decoded as one text: a chunk may end within a character.
+    // Let the stream decode, because a chunk may end in the middle of a character.
     stream.setEncoding('utf8').on('data', (text: string) => (output += text));
   }
   const exited = once(child, 'exit').then(() => running.delete(child));
@@ -200,5 +210,5 @@ export async function launch(
   };
 }
 
-/** The variables of a worker that fails unknown tasks one second after its start, rather than fifteen. */
+/** Environment variables that make a worker fail unknown tasks one second after it starts, instead of fifteen. */
 export const SHORT_GRACE = { CELERIAC_NEIGHBOUR_MEMORY: '1' };

@@ -1,7 +1,7 @@
 /**
- * A TCP proxy before Redis that stops a connection at a chosen command: before it reaches Redis, or when Redis has carried
- * it out and the reply is on its way. The test then lets it go on, or cuts the connection: the two ways in which a
- * command can be lost, and for whoever is killed meanwhile the two instants at which he can die around it.
+ * A TCP proxy in front of Redis that pauses a connection at a chosen command: either before the command reaches Redis,
+ * or after Redis has run it and before the reply is delivered. The test then resumes or cuts the connection. This
+ * simulates a lost command or a lost reply, and lets a test kill a process just before or just after a command.
  */
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
@@ -9,15 +9,15 @@ import { connect, createServer, type AddressInfo, type Server, type Socket } fro
 import type { Script } from '../../src/redis/base/port.ts';
 
 export type Instant = 'command' | 'reply';
-/** `reply` is there at that instant only, as RESP has it. */
+/** Selects commands. `reply` is the raw RESP reply, and is only passed at the `reply` instant. */
 export type Matcher = (command: readonly string[], reply?: Buffer) => boolean;
 type FindTrap = (instant: Instant, command: readonly string[], reply?: Buffer) => Trap | undefined;
 
-/** A command held at an instant; its connection stands still until one of the two is called. */
+/** A paused command or reply. Its connection is blocked until `pass()` or `cut()` is called. */
 export interface Held {
   readonly command: readonly string[];
   pass(): void;
-  /** Ends the connection; what was held is lost. */
+  /** Closes the connection and discards the paused command or reply. */
   cut(): void;
 }
 
@@ -53,45 +53,48 @@ export class Proxy {
     return proxy;
   }
 
-  /** The database that `start` was given, through this proxy. */
+  /** The URL that was passed to `start()`, routed through this proxy. */
   get url(): string {
     const url = new URL(this.#target);
     url.port = String((this.#server.address() as AddressInfo).port);
     return url.href;
   }
 
-  /** Settles when the next command that matches is held; replies that are errors (NOSCRIPT) are not what is meant. */
+  /**
+   * Pauses the next matching command or reply, and resolves when that happens. Error replies, such as NOSCRIPT, never
+   * match.
+   */
   hold(instant: Instant, matches: Matcher): Promise<Held> {
     return new Promise((spring) => this.#traps.push({ instant, matches, spring }));
   }
 
-  /** From now on each reply that no trap holds is given to `decide`, which must pass or cut it. */
+  /** Hands each further reply that no `hold()` matches to `decide`, which must pass or cut it. */
   interceptReplies(decide: (held: Held) => void): void {
     this.#interceptor = { instant: 'reply', matches: () => true, spring: decide };
   }
 
-  /** Lets the next matching command, or its reply, get lost with its connection. */
+  /** Drops the next matching command or reply, and closes its connection. */
   async lose(instant: Instant, matches: Matcher): Promise<void> {
     (await this.hold(instant, matches)).cut();
   }
 
-  /** From now on nobody gets through, or everybody again. */
+  /** Simulates an outage: `true` closes all connections and rejects new ones, `false` accepts connections again. */
   refuse(isRefusing: boolean): void {
     this.#isRefusing = isRefusing;
     if (isRefusing) this.cutAll();
   }
 
-  /** From now on nobody new gets through, or everybody again. Connections that are there stay. */
+  /** Starts or stops rejecting new connections. Existing connections stay open. */
   refuseNew(isRefusing: boolean): void {
     this.#isRefusing = isRefusing;
   }
 
-  /** From now on Redis refuses these commands on every connection, and does all others; null: none again. */
+  /** Makes matching commands fail with a Redis error on all connections. Pass null to stop. */
   fail(matches: Matcher | null): void {
     this.#failing = matches;
   }
 
-  /** Forgets the traps nobody fell into. */
+  /** Cancels the pending `hold()` and `lose()` calls. Their promises never settle. */
   disarm(): void {
     this.#traps.length = 0;
   }
@@ -125,7 +128,7 @@ export class Proxy {
   };
 }
 
-/** One client's connection. Commands and replies are matched by their order; not so once it subscribes. */
+/** One client's connection. Replies are paired with commands by order, until the client subscribes. */
 class Link {
   readonly #client: Socket;
   readonly #redis: Socket;
@@ -213,7 +216,7 @@ export function calls(script: Script): Matcher {
   return ([name, first]) => name?.toUpperCase() === 'EVALSHA' && first === digest;
 }
 
-/** Matches a blocking pop that waits on `list`; at its reply only one that moved something. */
+/** Matches a blocking pop from `list`. At the `reply` instant, matches only if the pop moved a message. */
 export function popsFrom(list: string): Matcher {
   return (command, reply) =>
     named('BLMOVE')(command) && command[1] === list && (reply === undefined || !reply.includes('-1\r\n'));
@@ -224,7 +227,7 @@ export function named(name: string): Matcher {
   return (command) => command[0]?.toUpperCase() === name;
 }
 
-/** Where the RESP value at `at` ends; -1 when it is not complete yet. Commands are RESP values too. */
+/** Returns the end offset of the RESP value at `at`, or -1 if it is incomplete. Commands are RESP values too. */
 function frameEnd(buffer: Buffer, at: number): number {
   const lineEnd = buffer.indexOf('\r\n', at);
   if (lineEnd === -1) return -1;
@@ -241,7 +244,7 @@ function frameEnd(buffer: Buffer, at: number): number {
   return end;
 }
 
-/** The words of a complete command frame. */
+/** Returns the name and arguments of a complete command frame. */
 function wordsOf(frame: Buffer): string[] {
   const words: string[] = [];
   for (let at = frame.indexOf('\r\n') + 2; at < frame.length;) {

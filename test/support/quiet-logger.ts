@@ -1,6 +1,6 @@
 import type { Logger } from '../../src/log.ts';
 
-/** A logger that keeps its lines, `LEVEL message`, for tests that ask what was said. */
+/** Returns a logger that appends `LEVEL message` to `lines`, for assertions on log output. */
 export function keepingLogger(lines: string[] = []): Logger {
   const at = (level: string) => (message: string | (() => string)) => {
     lines.push(`${level} ${typeof message === 'function' ? message() : message}`);

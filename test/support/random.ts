@@ -1,8 +1,8 @@
-/** Seeded randomness (mulberry32), so that a run can be had again from the seed it printed. */
+/** A seeded random number generator (mulberry32), so that a run can be reproduced from the seed it printed. */
 export interface Random {
-  /** From 0 up to, not including, 1. */
+  /** Returns a number in [0, 1). */
   next(): number;
-  /** A whole number from 0 up to, not including, `below`. */
+  /** Returns an integer in [0, below). */
   below(below: number): number;
   pick<T>(items: readonly T[]): T;
 }

@@ -1,4 +1,4 @@
-/** Reads tables of recorded Python behaviour, one JSON object a line: the golden recordings and test/fixtures/python. */
+/** Reads recorded Python behavior, one JSON object per line, from the golden recordings and test/fixtures/python. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
@@ -12,8 +12,8 @@ function readLines<T>(...path: string[]): T[] {
     .map((line) => JSON.parse(line) as T);
 }
 
-/** A file of test/golden/recordings. */
+/** Reads a file in test/golden/recordings. */
 export const readGolden = <T>(name: string): T[] => readLines<T>('golden', 'recordings', name);
 
-/** A file of test/fixtures/python, made by make.py there. */
+/** Reads a file in test/fixtures/python. make.py in that folder generates these files. */
 export const readTable = <T>(name: string): T[] => readLines<T>('fixtures', 'python', name);

@@ -1,6 +1,6 @@
 /**
- * A real Redis for tests: the server CELERIAC_TEST_REDIS_URL names, or one of our own per test file. Everything started
- * here is ended by stop(); a test process that dies takes its servers along.
+ * Provides a real Redis for tests: the server at CELERIAC_TEST_REDIS_URL, or else a new one for each test file. Servers
+ * started here run until `stop()` is called or the test process exits.
  */
 
 import { spawn, type ChildProcess } from 'node:child_process';
@@ -12,10 +12,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
 export interface TestRedis {
-  /** Database 0. */
+  /** The URL of database 0. */
   readonly url: string;
   readonly port: number;
-  /** The URL of a database nobody else in this test file was given; empty. */
+  /** Returns the URL of an empty database that no other test in this file uses. */
   freshDb(): string;
   stop(): Promise<void>;
 }
@@ -26,7 +26,7 @@ export interface TestServer {
   /** The server's own directory, for sockets and certificates; removed by stop(). */
   readonly directory: string;
   readonly pid: number;
-  /** SIGKILL, as a crash. */
+  /** Sends SIGKILL to simulate a crash. */
   kill(): Promise<void>;
   stop(): Promise<void>;
 }
@@ -49,7 +49,10 @@ export async function testRedis(): Promise<TestRedis> {
   };
 }
 
-/** Each jest worker takes 4 of the 16 databases of a shared server, and empties them first. */
+/**
+ * Uses an existing server. Each Jest worker gets 5 of its 16 databases and flushes them first. The ranges repeat after
+ * three workers.
+ */
 async function sharedRedis(given: string): Promise<TestRedis> {
   const url = new URL(given);
   const port = Number(url.port || 6379);
@@ -78,7 +81,7 @@ async function sharedRedis(given: string): Promise<TestRedis> {
   };
 }
 
-/** A redis-server (or valkey-server) with these further arguments; `first` stands before all (a configuration file). */
+/** Starts redis-server or valkey-server. `options.first` precedes all other arguments, as a configuration file must. */
 export async function startServer(
   extraArgs: readonly string[] = [],
   options: { port?: number; first?: readonly string[] } = {},
@@ -133,9 +136,9 @@ export async function startServer(
 }
 
 /**
- * Below the ports that the system hands out by itself: none of those is taken by whoever listens or connects meanwhile, and
- * a test may leave a port free for a while, or start its server again on it. Ports of cluster nodes, 10,000 higher, are
- * below them too. Each jest worker has its own.
+ * Each Jest worker has its own range of ports. The ranges lie below the system's ephemeral ports, so no unrelated
+ * socket is assigned one, and a test can leave a port unused for a while or restart a server on it. Cluster bus ports,
+ * which are 10,000 higher, also stay below the ephemeral ports.
  */
 const PORTS_EACH = 1000;
 const firstPort = 11_000 + (Number(process.env.JEST_WORKER_ID ?? 1) % 11) * PORTS_EACH;
@@ -186,7 +189,10 @@ async function untilListening(child: ChildProcess, port: number): Promise<void> 
   throw new Error('the test server did not start');
 }
 
-/** A few commands over a bare socket, so that this file needs no client; a server that still loads its data answers too. */
+/**
+ * Sends commands over a raw socket and returns the raw replies. Needs no Redis client, and also works while the server
+ * is loading its data.
+ */
 export async function ask(port: number, host: string, commands: readonly (readonly string[])[]): Promise<string[]> {
   const socket = connect(port, host);
   await once(socket, 'connect');

@@ -1,4 +1,4 @@
-/** Runs one of the checks in test/compat, which are programs of their own, over this checkout. */
+/** Runs one of the standalone check programs in test/compat against this checkout. */
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -6,8 +6,8 @@ import { promisify } from 'node:util';
 const root = join(import.meta.dirname, '..', '..');
 
 /**
- * @returns its last line, which counts what it looked at
- * @throws with what it found broken
+ * @returns the last line of output, which counts the checked items
+ * @throws an error that lists the failed items
  */
 export async function runCheck(check: string): Promise<string> {
   const args = [join(root, 'test', 'compat', check), root];

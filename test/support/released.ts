@@ -1,4 +1,4 @@
-/** A released version beside today's: its sources from the history, built into the cache as the compiler would build them. */
+/** Builds a released version from Git history into .cache, so that tests can run it beside the current code. */
 import { execFile } from 'node:child_process';
 import {
   cpSync,
@@ -22,7 +22,7 @@ const run = promisify(execFile);
 /** The commits that count as released, the oldest first. */
 export const RELEASES = ['b8a4c1d', '04f51eb', 'a1af68a'] as const;
 
-/** Why the history cannot give the commit, as in a shallow clone or a tarball; undefined where it can. */
+/** Returns why a commit is unavailable (as in a shallow clone or a tarball), or undefined if it is available. */
 export async function whyNotReleased(commit: string): Promise<string | undefined> {
   try {
     await run('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: root });
@@ -32,7 +32,10 @@ export async function whyNotReleased(commit: string): Promise<string | undefined
   }
 }
 
-/** Its folder, as an installed package: with `dist/` and the packages of today. */
+/**
+ * Returns the folder of a release, built on first use. Like an installed package it has `dist/`, but it uses the
+ * current node_modules.
+ */
 export async function releasedCheckout(commit: string): Promise<string> {
   const folder = join(root, '.cache', 'released', commit);
   if (existsSync(folder)) return folder;
@@ -44,12 +47,12 @@ export async function releasedCheckout(commit: string): Promise<string> {
   rmSync(archive);
   compile(join(draft, 'src'), join(draft, 'dist'));
   symlinkSync(join(root, 'node_modules'), join(draft, 'node_modules'), 'dir');
-  // Complete or not there: another run may build it at the same time.
+  // Rename last, so that a concurrent test run never sees a partial build.
   if (!existsSync(folder)) renameSync(draft, folder);
   return folder;
 }
 
-/** File by file, without types: those were checked when it was released. */
+/** Transpiles each file without type checking. The types were checked at release time. */
 function compile(from: string, to: string): void {
   const compilerOptions = {
     target: ts.ScriptTarget.ES2023,

@@ -1,8 +1,8 @@
-/** What the tasks of test/fixtures/apps/limits.mjs leave in their log. */
+/** Parses the log that the tasks of test/fixtures/apps/limits.mjs write. */
 import { readFileSync } from 'node:fs';
 
 export interface Line {
-  /** `+`: it begins; `-`: it ends; `!`: a test says that a worker was dead by then. */
+  /** `+`: a run started. `-`: a run ended. `!`: written by the test, to record that the worker is dead. */
   readonly sign: string;
   readonly pid: string;
   readonly key: string;
@@ -19,7 +19,7 @@ export function linesOf(log: string): Line[] {
     });
 }
 
-/** The most that ever ran at once of one key. */
+/** Returns the highest number of concurrent runs that any one key had. */
 export function mostAtOnce(lines: readonly Line[]): number {
   const running = new Map<string, string[]>();
   let most = 0;

@@ -1,6 +1,6 @@
 /**
- * The bootstrap is plain JavaScript, outside the compiled project; this is the one place that says to the type checker
- * what the tests use of it.
+ * Typed imports of the modules in scripts/. They are plain JavaScript outside the compiled project, so this file
+ * declares the parts that tests use.
  */
 
 interface Located {
@@ -180,18 +180,18 @@ export async function script<Name extends keyof Modules>(name: Name): Promise<Mo
   return (await import(`../../scripts/${name}.mjs`)) as Modules[Name];
 }
 
-/** The bootstrap's words, kept instead of printed. */
+/** Returns a bootstrap log that collects its lines instead of printing them. */
 export function keptLog(): Log & { lines: string[] } {
   const lines: string[] = [];
   return { lines, step: (topic, text) => void lines.push(`${topic}: ${text}`), plain: (text) => void lines.push(text) };
 }
 
 export interface DatabaseServer {
-  /** Makes an empty database, and gives its URL. */
+  /** Creates an empty database and returns its URL. */
   create(name: string): Promise<string>;
-  /** Ends the server as a crash does. */
+  /** Kills the server to simulate a crash. */
   kill(): Promise<void>;
-  /** Starts it again with its data, and with TLS if a certificate is given. */
+  /** Restarts the server with its data, using TLS if a certificate is given. */
   start(tls?: { cert: string; key: string }): Promise<void>;
   stop(): Promise<void>;
 }

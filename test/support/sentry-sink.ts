@@ -1,4 +1,4 @@
-/** A server on loopback that takes what Sentry's SDKs send, and keeps the errors, spans and check-ins. */
+/** A fake Sentry server on loopback that records the errors, spans and check-ins that the SDKs send. */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -36,7 +36,7 @@ export interface SentrySink {
   readonly errors: SentryError[];
   readonly spans: SentrySpan[];
   readonly checkIns: SentryCheckIn[];
-  /** From now on no request is answered. */
+  /** Stops responding to requests. */
   stall(): void;
   stop(): void;
 }
@@ -45,7 +45,7 @@ const UNPACK: Readonly<Record<string, (bytes: Buffer) => Buffer>> = { gzip: gunz
 
 export async function startSentrySink(): Promise<SentrySink> {
   const kept: Pick<SentrySink, 'errors' | 'spans' | 'checkIns'> = { errors: [], spans: [], checkIns: [] };
-  /** An envelope is a line for its head, and then two lines for each item: a head and the content. */
+  /** Records the items of an envelope: one header line, then a header line and a payload line for each item. */
   const keep = (envelope: string): void => {
     const [, ...lines] = envelope.trim().split('\n');
     for (let at = 0; at < lines.length; at += 2) {

@@ -1,24 +1,24 @@
 /**
- * The network between a program and a Redis far away: each byte arrives later, in its order, and no faster than the line
- * allows. It also does what firewalls and load balancers do to connections: forget them, reset them, never answer.
- * For single commands that are held or lost see proxy.ts.
+ * A TCP proxy that simulates the network to a remote Redis: it adds latency and limits bandwidth, and preserves byte
+ * order. Like a firewall or load balancer, it can also silently drop connections, reset them, or never respond. To
+ * pause or drop a single command, see proxy.ts.
  */
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 
-/** May be changed at any time; holds for what arrives from then on. */
+/** The network conditions. They can be changed at any time, and apply to data that arrives afterwards. */
 export interface Line {
-  /** Each way. */
+  /** The one-way latency. */
   delayMs: number;
-  /** Up to so much more. */
+  /** The maximum random delay that is added to `delayMs`. */
   jitterMs: number;
-  /** Each way, for all connections together. */
+  /** The bandwidth in each direction, shared by all connections. */
   bytesPerSecond: number;
-  /** A connection on which nothing has passed for so long is forgotten: what is sent on it vanishes. */
+  /** The idle time after which a connection is silently dropped: further data is discarded. */
   forgetsAfterMs: number;
-  /** As `forgetsAfterMs`, but both ends are told, by a reset. */
+  /** Like `forgetsAfterMs`, but both ends receive a TCP reset. */
   resetsAfterMs: number;
-  /** New connections are accepted, and nothing is ever answered. */
+  /** Accepts new connections but never responds on them. */
   isMute: boolean;
 }
 
@@ -28,7 +28,7 @@ export class SlowLine {
   readonly line: Line;
   /** How many connections were made. */
   connections = 0;
-  /** How many connections were forgotten or reset. */
+  /** How many connections were silently dropped or reset. */
   dropped = 0;
   readonly #server: Server;
   readonly #target: URL;
@@ -57,14 +57,14 @@ export class SlowLine {
     return slow;
   }
 
-  /** The database that `start` was given, at the other end of this line. */
+  /** The URL that was passed to `start()`, routed through this proxy. */
   get url(): string {
     const url = new URL(this.#target);
     url.port = String((this.#server.address() as AddressInfo).port);
     return url.href;
   }
 
-  /** The connections that there are vanish: neither end is told, and nothing passes any more. */
+  /** Silently drops all open connections: neither end is notified, and no more data passes. */
   forgetAll(): void {
     for (const socket of this.#sockets) socket.emit('forget');
   }
@@ -96,12 +96,12 @@ export class SlowLine {
       if (isForgotten) return;
       this.dropped += 1;
       isForgotten = true;
-      // A forgotten peer still takes what is sent to it, and never says a word.
+      // Keep reading, so that writes to a dropped connection succeed but get no response.
       client.resume();
       redis.resume();
     };
     client.on('forget', forget);
-    /** Whether something may pass now. */
+    /** Records activity, applies the idle timeouts, and returns whether data may pass. */
     const touch = (): boolean => {
       const idleMs = performance.now() - lastAt;
       lastAt = performance.now();
@@ -124,7 +124,7 @@ export class SlowLine {
   #carry(from: Socket, to: Socket, way: { freeAt: number }, touch: () => boolean): void {
     let lastAt = 0;
     let waitingBytes = 0;
-    // Timers may fire in another order than they were set.
+    // A queue preserves the order, because timers may fire out of order.
     const queue: (() => void)[] = [];
     const later = (bytes: number, then: () => void): void => {
       const now = performance.now();
@@ -135,7 +135,7 @@ export class SlowLine {
     };
     from.on('data', (chunk: Buffer) => {
       if (!touch()) return;
-      // A line takes no more than it can carry: the rest waits with the sender.
+      // Backpressure: pause the sender while too much data is queued.
       waitingBytes += chunk.length;
       const isSlow = this.line.bytesPerSecond !== Infinity;
       if (isSlow && waitingBytes > MOST_WAITING_BYTES) from.pause();

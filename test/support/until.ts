@@ -1,6 +1,6 @@
 /**
- * Waits for a condition, not for a time; fails with `what` when it does not come true. The limit is there for what hangs:
- * a machine that is busy with other things may take many times as long as a quiet one.
+ * Polls until `condition` is truthy, and throws an error that names `what` on timeout. The timeout is generous because
+ * it only has to catch hangs, and a busy machine can be many times slower than an idle one.
  */
 export async function until(what: string, condition: () => unknown, timeoutMs = 60_000): Promise<void> {
   const deadline = Date.now() + timeoutMs;

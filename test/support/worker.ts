@@ -1,4 +1,4 @@
-/** A small worker for the tasks of an app; not started yet. */
+/** Creates a small in-process worker for an app's tasks. The caller starts it. */
 import type { Celeriac } from '../../src/index.ts';
 import { Worker, type WorkerOptions } from '../../src/worker/worker.ts';
 

@@ -1,4 +1,4 @@
-"""The entries that Celery's own beat has for a schedule, as JSON: what test/interop/beat/beat.test.ts compares ours with."""
+"""Prints the entries that Celery's beat builds for a schedule as JSON, for test/interop/beat/beat.test.ts."""
 import json
 
 from celery import Celery

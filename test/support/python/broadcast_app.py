@@ -1,4 +1,4 @@
-"""interop_app with a Broadcast among its queues, as Celery's documentation has it."""
+"""interop_app with a Broadcast queue, configured as in Celery's documentation."""
 from kombu import Queue
 from kombu.common import Broadcast
 

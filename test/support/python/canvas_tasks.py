@@ -1,4 +1,4 @@
-"""The tasks that canvases of the tests are made of; test/fixtures/apps/canvas.mjs has them in TypeScript's stead."""
+"""The tasks that the test canvases consist of. The counterpart is test/fixtures/apps/canvas.mjs."""
 import json
 import os
 import time
@@ -58,7 +58,7 @@ def sleep(seconds):
 
 @app.task(name='c.gated')
 def gated(key):
-    """Ends once the key is there."""
+    """Blocks until the Redis key exists."""
     while not client.exists(key):
         time.sleep(0.01)
     return key
@@ -66,7 +66,7 @@ def gated(key):
 
 @app.task(name='c.note')
 def note(key, *values):
-    """Callbacks and errbacks leave here what they were called with."""
+    """Records its arguments in the list `key`. Used as a callback or errback."""
     client.rpush(key, json.dumps(values))
     return key
 

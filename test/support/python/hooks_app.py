@@ -1,4 +1,4 @@
-"""Tasks whose hooks leave a line each in HOOKS_FILE; test/fixtures/apps/hooks.mjs has the same in TypeScript's terms."""
+"""Tasks whose hooks each write a line to HOOKS_FILE. The counterpart is test/fixtures/apps/hooks.mjs."""
 import json
 import os
 

@@ -33,7 +33,7 @@ def sleep(seconds):
 
 @app.task(name='tasks.gated')
 def gated(gate):
-    """As test/support/gate.ts has it."""
+    """Signals its start, then blocks until the gate opens. See test/support/gate.ts."""
     open(f'{gate}.begun', 'w').close()
     while not os.path.exists(gate):
         time.sleep(0.01)
@@ -62,7 +62,7 @@ def who(self):
 
 @app.task(name='tasks.progress', bind=True)
 def progress(self, gate):
-    """Ends once the file `gate` is there."""
+    """Reports progress, then blocks until the file `gate` exists."""
     self.update_state(state='PROGRESS', meta={'current': 1, 'total': 2})
     while not os.path.exists(gate):
         time.sleep(0.01)

@@ -1,4 +1,4 @@
-"""Exceptions of a project, which its members in other languages raise too."""
+"""A project's custom exceptions, which its workers in other languages also raise."""
 
 
 class NotFound(Exception):

@@ -1,4 +1,4 @@
-"""Job managers in the manner of those that Python applications have on Celery and redis-py, both generations."""
+"""Two generations of the kind of job manager that Python applications build on Celery and redis-py."""
 import json
 import os
 from datetime import datetime
@@ -13,7 +13,8 @@ client = redis.Redis.from_url(os.environ['INTEROP_BACKEND'], decode_responses=Tr
 
 
 class JobManager:
-    """Today's: meta under job:meta:, a pause flag of its own, metadata as a header."""
+    """The current generation: stores meta under job:meta:, has a separate pause flag, and sends metadata as a header.
+    """
 
     def create_job(self, task_name, **kwargs):
         metadata = kwargs.pop('metadata', {})
@@ -53,7 +54,7 @@ class JobManager:
             raise ValueError(f'no checkpoint of {job_id}')
         checkpoint = json.loads(stored)
         meta = self._load(job_id)
-        # The whole envelope, as these managers pass it; the flag is left behind.
+        # Passes the whole checkpoint envelope and does not clear the pause flag, as such managers do.
         return self.create_job(
             meta['task_name'], resume_from=checkpoint, original_job_id=job_id, **meta['metadata'].get('call', {}),
             metadata={**meta['metadata'], 'resumed_from': job_id, 'resumed_at': datetime.utcnow().isoformat()},
@@ -74,7 +75,9 @@ class JobManager:
 
 
 class OldJobManager:
-    """The generation before: meta under job_meta:, metadata as a keyword, a pause that is a revoke and a mark."""
+    """The older generation: stores meta under job_meta:, sends metadata as a keyword argument, and pauses by revoking
+    the task and marking the job.
+    """
 
     def create_job(self, task_name, job_type, kwargs=None, metadata=None):
         job_metadata = {'job_type': job_type, 'created_at': datetime.utcnow().isoformat(), 'metadata': metadata or {}}

@@ -1,4 +1,4 @@
-"""A Python worker on the queue of a celeriac worker: some tasks only it has, one both have."""
+"""A Python worker that shares a queue with a celeriac worker. One task is registered on both, the others only here."""
 import os
 import time
 

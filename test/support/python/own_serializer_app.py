@@ -1,4 +1,4 @@
-"""The tasks of interop_app, with a serializer of the app's own; test/fixtures/apps/own-serializer.mjs has the same."""
+"""interop_app with a custom serializer. The counterpart is test/fixtures/apps/own-serializer.mjs."""
 import json
 
 from interop_app import *  # noqa: F403

@@ -1,4 +1,4 @@
-"""Python's job managers of both generations steer many jobs at once: paused at any moment, resumed early or late."""
+"""Pauses and resumes many jobs at random times, using both generations of Python job managers."""
 import heapq
 import json
 import random
@@ -10,7 +10,7 @@ from job_managers import JobManager, OldJobManager, client
 
 
 def steer(count, items, seed, seconds):
-    """Gives for each job the ids it had, the last one first to end."""
+    """Returns the ids that each job has had, in order. The last one is its current id."""
     chance = random.Random(seed)
     managers = (JobManager(), OldJobManager())
     begin = time.monotonic()
@@ -32,13 +32,13 @@ def steer(count, items, seed, seconds):
         manager, job = managers[i % 2], jobs[i][-1]
         if verb == 'pause':
             manager.pause_job(job)
-            # From at once, while an item is under way, to long after it has stopped.
+            # The delay ranges from zero, while an item is still running, to long after the job has stopped.
             heapq.heappush(agenda, (at + chance.choice((0, 0.05, 0.3, 0.6, 2)), i, 'resume'))
             continue
         try:
             jobs[i].append(manager.resume_job(job))
         except ValueError:
-            # It has ended, or has saved nothing yet. An older manager's pause shows as cancelled.
+            # The job has finished, or has no checkpoint yet. A pause by the older manager shows as cancelled.
             if managers[0].get_job_status(job)['status'] != 'completed':
                 heapq.heappush(agenda, (time.monotonic() - begin + 0.1, i, 'resume'))
     return jobs

@@ -1,4 +1,4 @@
-"""What a starting Python member does with what others left in `unacked`, made old first; and whether it went well."""
+"""Ages the entries in `unacked`, restores them as a starting Python worker does, and reports the outcome."""
 import io
 import json
 import logging

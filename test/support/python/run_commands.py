@@ -1,4 +1,4 @@
-"""Runs commands of `celery`, given as a JSON list of argument lists, in one process; prints what each did, as JSON."""
+"""Runs `celery` commands (a JSON list of argument lists) in one process, and prints their outcomes as JSON."""
 import json
 import sys
 
@@ -7,7 +7,7 @@ from click.testing import CliRunner
 
 
 def run(args):
-    # -C: what a pipe gets is coloured and stripped again, which would leave an empty line behind.
+    # -C disables colors. Otherwise piped output is colored and then stripped, which leaves an empty line.
     result = CliRunner().invoke(celery, ['-A', 'interop_app', '-C', *args], prog_name='celery')
     return {'code': result.exit_code, 'stdout': result.stdout, 'stderr': result.stderr}
 

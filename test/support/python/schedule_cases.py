@@ -1,11 +1,11 @@
-"""Random schedules and moments, each with what Celery's is_due answers."""
+"""Generates random schedules and times, each with the result of Celery's is_due."""
 import random
 from datetime import datetime, timedelta, timezone
 from zoneinfo import ZoneInfo
 
 from celery import Celery, schedules
 
-# Years that have passed, whose rules no database of time zones changes any more.
+# Past years, so that updates of the time zone database do not change the results.
 FIRST = datetime(2024, 1, 1, tzinfo=timezone.utc)
 ZONES = ['UTC', 'Europe/Paris', 'America/New_York', 'Asia/Kolkata', 'Australia/Lord_Howe', 'America/Santiago']
 CHANGES = [datetime(*day, tzinfo=timezone.utc) for day in [
@@ -69,7 +69,7 @@ def moments(rng):
         lambda: FIRST + timedelta(seconds=rng.randrange(2 * 365 * 86400)),
         lambda: rng.choice(CHANGES) + timedelta(seconds=rng.randrange(-86400, 2 * 86400)),
     ])()
-    # A minute at least: what Celery would send more often than that we do not, see Crontab.isDue.
+    # At least a minute later: unlike Celery, celeriac never sends more often than that. See Crontab.isDue.
     return last_run_at, last_run_at + timedelta(seconds=60 + rng.randrange(rng.choice([600, 7200, 100_000, 10_000_000])))
 
 
@@ -91,7 +91,7 @@ def intervals(seed, count):
 
 
 def suns(seed, count):
-    """Wants PyEphem."""
+    """Requires PyEphem."""
     rng = random.Random(seed)
     return [case({'__type__': 'solar', 'event': event, 'lat': rng.randint(-45, 45), 'lon': rng.randint(-180, 180)},
                  'UTC', last_run_at, last_run_at + timedelta(minutes=rng.randrange(1, 3000)))

@@ -1,4 +1,6 @@
-"""When Celery's own schedules run, for test/interop/beat/schedules.test.ts: a case in JSON a line, and the Unix times of its runs."""
+"""Reads one JSON case per line and prints the Unix times at which Celery's schedule runs. Used by
+test/interop/beat/schedules.test.ts.
+"""
 import json
 import sys
 from datetime import datetime, timedelta, timezone

@@ -1,4 +1,4 @@
-"""Writes a line for each signal into SIGNALS_FILE; test/fixtures/apps/signals.mjs is the same in TypeScript's names."""
+"""Writes a line to SIGNALS_FILE for each signal. The counterpart is test/fixtures/apps/signals.mjs."""
 import json
 import os
 

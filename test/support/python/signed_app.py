@@ -1,4 +1,4 @@
-"""The tasks of interop_app, whose messages are signed; test/fixtures/apps/signed.mjs has the same."""
+"""interop_app with signed messages. The counterpart is test/fixtures/apps/signed.mjs."""
 from interop_app import *  # noqa: F403
 from interop_app import app
 

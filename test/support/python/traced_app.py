@@ -1,4 +1,4 @@
-"""An app with OpenTelemetry's own instrumentation of Celery, as a producer and a worker have it."""
+"""An app with OpenTelemetry's Celery instrumentation, used as both producer and worker."""
 import os
 
 from celery import Celery
@@ -18,7 +18,7 @@ CeleryInstrumentor().instrument()
 
 
 def span_of(span):
-    """What tells where a span belongs."""
+    """Returns the fields that identify a span and its parent."""
     ids, parent = span.get_span_context(), span.parent
     return {
         'name': span.name,

@@ -1,4 +1,4 @@
-"""A Django project with Celery, as the manuals of both set it up. test/interop/backend/site.ts gives its variables."""
+"""A Django project with the standard Celery setup. test/interop/backend/site.ts sets its environment variables."""
 from .celery import app as celery_app
 
 __all__ = ('celery_app',)

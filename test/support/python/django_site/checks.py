@@ -1,4 +1,6 @@
-"""What a Python client sees of tasks that a celeriac worker runs. `python -m django_site.checks FOLDER` prints it as JSON."""
+"""Checks how a Python client sees tasks that a celeriac worker runs. `python -m django_site.checks FOLDER` prints the
+results as JSON.
+"""
 import json
 import sys
 import time

@@ -36,7 +36,7 @@ SECRET_KEY = 'for tests'
 ALLOWED_HOSTS = ['testserver']
 ROOT_URLCONF = 'django_site.urls'
 STATIC_URL = 'static/'
-# On MySQL the admin needs the server's tables of zones for any other.
+# On MySQL, the admin needs the server's time zone tables for any zone but UTC.
 TIME_ZONE = 'UTC' if 'mysql' in DATABASES['default']['ENGINE'] else 'Asia/Tokyo'
 INSTALLED_APPS = [
     *(f'django.contrib.{name}' for name in ('admin', 'auth', 'contenttypes', 'sessions', 'messages')),
