@@ -54,7 +54,7 @@ export function query(values: Readonly<Record<string, string | undefined>>): str
  * Sends a request to the manager's API and returns the parsed response.
  * @param body - already serialized JSON, so that large numbers typed by the user keep all their digits.
  */
-async function request<T>(method: string, route: string, body?: string): Promise<T> {
+async function request<T>(method: string, route: string, body?: string, signal?: AbortSignal): Promise<T> {
   const key = sessionStorage.getItem(STORAGE_KEY);
   const headers = {
     ...(key !== null && { 'X-API-Key': key }),
@@ -64,9 +64,10 @@ async function request<T>(method: string, route: string, body?: string): Promise
     method,
     headers,
     body: body ?? null,
-    signal: AbortSignal.timeout(TIMEOUT_MS),
+    signal: AbortSignal.any([AbortSignal.timeout(TIMEOUT_MS), ...(signal ? [signal] : [])]),
   }).catch(() => null);
   const payload: unknown = await response?.json().catch(() => undefined);
+  signal?.throwIfAborted();
   // No response, or a response that is not JSON, means that the manager is down. The manager's API always replies with
   // JSON, so any other body is the error page of a reverse proxy in front of it.
   if (response === null || payload === undefined) {
@@ -110,34 +111,36 @@ export function useApi<T>(route: string | null, everyMs = 3000, trigger?: unknow
   const changes = revision.use();
   useEffect(() => {
     if (route === null) return undefined;
-    let isCurrent = true;
+    // A browser has only six connections to a host, so the slow requests of a closed view would delay the next one.
+    const controller = new AbortController();
+    const { signal } = controller;
     let timer: number | undefined;
     const load = async (): Promise<void> => {
       let pauseMs = everyMs;
       const startedAt = performance.now();
       try {
-        const data = await request<T>('GET', route);
-        if (isCurrent) setResource({ route, data, error: undefined });
+        const data = await request<T>('GET', route, undefined, signal);
+        setResource({ route, data, error: undefined });
         pauseMs = Math.max(everyMs, MIN_PAUSE_FACTOR * (performance.now() - startedAt));
       } catch (thrown) {
+        if (signal.aborted) return;
         const error = thrown as ApiError;
         const isOutage = error.status === 0 || error.status === 503;
         if (isOutage) pauseMs = RETRY_MS;
-        if (isCurrent)
-          setResource((previous) => ({
-            route,
-            data: isOutage && previous.route === route ? previous.data : undefined,
-            error,
-          }));
+        setResource((previous) => ({
+          route,
+          data: isOutage && previous.route === route ? previous.data : undefined,
+          error,
+        }));
       }
       scheduleLoad(pauseMs);
     };
     const scheduleLoad = (ms: number): void => {
-      if (isCurrent) timer = setTimeout(() => (document.hidden ? scheduleLoad(500) : void load()), ms);
+      timer = setTimeout(() => (document.hidden ? scheduleLoad(500) : void load()), ms);
     };
     void load();
     return () => {
-      isCurrent = false;
+      controller.abort();
       clearTimeout(timer);
     };
   }, [route, everyMs, changes, trigger]);

@@ -94,7 +94,16 @@ function QueueTable({ queues, trends }: { queues: readonly Queue[]; trends: read
           title: 'Last hour',
           cell: (queue) => <Sparkline values={trendOf(queue)?.series.depth ?? []} label={`Depth of ${queue.name}`} />,
         },
-        { title: 'Rates', kind: 'number', cell: (queue) => [flow(queue, 'in'), flow(queue, 'out')] },
+        {
+          title: 'Rates',
+          kind: 'number',
+          cell: (queue) =>
+            (trendOf(queue)?.rates.source ?? 'unknown') === 'unknown' ? (
+              <Rate trend={undefined} of="in" />
+            ) : (
+              [flow(queue, 'in'), flow(queue, 'out')]
+            ),
+        },
         { title: 'Until empty', kind: 'number', cell: (queue) => <TimeUntilEmpty trend={trendOf(queue)} /> },
         { title: 'Actions', kind: 'end', cell: (queue) => <QueueActions queues={[queue]} on={queue.name} /> },
       ]}

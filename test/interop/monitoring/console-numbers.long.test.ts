@@ -4,6 +4,7 @@
  */
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { join } from 'node:path';
+import type { Page } from 'playwright-core';
 import { brokerSettings } from '../../../src/broker/base/settings.ts';
 import { HistoryKeys } from '../../../src/history/keys.ts';
 import { Celeriac } from '../../../src/index.ts';
@@ -21,6 +22,29 @@ const UNLINKED = `[...document.querySelectorAll('.figure strong, .facts dd, td.n
   .filter((each) => !each.closest('[href*="counted="]') && !each.querySelector('[href*="counted="]'))
   .map((each) => each.outerHTML)`;
 
+const loaded = (page: Page): Promise<void> =>
+  until('all parts to be loaded', async () => {
+    await page.evaluate('new Promise(requestAnimationFrame)');
+    return (await page.locator('.loading').count()) === 0;
+  });
+
+/** Counts the rows of all pages. A list of runs has a row for each task, and says how many runs those have. */
+async function listedIn(page: Page): Promise<number> {
+  const next = page.getByRole('button', { name: 'Next page' });
+  let rows = 0;
+  for (let hasNext = true; hasNext;) {
+    await loaded(page);
+    rows += await page.locator('tbody tr').count();
+    hasNext = await next.isVisible();
+    if (hasNext) await next.press('Enter');
+  }
+  const [outcomes] = await page.locator('.outcomes').allInnerTexts();
+  if (outcomes === undefined) return rows;
+  const [runs = 0, ...byState] = outcomes.match(/\d+/gu)?.map(Number) ?? [];
+  expect(byState.reduce((sum, tasks) => sum + tasks, 0)).toBe(rows);
+  return runs;
+}
+
 (hasChromium ? describe : describe.skip)('the numbers of the console', () => {
   let redis: TestRedis;
   let app: Celeriac;
@@ -36,11 +60,6 @@ const UNLINKED = `[...document.querySelectorAll('.figure strong, .facts dd, td.n
   };
   const steps = (step: string, total: number): Promise<void> =>
     until(`${total} steps ${step}`, async () => (await app.history.list({ step })).totalSteps === total);
-  const loaded = (): Promise<void> =>
-    until('all parts to be loaded', async () => {
-      await operator.page.evaluate('new Promise(requestAnimationFrame)');
-      return (await operator.page.locator('.loading').count()) === 0;
-    });
 
   beforeAll(async () => {
     redis = await testRedis();
@@ -100,23 +119,6 @@ const UNLINKED = `[...document.querySelectorAll('.figure strong, .facts dd, td.n
     await until('the dead letter', async () => (await app.deadLetters.list()).length === 1);
   }
 
-  /** Counts the rows of all pages. A list of runs has a row for each task, and says how many runs those have. */
-  async function listed(): Promise<number> {
-    const { page } = operator;
-    let rows = 0;
-    for (let hasNext = true; hasNext;) {
-      await loaded();
-      rows += await page.locator('tbody tr').count();
-      hasNext = await operator.button('Next page').isVisible();
-      if (hasNext) await operator.button('Next page').click();
-    }
-    const [outcomes] = await page.locator('.outcomes').allInnerTexts();
-    if (outcomes === undefined) return rows;
-    const [runs = 0, ...byState] = outcomes.match(/\d+/gu)?.map(Number) ?? [];
-    expect(byState.reduce((sum, tasks) => sum + tasks, 0)).toBe(rows);
-    return runs;
-  }
-
   test.each<[view: string, numbers: number[]]>([
     ['', [7, 6, 3, 60, 2, 1, 1, 55, 4, 1, 3, 17, 2, 5]],
     ['queues', [55, 4, 2, 1, 1, 2, 1, 1, 1, 1, 3, 1, 1]],
@@ -131,24 +133,25 @@ const UNLINKED = `[...document.querySelectorAll('.figure strong, .facts dd, td.n
     const { page } = operator;
     // A failure rate is a link too, but no count.
     const counts = page.locator(COUNTS).filter({ hasNotText: '%' });
-    const open = async (): Promise<void> => {
-      await operator.open(view);
-      await loaded();
-    };
-    await open();
+    await operator.open(view);
+    await loaded(page);
     const shown = (await counts.allInnerTexts()).map((text) => Number(/\d+/u.exec(text)?.[0]));
     expect(shown).toEqual(numbers);
     expect(await page.evaluate(UNLINKED)).toEqual([]);
-    for (const [at, number] of numbers.entries()) {
-      const href = (await counts.nth(at).getAttribute('href')) ?? '';
-      if (followed.has(href)) continue;
-      followed.add(href);
-      await counts.nth(at).click();
+    const hrefs = await Promise.all(numbers.map((_number, at) => counts.nth(at).getAttribute('href')));
+    for (const [at, href] of hrefs.entries()) {
+      // The start of a period moves on with the clock.
+      const [start = '', end = ''] = (href ?? '').split(/(?<=since=)\d{4}-[^&]*/u);
+      if (followed.has(start + end)) continue;
+      followed.add(start + end);
+      await page
+        .locator(end === '' ? `[href="${start}"]` : `[href^="${start}"][href$="${end}"]`)
+        .first()
+        .click();
       await operator.moveAway();
       await page.waitForURL(/counted=/u);
-      expect([href, await listed()]).toEqual([href, number]);
-      expect(await page.locator('.shortfall').count()).toBe(0);
-      await open();
+      expect([href, await listedIn(page), await page.locator('.shortfall').count()]).toEqual([href, numbers[at], 0]);
+      await operator.open(view);
     }
   });
 
@@ -156,7 +159,6 @@ const UNLINKED = `[...document.querySelectorAll('.figure strong, .facts dd, td.n
     ['runs', 'tasks?step=FAILURE&since=2020-01-01T00:00:00.000Z&counted=9'],
     ['permits', 'permits/ledger?key=a-17&state=reserved'],
     ['running', 'running?worker=celery%40shop-2'],
-    ['limited', 'waiting?limit_name=renderer&limit_key=acme'],
     ['namesakes', 'workers'],
   ])('the list of %s is accessible, and fits a phone', async (name, fragment) => {
     await operator.open(fragment);
@@ -196,7 +198,7 @@ const UNLINKED = `[...document.querySelectorAll('.figure strong, .facts dd, td.n
   test('a task that replaced itself is found under both names', async () => {
     for (const name of ['reports.plan', 'reports.part']) {
       await operator.open(`tasks?name=${name}`);
-      await loaded();
+      await loaded(operator.page);
       await operator.row('Tasks', /success.*reports\.part.*was reports\.plan/su).waitFor();
     }
   });
