@@ -1,6 +1,6 @@
 /*
- * Runs the console's test with some minutes of work, and saves a picture of each view in .cache/screenshots. Those that the
- * docs show are copied to docs/images. It needs a Chromium on the PATH.
+ * Runs the console's test with several minutes of traffic, and saves a screenshot of each view in .cache/screenshots.
+ * Copies those that the docs use to docs/images. Needs Chromium on the PATH.
  *
  * Usage: npm run screenshots -- [MINUTES]
  */

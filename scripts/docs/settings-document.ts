@@ -1,6 +1,6 @@
 /**
- * docs/settings.md, made from the table of settings; `npm run docs` writes it, and a test compares. The checks of released
- * versions read this page, so its path and the form of its rows stay as they are.
+ * Generates docs/settings.md from the table of settings. `npm run docs` writes it, and a test checks that it is
+ * current. The checks of released versions read this page, so its path and row format must not change.
  */
 import {
   camelCase,
@@ -18,7 +18,7 @@ const HEAD = `# Settings
 [Configuration](run/configuration.md) shows where to write settings, and which value wins.
 `;
 
-/** The page that explains a setting, as a row names it: `(run/redis.md)`. */
+/** Matches a reference to a docs page in a setting's description, such as `(run/redis.md)`. */
 const PAGE = /\((\w+\/([\w-]+)\.md)\)/g;
 
 export function settingsDocument(): string {

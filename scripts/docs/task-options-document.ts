@@ -1,4 +1,7 @@
-/** docs/reference/task-options.md, made from the comments in src/tasks/options/options.ts; `npm run docs` writes it, a test compares. */
+/**
+ * Generates docs/reference/task-options.md from the doc comments in src/tasks/options/options.ts. `npm run docs` writes
+ * it, and a test checks that it is current.
+ */
 import { readFileSync } from 'node:fs';
 import ts from 'typescript';
 
@@ -39,7 +42,7 @@ function rowOf(member: ts.TypeElement): string {
   return `| \`${option}\` | ${defaultText(ts.getTextOfJSDocComment(given))} | ${cell(text)} |`;
 }
 
-/** As in the comments: a value, `setting` and its name, or words. */
+/** Formats a `@defaultValue` tag, which holds a literal value, `setting NAME`, or prose. */
 function defaultText(given = 'none'): string {
   const setting = /^setting (\w+)(.*)$/s.exec(given);
   if (setting) return cell(`\`${setting[1] ?? ''}\`${setting[2] ?? ''}`);

@@ -1,6 +1,6 @@
 /*
- * Images by Buildah: no engine runs, no image registry is asked, and all it keeps is in the project's cache. A container
- * is a changed root here, no more: its processes are this machine's. It needs root.
+ * Builds and runs images with Buildah, without a daemon or an image registry. Its storage is in the project's cache.
+ * Containers are only chroots, so their processes are visible on the host. Needs root.
  */
 import { mkdirSync, readFileSync, readdirSync, writeFileSync } from 'node:fs';
 import { installPackages, isRoot } from '../bootstrap/apt.mjs';
@@ -59,7 +59,7 @@ export async function openBuildah(log) {
   };
 }
 
-/** Where Buildah keeps what, for all that this process starts. Nothing in /etc or /var is touched. */
+/** Points Buildah's storage at the cache, for all children of this process. Leaves /etc and /var untouched. */
 function configure() {
   mkdirSync(home(), { recursive: true });
   writeFileSync(
@@ -75,7 +75,7 @@ function configure() {
 }
 
 /**
- * The container's own program: the one below Buildah's helpers.
+ * Returns the pid of the container's main process, which is a descendant of Buildah's helper processes.
  * @param {number} pid of `buildah run`
  * @returns {number}
  */

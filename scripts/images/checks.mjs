@@ -1,5 +1,5 @@
 /*
- * What the images must do, as the manual tells their users to use them. Each check is a sentence and what proves it.
+ * Checks that the images work as the manual describes. Each check has a description and a test function.
  */
 import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
@@ -13,13 +13,13 @@ import { freePort } from '../bootstrap/redis/redis-process.mjs';
 import { run } from '../bootstrap/run.mjs';
 import { startContainer, until } from './container.mjs';
 
-/** The name that the manual gives it, and that `celeriac init` builds on. */
+/** The tag that the manual uses. The Dockerfile of `celeriac init` builds on it. */
 export const WORKER = 'celeriac';
 export const FLOWER = 'celeriac-flower';
 const PROJECT = 'celeriac-test-project';
 
 /**
- * `redis` names an empty database at each call; `folder` is a temporary one; `python` has real Celery.
+ * `redis` returns the URL of a new empty database on each call. `folder` is temporary. `python` has Celery installed.
  * @typedef {{ engine: import('./engine.mjs').Engine, redis: () => string, folder: string, python: string }} Place
  * @typedef {readonly [sentence: string, test: (place: Place) => Promise<void>]} Check
  */
@@ -27,7 +27,10 @@ const PROJECT = 'celeriac-test-project';
 /** @param {string} url */
 const urls = (url) => ({ CELERY_BROKER_URL: url, CELERY_RESULT_BACKEND: url });
 
-/** Real Celery calls a task by its name. @param {Place} place @param {string} url @param {string} code */
+/**
+ * Runs Python code with a Celery `app`, and returns its output.
+ * @param {Place} place @param {string} url @param {string} code
+ */
 async function python({ python }, url, code) {
   const program = `from celery import Celery; app = Celery('caller')\n${code}`;
   const env = { ...withoutCelerySettings(cleanPythonEnv()), ...urls(url) };
@@ -35,7 +38,7 @@ async function python({ python }, url, code) {
 }
 
 /**
- * Runs `use` beside a container, and takes that away.
+ * Starts a container, runs `use`, and then stops and removes the container.
  * @template T
  * @param {Place} place
  * @param {string} tag
@@ -77,7 +80,7 @@ export const checks = [
     async (place) => {
       const tasks = join(place.folder, 'tasks');
       mkdirSync(tasks);
-      // What Node.js alone would not run: an enum, and a file by the name that it has once it is compiled.
+      // Uses what Node.js cannot run without a loader: an enum, and an import of a `.ts` file by its `.js` name.
       writeFileSync(join(tasks, 'sizes.ts'), 'export enum Size { Small = 1, Large = 10 }\n');
       writeFileSync(
         join(tasks, 'tasks.ts'),
@@ -98,7 +101,7 @@ export const checks = [
     'a project of `celeriac init` is built by its own Dockerfile and runs',
     async (place) => {
       const home = join(place.folder, 'shop');
-      // Beside the checkout, as the manual has it. Of the checkout npm wants to know no more than this here.
+      // The project is next to the checkout, as in the manual. npm needs only the checkout's package.json here.
       for (const each of [home, join(place.folder, 'celeriac')]) mkdirSync(each);
       copyFileSync(inRoot('package.json'), join(place.folder, 'celeriac', 'package.json'));
       await run('npm', ['install', '--package-lock-only', '../celeriac', 'tsx'], { cwd: home });

@@ -1,10 +1,10 @@
 /*
- * Commands that both Docker and Buildah are given in the same way.
+ * Commands that have the same form for Docker and Buildah.
  */
 import { BootstrapError } from '../bootstrap/log.mjs';
 import { CommandError, run } from '../bootstrap/run.mjs';
 
-/** A build fetches packages, and base images where it can. */
+/** Allows time to download packages and base images. */
 const BUILD_LIMIT_MS = 30 * 60_000;
 
 /**

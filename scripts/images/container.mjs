@@ -1,5 +1,5 @@
 /*
- * A container that a check has started: its output is kept, and what it is waited for comes or fails with that output.
+ * Starts a container for a check and captures its output. A wait that fails includes that output in its error.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { hasEnded } from '../bootstrap/processes.mjs';
@@ -52,9 +52,9 @@ export async function startContainer(engine, tag, options) {
         hasEnded: () => hasEnded(child),
       });
     },
-    /** As `docker stop` ends it. @returns {Promise<number | null>} its exit code */
+    /** Sends SIGTERM, like `docker stop`. @returns {Promise<number | null>} the exit code */
     stop: async () => {
-      // It may end while it is looked for.
+      // The container may exit before the signal is sent.
       if (!hasEnded(child)) await container.signal('SIGTERM').catch(() => undefined);
       await ended;
       return child.exitCode;

@@ -1,5 +1,5 @@
 /*
- * Images by Docker's command, where an engine answers it.
+ * Builds and runs images with the Docker CLI, if the Docker daemon is reachable.
  */
 import { randomUUID } from 'node:crypto';
 import { startProgram } from '../bootstrap/processes.mjs';
@@ -33,7 +33,7 @@ export async function openDocker(log) {
         child: startProgram('docker', args, { stdio: ['ignore', 'pipe', 'pipe'] }),
         exec: (command) => exitCodeOf('docker', ['exec', name, ...command]),
         signal: async (signal) => void (await run('docker', ['kill', '--signal', signal, name])),
-        // One that has ended is gone already.
+        // Ignores the exit code, because `--rm` has already removed a container that exited.
         remove: async () => void (await exitCodeOf('docker', ['rm', '--force', name])),
       };
     },

@@ -1,17 +1,17 @@
 /*
- * What builds and runs images here: Docker where its engine answers, else Buildah, which needs none.
+ * Selects the tool that builds and runs images: Docker if its daemon is reachable, otherwise Buildah, which needs none.
  */
 import { reasonOf } from '../bootstrap/log.mjs';
 import { openBuildah } from './buildah.mjs';
 import { openDocker } from './docker.mjs';
 
 /**
- * What an image says of itself, under Docker's names.
+ * An image's configuration, with Docker's field names.
  * @typedef {{ Cmd: string[], Env: string[], Healthcheck?: { Test: string[] } }} ImageConfig
  */
 
 /**
- * `exec` runs a command beside the container's own and tells its exit code; `signal` reaches the container's own program.
+ * `exec` runs another command in the container and returns its exit code. `signal` signals the main process.
  * @typedef {{
  *   child: import('node:child_process').ChildProcess,
  *   exec(words: readonly string[]): Promise<number>,
@@ -21,7 +21,8 @@ import { openDocker } from './docker.mjs';
  */
 
 /**
- * `run` starts a container on this machine's network, so that it finds the servers of a test; `folders` are mounted.
+ * `run` starts a container on the host network, so that it can reach the test's servers. `folders` are mounted
+ * read-only.
  * @typedef {{
  *   name: string,
  *   build(image: { tag: string, context: string, file?: string }): Promise<void>,

@@ -1,9 +1,10 @@
 /*
- * The container images, built and run: Dockerfile, flower.Dockerfile, and the one that `celeriac init` writes. By Docker
- * where its engine answers, else by Buildah, as root on Debian. The last line counts as that of `npm test` does.
+ * Builds and tests the container images: Dockerfile, flower.Dockerfile, and the one that `celeriac init` writes. Uses
+ * Docker if its daemon is reachable, otherwise Buildah (as root on Debian). The last line of output has the same format
+ * as that of `npm test`.
  *
  * Usage: npm run test:images -- [--install]
- *   --install   as root, let apt install Buildah where it is missing; so does CI=true
+ *   --install   as root, lets apt install Buildah if it is missing (implied by CI=true)
  */
 import '../bootstrap/node-version.mjs';
 import { mkdtempSync, rmSync } from 'node:fs';
