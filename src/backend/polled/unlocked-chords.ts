@@ -13,6 +13,10 @@ export class UnlockedChords extends NoChords {
     // No size is stored, because the `celery.chord_unlock` task carries the list of header tasks.
   }
 
+  override async size(): Promise<null> {
+    return null;
+  }
+
   override async addToSize(): Promise<void> {
     throw noAddToChord();
   }

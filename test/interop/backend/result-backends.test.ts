@@ -33,6 +33,9 @@ describe.each<[Kind, CeleryVersion]>([
   afterAll(() => site.close());
 
   backendContract(kind, () => site);
+  test("a task's workflow can be read, also if the backend does not count chords", async () => {
+    expect(await site.app().history.workflow('unknown')).toMatchObject({ tasks: [{ id: 'unknown' }], chords: [] });
+  });
   if (kind === 'django-db' || kind === 'db+') inDatabase(() => site);
   if (kind !== 'redis') worksWithPython(() => site);
   if (kind === 'django-db') {
@@ -49,14 +52,16 @@ function openOwn(site: Site): ReturnType<typeof openBackend> {
 
 test("without Django's tables a worker does not start, and names the command that makes them", async () => {
   const site = new Site({ redis, kind: 'django-db' });
-  await expect(openOwn(site)).rejects.toThrow(/no such file: .*db\.sqlite3; run "python manage\.py migrate/u);
+  await expect(openOwn(site)).rejects.toThrow(/no such file: .*db\.sqlite3; apply .*`python manage\.py migrate/u);
   await site.python('from django.db import connection\nconnection.cursor()');
   expect(await otherBackendFindings(site.app())).toMatchObject([
     { text: expect.stringContaining('manage.py migrate') },
   ]);
   const worker = await site.startWorker({ awaitReady: false });
   expect(await worker.ended).not.toBe(0);
-  expect(worker.output()).toMatch(/no such table: django_celery_results_taskresult; run "python manage\.py migrate/u);
+  expect(worker.output()).toMatch(
+    /no such table: django_celery_results_taskresult; apply .*`python manage\.py migrate/u,
+  );
   expect(worker.output()).not.toMatch(/^\s+at /mu);
   await site.close();
 });
