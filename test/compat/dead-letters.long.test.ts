@@ -1,4 +1,4 @@
-/** What today's workers keep of tasks that failed for good, the commands of a released version list and send again. */
+/** The CLI of a released version can list and requeue the dead letters that current workers store for failed tasks. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';

@@ -1,6 +1,6 @@
 /**
- * Workers of a released version and of today share one Redis, as while a cluster is upgraded, and while it goes back: what the
- * one leaves the other finishes, and nothing runs twice.
+ * Released and current workers share one Redis, as during a rolling upgrade or a rollback. Each finishes the work that
+ * the other leaves, and nothing runs twice.
  */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { copyFileSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';

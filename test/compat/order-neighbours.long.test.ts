@@ -1,4 +1,4 @@
-/** Ordered tasks during a rolling upgrade from a1af68a, and during the way back. Order need not hold in between. */
+/** Ordered tasks during a rolling upgrade from a1af68a, and during a rollback. Order is not guaranteed in between. */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
 import { copyFileSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

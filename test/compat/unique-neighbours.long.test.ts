@@ -1,4 +1,4 @@
-/** Workers of the first release with the option `unique` and of today share its keys, as during an upgrade. */
+/** Current workers share unique keys with workers of the first release that has `unique`, as during an upgrade. */
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { copyFileSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

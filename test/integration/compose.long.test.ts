@@ -1,6 +1,6 @@
 /**
- * docker-compose.yml without Docker: its Redis is started with its own arguments, its worker by its own command. What the
- * images contain is read from the Dockerfiles; `npm run test:images` builds them.
+ * Tests docker-compose.yml without Docker, by running Redis and the worker with the commands in that file. The contents
+ * of the images are read from the Dockerfiles; `npm run test:images` builds them.
  */
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { spawn, spawnSync, type ChildProcess } from 'node:child_process';

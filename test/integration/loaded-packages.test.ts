@@ -1,4 +1,4 @@
-/** What a program pays for: packages are loaded by those who use them, and by nobody else. */
+/** Dependencies are loaded lazily: a program loads only the packages of the features that it uses. */
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';

@@ -1,6 +1,6 @@
 /**
- * The declarations as projects see them that export what the package gave them: `export const add = app.task(...)` under
- * `declaration: true`, the default of `tsc --init`, for each kind of module.
+ * Checks the type declarations in projects that export celeriac's values, as in `export const add = app.task(...)`.
+ * Each kind of module is compiled with `declaration: true`, the default of `tsc --init`.
  */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { cpSync, mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';

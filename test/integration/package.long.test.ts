@@ -1,4 +1,4 @@
-/** The built package as its users load it: by import, by require, through the command, and what of it is published. */
+/** The built package: loading it with `import`, `require` and the CLI, and the files that are published. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { build } from 'esbuild';
 import { execFile } from 'node:child_process';

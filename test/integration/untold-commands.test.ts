@@ -1,4 +1,7 @@
-/** Sentry makes a span of each command that ioredis tells of. Those of celeriac would be a trace a second, even when idle. */
+/**
+ * celeriac's Redis commands are hidden from ioredis' tracing. Sentry creates a span for each traced command, which
+ * would add a trace per second even on an idle worker.
+ */
 import { expect, test } from '@jest/globals';
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';

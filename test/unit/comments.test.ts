@@ -1,4 +1,4 @@
-/** Comments of the code name files that are there, as seen from their own folder or one above it. */
+/** Each file that a source comment names exists, relative to the comment's folder or a folder above it. */
 import { expect, test } from '@jest/globals';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';

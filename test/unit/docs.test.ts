@@ -1,4 +1,4 @@
-/** What the documents say of files, dependencies, keys, settings and values is true, and no link leads nowhere. */
+/** The docs are accurate about files, dependencies, keys, settings and values, and have no broken links. */
 import { describe, expect, test } from '@jest/globals';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';

@@ -1,4 +1,4 @@
-/** Codes are a contract: each class has one of its own, and docs/reference/errors.md lists all of them and nothing else. */
+/** Error codes are a contract: each class has a unique code, and docs/reference/errors.md lists exactly these. */
 import { describe, expect, test } from '@jest/globals';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-/** The public surface: a name that comes or goes is a decision, made here and in CHANGELOG.md. */
+/** The public exports. Adding or removing one must be deliberate: update this file and CHANGELOG.md. */
 import { expect, test } from '@jest/globals';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';

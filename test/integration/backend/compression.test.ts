@@ -1,4 +1,4 @@
-/** `result_compression`: what is compressed is read and kept whatever the reader's settings are. */
+/** `result_compression`: compressed results are read and preserved regardless of the reader's settings. */
 import zlib from 'node:zlib';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import type { Backend } from '../../../src/backend/backend.ts';

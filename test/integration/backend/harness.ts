@@ -1,4 +1,4 @@
-/** Backends on a real Redis, each with its log; `closeAll` leaves no connection open. */
+/** Creates result backends on a real Redis, each with its own log. `closeAll` closes all their connections. */
 import { ResultKeys } from '../../../src/backend/redis/keys.ts';
 import { MetaCodec, type MetaCodecOptions } from '../../../src/backend/meta-codec.ts';
 import { RedisBackend, type RedisBackendOptions } from '../../../src/backend/redis/redis-backend.ts';

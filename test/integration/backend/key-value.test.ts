@@ -1,4 +1,4 @@
-/** Texts beside the results: what is kept in Redis, and in memory for direct calls. */
+/** The key-value store next to the results: in Redis, and in memory for direct calls. */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { MemoryKeyValue, type KeyValue } from '../../../src/backend/key-value.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';

@@ -1,4 +1,4 @@
-/** The scheduler with a clock of the test's, sending to a real Redis. */
+/** The file scheduler with a fake clock, sending to a real Redis. */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

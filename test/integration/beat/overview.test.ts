@@ -1,4 +1,4 @@
-/** What the API says about periodic tasks that are late, and about beats. */
+/** How the API reports overdue periodic tasks and beat processes. */
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,4 +1,7 @@
-/** Entries in a real Redis, with a clock of the test's: one beat sends, nothing is sent twice, nothing ends it. */
+/**
+ * The RedBeat scheduler with a real Redis and a fake clock: only one beat sends, nothing is sent twice, and errors do
+ * not stop it.
+ */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { RedBeatKeys } from '../../../src/beat/redbeat/keys.ts';
 import { RedBeat } from '../../../src/beat/redbeat/redbeat.ts';

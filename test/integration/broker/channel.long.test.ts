@@ -1,4 +1,7 @@
-/** The road from list to hand and back, on a real Redis: nothing lost, nothing twice, nobody else's touched. */
+/**
+ * Taking, acknowledging and requeueing messages on a real Redis. No message is lost or duplicated, and those of other
+ * members are left alone.
+ */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { BrokerKeys, SEPARATOR } from '../../../src/broker/base/keys.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';

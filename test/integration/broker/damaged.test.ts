@@ -1,4 +1,7 @@
-/** Damage that the fuzz test found a way through: each message goes where it belongs, and is let go of again. */
+/**
+ * Regression tests for corrupt messages that the fuzz test found. Each is delivered or quarantined, and leaves no hold
+ * behind.
+ */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';

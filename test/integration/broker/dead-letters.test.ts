@@ -1,4 +1,4 @@
-/** What is in the quarantine can be looked at, and goes back to its queue whole and once, whatever gets lost on the way. */
+/** Dead letters can be inspected, and are requeued intact and exactly once, even if commands or replies are lost. */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { RELEASE_DEAD_LETTER } from '../../../src/broker/admin/scripts.ts';

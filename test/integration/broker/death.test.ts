@@ -1,4 +1,4 @@
-/** What the next worker hears of one that died, and of one that only seemed to. */
+/** Crash information that recovery passes to the next worker, and workers that were wrongly declared dead. */
 import { afterAll, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import type { Envelope } from '../../../src/protocol/envelope.ts';

@@ -1,6 +1,6 @@
 /**
- * Keys that must not be gone before their time have no time to live, since a full Redis may evict those that have one: workers
- * delete them, and the last to leave leaves that to Redis.
+ * Keys that must not disappear early have no TTL, because a full Redis may evict keys that have one. Workers delete
+ * them instead, and the last worker to exit sets a TTL.
  */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';

@@ -1,4 +1,6 @@
-/** Broadcasts on a real Redis: a copy for each worker, held nowhere, and what becomes of one that can't run at once. */
+/**
+ * Broadcasts on a real Redis: each worker gets a copy and none is held. Also covers broadcasts that cannot run at once.
+ */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { FanoutChannels } from '../../../src/broker/base/fanout.ts';
 import type { QueueDeclaration } from '../../../src/broker/routing/queue.ts';

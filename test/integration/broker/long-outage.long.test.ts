@@ -1,4 +1,4 @@
-/** After an outage longer than every lease, workers come back one after the other: the first takes nothing from the next. */
+/** After an outage that outlasts all leases, the first worker to reconnect does not recover the others' messages. */
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,7 +1,7 @@
 /**
- * The connection goes at the worst instant: Redis has carried a command out and its reply never arrives, so the client
- * sends it again; or the command itself never arrives. Whatever it was, each message is handed out once, each verb answers
- * the truth, and nothing stays behind.
+ * The connection drops at the worst moment: either a command is lost, or its reply is lost and the client repeats the
+ * command. In both cases each message is delivered once, each operation returns the correct result, and no keys are
+ * left behind.
  */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import type { Delivery } from '../../../src/broker/holding/delivery.ts';

@@ -1,4 +1,4 @@
-/** Messages on their way from one Redis to another: none is lost, whatever dies at whichever instant. */
+/** Migrating messages from one Redis to another loses none, at whichever step a failure occurs. */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';

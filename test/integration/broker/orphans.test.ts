@@ -1,4 +1,4 @@
-/** What `celeriac recover --orphans` finds and removes: what nobody uses any more, and nothing else. */
+/** `celeriac recover --orphans` finds and removes unused keys, and nothing else. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { findOrphans, removeOrphans } from '../../../src/broker/admin/orphans.ts';

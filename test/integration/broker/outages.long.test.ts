@@ -1,6 +1,7 @@
 /**
- * Redis in every bad state an operator meets, under a real worker process: it says so once, with the reason and what to
- * do, tries again with growing pauses, and nothing is lost. Servers of its own, because they are killed and starved.
+ * A real worker process under each kind of Redis failure. It logs the failure once with its cause and remedy, retries
+ * with backoff, and loses nothing. The tests start their own servers, because they kill them and exhaust their
+ * resources.
  */
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';

@@ -1,4 +1,6 @@
-/** Whoever recovers a dead member may die at it too: what is left to do is then still known, and others do it. */
+/**
+ * A worker may die while it recovers a dead member. The remaining work stays recorded, and another worker finishes it.
+ */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { Recovery } from '../../../src/broker/leases/recovery.ts';

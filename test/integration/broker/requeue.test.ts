@@ -1,4 +1,6 @@
-/** What keeps one message from its queue is no reason to give up another, nor to give it up itself where only Redis is at fault. */
+/**
+ * A message that cannot be requeued does not affect other messages, and is not given up on because of a Redis error.
+ */
 import { afterAll, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';

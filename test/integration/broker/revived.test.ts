@@ -1,4 +1,4 @@
-/** A worker that stood still while others began to recover it, and went on before they had buried it. */
+/** A stalled worker resumes after its peers have started to recover its messages, but before they have finished. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import type { Delivery } from '../../../src/broker/holding/delivery.ts';

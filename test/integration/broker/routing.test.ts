@@ -1,4 +1,4 @@
-/** Where messages of named exchanges go back to, when somebody who held them is gone. */
+/** How messages sent through named exchanges are routed when they are recovered from a dead worker. */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { bindingsOf } from '../../../src/broker/routing/bindings.ts';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';

@@ -1,4 +1,4 @@
-/** Messages of tasks that others run stay in their places, and ours are found behind them. */
+/** A worker leaves the messages of other workers' tasks in place, and finds its own behind them. */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
 import type { QueueDeclaration } from '../../../src/broker/routing/queue.ts';

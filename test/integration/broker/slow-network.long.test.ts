@@ -1,4 +1,4 @@
-/** Between a worker and Redis: what forgets connections, and a line that carries little. */
+/** A worker's connection to Redis over a network that silently drops connections or has little bandwidth. */
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { openRedis } from '../../../src/redis/connection/connection.ts';

@@ -1,4 +1,4 @@
-/** Nothing waits until everything else is done: neither a queue for another one, nor what is due for what is in the queues. */
+/** Fetching is fair: no queue starves another, and a backlog does not starve ETA tasks that are due. */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import type { ChannelOptions } from '../../../src/broker/channel-options.ts';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';

@@ -1,6 +1,5 @@
 /**
- * What a producer of ours sends for a canvas is what Celery's own sends for the same one, as it was recorded: message by
- * message, ids renamed in the order in which they come.
+ * For each recorded canvas, celeriac sends the same messages as Celery did. Ids are normalized by order of appearance.
  */
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import {

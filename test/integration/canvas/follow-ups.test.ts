@@ -1,4 +1,7 @@
-/** What a worker makes of canvases that are wrong, late or there twice: clear errors, one body, nothing that waits for ever. */
+/**
+ * How a worker handles invalid, late or duplicated canvas messages: errors are clear, a chord's body runs once, and
+ * nothing waits forever.
+ */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
 import { Celeriac, chain, chord, group, type AnySignature, type TaskContext } from '../../../src/index.ts';

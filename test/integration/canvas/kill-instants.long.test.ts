@@ -1,7 +1,7 @@
 /**
- * SIGKILL at every step of what follows a task: sending the next of a chain, storing, counting a part of a chord, sending
- * its body, taking its counters away, the late ack. Whatever the instant, another celeriac worker brings the canvas to its
- * end, and nothing stays behind.
+ * Kills a worker with SIGKILL at each step after a task has run: sending a chain's next task, storing the result,
+ * counting a chord's part, sending its body, deleting its counters, and the late ack. In each case another celeriac
+ * worker finishes the canvas, and no keys are left behind.
  */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { ADD_PARTS, END_CHORD, STORE } from '../../../src/backend/redis/scripts.ts';

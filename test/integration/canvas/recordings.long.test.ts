@@ -1,6 +1,6 @@
 /**
- * What a Python worker did with each recorded canvas, a celeriac worker does too: the same messages, field by field, and
- * the same results. What the producer sent is replayed as it was recorded.
+ * Replays the producer's messages of each recorded canvas. A celeriac worker must send the same messages, field by
+ * field, and store the same results as the Python worker did.
  */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
 import { Celeriac } from '../../../src/index.ts';

@@ -1,4 +1,6 @@
-/** Where part of a canvas will never run, whoever waits for any of it hears so; and a chord waits for all of its header. */
+/**
+ * If part of a canvas will never run, its results fail instead of staying pending. A chord waits for its whole header.
+ */
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import {
   Celeriac,

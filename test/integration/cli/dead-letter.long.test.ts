@@ -1,4 +1,7 @@
-/** `celeriac dead-letter` from a terminal: nothing of a message is run or reaches the terminal as a command. */
+/**
+ * `celeriac dead-letter` in a terminal. Message content is never executed, and never reaches the terminal as control
+ * codes.
+ */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { execFile, type ExecFileException } from 'node:child_process';
 import { join } from 'node:path';

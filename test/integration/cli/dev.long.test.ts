@@ -1,4 +1,4 @@
-/** The development loop of a project that `celeriac init` wrote: what restarts it, and what does not. */
+/** The development loop in a project created by `celeriac init`: which changes trigger a restart, and which do not. */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { execFile } from 'node:child_process';
 import { appendFileSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';

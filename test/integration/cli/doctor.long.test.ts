@@ -1,4 +1,4 @@
-/** `celeriac doctor` against servers and members in the states that it is to find. */
+/** `celeriac doctor` against servers and workers that have the problems it should detect. */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
 import { execFile, type ExecFileException } from 'node:child_process';
 import { join } from 'node:path';

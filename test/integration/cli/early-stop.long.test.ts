@@ -1,4 +1,4 @@
-/** TERM at any moment of the start of a service: it ends with exit code 0, and says nothing of an error. */
+/** SIGTERM at any point during a service's startup makes it exit with code 0 and log no error. */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,4 +1,4 @@
-/** A signature in a file, as editors save it. */
+/** Reading a signature from stdin, in the encodings that editors save. */
 import { expect, test } from '@jest/globals';
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';

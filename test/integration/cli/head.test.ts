@@ -1,4 +1,4 @@
-/** Commands whose reader goes before they have printed anything, as `head` may do. */
+/** Commands whose stdout is closed before they print anything, as can happen when piped to `head`. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

@@ -1,4 +1,4 @@
-/** `celeriac jobs export` and `import`: all that is kept of jobs arrives elsewhere, however often either is broken off. */
+/** `celeriac jobs export` and `import` transfer all job data, even if either is interrupted and repeated. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { spawnSync } from 'node:child_process';
 import { randomUUID } from 'node:crypto';

@@ -1,4 +1,4 @@
-/** `celeriac jobs`: what it prints and ends with. What the verbs do is the job manager's, tested with it. */
+/** The output and exit codes of `celeriac jobs`. The operations themselves are tested with the job manager. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';

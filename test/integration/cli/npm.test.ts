@@ -1,4 +1,4 @@
-/** npm and npx end at a TERM and do not hand it on: what they started notices. */
+/** npm and npx exit on SIGTERM without forwarding it. A worker that they started must detect this and stop. */
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

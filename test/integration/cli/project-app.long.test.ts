@@ -1,4 +1,4 @@
-/** Commands that only ask Redis: they find the project's app, which says where that is, and end when they are done. */
+/** Commands that only query Redis take its address from the project's app, and exit when they are done. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { execFile } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';

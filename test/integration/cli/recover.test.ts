@@ -1,4 +1,6 @@
-/** `celeriac recover` where no celeriac worker lives any more: what dead ones held is back for Python members. */
+/**
+ * With no celeriac worker alive, `celeriac recover` requeues the messages of dead workers for Python workers to take.
+ */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { execFile, type ExecFileException } from 'node:child_process';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-/** Commands that start themselves once more, in the background or to reload: it is the same command in the same folder. */
+/** Commands that respawn themselves, to detach or to reload, keep their arguments and working directory. */
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import { execFileSync } from 'node:child_process';
 import { copyFileSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';

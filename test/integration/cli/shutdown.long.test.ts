@@ -1,4 +1,7 @@
-/** Signals to a worker that has work: what runs, what goes back, how it ends. And routes and annotations on the road. */
+/**
+ * Signals to a busy worker: which tasks finish, which are requeued, and how it exits. Also covers routes and
+ * annotations.
+ */
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import { once } from 'node:events';
 import { Celeriac } from '../../../src/index.ts';

@@ -1,4 +1,4 @@
-/** What a worker can be started from, and as. */
+/** Starting a worker with different app modules, users and working directories. */
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import { spawnSync } from 'node:child_process';
 import { chmodSync, copyFileSync, mkdtempSync, rmSync, statSync } from 'node:fs';

@@ -1,4 +1,4 @@
-/** Commands that go on tell what is odd about the settings: each once, when they start. */
+/** Long-running commands warn once about each questionable setting at startup. */
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import { join } from 'node:path';
 import { killLeftovers, launch } from '../../support/processes.ts';

@@ -1,4 +1,4 @@
-/** Each save of a file is heard, however an editor writes it. */
+/** The file watcher detects every save, however the editor writes the file. */
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { appendFileSync, mkdirSync, mkdtempSync, renameSync, rmSync, unlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

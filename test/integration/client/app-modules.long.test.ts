@@ -1,4 +1,4 @@
-/** An app can be any kind of module, in a project of any type; where Node.js can't run it, the command says what would. */
+/** An app can be any kind of module in any type of project. If Node.js cannot load it, the error suggests a fix. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { execFile } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';

@@ -1,4 +1,4 @@
-/** Broadcasts and their answers on a real Redis; the workers are the test's. */
+/** Remote control broadcasts and their replies on a real Redis, with simulated workers. */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { sendReply } from '../../../src/broker/control/replies.ts';
 import { ReplyQueue, sweepReplyQueues } from '../../../src/broker/control/reply-queue.ts';

@@ -1,4 +1,4 @@
-/** Of the calls under one key only the last runs, whoever made them, and all of them get its result. */
+/** Of the calls with one debounce key, only the last runs, whichever client sent it. All callers get its result. */
 import { afterAll, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { Celeriac, type AsyncResult } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';

@@ -1,4 +1,7 @@
-/** A script ends when its work is done, not before, though it never calls app.close(): idle connections hold no process. */
+/**
+ * A script that never calls `app.close()` exits when its work is done, and no sooner. Idle connections do not keep it
+ * alive.
+ */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

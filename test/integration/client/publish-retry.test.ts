@@ -1,4 +1,7 @@
-/** A client whose broker is away: it tries as task_publish_retry says, then its caller is told, and nothing is sent later. */
+/**
+ * While the broker is unreachable, a client retries according to `task_publish_retry` and then throws. The message is
+ * not sent later.
+ */
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { Celeriac } from '../../../src/client/app.ts';
 import type { Settings } from '../../../src/config/config.ts';

@@ -1,4 +1,7 @@
-/** A task that waits in a queue which no worker takes from: whoever waits for it is told. One that was taken does not wait there. */
+/**
+ * A caller is informed if its task waits in a queue that no worker consumes, but not if a worker has already taken the
+ * task.
+ */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { Celeriac } from '../../../src/index.ts';
 import { startTestWorker } from '../../../src/testing/index.ts';

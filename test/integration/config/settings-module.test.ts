@@ -1,4 +1,4 @@
-/** Settings modules that Node itself must load: jest's require is not Node's. */
+/** Settings modules, loaded in a real Node.js process because Jest's `require` behaves differently. */
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';

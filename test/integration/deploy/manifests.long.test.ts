@@ -1,6 +1,6 @@
 /**
- * deploy/kubernetes and deploy/systemd: what Kubernetes' own schemas and systemd say of them, and each of their commands run
- * with the settings that stand beside it, asked by its own probes, and stopped within its own time.
+ * Validates deploy/kubernetes against the Kubernetes schemas, and deploy/systemd with systemd. Also runs each of their
+ * commands with its configured settings, calls its probes, and checks that it stops within its grace period.
  */
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { execFile, spawnSync } from 'node:child_process';

@@ -1,6 +1,6 @@
 /**
- * deploy/prometheus and deploy/grafana against real ones: promtool's own tests of the rules, and a Prometheus that scrapes a
- * worker at work, in which every panel of the board and every metric of the rules has data.
+ * Tests deploy/prometheus and deploy/grafana. promtool runs the rule tests, and Prometheus scrapes a
+ * busy worker: every dashboard panel and every metric in the rules must have data.
  */
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { spawn, type ChildProcess } from 'node:child_process';

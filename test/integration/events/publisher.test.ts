@@ -1,4 +1,4 @@
-/** What becomes of events that Redis takes, refuses, or is not there for. */
+/** Publishing events while Redis accepts them, rejects them, or is unreachable. */
 import { afterAll, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { FanoutChannels } from '../../../src/broker/base/fanout.ts';
 import { EventDispatcher } from '../../../src/events/dispatcher.ts';

@@ -1,4 +1,4 @@
-/** The history with real workers and managers: what is kept, within which bounds, and how a failed task runs again. */
+/** The history with real workers and managers: stored data, retention limits, and reruns of failed tasks. */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
 import express from 'express';
 import { execFile } from 'node:child_process';

@@ -1,4 +1,4 @@
-/** What it costs to keep the history up to date, in a manager and in a program without one. */
+/** The cost of keeping the history up to date, in a manager and in a program without one. */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, jest, test } from '@jest/globals';
 import { once } from 'node:events';
 import { createServer, type AddressInfo, type Socket } from 'node:net';

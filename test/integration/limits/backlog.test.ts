@@ -1,4 +1,7 @@
-/** Flower and autoscalers ask Redis for LLEN: beside a queue whose tasks wait elsewhere there is a list that is as long. */
+/**
+ * Flower and autoscalers measure a queue with LLEN. For a queue whose tasks are in wait lists, a mirror list has the
+ * backlog's length.
+ */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { requeueAbandoned } from '../../../src/broker/places/abandoned.ts';

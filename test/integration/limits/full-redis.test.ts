@@ -1,4 +1,4 @@
-/** Limits where Redis is out of memory: workers must come and go on then, since they are what empties it. */
+/** Limits while Redis is out of memory. Workers must still be able to start and stop, because they drain the queues. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { Celeriac } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';

@@ -1,4 +1,4 @@
-/** What limits allow, as workers write it when they start. */
+/** The limit configuration that workers write to Redis at startup. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { Celeriac } from '../../../src/client/app.ts';

@@ -1,4 +1,4 @@
-/** The pace of a rate by Redis' own clock, however irregularly workers ask. */
+/** Rate limits are paced by Redis' clock, however irregularly workers request permits. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';

@@ -1,4 +1,6 @@
-/** A unique task has its key from when it is sent, whichever queue it waits in; and a message that is gone holds none. */
+/**
+ * A unique task holds its key from the moment it is sent, in any queue. A message that no longer exists holds no key.
+ */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { Celeriac, group, type AsyncResult } from '../../../src/index.ts';

@@ -1,4 +1,4 @@
-/** The order in which lines give messages out, and what a message costs that does not run. */
+/** The order in which wait lists release messages, and the cost of a message that does not run. */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { Places } from '../../../src/broker/places/places.ts';

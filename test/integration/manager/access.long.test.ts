@@ -1,4 +1,4 @@
-/** Who is let in, how often, and what is said while Redis is away: the API without any worker. */
+/** The API without a worker: authentication, rate limiting, and responses while Redis is unreachable. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { exportJWK, generateKeyPair, SignJWT, type JWK } from 'jose';
 import { createServer, type Server } from 'node:http';

@@ -1,6 +1,6 @@
 /**
- * Jobs that are steered in random orders while workers and managers come and go. JOB_SEEDS=1..500 plays other orders than the
- * few of each test run; a failure names its seed.
+ * Sends job operations in random order while workers and managers are stopped and replaced. A normal run uses a few
+ * seeds; set JOB_SEEDS=1..500 for more. A failure reports its seed.
  */
 import { afterAll, beforeAll, test } from '@jest/globals';
 import { playLives } from '../../support/job-life.ts';

@@ -1,4 +1,4 @@
-/** What was sent over HTTP is what runs, or it is refused. */
+/** A job runs with exactly the values in the HTTP request body, or the request is rejected. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import type { Celeriac } from '../../../src/index.ts';
 import { startTestWorker, type TestWorker } from '../../../src/testing/index.ts';

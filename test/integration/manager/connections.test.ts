@@ -1,4 +1,4 @@
-/** Connections that are no good: bodies without an end, and what proxies do. */
+/** HTTP edge cases: request bodies that never end, reverse proxies, and cross-origin requests. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { connect, type Socket } from 'node:net';
 import WebSocket from 'ws';

@@ -1,4 +1,4 @@
-/** Nobody ends another's job over HTTP, whatever stands in the messages that he can have sent. */
+/** A user cannot end another user's job over HTTP, whatever the messages of their own jobs contain. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import type { Celeriac } from '../../../src/index.ts';
 import { startTestWorker, type TestWorker } from '../../../src/testing/index.ts';

@@ -1,4 +1,7 @@
-/** What a manager finds half done, since somebody died or is still at it, and what waits longer than anybody looks. */
+/**
+ * How a manager handles operations that were interrupted by a crash or are still in progress, and jobs that wait for
+ * very long.
+ */
 import { afterAll, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
 import { Celeriac, JobManager } from '../../../src/index.ts';

@@ -1,4 +1,4 @@
-/** Ids that people and their programs make up, in each route and in lists. */
+/** User-supplied job ids, in each route and in lists. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { keyOf, startJobApi, type JobApi } from '../../support/job-api.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';

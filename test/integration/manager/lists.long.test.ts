@@ -1,4 +1,4 @@
-/** Lists of jobs, and the index they are made from: many of one moment, and what has expired. */
+/** Job lists and their index, including many jobs with the same timestamp, and expired jobs. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { Celeriac, JobManager } from '../../../src/index.ts';
 import type { JobStore } from '../../../src/jobs/store.ts';

@@ -1,4 +1,4 @@
-/** Jobs whose worker seems to be dead, by what is stored of them: no worker runs here. */
+/** Detecting jobs whose worker appears to be dead, from stored state alone. No worker runs. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { Celeriac, JobManager } from '../../../src/index.ts';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';

@@ -1,4 +1,4 @@
-/** Changes asked for over HTTP while Redis goes away: none is half done, none is done behind its caller's back. */
+/** HTTP requests during a Redis outage: no change is applied partially, or without the caller being informed. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { Celeriac, JobManager } from '../../../src/index.ts';
 import { serve, type RunningServer } from '../../../src/manager/api/server.ts';

@@ -1,4 +1,4 @@
-/** Jobs that another program has sent, between their receipt and their start. No manager looks after the index. */
+/** Jobs sent by another program, between their receipt and their start. No manager maintains the index. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
 import { Celeriac, chain, chord, JobManager, type AsyncResult } from '../../../src/index.ts';

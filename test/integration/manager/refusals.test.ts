@@ -1,4 +1,4 @@
-/** The result backend refuses what a worker would note of a job that starts: for a while, and for good. */
+/** The result backend rejects a worker's writes for a starting job, temporarily or permanently. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
 import { Celeriac, JobManager } from '../../../src/index.ts';

@@ -1,4 +1,4 @@
-/** A restart finds what it needs wherever it is kept, and that is kept for as long as the job is there. */
+/** A restart finds the job's original call wherever it is stored, and that data lives as long as the job. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { Celeriac, JobManager } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';

@@ -1,6 +1,6 @@
 /**
- * Who may do what: each route of the OpenAPI document, asked by every kind of caller about jobs of every kind of owner. A
- * route without a rule here fails the first test.
+ * Authorization: calls each route of the OpenAPI document as every kind of user, on jobs of every kind of owner. A
+ * route that has no rule here fails the first test.
  */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import WebSocket from 'ws';

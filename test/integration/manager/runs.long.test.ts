@@ -1,4 +1,4 @@
-/** What runs do to their jobs: results that are kept, workers that die, chords whose header is paused. */
+/** How task runs affect their jobs: cached results, worker crashes, and chords with a paused header task. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
 import { rm, writeFile } from 'node:fs/promises';

@@ -1,4 +1,4 @@
-/** The job manager's API where Redis is far away: it is slow, and answers all the same. */
+/** With high latency to Redis, the job manager's API is slow but still responds. */
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { Celeriac } from '../../../src/index.ts';
 import { startTestWorker, type TestWorker } from '../../../src/testing/index.ts';

@@ -1,4 +1,4 @@
-/** Which tasks jobs may be made of, and which may run again. */
+/** Which tasks may be used to create or restart a job. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import type { Celeriac } from '../../../src/index.ts';
 import { startTestWorker, type TestWorker } from '../../../src/testing/index.ts';

@@ -1,4 +1,4 @@
-/** Jobs that end before a worker has met their message. */
+/** Jobs that end before any worker has received their message. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';

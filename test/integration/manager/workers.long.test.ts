@@ -1,4 +1,4 @@
-/** What the job manager knows of workers: whether any is there, and which tasks they have. */
+/** How the job manager discovers live workers and their registered tasks. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { join } from 'node:path';
 import { backlogName } from '../../../src/broker/base/keys.ts';

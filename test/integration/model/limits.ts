@@ -1,4 +1,4 @@
-/** The model's rules for limits and turns. A call that is reserved or runs has its place in each of its limits. */
+/** The model's rules for limits and fair turns. A reserved or running call holds a permit for each of its limits. */
 import {
   callsIn,
   FAIR_CONCURRENCY,

@@ -1,13 +1,12 @@
 /**
- * Random sequences of sends, debounces, revokes, expiries, retries, replacements, reruns, time limits, pauses, purges,
- * restarts, kills and takeovers by Python, over tasks with any mix of options in two queues, while Redis' replies are
- * delayed and dropped. After each step real workers must come to rest in a state that the model (model.ts) allows: the
- * same runs in the same order, the same outcomes for callers and chords, and the right answer of `why`. At the end Redis
- * must be clean. A scenario that fails is shrunk.
- *
+ * Model-based test. Runs random sequences of sends, debounces, revokes, expiries, retries, replacements, reruns, time
+ * limits, pauses, purges, restarts, kills and takeovers by Python. The tasks have any mix of options and use two
+ * queues, and Redis' replies are delayed and dropped. After each step, the real workers must settle in a state that the
+ * model (model.ts) allows: the same runs in the same order, the same outcomes for callers and chords, and the correct
+ * answer from `why`. At the end Redis must be clean. A failing scenario is shrunk.
  * `npm run soak` sets CELERIAC_TEST_MODEL_RUNS and CELERIAC_TEST_MODEL_SEED. Each scenario has its own seed, counted up
- * from that one, so a failure names the seed that repeats it alone. CELERIAC_TEST_MODEL_SHRINK_SECONDS bounds the
- * shrinking, which is faster with a lower CELERIAC_TEST_MODEL_PATIENCE_SECONDS.
+ * from that one, and a failure reports the seed that reproduces it. CELERIAC_TEST_MODEL_SHRINK_SECONDS limits the time
+ * for shrinking, which is faster with a lower CELERIAC_TEST_MODEL_PATIENCE_SECONDS.
  */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { killLeftovers } from '../../support/processes.ts';

@@ -1,6 +1,6 @@
 /**
- * Stands between Redis and the workers and senders, and delays and drops Redis' replies. A seed decides which ones. The
- * order in which the connections get their replies is not repeatable, so a seed repeats a fault often but not always.
+ * A proxy between Redis and the workers and clients that delays and drops replies, chosen by a seed. The order of
+ * replies across connections is not deterministic, so a seed often reproduces a failure, but not always.
  */
 import { Proxy, type Held } from '../../support/proxy.ts';
 import { seededRandom, type Random } from '../../support/random.ts';

@@ -1,4 +1,6 @@
-/** Finds all states in which the model may come to rest, by trying each order of moves and each answer of `choose`. */
+/**
+ * Finds all stable states that the model can reach, by trying each order of transitions and each answer of `choose`.
+ */
 import { apply } from './actions.ts';
 import { makeMove, movesOf, type Move } from './gates.ts';
 import { AMPLE_SLOTS, isThrottled, isWaiting, type Action, type Call, type Choose, type Model } from './model.ts';

@@ -1,4 +1,4 @@
-/** Answers of `why` beside a worker whose only slot is taken. The random scenarios reach them only now and then. */
+/** Answers of `why` while the worker's only slot is busy. The random scenarios rarely reach these cases. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { killLeftovers } from '../../support/processes.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';

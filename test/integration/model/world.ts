@@ -1,4 +1,4 @@
-/** Does the model's actions with a real client, workers and Redis, and reports what a user can see of each call. */
+/** Performs the model's actions with a real client, workers and Redis, and reports each call's observable state. */
 import { appendFileSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-/** `why` tells the ends apart that Celery calls REVOKED, from the stored result or from the event. No worker runs. */
+/** `why` distinguishes the outcomes that Celery calls REVOKED, using the stored result or the event. No worker runs. */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { encodeBatch } from '../../../src/history/batch.ts';

@@ -1,6 +1,6 @@
 /**
- * A task that blocks the event loop it shares: the worker's lease, heartbeats and `ping` go on, and the log names it. What
- * becomes of a worker that can have no thread for this, and of one whose log nobody reads.
+ * While a task blocks the worker's event loop, lease renewals, heartbeats and `ping` continue, and the log names the
+ * task. Also covers a worker that cannot start the thread for this, and one whose log output is not being read.
  */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { join } from 'node:path';

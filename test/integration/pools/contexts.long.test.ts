@@ -1,4 +1,4 @@
-/** A context that one task enters, itself or by a signal, is seen by no other. */
+/** An async context that a task enters, directly or in a signal receiver, does not leak into other tasks. */
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import { join } from 'node:path';
 import { Celeriac } from '../../../src/client/app.ts';

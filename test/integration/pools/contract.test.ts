@@ -1,4 +1,4 @@
-/** One suite for all pools: whichever runs it, a task sees and leaves the same. */
+/** The contract of all pools: a task has the same inputs and outcomes in each of them. */
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { readFileSync } from 'node:fs';
 import { mkdtemp } from 'node:fs/promises';

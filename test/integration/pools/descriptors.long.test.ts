@@ -1,4 +1,6 @@
-/** A limit of open files that is too low is told at the start; with what the worker asks for, it runs and ends well. */
+/**
+ * A worker reports at startup if the open file limit is too low. With the limit it asks for, it runs and exits cleanly.
+ */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { join } from 'node:path';
 import { Celeriac } from '../../../src/client/app.ts';

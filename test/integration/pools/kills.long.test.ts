@@ -1,4 +1,6 @@
-/** Tasks that bring their process or thread down, under load: they fail alone, nothing else is lost, and the pool is refilled. */
+/**
+ * Tasks that crash their process or thread under load: only they fail, nothing else is lost, and the pool is refilled.
+ */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { existsSync, readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { mkdtemp } from 'node:fs/promises';

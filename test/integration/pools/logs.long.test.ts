@@ -1,4 +1,4 @@
-/** What tasks log and print, as log collectors get it, is the same in each pool. */
+/** The log and console output of tasks reaches log collectors in the same form from every pool. */
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import { join } from 'node:path';
 import { Celeriac } from '../../../src/client/app.ts';

@@ -1,4 +1,4 @@
-/** What Sentry hears of runs that end by force, of processes that are replaced, and of many runs at once. */
+/** Sentry reports for runs that are terminated, for child processes that are replaced, and for many concurrent runs. */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { join } from 'node:path';
 import { Celeriac } from '../../../src/index.ts';

@@ -1,4 +1,4 @@
-/** Processes and threads load what the worker loads, by the same loader. */
+/** Child processes and threads load the app with the same loader as the worker. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

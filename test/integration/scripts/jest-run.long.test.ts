@@ -1,4 +1,4 @@
-/** The runner of `npm test` over test files of its own that go wrong in every way the first time. */
+/** Runs the `npm test` runner on sample test files that fail in various ways on their first attempt. */
 import { afterEach, expect, test } from '@jest/globals';
 import { mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,4 +1,4 @@
-/** The ladder with the real thing: servers of our own, found on the PATH or named by an URL. */
+/** How the bootstrap obtains a Redis, tested with real servers: one found on the PATH, or one given by a URL. */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';

@@ -1,4 +1,4 @@
-/** The signals of publishing, on a real Redis: what receivers change is what is in the queue. */
+/** The publish signals on a real Redis. Changes that receivers make appear in the queued message. */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { Celeriac } from '../../../src/client/app.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';

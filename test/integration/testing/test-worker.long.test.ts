@@ -1,4 +1,4 @@
-/** `startTestWorker` on a real Redis, and through it the parts of the task author's side that need one. */
+/** `startTestWorker` on a real Redis, and the parts of the task API that need a running worker. */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { join } from 'node:path';

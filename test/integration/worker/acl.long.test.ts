@@ -1,4 +1,6 @@
-/** A Redis user with no more than the rule that docs/reference/redis-keys.md and our refusals name can run a worker. */
+/**
+ * A worker can run as a Redis user with only the ACL rule given in docs/reference/redis-keys.md and in error messages.
+ */
 import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';

@@ -1,4 +1,7 @@
-/** A worker all whose slots compute: it answers what it is asked within a second, and ends the task that hears no signal. */
+/**
+ * With all slots CPU-bound, a worker still replies to remote control within a second, and can terminate a task that
+ * ignores signals.
+ */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
 import { join } from 'node:path';
 import { Celeriac } from '../../../src/client/app.ts';

@@ -1,4 +1,4 @@
-/** What becomes of tasks that a worker does not finish, and what monitors hear of them. */
+/** Tasks that a cold shutdown interrupts, and the events that monitors receive for them. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { Celeriac } from '../../../src/index.ts';
 import { testPort } from '../../support/channel.ts';

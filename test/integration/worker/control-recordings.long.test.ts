@@ -1,6 +1,6 @@
 /**
- * Each request of remote control that was recorded with a Python worker is sent to a celeriac worker, as the bytes that it
- * was, and the answer compared with the recorded one: envelope, fields, words. The worker is brought into the same state first.
+ * Replays each remote control request recorded with a Python worker, byte for byte, to a celeriac worker in the same
+ * state. The reply must match the recording in envelope, fields and wording.
  */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
 import { join } from 'node:path';

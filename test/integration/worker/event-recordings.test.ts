@@ -1,6 +1,5 @@
 /**
- * What a Python worker told monitors of each recorded task, a celeriac worker tells too, field by field. The messages are
- * those that were recorded, all to one worker.
+ * Replays the recorded task messages to one celeriac worker. Its events must match the Python worker's, field by field.
  */
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import { Celeriac, type TaskContext } from '../../../src/index.ts';

@@ -1,6 +1,7 @@
 /**
- * A full Redis that evicts keys. Those with a time to live go first, under any `volatile-` policy: nothing that tells who
- * lives and who holds what has one, so what runs is not run again. `allkeys-` policies take all, which must be told.
+ * A full Redis that evicts keys. The `volatile-*` policies evict only keys with a TTL. Membership and hold keys have
+ * none, so no running task is run again. The `allkeys-*` policies can evict any key, so the worker must warn about
+ * them.
  */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
 import { execFile } from 'node:child_process';

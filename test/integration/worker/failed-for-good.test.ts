@@ -1,4 +1,4 @@
-/** What failed for good is kept with its error where that is asked for, and runs again under its id. */
+/** If configured, a permanently failed task is kept as a dead letter with its error, and can run again under its id. */
 import { afterAll, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { Celeriac, JobManager, Reject, type DeadLetter } from '../../../src/index.ts';
 import { startTestWorker, type TestWorker } from '../../../src/testing/index.ts';

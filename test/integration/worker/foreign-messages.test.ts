@@ -1,4 +1,4 @@
-/** Messages as other clients than Celery's write them: what they leave out or put elsewhere costs no task. */
+/** Messages from clients other than Celery still run, even if fields are missing or in other locations. */
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import { Celeriac, type TaskContext } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';

@@ -1,6 +1,6 @@
 /**
- * Workers that are killed, and clients that are killed while they wait for an answer, leave nothing in Redis that would stay
- * there, where one worker lives. A thousand of them: npm run soak -- --churn 1000.
+ * As long as one worker is alive, killed workers and clients killed while awaiting a reply leave no permanent keys in
+ * Redis. For a thousand kills, run `npm run soak -- --churn 1000`.
  */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { join } from 'node:path';

@@ -1,7 +1,7 @@
 /**
- * SIGKILL at every step of a message's way: while a command of the worker is on its way to Redis, and when Redis has
- * carried it out and the worker has not heard of it. Whatever the instant, another celeriac worker gets what was not done,
- * within the lease, and nothing stays behind.
+ * Kills a worker with SIGKILL at each step of processing a message: before a command reaches Redis, and after Redis has
+ * run it but before the reply arrives. In each case another celeriac worker takes over the unfinished work within the
+ * lease, and no keys are left behind.
  */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';

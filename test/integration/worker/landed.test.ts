@@ -1,6 +1,7 @@
 /**
- * An idle worker is handed a message by a blocking pop, and asks Redis for it meanwhile. All that holds for other messages
- * holds for such a one: what comes before a start, what an early ack promises, and that nothing that runs is given back.
+ * An idle worker receives a message through a blocking pop, and processes it while its claim is still in flight. The
+ * usual guarantees apply: the checks before a start run, an early ack keeps its meaning, and no running task is
+ * requeued.
  */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';

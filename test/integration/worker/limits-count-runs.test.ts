@@ -1,4 +1,4 @@
-/** Limits in a worker, together with retries, revokes, time limits, a lost lease and tasks that nobody runs. */
+/** Limits in a worker, combined with retries, revokes, time limits, a lost lease and tasks that no worker runs. */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { once } from 'node:events';
 import { Celeriac } from '../../../src/index.ts';

@@ -1,4 +1,4 @@
-/** 100,000 tasks for later: they cost the worker no memory, hold nobody up, and outlive it. */
+/** 100,000 tasks with an ETA use almost no worker memory, delay no other task, and survive the worker's death. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

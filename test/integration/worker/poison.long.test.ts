@@ -1,4 +1,7 @@
-/** Tasks that kill their process run again only so often; those beside them are done, and a stopped worker accuses nobody. */
+/**
+ * Tasks that crash their process are redelivered a limited number of times. Tasks that ran beside them still complete,
+ * and stopping a worker does not count as a crash.
+ */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

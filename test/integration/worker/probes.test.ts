@@ -1,4 +1,4 @@
-/** Probes and metrics of a worker as a process: asked over HTTP, while it works, is busy, loses its Redis, and stops. */
+/** The HTTP probes and metrics of a worker process while it runs tasks, is busy, loses Redis, and shuts down. */
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';

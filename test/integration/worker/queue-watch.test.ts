@@ -1,4 +1,4 @@
-/** Of the workers that take from a queue one tells Prometheus of it, so that a sum over all of them is right. */
+/** Only one of a queue's workers exports its metrics to Prometheus, so that a sum over all workers is correct. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { brokerSettings } from '../../../src/broker/base/settings.ts';
 import { Celeriac } from '../../../src/index.ts';

@@ -1,6 +1,7 @@
 /**
- * What waits behind busy slots is seen: alone on its queue a worker reserves as many as Celery's, which holds 8 messages that
- * are not acknowledged at -c 2, so of those that acknowledge late two fewer wait. Beside others it leaves them their share.
+ * Tasks that wait behind busy slots are visible as reserved. As a queue's only consumer, a worker reserves as many as
+ * Celery does: 8 unacknowledged messages at `-c 2`, so two fewer wait if tasks acknowledge late. With other consumers,
+ * it leaves them their share.
  */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { Celeriac } from '../../../src/index.ts';

@@ -1,4 +1,7 @@
-/** The next attempt of a task has ended before the run that asked for it hears that it is sent: its end stands. */
+/**
+ * A retry finishes before the previous attempt gets the confirmation that it was sent. The retry's outcome is not
+ * overwritten.
+ */
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
 import { Celeriac, JobManager } from '../../../src/index.ts';

@@ -1,4 +1,4 @@
-/** A revoked job with followers is parked for a grace, in which an older manager may mark it as paused. */
+/** A revoked job with follow-up tasks is parked for a grace period, in which an older manager may mark it as paused. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { Celeriac, chord } from '../../../src/index.ts';
 import { startTestWorker } from '../../../src/testing/index.ts';

@@ -1,4 +1,4 @@
-/** What the remote command `revoke` writes: a task that runs, or has ended, keeps its state. */
+/** The states that the remote command `revoke` stores. A running or finished task keeps its state. */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { Celeriac } from '../../../src/client/app.ts';
 import { startTestWorker, type TestWorker } from '../../../src/testing/index.ts';

@@ -1,4 +1,4 @@
-/** Tasks that have a slot, while Redis is asked whether they may start; and two that have one id. */
+/** Tasks that have a slot but still wait for Redis to confirm their start, and two tasks with the same id. */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, jest, test } from '@jest/globals';
 import { ACK, REQUEUE_INBOXES } from '../../../src/broker/holding/scripts.ts';
 import { Celeriac } from '../../../src/index.ts';

@@ -1,4 +1,6 @@
-/** A worker that is steered from afar: revokes that hold, tasks that are terminated, queues that come and go, bad messages. */
+/**
+ * Remote control of a worker: persistent revokes, terminating tasks, adding and canceling queues, and invalid messages.
+ */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
 import { Requesters } from '../../../src/broker/control/requesters.ts';

@@ -1,4 +1,4 @@
-/** A worker that is stopped while Redis is there and takes no writes, as a master without its replicas. */
+/** Stopping a worker while Redis is reachable but rejects writes, like a primary that has lost its replicas. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { Celeriac } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';

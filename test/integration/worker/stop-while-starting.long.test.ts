@@ -1,4 +1,7 @@
-/** `stop()` at each await of `start()`: both settle, nothing stays open or behind, and nobody is alarmed. */
+/**
+ * Calls `stop()` at each await in `start()`. Both promises settle, no connections or keys remain, and no error is
+ * logged.
+ */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

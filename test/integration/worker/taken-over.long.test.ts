@@ -1,4 +1,7 @@
-/** A worker that was stopped until others had taken over what it ran: worker_cancel_long_running_tasks_on_connection_loss. */
+/**
+ * `worker_cancel_long_running_tasks_on_connection_loss`, for a worker that was suspended until its peers took over its
+ * tasks.
+ */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { Celeriac } from '../../../src/client/app.ts';
 import { testChannel, type TestChannel } from '../../support/channel.ts';

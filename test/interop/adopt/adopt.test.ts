@@ -1,4 +1,4 @@
-/** What `celeriac adopt` writes of a real Celery app, and what it leaves alone. No Redis runs: it connects to nothing. */
+/** The files that `celeriac adopt` generates from a real Celery app, and those it leaves alone. It needs no Redis. */
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { existsSync, readdirSync, rmSync } from 'node:fs';
 import ts from 'typescript';

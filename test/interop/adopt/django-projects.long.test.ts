@@ -1,4 +1,7 @@
-/** What projects around Django give a call: the key of a record as id, and settings that are texts from variables. */
+/**
+ * Values that are typical of Django projects: a record's primary key as task id, and settings that are strings from
+ * environment variables.
+ */
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import { resolveConfig } from '../../../src/config/config.ts';
 import { loadSettings } from '../../../src/config/load.ts';

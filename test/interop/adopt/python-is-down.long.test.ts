@@ -1,4 +1,4 @@
-/** The tasks of a Python app wait for its workers, however long those are down, and everything says so. */
+/** A Python app's tasks wait for its workers, however long those are down, and the diagnostics report this. */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { join } from 'node:path';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';

@@ -1,4 +1,4 @@
-/** What `celeriac adopt` makes of the settings that locate results in a database or cache. It connects to nothing. */
+/** How `celeriac adopt` translates the settings of database and cache result backends. It opens no connections. */
 import { afterAll, expect, test } from '@jest/globals';
 import { adopt } from '../../../src/cli/adopt/settings.ts';
 import { inspectPythonApp } from '../../../src/cli/adopt/python-app.ts';

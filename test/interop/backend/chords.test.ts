@@ -1,6 +1,6 @@
 /**
- * Chords that Python 5.7 workers and ours share, every part delivered twice, to any of them, with another result each time:
- * each part counts once, each body is sent once.
+ * Chords shared by Celery 5.7 and celeriac workers. Every part is delivered twice, to any worker, and returns a
+ * different result each time. Each part must count once, and each body must be sent once.
  */
 import { randomUUID } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';

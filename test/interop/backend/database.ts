@@ -1,4 +1,4 @@
-/** What holds for results in any database. Call it within a `describe` whose site has its tables. */
+/** The tests common to all database backends. Call it inside a `describe` whose site has created its tables. */
 import { expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
 import { readFileSync } from 'node:fs';

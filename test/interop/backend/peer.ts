@@ -1,4 +1,4 @@
-/** Python's Celery as the other member of a result backend; see peer.py. */
+/** Drives Python's Celery as a second user of a result backend. See peer.py. */
 import { spawn, type ChildProcessWithoutNullStreams } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface, type Interface } from 'node:readline';

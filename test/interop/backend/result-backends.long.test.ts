@@ -1,4 +1,7 @@
-/** Results in a real PostgreSQL and a real MariaDB, which are killed in the middle, and the pairs that the quick file leaves out. */
+/**
+ * Results in a real PostgreSQL and MariaDB, including crashes of the server. Also covers the combinations that
+ * result-backends.test.ts leaves out.
+ */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
 import { execFileSync } from 'node:child_process';
 import { randomUUID } from 'node:crypto';

@@ -1,4 +1,6 @@
-/** Beside Python's redbeat on the same keys: each reads what the other wrote, and one of both sends. */
+/**
+ * celeriac's beat and Python's RedBeat share the same keys. Each reads the other's entries, and only one of them sends.
+ */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { RedBeat } from '../../../src/beat/redbeat/redbeat.ts';
 import { RedBeatScheduler } from '../../../src/beat/redbeat/scheduler.ts';

@@ -1,4 +1,4 @@
-/** Celery's schedules and ours run at the same times, in zones whose clocks change around then. */
+/** Celery's and celeriac's schedules fire at the same times, including around daylight saving changes. */
 import { expect, test } from '@jest/globals';
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';

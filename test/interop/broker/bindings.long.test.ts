@@ -1,4 +1,7 @@
-/** Bindings beside members of kombu 5.7, which delete tables that nobody keeps; and written anew when they are gone. */
+/**
+ * Bindings survive next to kombu 5.7, which deletes binding tables that are not refreshed, and are recreated if they
+ * are lost.
+ */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import type { QueueDeclaration } from '../../../src/broker/routing/queue.ts';

@@ -1,4 +1,4 @@
-/** One message, a run on every worker: celeriac and Python members hear the same broadcasts. */
+/** A broadcast message runs on every worker, both celeriac and Python. */
 import { afterAll, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { existsSync, mkdtempSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

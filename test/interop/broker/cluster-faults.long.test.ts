@@ -1,6 +1,6 @@
 /**
- * Three shards with a replica each, two workers, and producers in both languages that never stop, while the slot changes its
- * owner in every way. `npm run test:servers` runs this on each version of Redis and on Valkey.
+ * Three shards with a replica each, two workers, and continuous producers in both languages, while the hash slot
+ * changes owner in every possible way. `npm run test:servers` runs this on each version of Redis and on Valkey.
  */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { mkdtemp, rm } from 'node:fs/promises';

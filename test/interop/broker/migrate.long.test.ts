@@ -1,4 +1,4 @@
-/** `celeriac migrate` between Python members: what it sends is what `celery migrate` would, and a Python worker runs it. */
+/** `celeriac migrate` sends the same messages as `celery migrate`, and a Python worker runs them. */
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';

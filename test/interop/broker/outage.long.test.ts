@@ -1,6 +1,7 @@
 /**
- * Redis restarts and drops its connections while a celeriac and a Python worker share a queue. What celeriac takes runs once.
- * What Python held when a connection broke runs again, and Python may lose the one message that it was just taking.
+ * Redis restarts and drops its connections while a celeriac and a Python worker share a queue. Tasks that celeriac
+ * takes run once. Tasks that Python held when a connection broke run again, and Python may lose the message that it was
+ * just taking.
  */
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';

@@ -1,6 +1,7 @@
 /**
- * What a TypeScript client writes for a message's way, beside what Python writes with the same settings: bindings, lists,
- * channels, delivery_info. Each case is one Python process, since kombu shares what it declared between all apps of one.
+ * Compares the routing data that TypeScript and Python clients write with the same settings: bindings, lists, channels
+ * and delivery_info. Each case has its own Python process, because kombu shares declarations between the apps of a
+ * process.
  */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { setTimeout as sleep } from 'node:timers/promises';

@@ -1,4 +1,4 @@
-/** Options of kombu's Redis transport that change where things lie: all members must agree, whatever language they speak. */
+/** Options of kombu's Redis transport that change key names. Python and celeriac must interpret them identically. */
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { mkdtempSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

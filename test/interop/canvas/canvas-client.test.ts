@@ -1,6 +1,6 @@
 /**
- * A TypeScript client composes, workers run: once Python's alone, once a Python and a celeriac worker beside each other,
- * so that each part of a canvas may end up with either of them.
+ * Canvases sent by a TypeScript client. They run first on a Python worker alone, and then on a Python and a celeriac
+ * worker together, where either may get any part.
  */
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { join } from 'node:path';

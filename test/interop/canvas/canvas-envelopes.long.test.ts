@@ -1,6 +1,6 @@
 /**
- * Canvases put together at random, in Python and in TypeScript: their JSON, before and after they are frozen, the messages
- * they become, what is kept in Redis, and the tree of their results are the same.
+ * Builds random canvases in Python and in TypeScript. Both must produce the same JSON before and after freezing, the
+ * same messages, the same data in Redis and the same result tree.
  */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { Celeriac } from '../../../src/index.ts';

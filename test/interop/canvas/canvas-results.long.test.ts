@@ -1,7 +1,4 @@
-/**
- * Canvases put together at random come to the same results whoever composes them and whoever runs them: Celery of today,
- * Celery 5.6, or celeriac.
- */
+/** Random canvases produce the same results, whether Celery 5.7, Celery 5.6 or celeriac builds them or runs them. */
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import { Celeriac } from '../../../src/index.ts';
 import { resultFromTuple } from '../../../src/results/read-tuple.ts';

@@ -1,4 +1,7 @@
-/** Canvases of a Python producer, run by Python and celeriac workers side by side: whoever comes last goes on. */
+/**
+ * Canvases from a Python producer, run by Python and celeriac workers together. The worker that finishes the last part
+ * continues the canvas.
+ */
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { python, startPythonWorker, startWorker, type RunningWorker } from '../../support/processes.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';

@@ -1,4 +1,4 @@
-/** Our commands beside Celery's: what they print, what they end with, and what the one does the other sees. */
+/** celeriac's and Celery's commands have the same output and exit codes, and each sees the other's changes. */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

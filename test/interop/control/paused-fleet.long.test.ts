@@ -1,6 +1,6 @@
 /**
- * Jobs under Python's job managers, which know nothing of celeriac: paused at any moment, resumed before or after they have
- * stopped, by workers that are killed. No item is lost, and none is done twice but by those who died.
+ * Python job managers that are unaware of celeriac pause jobs at random times, and resume them before or after they
+ * have stopped, while workers are killed. No item is lost, and an item is repeated only if its worker died.
  */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';

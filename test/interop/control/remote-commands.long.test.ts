@@ -1,6 +1,6 @@
 /**
- * `celeriac status`, `inspect` and `control` beside Celery's own, both asking the same Python worker: what they print, and
- * what they end with. And our client beside Celery's.
+ * Compares the output and exit codes of `celeriac status`, `inspect` and `control` with Celery's, against the same
+ * Python worker. Also compares the two control clients.
  */
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { execFile } from 'node:child_process';

@@ -1,4 +1,7 @@
-/** What is revoked travels between Python and celeriac workers when one of them starts, both ways, without our store in Redis. */
+/**
+ * A starting worker learns revoked ids through mingle, from Python to celeriac and back, without celeriac's revoke
+ * store in Redis.
+ */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
 import { Celeriac } from '../../../src/client/app.ts';

@@ -1,6 +1,7 @@
 /**
- * The examples of the documents, as printed: modules compile with their own imports, do what their comments say beside one
- * worker that has all of their tasks, Python's compile, settings are known, and commands have the options they are given.
+ * Tests the examples in the docs as printed. Modules compile with their own imports, and print what their comments say
+ * when run with one worker that has all their tasks. Python examples compile, and all settings and command options
+ * exist.
  */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { execFile } from 'node:child_process';

@@ -1,4 +1,4 @@
-/** Python producers share tasks and jobs out between Python's workers and ours as the documents say, and take them back. */
+/** Python producers shift tasks and jobs from Python workers to celeriac workers and back, as the docs describe. */
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';

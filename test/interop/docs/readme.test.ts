@@ -1,4 +1,4 @@
-/** README's worker and its Python caller, as they stand there. */
+/** Runs the README's worker and its Python caller as printed. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { execFile } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';

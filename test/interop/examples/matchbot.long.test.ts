@@ -1,4 +1,4 @@
-/** The example matchbot, whole; then its parts where people and services go their own ways. */
+/** Runs the matchbot example end to end, then tests its parts with unexpected input and misbehaving services. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';

@@ -1,4 +1,7 @@
-/** The example shadow-trainer, whole. It needs ffmpeg, which is fetched where the machine has none, and is skipped without. */
+/**
+ * Runs the shadow-trainer example end to end. It needs ffmpeg, which is downloaded if missing. Without it, the tests
+ * are skipped.
+ */
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { execFile } from 'node:child_process';
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';

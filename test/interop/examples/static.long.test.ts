@@ -1,4 +1,7 @@
-/** Types and lint of the examples and their tests, which the checkout's own checks leave out: they need the examples' packages. */
+/**
+ * Type-checks and lints the examples and their tests. The main checks skip them because they need the examples'
+ * packages.
+ */
 import { beforeAll, expect, test } from '@jest/globals';
 import { spawnSync } from 'node:child_process';
 import { readdirSync } from 'node:fs';

@@ -1,4 +1,4 @@
-/** The example synapse: one run, and what it printed and logged. */
+/** Runs the synapse example once, and checks its output and log. */
 import { beforeAll, expect, test } from '@jest/globals';
 import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';

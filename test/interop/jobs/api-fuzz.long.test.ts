@@ -1,6 +1,6 @@
 /**
- * The job manager keeps to its OpenAPI document, whatever it is sent: schemathesis makes requests of it, valid ones and
- * broken ones, and calls what belongs together one after the other. The manager, the worker and Redis are real ones.
+ * The job manager conforms to its OpenAPI document for any input. Schemathesis generates valid and invalid requests
+ * from the document, and chains related operations. The manager, the worker and Redis are real.
  */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { execFile } from 'node:child_process';

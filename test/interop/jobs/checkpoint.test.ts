@@ -1,4 +1,4 @@
-/** Checkpoints between Python job managers, which keep them with the backend's own client, and our tasks. */
+/** celeriac tasks share checkpoints with Python job managers, which store them through the result backend's client. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { Celeriac } from '../../../src/index.ts';
 import { startTestWorker } from '../../../src/testing/index.ts';

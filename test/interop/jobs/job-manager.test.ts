@@ -1,4 +1,4 @@
-/** Python's job managers and ours on the same jobs: created there and steered here, and the other way round. */
+/** Python's job managers and celeriac's share jobs: each can control the jobs that the other created. */
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
 import { writeFile } from 'node:fs/promises';

@@ -1,4 +1,7 @@
-/** `celeriac events` beside Celery's, both hearing the same Python worker; and the live view in a real terminal. */
+/**
+ * Compares `celeriac events` with `celery events` on the same Python worker, and tests the live view in a real
+ * terminal.
+ */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { execFileSync } from 'node:child_process';
 import { writeFileSync, mkdtempSync, readFileSync, existsSync, rmSync } from 'node:fs';

@@ -1,6 +1,6 @@
 /**
- * Flower, the real one, started by `npm run flower`, watches and steers a celeriac worker: each feature it has, by its API
- * and its pages. The list of what it asks for is docs/run/monitoring.md.
+ * The real Flower, started by `npm run flower`, monitors and controls a celeriac worker. Covers each feature through
+ * its API and its pages. docs/run/monitoring.md lists the requests that Flower makes.
  */
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { Celeriac } from '../../../src/client/app.ts';

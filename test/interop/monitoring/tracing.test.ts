@@ -1,6 +1,6 @@
 /**
- * One trace from a Python producer with OpenTelemetry's own instrumentation, through a celeriac task, to the Python task that
- * this one sends: each span is the child of the one before.
+ * One trace runs from a Python producer with OpenTelemetry's instrumentation, through a celeriac task, to the Python
+ * task that it sends. Each span is a child of the previous one.
  */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';

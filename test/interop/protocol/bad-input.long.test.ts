@@ -1,4 +1,6 @@
-/** One bad message at a time: logged once with its reason, answered where Celery answers, kept in the quarantine. */
+/**
+ * Each invalid message is logged once with its reason, gets a stored result if Celery stores one, and is quarantined.
+ */
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { TAKE } from '../../../src/broker/fetching/scripts.ts';
 import { Celeriac } from '../../../src/index.ts';

@@ -1,6 +1,6 @@
 /**
- * One queue and one result store, shared with a worker and a client of today's Celery, and of Celery 5.6. The other interop
- * tests have today's members alone; here stands what the two versions store in different forms: results, revokes, chords.
+ * celeriac shares a queue and a result backend with workers and clients of Celery 5.7 and 5.6. Covers the data that the
+ * two versions store differently: results, revokes and chords.
  */
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';

@@ -1,6 +1,7 @@
 /**
- * celery-node 0.5.9 beside us: its client and our worker, our `celeriac/celery-node` and its worker, both workers on one
- * queue; and what broke there, shown there and mended here, with one and the same user's program.
+ * Interoperability with celery-node 0.5.9: its client with our worker, `celeriac/celery-node` with its worker, and both
+ * workers on one queue. Also runs the same programs on both libraries, to show celery-node's bugs and that celeriac
+ * fixes them.
  */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { execFile } from 'node:child_process';

@@ -1,7 +1,7 @@
 /**
- * 20,000 damaged recordings of real Celery, fed to a live worker. Whatever is in them: the worker goes on, nothing stays
- * held, a Python member that restores what a killed worker left finds it clean, and every message is accounted for: it
- * ran, was answered, waits for its ETA, or lies in the quarantine with its bytes.
+ * Feeds 20,000 corrupted recordings of real Celery messages to a live worker. The worker must keep running and leak no
+ * holds, and Python must be able to restore the messages of a killed worker. Every message must be accounted for: it
+ * ran, has a stored result, waits for its ETA, or is in the quarantine with its bytes intact.
  */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { mkdtempSync, readFileSync } from 'node:fs';

@@ -1,4 +1,4 @@
-/** A Python program that has never heard of celeriac sends tasks; TypeScript answers. */
+/** An unmodified Python client sends tasks to a celeriac worker. */
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { mkdtempSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

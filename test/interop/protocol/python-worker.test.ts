@@ -1,4 +1,4 @@
-/** A TypeScript client and a Python worker that has never heard of celeriac. */
+/** A TypeScript client sends tasks to an unmodified Python worker. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { Celeriac, DateTime, Decimal, TaskError, TaskRevokedError, TimeoutError } from '../../../src/index.ts';
 import { closedGate } from '../../support/gate.ts';

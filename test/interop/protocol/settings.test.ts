@@ -1,4 +1,4 @@
-/** The table of settings beside Celery's own: each of its settings is known, with its default, or has no meaning here. */
+/** Each Celery setting is either in celeriac's settings table with the same default, or is listed as not applicable. */
 import { expect, test } from '@jest/globals';
 import { resolveConfig } from '../../../src/config/config.ts';
 import { BY_OLD_NAME } from '../../../src/config/old-names.ts';

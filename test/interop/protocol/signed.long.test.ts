@@ -1,4 +1,4 @@
-/** Signed messages between Python programs and ours: each reads what the other signed, and nothing else. */
+/** Python and celeriac accept each other's signed messages, and reject all others. */
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import { execFile } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';

@@ -1,4 +1,4 @@
-/** What was seen of a program in a form in which two runs of it are the same text, if they are the same. */
+/** Normalizes the observations of a program's run, so that equivalent runs produce identical text. */
 import type { Seen } from './stage.ts';
 
 const UUID = /[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}/gu;

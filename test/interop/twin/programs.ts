@@ -1,4 +1,6 @@
-/** Small programs that a producer of either language sends, made up at random; twin_app.py says what the names mean. */
+/**
+ * Generates small random programs that a producer in either language can send. twin_app.py defines the names they use.
+ */
 import type { Random } from '../../support/random.ts';
 
 export interface Spec {

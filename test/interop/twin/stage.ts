@@ -1,6 +1,6 @@
 /**
- * Where a program is run: a database of its own, with one worker on it, and all that can be seen of it. Redis itself tells
- * what is sent, stored and published.
+ * The environment in which a program runs: a dedicated database with one worker. It observes in Redis all that is sent,
+ * stored and published.
  */
 import { connect, type Socket } from 'node:net';
 import type { RedisPort } from '../../../src/redis/base/port.ts';

@@ -1,4 +1,4 @@
-/** A Python worker and a celeriac worker, and a Python producer for each, who all do the same. */
+/** A Python worker and a celeriac worker with identical tasks, each with its own Python producer. */
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { startTestWorker, type TestWorker } from '../../../src/testing/index.ts';

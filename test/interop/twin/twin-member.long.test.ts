@@ -1,6 +1,6 @@
 /**
- * What a Python member finds at a Python worker and at a celeriac worker that does the same: replies to remote control, events
- * and results. Each program is run at both, and what it answers is the same. twin/twin_app.py has its words.
+ * Runs each Python program against a Python worker and an equivalent celeriac worker. Remote control replies, events
+ * and results must match. twin/twin_app.py defines the helpers that the programs use.
  */
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { killLeftovers } from '../../support/processes.ts';

@@ -1,8 +1,9 @@
 /**
- * Programs of a Python producer, run by a Python worker and by a celeriac worker whose tasks do the same. Whatever can be
- * seen of them is the same: results, exceptions, what stays in Redis, the messages sent on, the events.
- *
- * TWIN_PROGRAMS=2000 TWIN_SEED=7 TWIN_LEVELS=3 hunts longer, and elsewhere. What differs is made smaller before it is shown.
+ * Differential test: a Python producer runs the same programs on a Python worker and on a celeriac worker with
+ * equivalent tasks. All observable behavior must match: results, exceptions, keys left in Redis, follow-up messages and
+ * events.
+ * For a longer search with other programs, set for example TWIN_PROGRAMS=2000 TWIN_SEED=7 TWIN_LEVELS=3. A failing
+ * program is shrunk before it is reported.
  */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { killLeftovers } from '../../support/processes.ts';

@@ -1,4 +1,7 @@
-/** Whatever dies, no task is lost: killed at random instants, stopped and continued, with and without celeriac survivors. */
+/**
+ * No task is lost when workers are killed at random times or suspended and resumed, with or without a surviving
+ * celeriac worker.
+ */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

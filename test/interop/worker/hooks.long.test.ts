@@ -1,4 +1,4 @@
-/** The same tasks with hooks on a Python worker and on ours: called in the same order, seeing the same states. */
+/** Task hooks run in the same order, and see the same states, on a Python worker and on a celeriac worker. */
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,4 +1,4 @@
-/** Limits that hold over all workers, for what Python producers send, whoever dies. */
+/** Limits hold across all workers for tasks from Python producers, even when workers are killed. */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { appendFileSync, mkdtempSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

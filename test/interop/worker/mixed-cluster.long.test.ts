@@ -1,6 +1,6 @@
 /**
- * A celeriac and a Python worker in one cluster, asked and steered by Python: each command is answered by both alike, field
- * by field; both tell monitors the same of the same tasks; both know each other.
+ * A celeriac and a Python worker on one broker, controlled from Python. They discover each other, reply alike to each
+ * command, field by field, and send the same events for the same tasks.
  */
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import type { RedisPort } from '../../../src/redis/base/port.ts';

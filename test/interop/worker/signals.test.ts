@@ -1,4 +1,7 @@
-/** Each signal of one scenario, as a Python worker sends it and as ours does: the same ones, in the same order, with the same said. */
+/**
+ * In one scenario, a Python worker and a celeriac worker send the same signals, in the same order, with the same
+ * arguments.
+ */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { existsSync, mkdtempSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

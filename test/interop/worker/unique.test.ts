@@ -1,4 +1,4 @@
-/** The option `unique`, for what Python producers and clients of ours send, whoever dies. */
+/** The `unique` option for tasks from Python and celeriac clients, even when workers are killed. */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { appendFileSync, mkdtempSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

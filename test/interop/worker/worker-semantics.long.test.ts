@@ -1,4 +1,4 @@
-/** What a worker does with each way a task can end, as a Python client sees it; and what it leaves in Redis. */
+/** Each way in which a task can end: how it appears to a Python client, and which data the worker leaves in Redis. */
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { existsSync, mkdtempSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

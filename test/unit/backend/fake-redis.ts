@@ -1,4 +1,4 @@
-/** A Redis that fails on demand: the store script's contract in memory, and errors thrown in the order they are queued. */
+/** A fake Redis that implements the store script in memory, and throws queued errors in order. */
 import type { RedisArgument, RedisCommand, RedisEvents, RedisPort, Script } from '../../../src/redis/base/port.ts';
 
 export class FakeRedis implements RedisPort {

@@ -1,4 +1,4 @@
-/** A fetcher whose Redis answers when the test says so, and for which no time passes: what it waits for by mistake never comes. */
+/** A fetcher for tests that control each Redis reply. The clock never advances, so a mistaken wait never ends. */
 import { jest } from '@jest/globals';
 import type { Delivery } from '../../../src/broker/holding/delivery.ts';
 import type { Demand } from '../../../src/broker/fetching/demand.ts';

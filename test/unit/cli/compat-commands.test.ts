@@ -1,4 +1,4 @@
-/** docs/reference/compat.md tells of each command and each of its options. Those of `worker` have a table of their own. */
+/** docs/reference/compat.md documents every command and option. The options of `worker` have their own table. */
 import { describe, expect, test } from '@jest/globals';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';

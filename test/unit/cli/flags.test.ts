@@ -1,4 +1,4 @@
-/** The table of settings names options of the command line: they must be there, and lead to the setting. */
+/** Each command line option that the settings table names exists, and sets that setting. */
 import { expect, test } from '@jest/globals';
 import { workerCommand } from '../../../src/cli/commands/worker.ts';
 import { settingsOf } from '../../../src/cli/worker/worker-settings.ts';

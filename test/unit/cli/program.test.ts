@@ -1,4 +1,4 @@
-/** The command line as it explains itself: each --help has an example, and what the examples say is understood. */
+/** The CLI's help: each --help has an example, and all examples parse. */
 import { expect, test } from '@jest/globals';
 import type { Command } from 'commander';
 import { createProgram } from '../../../src/cli/program.ts';

@@ -1,4 +1,4 @@
-/** A call with too few arguments says in Python's words what is missing, and then why TypeScript did not. */
+/** A call with too few arguments fails with Python's error message, plus a hint on why TypeScript did not catch it. */
 import { expect, test } from '@jest/globals';
 import { Celeriac, group } from '../../../src/index.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';

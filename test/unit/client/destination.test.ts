@@ -1,4 +1,7 @@
-/** Cases as a Python client of the same settings sends them: test/interop/broker/routing.test.ts compares the two. */
+/**
+ * Messages are routed as by a Python client with the same settings. test/interop/broker/routing.test.ts compares the
+ * two.
+ */
 import { describe, expect, test } from '@jest/globals';
 import { Broadcast } from '../../../src/broker/routing/queue.ts';
 import { Queues } from '../../../src/broker/routing/queues.ts';

@@ -1,4 +1,4 @@
-/** Eager mode, as Celery 5.6.3 was seen to run it; no Redis is there to answer. */
+/** Eager mode matches the observed behavior of Celery 5.6.3. No Redis runs. */
 import { describe, expect, test } from '@jest/globals';
 import { z } from 'zod';
 import { Celeriac, EagerResult, EncodeError, Ignore, Reject, Retry, type TaskContext } from '../../../src/index.ts';

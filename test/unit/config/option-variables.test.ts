@@ -1,4 +1,4 @@
-/** The variable of an option of the command line is no mistyped setting. */
+/** The environment variable of a command line option is not reported as a mistyped setting. */
 import { expect, test } from '@jest/globals';
 import { createProgram } from '../../../src/cli/program.ts';
 import { envVariableNames } from '../../../src/cli/base/variables.ts';

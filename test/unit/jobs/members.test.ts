@@ -1,4 +1,4 @@
-/** Who counts as dead: whoever runs a job and is not among the living, and nobody who has only just joined. */
+/** A job's worker counts as dead if it is not a live member. A worker that has only just joined does not. */
 import { expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { Members } from '../../../src/jobs/members.ts';

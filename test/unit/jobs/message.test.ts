@@ -1,4 +1,4 @@
-/** What of a message says that it is a job, and what of it reaches a handler. */
+/** How a message is recognized as a job, and which job data reaches the handler. */
 import { expect, test } from '@jest/globals';
 import { argumentsWithoutJob, checkpointFromKwargs, isJobMessage, readJobMessage } from '../../../src/jobs/message.ts';
 

@@ -1,4 +1,4 @@
-/** The table from what is stored of a job to its status. */
+/** How a job's status is derived from its stored state. */
 import { describe, expect, test } from '@jest/globals';
 import { JOB_STATUSES, statusOf, type JobFacts } from '../../../src/jobs/status.ts';
 

@@ -1,4 +1,4 @@
-/** A log whose reader is slow, or stands still. */
+/** Logging to a reader that is slow or stalled. */
 import { describe, expect, test } from '@jest/globals';
 import { Writable } from 'node:stream';
 import { createLogger } from '../../../src/log.ts';

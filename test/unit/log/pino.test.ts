@@ -1,4 +1,4 @@
-/** Lines in a user's own pino. */
+/** Logging through the user's pino logger. */
 import { expect, test } from '@jest/globals';
 import { pino, type Logger as Pino, type LoggerOptions } from 'pino';
 import { Celeriac } from '../../../src/client/app.ts';

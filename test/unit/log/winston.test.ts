@@ -1,4 +1,4 @@
-/** Lines of a worker in a user's own winston. */
+/** Logging through the user's winston logger. */
 import { expect, test } from '@jest/globals';
 import { Writable } from 'node:stream';
 import winston from 'winston';

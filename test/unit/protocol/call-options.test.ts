@@ -1,4 +1,4 @@
-/** One rule for the options of a call, wherever they stand. */
+/** Call options are validated by the same rules wherever they are given. */
 import { afterAll, expect, test } from '@jest/globals';
 import { readEntry } from '../../../src/beat/entries.ts';
 import { chain } from '../../../src/canvas/canvas.ts';

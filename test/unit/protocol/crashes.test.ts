@@ -1,4 +1,4 @@
-/** What a message tells of processes that died with it: written into its text, and taken out without a trace. */
+/** The crash record of a message is inserted into its raw text, and removing it restores the original text. */
 import { expect, test } from '@jest/globals';
 import { changeCrashes, addCrash, readCrashes, type Crashes } from '../../../src/protocol/crashes.ts';
 

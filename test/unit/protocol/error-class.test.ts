@@ -1,4 +1,4 @@
-/** A class shared by both sides keeps its fields on its way through Redis, whoever threw it. */
+/** An error class defined in both languages keeps its fields through serialization, whichever side threw it. */
 import { expect, test } from '@jest/globals';
 import { Celeriac } from '../../../src/index.ts';
 import { toWireException } from '../../../src/protocol/exceptions.ts';

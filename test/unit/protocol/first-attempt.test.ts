@@ -1,4 +1,4 @@
-/** A message of a later attempt becomes one of the first, and keeps all other text. */
+/** Resetting a retry's message to a first attempt leaves the rest of its text unchanged. */
 import { expect, test } from '@jest/globals';
 import { asFirstAttempt } from '../../../src/protocol/first-attempt.ts';
 

@@ -1,4 +1,4 @@
-/** How Celery's own suite is cut into parts, and what a run of it says of the worker. */
+/** How Celery's test suite is split into parts, and how the results of a run are judged. */
 import { describe, expect, test } from '@jest/globals';
 import { readFileSync } from 'node:fs';
 import { script } from '../../support/scripts.ts';

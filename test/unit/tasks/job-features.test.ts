@@ -1,4 +1,4 @@
-/** What tasks have of the job layer besides items: caches, breakers, rates, classes, logs. */
+/** The job features of tasks other than item processing: caches, circuit breakers, rates, task classes and logs. */
 import { expect, test } from '@jest/globals';
 import { z } from 'zod';
 import {

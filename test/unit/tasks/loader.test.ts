@@ -1,6 +1,6 @@
 /**
- * Module interop is Node's own doing, so it is tried in a plain Node process, not in Jest's module system: the loader
- * is compiled into a scratch directory with sample modules around it, and one child answers for all of them.
+ * Module interop depends on Node.js' own loader, so these tests use a plain Node.js process instead of Jest's module
+ * system. The loader is compiled into a temporary directory with sample modules, and one child process runs all cases.
  */
 import { execFile } from 'node:child_process';
 import { mkdir, mkdtemp, readFile, realpath, rm, writeFile } from 'node:fs/promises';

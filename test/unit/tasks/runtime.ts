@@ -1,4 +1,4 @@
-/** A runtime for contexts under test: it keeps what the task asked for. */
+/** A fake runtime for testing task contexts. It records the task's calls. */
 import { MemoryKeyValue } from '../../../src/backend/key-value.ts';
 import { dumps } from '../../../src/protocol/serializers/json.ts';
 import { TaskContext, type TaskRuntime } from '../../../src/tasks/context/context.ts';

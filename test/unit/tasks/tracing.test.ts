@@ -1,4 +1,4 @@
-/** Spans, with OpenTelemetry's real API over a provider that only writes down. */
+/** Spans, using OpenTelemetry's real API with a provider that only records them. */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { afterAll, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import {

@@ -1,4 +1,4 @@
-/** Trials whose notes nobody hears. */
+/** Crash isolation for tests, with its Redis writes stubbed out. */
 import { CrashIsolation, type CrashIsolationOptions } from '../../../src/worker/gates/crash-isolation.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';

@@ -1,4 +1,4 @@
-/** A pool of so many slots that does nothing by itself. */
+/** A fake pool with a given number of slots. It does nothing unless the test drives it. */
 import type { Pool } from '../../../src/worker/pool/base/pool.ts';
 
 export function fakePool(given: Partial<Pool> = {}): Pool {

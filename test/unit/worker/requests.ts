@@ -1,4 +1,4 @@
-/** Requests without Redis: a delivery that keeps what became of it. */
+/** Creates requests without Redis, using a fake delivery that records how it was settled. */
 import type { Holder } from '../../../src/broker/base/holder.ts';
 import { Delivery } from '../../../src/broker/holding/delivery.ts';
 import { resolveConfig, type Settings } from '../../../src/config/config.ts';

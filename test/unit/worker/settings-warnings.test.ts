@@ -1,4 +1,4 @@
-/** Faults of settings that are read only when they are needed are found when a command starts. */
+/** Errors in lazily read settings are detected when a command starts. */
 import { totalmem } from 'node:os';
 import { expect, test } from '@jest/globals';
 import { settingsWarnings } from '../../../src/worker/settings-warnings.ts';

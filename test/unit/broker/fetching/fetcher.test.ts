@@ -1,4 +1,7 @@
-/** What changes while the fetcher waits for Redis is seen before it waits for anything else. No time passes here. */
+/**
+ * The fetcher notices changes that happen during a Redis call before it waits again. The clock never advances in these
+ * tests.
+ */
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { envelope } from '../../../support/channel.ts';
 import { FetcherRig, NOTHING_DUE, NOTHING_TAKEN, requestOf } from '../waits.ts';

@@ -1,4 +1,4 @@
-/** The table of signals; what Celery 5.6.3 says and ends with was looked up with real workers. */
+/** Shutdown behavior for each signal. The expected messages and exit codes come from real Celery 5.6.3 workers. */
 import { EventEmitter } from 'node:events';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { stopOnSignals } from '../../../../src/cli/process/shutdown.ts';

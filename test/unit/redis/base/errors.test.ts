@@ -1,4 +1,4 @@
-/** What servers answer where a script meets an error, as 6.2.14, 7.0.15, 8.2.3 and Valkey 9.1.2 were seen to put it. */
+/** Error replies for failures inside a script, as observed on Redis 6.2.14, 7.0.15 and 8.2.3, and Valkey 9.1.2. */
 import { describe, expect, test } from '@jest/globals';
 import { isStaleServer, replyError } from '../../../../src/redis/base/errors.ts';
 import { isTransientReply, isRetryable } from '../../../../src/redis/base/classify-error.ts';

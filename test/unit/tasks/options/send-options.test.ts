@@ -1,4 +1,4 @@
-/** Options of a call that are none are refused before anything is sent; Redis is not asked for anything here. */
+/** Invalid call options are rejected before anything is sent. These tests do not use Redis. */
 import { expect, test } from '@jest/globals';
 import { Celeriac } from '../../../../src/index.ts';
 

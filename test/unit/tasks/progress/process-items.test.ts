@@ -1,4 +1,4 @@
-/** Going through items with checkpoints: where it starts, what it saves, where it stops. */
+/** Processing items with checkpoints: where a run starts, which progress it saves, and where it stops. */
 import { expect, jest, test } from '@jest/globals';
 import { MemoryKeyValue } from '../../../../src/backend/key-value.ts';
 import { WorkerShutdownError } from '../../../../src/errors.ts';

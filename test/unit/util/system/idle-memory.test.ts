@@ -1,4 +1,4 @@
-/** Memory is given back once a burst of work is over. */
+/** Memory is released after a burst of work. */
 import { afterEach, expect, jest, test } from '@jest/globals';
 import { collectGarbage, collectWhenIdle } from '../../../../src/util/system/idle-memory.ts';
 

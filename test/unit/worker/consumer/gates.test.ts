@@ -1,4 +1,4 @@
-/** The order of the gates, and what a request that one of them stops has been through. */
+/** The order of the gates, and which of them a request has passed when one stops it. */
 import { expect, test } from '@jest/globals';
 import { resolveConfig } from '../../../../src/config/config.ts';
 import { Background } from '../../../../src/util/async/background.ts';

@@ -1,4 +1,4 @@
-/** Tasks that may have killed a worker: each begins while no other does, and for how long that is so. */
+/** Tasks suspected of crashing a worker each start in isolation, and the isolation has a time limit. */
 import { beforeEach, expect, test } from '@jest/globals';
 import type { IsolationRun } from '../../../../src/broker/leases/crash-suspects.ts';
 import { resolveConfig } from '../../../../src/config/config.ts';

@@ -1,4 +1,4 @@
-/** A child that is nobody: it says what the test says, and ends when it is told to. */
+/** A fake pool child. The test controls the messages that it sends and when it exits. */
 import { FRAME, type Frame } from '../../../../src/worker/pool/wire/frames.ts';
 import type { ChildExit, ChildLink, Launch, LinkHandlers } from '../../../../src/worker/pool/wire/link.ts';
 

@@ -1,4 +1,4 @@
-/** What is the same for all requests of a task type: what of it can be refused before the first one. */
+/** The options that all requests of a task type share, and their validation before the first request. */
 import { expect, test } from '@jest/globals';
 import { resolveConfig, type Settings } from '../../../../src/config/config.ts';
 import { ConfigError } from '../../../../src/errors.ts';

@@ -1,4 +1,4 @@
-/** What a retry keeps of what the caller said; whole messages are compared with Celery's in test/golden/retries.test.ts. */
+/** Which of the caller's options a retry keeps. test/golden/retries.test.ts compares whole messages with Celery's. */
 import { expect, test } from '@jest/globals';
 import type { Sender } from '../../../../src/client/send.ts';
 import { resolveConfig } from '../../../../src/config/config.ts';

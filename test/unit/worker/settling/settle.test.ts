@@ -1,4 +1,7 @@
-/** What each outcome stores, and how it ends the hold of its message: the table at the head of settle.ts. */
+/**
+ * The stored state for each outcome, and how the outcome ends its message's hold. See the table at the top of
+ * settle.ts.
+ */
 import { describe, expect, test } from '@jest/globals';
 import { DisabledBackend, type Backend } from '../../../../src/backend/backend.ts';
 import {

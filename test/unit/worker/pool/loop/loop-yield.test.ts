@@ -1,4 +1,4 @@
-/** Handlers that compute, one behind the other, in pool async. */
+/** Consecutive CPU-bound handlers in the async pool. */
 import { expect, test } from '@jest/globals';
 import type { Outcome } from '../../../../../src/tasks/outcome/outcome.ts';
 import { AsyncPool } from '../../../../../src/worker/pool/loop/async.ts';

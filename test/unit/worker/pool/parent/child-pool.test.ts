@@ -1,4 +1,4 @@
-/** The pool on children that are nobody: who is given what, and what becomes of runs whose child ends at a bad moment. */
+/** The pool with fake children: how runs are assigned, and how they end if their child exits at a bad moment. */
 import { expect, test } from '@jest/globals';
 import type { Outcome } from '../../../../../src/tasks/outcome/outcome.ts';
 import { ChildPool, type ChildPoolOptions } from '../../../../../src/worker/pool/parent/child-pool.ts';

@@ -1,4 +1,4 @@
-/** The crew on children that are nobody: what starts, what replaces what, and when it pauses. */
+/** The supervisor with fake children: starting them, replacing them, and backing off. */
 import { expect, test } from '@jest/globals';
 import { Supervisor, type SupervisorOptions } from '../../../../../src/worker/pool/parent/supervisor.ts';
 import type { Child } from '../../../../../src/worker/pool/parent/child.ts';
