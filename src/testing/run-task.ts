@@ -79,7 +79,19 @@ export interface TaskRun<Result = unknown> {
   readonly checkpoint: unknown;
 }
 
-/** Runs a task once without Redis and returns a record of the run. A task failure does not reject the promise. */
+/**
+ * Runs a task once without Redis and returns a record of the run. A task failure does not reject the promise.
+ * @example
+ * ```ts
+ * import assert from 'node:assert/strict';
+ * import { runTask } from 'celeriac/testing';
+ * import { add } from './tasks.js';
+ *
+ * const { outcome, result } = await runTask(add, { args: [2, 2] });
+ * assert.equal(outcome.kind, 'success');
+ * assert.equal(result, 4);
+ * ```
+ */
 export async function runTask<Args extends readonly unknown[], Result>(
   task: Task<Args, Result>,
   options: RunTaskOptions<NoInfer<Args>> = {},

@@ -58,7 +58,20 @@ export interface TestWorker {
   readonly stop: () => Promise<void>;
 }
 
-/** Starts a worker in this process, and resolves when it is consuming tasks. */
+/**
+ * Starts a worker in this process, and resolves when it is consuming tasks.
+ * @example
+ * ```ts
+ * import assert from 'node:assert/strict';
+ * import { startTestWorker } from 'celeriac/testing';
+ * import { add, app } from './tasks.js';
+ *
+ * const worker = await startTestWorker(app, { redisUrl: 'redis://localhost:6379/14' });
+ * const result = await add.delay(2, 2);
+ * assert.equal(await result.get({ timeout: 10 }), 4);
+ * await worker.stop();
+ * ```
+ */
 export async function startTestWorker(app: Celeriac, options: TestWorkerOptions = {}): Promise<TestWorker> {
   const { redisUrl, pool = 'async', concurrency = 10, loglevel } = options;
   const cli = redisUrl === undefined ? {} : { broker_url: redisUrl, result_backend: redisUrl };

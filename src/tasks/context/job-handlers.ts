@@ -129,6 +129,7 @@ export abstract class DatabaseTask<
   /**
    * Tells task registration to read the argument names from `execute` (skipping its `db` parameter), because `run` has
    * only `...args`.
+   * @internal
    */
   get argumentsTakenBy(): unknown {
     return Reflect.get(this, 'execute');
