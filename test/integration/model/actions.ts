@@ -18,6 +18,9 @@ import {
   type Model,
   type Queue,
 } from './model.ts';
+import { outdateOlder } from './unique.ts';
+
+const UNRANKED = { startRank: null, isOutdated: false };
 
 export function apply(model: Model, action: Action): void {
   noteWhoAwaitsTurn(model);
@@ -35,7 +38,7 @@ export function apply(model: Model, action: Action): void {
 
 function act(model: Model, action: Action): void {
   const call = ('label' in action ? model.calls.find(({ label }) => label === action.label) : undefined) as Call;
-  const sentAgain = { place: 'queued', isInOrder: false, sentAt: model.clock, listedAt: model.clock };
+  const sentAgain = { place: 'queued', isInOrder: false, sentAt: model.clock, listedAt: model.clock, ...UNRANKED };
   switch (action.do) {
     case 'send':
       send(model, action);
@@ -115,6 +118,8 @@ function send(model: Model, { label, kind, key, queue, timing, inChord }: Extrac
     hasKey: false,
     waitsForKey: false,
     needsNoKey: false,
+    startRank: null,
+    isOutdated: false,
     isResumed: false,
     isRerun: false,
     keepsPlace: false,
@@ -132,6 +137,7 @@ function send(model: Model, { label, kind, key, queue, timing, inChord }: Extrac
 function endRun(model: Model, call: Call, ending: Ending): void {
   switch (ending) {
     case 'succeed':
+      outdateOlder(model, call);
       end(model, call, { state: 'SUCCESS', value: call.label });
       break;
     case 'fail':
@@ -147,7 +153,7 @@ function endRun(model: Model, call: Call, ending: Ending): void {
     case 'retry':
     case 'retry later':
     case 'retry with another key':
-      if (ending.endsWith('another key')) call.key = `${call.key}-${call.label}`;
+      if (ending.endsWith('another key')) Object.assign(call, { key: `${call.key}-${call.label}`, ...UNRANKED });
       move(call, 'queued');
       call.keepsPlace = kindOf(model, call).limit === 'ordered';
       Object.assign(call, { isForLater: ending === 'retry later', isInOrder: false, listedAt: model.clock });

@@ -17,8 +17,8 @@ export interface Failure {
 /** Keys that may outlast all tasks and workers. Each expires, or has a bounded size (docs/reference/redis-keys.md). */
 const LASTING = [
   /^(_kombu\.|celery-task(set)?-meta-|job:|checkpoint:|unacked_mutex$)|\.reply\.celery\.pidbox$/u,
-  /^celeriac:(answers|chord|debounce|history|jobs?|rate|rerun-sent|revoke-search|tasks|tasks-asked|unique|workers):/u,
-  /^celeriac:(expiry|failed|failed-index|limits|position|quarantine|revoke-(checks|log)|revoked(-messages|-stamps)?)$/u,
+  /^celeriac:(answers|chord|debounce|history|jobs?|rate|rerun-sent|revoke-search|tasks|tasks-asked|unique(-runs)?|workers):/u,
+  /^celeriac:(debounced|expiry|failed|failed-index|limits|position|quarantine|revoke-(checks|log)|revoked(-messages|-stamps)?)$/u,
 ];
 /** Keys of a running worker. */
 const OF_WORKER = /^celeriac:(members$|member:|consumers:|slot-owners$|asker:)/u;
