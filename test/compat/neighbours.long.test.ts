@@ -43,7 +43,7 @@ afterAll(async () => {
   await server.stop();
 });
 
-/** A Redis of one's own, with a client and workers. */
+/** A dedicated Redis database, with a client and workers. */
 class Cluster {
   readonly url = server.freshDb();
   readonly redis: RedisPort = testPort(this.url);
@@ -100,7 +100,7 @@ withHistory.each(RELEASES)(
         by: string[];
       }[];
       expect(results.map(({ sum }) => sum)).toEqual(names.map(() => 10));
-      // Else it proves nothing.
+      // The test is only meaningful if both versions ran parts of the same chord.
       const together = results.filter(({ by }) => new Set(by).size > 1);
       expect(together.length).toBeGreaterThan(0);
       expect(cluster.runs()).toEqual(Object.fromEntries(names.map((name) => [name, 1])));
@@ -202,7 +202,7 @@ withHistory('what waits for a limit that b8a4c1d does not know', () => {
     await until('two to wait', async () => (await waiting()) === 2);
     await today.stop();
     expect(await waiting()).toBe(2);
-    // As they stand after an hour and the visibility timeout.
+    // Age the entries as if an hour and the visibility timeout had passed.
     const tags = (await cluster.redis.command('HKEYS', 'unacked')) as string[];
     await cluster.redis.transaction(tags.map((tag) => ['ZADD', 'unacked_index', 1, tag]));
     await cluster.start('b8a4c1d');

@@ -32,7 +32,7 @@ const missing = await whyNotReleased(WITH_UNIQUE[0]);
     redis = testPort(url);
     folder = mkdtempSync(join(tmpdir(), 'celeriac-unique-'));
     client = new Celeriac('client', { brokerUrl: url, resultBackend: url });
-    // The client takes the keys of these when it sends. The others it sends as a Python program would.
+    // The client takes the unique key of these tasks when it sends them. It sends the others as a Python program would.
     for (const task of ['unique.skip', 'unique.after', 'unique.retries'])
       client.task(task, { unique: { by: 'key' } }, (_log: string, key: string) => key);
     const checkout = await releasedCheckout(commit);

@@ -1,4 +1,4 @@
-/** What our client broadcasts is what Celery's does: each recorded command is asked for again, and compared. */
+/** celeriac's control client broadcasts the same message as Celery's for each recorded command. */
 import { describe, expect, test } from '@jest/globals';
 import { Celeriac } from '../../src/client/app.ts';
 import { Control } from '../../src/client/control/control.ts';
@@ -25,7 +25,7 @@ function recorded(command: string): { body: Body; envelope: Record<string, unkno
   return { body: request.body_decoded, envelope: JSON.parse(request.raw) as Record<string, unknown> };
 }
 
-/** What is published, without anybody to publish to. */
+/** Captures the message that `use` publishes, without a broker. */
 function sentBy(use: (control: Control) => Promise<unknown>): Promise<Envelope> {
   const app = new Celeriac('golden', { brokerUrl: 'redis://localhost:6379/0' });
   return new Promise((resolve, reject) => {
@@ -131,7 +131,7 @@ describe('a command is broadcast as Celery broadcasts it', () => {
     const before = Date.now() / 1000;
     const sent = await sentBy(use);
     const written = JSON.parse(Buffer.from(sent.body, 'base64').toString()) as unknown;
-    // Texts, since the order of keys counts.
+    // Compare as text, because the order of keys matters.
     expect(JSON.stringify(written)).toBe(JSON.stringify(plain));
     expect(Object.keys(sent.headers)).toEqual(Object.keys(envelope['headers'] as object));
     const { delivery_tag: _tag, ...properties } = sent.properties;

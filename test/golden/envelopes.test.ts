@@ -77,7 +77,7 @@ describe.each(entries)('the recorded envelope "$name"', ({ name, raw, decoded })
 
 describe('the producer', () => {
   const NOW = Date.UTC(2026, 10, 21, 23, 55);
-  /** What a caller of ours would have said to get the recorded message. */
+  /** The celeriac inputs that correspond to each recorded message. */
   const inputs: Record<string, Partial<TaskMessageInput>> = {
     'basic delay add(2,2)': { args: [2, 2] },
     'send_task list args vs tuple, nested values': {

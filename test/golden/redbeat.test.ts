@@ -1,4 +1,4 @@
-/** What Python's redbeat keeps in Redis is read, and written again byte for byte. */
+/** Entries recorded from Python's RedBeat are read, and written back byte for byte. */
 import { describe, expect, test } from '@jest/globals';
 import { readDefinition, readMeta, scoreOf, writeDefinition, writeMeta } from '../../src/beat/redbeat/record.ts';
 import { ConfigError } from '../../src/errors.ts';
@@ -24,7 +24,7 @@ interface Entries {
 
 const records = readRecording<Run | Entries>('beat');
 
-/** What redbeat stored of `beat_schedule` when it started: an entry is three commands. */
+/** Returns the entries that RedBeat stored from `beat_schedule` at startup. Each entry takes three commands. */
 function stored(): Stored[] {
   const { commands } = records.find((record) => 'label' in record && record.label === 'redbeat') as Run;
   return commands.flatMap(({ cmd, args }, index) => {
@@ -35,7 +35,7 @@ function stored(): Stored[] {
   });
 }
 
-/** What programs stored. */
+/** Returns the entries that were saved by application code. */
 function saved(): Stored[] {
   const { keys } = records.find(({ kind }) => kind === 'redbeat-entries') as Entries;
   const scores = new Map(keys.flatMap(({ members_scores: scored = [] }) => scored));

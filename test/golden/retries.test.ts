@@ -72,7 +72,7 @@ test('there are as many recorded retries as the capture made', () => {
   expect(pairs).toHaveLength(15);
 });
 
-/** What the handler asked for, as far as the next message differs by it. */
+/** Derives the handler's retry options from the differences between two attempts' messages. */
 function planOf({ first, next }: Pair): RetryOutcome['plan'] {
   const [args, kwargs] = next.body as [unknown[], Recorded];
   const [firstArgs, firstKwargs] = Array.isArray(first.body)
@@ -158,8 +158,8 @@ describe.each(pairs)('the retry of "$name"', (pair) => {
   test('has the headers, properties and body that Celery gives it', async () => {
     const { next } = pair;
     const sent = await retried(pair);
-    // Told apart by design (lang), by chance (the tag), or by the clock (what is left until it expires).
-    // Protocol 1 tells no origin, so it is whoever sends the retry; its "meth" means nothing to anybody.
+    // Ignores the fields that differ by design (`lang`), by chance (the tag) or with time (the remaining expiry).
+    // Protocol 1 has no origin, so the origin is the retry's sender, and its `meth` field is unused.
     const { meth: _, ...headers } = next.headers;
     const origin = pair.first.headers['origin'] === undefined ? expect.stringMatching(/^gen\d+@/) : headers['origin'];
     expect(sent.headers).toEqual({ ...headers, lang: 'js', origin });

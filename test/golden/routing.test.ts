@@ -1,4 +1,4 @@
-/** What kombu made of binding keys and priorities, as recorded. */
+/** Binding key matching and priority steps, compared with recordings of kombu. */
 import { describe, expect, test } from '@jest/globals';
 import { matchBindings, topicPattern, type Binding } from '../../src/broker/routing/bindings.ts';
 import { priorityStep } from '../../src/broker/base/priorities.ts';
@@ -52,7 +52,7 @@ describe('a priority', () => {
   test('was recorded', () => expect(cases.length).toBeGreaterThan(20));
 
   test.each(cases)('of $priority goes to step $step of $steps', ({ steps, priority, step }) => {
-    // Recorded is the bare look-up; the transport clamps before it.
+    // The recording has only the lookup. The transport clamps the priority first.
     expect(priorityStep(Math.min(priority, 9), steps)).toBe(step);
   });
 });

@@ -1,4 +1,4 @@
-/** Schedules are due when Celery's are, and read what Celery reads. */
+/** Schedules accept the same input as Celery's, and are due at the same times. */
 import { describe, expect, test } from '@jest/globals';
 import { expandField, type FieldName } from '../../src/beat/schedules/crontab-fields.ts';
 import { crontab } from '../../src/beat/schedules/crontab.ts';

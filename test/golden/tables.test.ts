@@ -93,7 +93,7 @@ describe('saferepr', () => {
     output: string;
   }
 
-  /** Where Celery 5.7 cuts otherwise. */
+  /** The cases that Celery 5.7 truncates differently. */
   const today = new Map(
     readRecording<ReprCase>('saferepr-5.7').map(({ label, maxlen, output }) => [`${label} ${maxlen}`, output]),
   );

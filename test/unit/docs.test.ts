@@ -213,7 +213,7 @@ describe('docs/reference/compat.md', () => {
     expect(listed.toSorted()).toEqual([...unread].toSorted());
   });
 
-  /** What stands in the first column of the table below a heading. */
+  /** Returns the names in the first column of the table below a heading. */
   const tabled = (heading: string): string[] => {
     const [, section = ''] = read('docs/reference/compat.md').split(`${heading}\n`);
     const [table = ''] = section.split(/\n#/);

@@ -16,7 +16,7 @@ const documented = [
 
 type Maker = new (...args: unknown[]) => errors.CeleriacError;
 
-/** What each class is constructed with; most take a message. */
+/** Constructor arguments for the classes that do not simply take a message. */
 const ARGUMENTS: Readonly<Record<string, unknown[]>> = {
   RedisReplyError: ['NOPERM', 'text'],
   ValidationError: ['text', []],

@@ -168,7 +168,7 @@ describe('the claim on a complete chord', () => {
       const heir = chords.add(part(0, 1), 'heir');
       await redis.command('PEXPIRE', claim, 1);
       expect(await heir).toBe('complete');
-      // The dead one, were it only slow, sends nothing and ends nothing any more.
+      // If the worker declared dead was only slow, it can no longer send the body or end the chord.
       expect(await chords.hold('g', 'dead')).toBe(false);
       await chords.end('g', 'dead', 'sent');
       expect(await redis.command('EXISTS', key('.j'))).toBe(1);
@@ -200,7 +200,7 @@ describe('the claim on a complete chord', () => {
     await chords.setSize('g', 1);
     await chords.add(part(0, null, failed), 'one');
     await chords.end('g', 'one', 'failed');
-    // Celery leaves the parts to whoever wants to look at them.
+    // Like Celery, keep the parts for inspection.
     expect(((await redis.command('KEYS', '*')) as string[]).toSorted()).toEqual([key('.c'), key('.j')]);
     expect(await lifetime(redis, key('.c'))).toBe(5000);
     expect(await chords.add(part(0, null, failed), 'two')).toBe('counted');

@@ -24,7 +24,7 @@ interface BackendOptions extends Partial<RedisBackendOptions> {
 export class Harness {
   readonly #opened: (() => Promise<void>)[] = [];
 
-  /** A connection of the test's own, to look and to meddle. */
+  /** Opens a separate connection with which the test reads and changes keys. */
   redis(url: string): RedisPort {
     const redis = openRedis(parseRedisTarget(url), { backoff: QUICK });
     this.#opened.push(() => redis.close());
@@ -64,15 +64,14 @@ export class Harness {
 const QUICK = { startMs: 10, stepMs: 10, maxMs: 50, jitter: 0 };
 
 /**
- * The time to live that a key was given, in whole hundreds of seconds, since some of it has gone by when it is asked for.
- * -1: for ever.
+ * Returns a key's TTL rounded up to hundreds of seconds, because some of it has already elapsed. -1 means no expiry.
  */
 export async function lifetime(redis: RedisPort, key: string): Promise<number> {
   const left = Number(await redis.command('TTL', key));
   return left < 0 ? left : Math.ceil(left / 100) * 100;
 }
 
-/** Waits for a condition, not for a time. */
+/** Polls until `condition` is true. */
 export async function until(condition: () => boolean | Promise<boolean>, what: string): Promise<void> {
   const deadline = Date.now() + 60_000;
   while (!(await condition())) {

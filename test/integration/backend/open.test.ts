@@ -106,7 +106,7 @@ describe('the settings', () => {
 });
 
 describe("a worker's backend", () => {
-  // What counts is what the server says to the first try, however late.
+  // The tests need the server's reply to the first attempt, however late it arrives.
   const redisSocketConnectTimeout = 60;
 
   test('does not start where only other settings would help', async () => {

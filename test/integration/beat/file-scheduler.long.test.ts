@@ -23,7 +23,7 @@ let server: TestRedis;
 let url: string;
 let admin: RedisPort;
 let folder: string;
-/** Of the wall; time that passes and steps of the clock move it. */
+/** The wall clock time. Both elapsed time and clock adjustments change it. */
 let now: number;
 let stepped: number;
 const clocks: Clocks = { wall: () => now, steady: () => now - stepped };
@@ -173,7 +173,7 @@ describe('a clock that is set', () => {
     stepped += ms;
   };
   const MINUTES = 60_000;
-  /** What is sent while so much time passes, each with what the clock shows. */
+  /** Advances the time by `ms`, and returns each task that was sent with its wall clock time. */
   const during = async (scheduler: FileScheduler, ms: number): Promise<string[]> => {
     const runs: string[] = [];
     for (const end = now + ms; ;) {
@@ -371,7 +371,7 @@ describe('the messages', () => {
     properties: Record<string, unknown>;
   }
 
-  /** Without what differs from message to message, or by who sends. */
+  /** Removes the fields that vary between messages or senders. */
   const lasting = (envelope: Envelope): unknown => {
     const { id, root_id, lang, origin, expires, ...headers } = envelope.headers;
     const { correlation_id, reply_to, delivery_tag, ...properties } = envelope.properties;
@@ -468,7 +468,7 @@ describe('the service', () => {
   });
 });
 
-/** Its tick never ends, as one whose message nobody takes. */
+/** Returns a scheduler whose tick never finishes, as if the broker did not accept its message. */
 function stubbornScheduler(): ConstructorParameters<typeof Beat>[1] & { ticks: () => number } {
   let ticks = 0;
   return {

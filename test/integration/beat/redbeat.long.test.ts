@@ -29,7 +29,7 @@ let server: TestRedis;
 let url: string;
 let admin: RedisPort;
 let now: number;
-/** By how much of it the clock was set. */
+/** The part of `now` that comes from clock adjustments. */
 let stepped: number;
 let log: string[];
 let closing: (() => Promise<unknown>)[];

@@ -13,7 +13,7 @@ let log: string[];
 let asker: Celeriac;
 let beat: Beat;
 let app: Celeriac;
-/** The scheduler's look under way; it ends when told to. */
+/** The scheduler's current tick. It finishes when the test resolves it. */
 let look: Deferred<number> | undefined;
 beforeAll(async () => {
   server = await testRedis();

@@ -238,7 +238,7 @@ describe('the fence', () => {
     const { channel, deliveries } = open();
     await channel.start();
     await until('delivered', () => deliveries.length === 1);
-    // What an idle channel gets is delivered while Redis is being asked to hold it.
+    // An idle channel delivers a message before Redis has confirmed the hold.
     await until('held', async () => (await held()).index === 1);
     await redis.command('ZADD', 'unacked_index', Date.now() / 1000 + 1, 'tag');
     expect(await deliveries[0]?.ack()).toBe(false);
@@ -252,7 +252,7 @@ describe('the fence', () => {
     const { channel, deliveries } = open();
     await channel.start();
     await until('delivered', () => deliveries.length === 1);
-    // What an idle channel gets is delivered while Redis is being asked to hold it.
+    // An idle channel delivers a message before Redis has confirmed the hold.
     await until('held', async () => (await held()).index === 1);
     await redis.transaction([
       ['ZREM', 'unacked_index', 'tag'],
@@ -482,7 +482,7 @@ describe('members', () => {
     watching.channel.destroy();
     await channel.start();
     await until('all are recovered', () => deliveries.length === tags.length);
-    // What is back already is taken while the rest is still on its way.
+    // Compare in any order: recovered messages are taken while the others are still being requeued.
     expect(deliveries.map((delivery) => delivery.field).sort()).toEqual(tags);
   });
 
@@ -512,7 +512,7 @@ describe('members', () => {
     await redis.command('ZADD', keys.members, score + 3600, alive);
     const { channel, deliveries } = open();
     await channel.start();
-    // Whoever buries the second has been through all members when he buried the first.
+    // Once the second member is recovered, the pass that recovered the first has checked all members.
     for (const dead of ['dead', 'dead-too']) {
       await redis.command('ZADD', keys.members, 1, dead);
       await until('buried', async () => (await redis.command('ZSCORE', keys.members, dead)) === null);

@@ -77,7 +77,7 @@ test.each(instants)(
     const lost = proxy.lose(instant, calls(RELEASE_DEAD_LETTER));
     expect(await app.deadLetters.requeue(ids)).toEqual(ids);
     await lost;
-    // Unreadable, so that nothing tells its priority.
+    // The message is unreadable, so its priority is unknown.
     expect(await listOf('mails')).toEqual([message]);
     expect(await listOf(keys.list('mails', 3))).toHaveLength(1);
     expect(await redis.command('XLEN', keys.quarantine)).toBe(0);

@@ -22,7 +22,7 @@ beforeEach(() => {
 });
 afterAll(() => server.stop());
 
-/** One that has taken these. */
+/** Returns a channel that holds messages with these tags. */
 async function holding(...tags: string[]): Promise<TestChannel> {
   for (const tag of tags) await redis.command('LPUSH', 'celery', envelope({}, { delivery_tag: tag }));
   const rig = testChannel(url, { leaseSeconds: 1 });
@@ -42,13 +42,13 @@ test('the task that was tried comes first, and its message tells that it was alo
   const dying = await holding('a', 'b', 'c');
   const { instance } = dying.channel;
   await redis.command('CONFIG', 'SET', 'maxmemory', 1);
-  // A full Redis takes the note: what it does not say would be laid to others.
+  // A full Redis must still accept this record. Without it, other tasks would be blamed for the crash.
   await dying.channel.recordIsolationRun({ running: ['b'], isAlone: true });
   await redis.command('CONFIG', 'SET', 'maxmemory', 0);
   dying.channel.destroy();
 
   const next = testChannel(url, { recordsCrashes: true });
-  // A blocking pop, whose answer comes by a way of its own, would take the first one out of the order.
+  // A blocking pop replies on a separate connection, and would deliver the first message out of order.
   next.demand = { free: 0, room: 0, ahead: 0 };
   await next.channel.start();
   await until('all recovered', async () => (await redis.command('LLEN', 'celery')) === 3);

@@ -45,7 +45,7 @@ const ttl = async (key: string): Promise<number> => Number(await redis.command('
 const ack = (instance: string): Promise<unknown> =>
   redis.run(ACK, [keys.answers(instance), keys.unacked, keys.unackedIndex, keys.held(instance)], ['answer:0', 1, 'x']);
 
-/** As a worker of any release does it whose lease has run out. */
+/** Removes a member whose lease has expired, as a worker of any release does. */
 const bury = async (instance: string): Promise<void> => {
   await redis.command('ZREM', keys.members, instance);
   await redis.command('DEL', keys.member(instance));

@@ -30,7 +30,7 @@ function start(at: number): Promise<TestServer> {
   return startServer(['--dir', data, '--appendonly', 'yes', '--appendfsync', 'no'], { port: at });
 }
 
-/** A worker that tries so often to reconnect. */
+/** Opens a channel that waits `pauseMs` between attempts to reconnect. */
 function open(pauseMs: number): TestChannel {
   const connection = { backoff: { startMs: pauseMs, stepMs: 0, maxMs: pauseMs, jitter: 0 } };
   const opening = testChannel(`redis://127.0.0.1:${port}/0`, {
@@ -42,7 +42,7 @@ function open(pauseMs: number): TestChannel {
   return opening;
 }
 
-/** As if Redis had been away for a day, which nobody waits for here. */
+/** Simulates a Redis outage of one day, without waiting. */
 async function letADayPass(instance: string): Promise<void> {
   const elsewhere = await freePort();
   const meanwhile = await start(elsewhere);

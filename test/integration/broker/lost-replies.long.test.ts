@@ -40,7 +40,7 @@ beforeAll(async () => {
 });
 beforeEach(async () => {
   await redis.command('FLUSHDB');
-  // So that the first call of each script is the call, not a NOSCRIPT.
+  // Preload the scripts, so that the first call of each one runs instead of failing with NOSCRIPT.
   for (const script of [
     TAKE,
     CLAIM,
@@ -63,7 +63,7 @@ afterEach(async () => {
   for (const { channel } of opened) {
     await channel.stopTaking().catch(() => undefined);
     await channel.leave().catch(() => undefined);
-    // Where leaving failed, as some tests make it, its connection is still there.
+    // Some tests make `leave()` fail, which leaves the connection open.
     channel.destroy();
   }
   opened = [];
@@ -90,7 +90,7 @@ async function holding(tags: string[], overrides: Parameters<typeof testChannel>
   await opening.channel.start();
   await push(...tags);
   await until('delivered', () => opening.deliveries.length === tags.length);
-  // Who waits with a blocking pop has a message before it is held.
+  // A blocking pop delivers a message before it is held.
   await until('held', async () => (await fieldsHeld()).length === tags.length);
   return opening;
 }
@@ -110,7 +110,7 @@ async function put(where: string): Promise<void> {
   ]);
 }
 
-/** Settles when so many blocking pops wait; by default, one on every list. */
+/** Resolves when `pops` blocking pops are waiting. The default is one for each list. */
 async function blocked(pops = 4): Promise<void> {
   await until(`${pops} pops wait`, async () => {
     const clients = (await redis.command('CLIENT', 'LIST')) as string;
@@ -440,7 +440,7 @@ describe('a member that was buried while it was cut off', () => {
     opened.push(other);
     await other.channel.start();
     await until('buried', async () => (await redis.command('ZSCORE', keys.members, instance)) === null);
-    // Or it would bury the first again, were both to stand still for as long as a lease.
+    // Otherwise it could declare the first channel dead again, if both stalled for the length of a lease.
     other.channel.destroy();
     proxy.refuse(false);
     const [anew, before] = [true, false].map(
@@ -448,7 +448,7 @@ describe('a member that was buried while it was cut off', () => {
     ) as [() => Delivery[], () => Delivery[]];
     await until('joined anew', () => channel.instance !== instance);
     await until('delivered', () => anew().length === (from === 'queue' ? 2 : 1));
-    // Whoever holds it can be recovered.
+    // The new holder is a member, so its messages can be recovered.
     expect(await redis.command('ZSCORE', keys.members, channel.instance)).not.toBeNull();
     expect(await Promise.all(before().map((delivery) => delivery.ack()))).toEqual(before().map(() => false));
     expect(await Promise.all(anew().map((delivery) => delivery.ack()))).toEqual(anew().map(() => true));

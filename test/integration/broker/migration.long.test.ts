@@ -192,7 +192,7 @@ test('only what is wanted is touched, however much stands before it', async () =
 });
 
 test('Redis goes through what stands before the messages once for a page, not once for each', async () => {
-  // One that counts the commands of this test alone.
+  // Use a dedicated server, so that the command statistics cover only this test.
   const own = await startServer();
   const port = testPort(`${own.url}/0`);
   for (const id of numbered(600)) await port.command('LPUSH', 'celery', message(id));

@@ -48,7 +48,7 @@ async function worker(
   urls: { broker: string; backend?: string },
   { args = [], settings = {}, ...rest }: Parameters<typeof startWorker>[1] = {},
 ): Promise<RunningWorker> {
-  // At level debug: the tries that are not told aloud are to be seen too. A server that is only slow is in no bad state.
+  // Log at debug level to see repeated attempts too. A server that is merely slow must not count as a failure.
   const started = await startWorker(urls, {
     args: ['-l', 'debug', ...args],
     settings: { ...PATIENT, ...settings },
@@ -86,7 +86,7 @@ function lines(from: RunningWorker, levels: string, pattern: RegExp): string[] {
     .filter((line) => head.test(line) && pattern.test(line));
 }
 
-/** The pauses a reason was met with, in seconds. */
+/** Returns the logged retry delays for an error, in seconds. */
 function pauses(from: RunningWorker, pattern = /Trying again/): number[] {
   return from
     .output()
@@ -112,7 +112,7 @@ async function expectResults(app: Celeriac, ids: readonly string[]): Promise<voi
   expect(results).toEqual(ids);
 }
 
-/** Sends tasks that leave their id in `marks`, in turns acknowledged late and early; their ids. */
+/** Sends tasks that write their id to `marks`, alternating between late and early acks. Returns their ids. */
 async function sendMarks(app: Celeriac, prefix: string, count: number, seconds: number): Promise<string[]> {
   const ids = Array.from({ length: count }, (_, i) => `${prefix}${i}`);
   await Promise.all(
@@ -146,8 +146,8 @@ async function runMarks(app: Celeriac, prefix: string, count: number): Promise<{
 }
 
 /**
- * Keeps what it has answered over its own death. By default Redis does not always: while the disk is busy it answers before
- * it writes.
+ * Arguments for a server that keeps all confirmed writes if it is killed. By default, Redis may reply before it writes
+ * while the disk is busy.
  */
 const lasting = (): string[] => ['--dir', directory, '--appendonly', 'yes', '--appendfsync', 'no'];
 
@@ -274,7 +274,7 @@ describe('a server that restarts', () => {
     const running = await worker({ broker: url });
     const app = client(url);
     await first.kill();
-    // Half a minute, unless it is told to hurry.
+    // Loading takes half a minute, unless the delay is removed.
     await server([...args, '--key-load-delay', '500'], port);
     const sent = sendMarks(app, 'l', 4, 0);
     const told = (): string[] =>
@@ -282,7 +282,7 @@ describe('a server that restarts', () => {
     await until('it is told', () => told().length > 0);
     await untilRetried(running, /consumer:.*still loading/);
     await ask(port, '127.0.0.1', [['CONFIG', 'SET', 'key-load-delay', '0']]).catch((error: unknown) => {
-      // Redis 6.2 cannot be told meanwhile, and takes its time.
+      // Redis 6.2 rejects CONFIG SET while it loads, so it takes the full time.
       if (!String(error).includes('during loading')) throw error;
     });
     await expectResults(app, await sent);

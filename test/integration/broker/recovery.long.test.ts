@@ -26,7 +26,7 @@ async function join(redis: RedisPort, instance: string, node: string, leaseSecon
   await redis.command('SADD', MAILBOXES, `${node}-mailbox`);
 }
 
-/** One that dies when it has taken so many steps. */
+/** Returns a recovery that fails after `steps` steps, to simulate a crash. */
 function recovery(redis: RedisPort, steps: number, handedBack: string[]): Recovery {
   let left = steps;
   const step = <T>(take: () => Promise<T>): Promise<T> =>

@@ -40,7 +40,7 @@ const waiting = async (list = 'celery'): Promise<string[]> =>
   ((await redis.command('LRANGE', list, 0, -1)) as string[]).reverse();
 const tags = ({ deliveries }: TestChannel): string[] => deliveries.map(({ field }) => field);
 
-/** A channel that passes by `py.only`. */
+/** Opens a channel that skips the task `py.only`. */
 async function open(overrides: Parameters<typeof testChannel>[1] = {}, free = 10): Promise<TestChannel> {
   opened = testChannel(url, overrides);
   opened.demand = { free, room: 0, ahead: 0 };
@@ -78,7 +78,7 @@ test('in every priority and every queue, each for its own neighbours', async () 
   const lists = ['one', 'one\x06\x163', 'two', 'two\x06\x169'];
   const theirs = lists.map(() => others(30));
   for (const [i, list] of lists.entries()) await push(list, [...(theirs[i] as string[]), message('ours', `ours ${i}`)]);
-  // Nobody else consumes this one.
+  // No other worker consumes this queue.
   await push('alone', [message('py.only', 'alone')]);
   const rig = await open({ queues: [queue('one'), queue('two')] });
   await rig.channel.consume(queue('alone'));
@@ -96,7 +96,7 @@ test('however deep they lie, by looks that are bounded each', async () => {
   await push('celery', [message('ours', 'b')]);
   await until('the next', () => rig.deliveries.length === 2);
   expect(await waiting()).toEqual(theirs);
-  // Somebody puts one of ours back at the front, somebody else takes what was passed by before.
+  // One of our messages is requeued at the front, and then another worker takes the messages that were skipped.
   await rig.deliveries[1]?.ack();
   await redis.command('RPUSH', 'celery', message('ours', 'c'));
   await until('that too', () => rig.deliveries.length === 3);

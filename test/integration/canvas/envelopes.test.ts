@@ -124,7 +124,7 @@ interface Message {
 const UUID = /[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}/g;
 const TIME = /\d{4}-\d\d-\d\dT[\d:.]+\+00:00/g;
 
-/** What is of a run, and not of a canvas, made the same. */
+/** Normalizes the values that depend on the run instead of the canvas. */
 function normalised(messages: readonly Message[], sizes: Record<string, string>, resultId: string | null): unknown {
   const names = new Map<string, string>();
   const plain = messages.map(({ list, headers, body, properties }) => {

@@ -20,7 +20,7 @@ let worker: TestWorker;
 const lines: string[] = [];
 const told: unknown[][] = [];
 let runs: string[] = [];
-/** What tasks put in their place, or add to their chord. */
+/** The signature that tasks replace themselves with, or add to their chord. */
 let shared: AnySignature;
 
 beforeAll(async () => {
@@ -120,7 +120,7 @@ async function header(
   return { bodyId, groupId };
 }
 
-/** Nothing of results or chords may stay for ever. */
+/** Returns the result and chord keys that would never expire. */
 async function leaks(): Promise<string[]> {
   const keys = (await redis.command('KEYS', '*')) as string[];
   const kept = keys.filter((key) => /celery-task|chord/.test(key));

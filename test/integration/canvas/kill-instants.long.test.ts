@@ -31,7 +31,7 @@ beforeAll(async () => {
 });
 beforeEach(async () => {
   await redis.command('FLUSHDB');
-  // So that the first call of each script is the call, not a NOSCRIPT.
+  // Preload the scripts, so that the first call of each one runs instead of failing with NOSCRIPT.
   for (const script of [STORE, ADD_PARTS, END_CHORD, ACK]) await redis.command('SCRIPT', 'LOAD', script.lua);
   proxy = await Proxy.start(url);
   client = new Celeriac('client', { brokerUrl: url, resultBackend: url });
@@ -48,7 +48,7 @@ afterAll(async () => {
   await server.stop();
 });
 
-/** A worker that lives, with the tasks of the one that dies. */
+/** Starts a surviving worker with the same tasks as the one that is killed. */
 async function survive(): Promise<TestWorker> {
   const app = new Celeriac('survivor', {
     brokerUrl: url,

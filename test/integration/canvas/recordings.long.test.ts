@@ -28,14 +28,14 @@ afterEach(async () => {
   worker = redis = undefined;
 });
 
-/** Where ours differs, and why: docs/reference/compat.md. */
+/** The scenarios in which celeriac differs, with the reason. See docs/reference/compat.md. */
 const DIFFERS: Readonly<Record<string, string>> = {
   retry_in_chain_and_links: 'it has expired since it was recorded',
   chord_body_group_header_fails: 'Celery revokes what it fails, and one of the two states wins by chance',
 };
 
 const NAMES = /^(link_|chain|chord|add_to_chord|replace_|spawn)|retry_in_chain_and_links/;
-/** Of Celery 5.6.3; those that 5.7.0 sends in another form, in that form. */
+/** The recordings of Celery 5.6.3, replaced by those of 5.7.0 where the two differ. */
 const recorded = new Map(
   ['scenarios', 'canvas-scenarios-5.7']
     .flatMap((name) => readRecording<Scenario & { worker_conf: Recorded }>(name))
@@ -46,7 +46,7 @@ const scenarios = [...recorded.values()].filter(({ scenario }) => NAMES.test(sce
 type Step_ = Step & { readonly by?: string };
 const isUuid = /[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}/g;
 
-/** Ids that the worker made up are all alike; times, origins and tracebacks are nobody's to compare. */
+/** Masks the ids that the worker generated, and ignores times, origins and tracebacks. */
 function comparable(value: unknown, known: ReadonlySet<string>): unknown {
   const text = JSON.stringify(value, (key, part: unknown) => {
     if (key === 'lang' || key === 'origin' || key === 'reply_to' || key === 'delivery_tag' || key === 'date_done')

@@ -24,14 +24,14 @@ let server: TestRedis;
 let redis: RedisPort;
 let app: Celeriac;
 let worker: TestWorker;
-/** Ends the task `late`; there while it runs. */
+/** Finishes the task `late`. Only set while that task runs. */
 let open: (() => void) | undefined;
 
 beforeAll(async () => {
   server = await testRedis();
   const url = server.freshDb();
   redis = testPort(url);
-  // Whoever would complete a chord too early is busy for so long.
+  // With this join timeout, a worker that completes a chord too early stays blocked.
   app = new Celeriac('unrun', { brokerUrl: url, resultBackend: url, resultChordJoinTimeout: 600 });
   app.configure({ logger: keepingLogger([]) });
   app.task('echo', { params: ['*args'] }, (args: unknown[]) => args);

@@ -24,7 +24,7 @@ async function start(app: Celeriac): Promise<TestWorker> {
 }
 function appOf(url: string, settings: Settings = {}): Celeriac {
   const app = new Celeriac('shop', { broker_url: url, result_backend: url, ...SOUND, ...settings });
-  // What the test run itself is told is none of its settings.
+  // Do not read the test runner's environment variables as settings.
   app.configure({ logger: keepingLogger(), env: {} });
   app.task('shop.pay', () => 'paid');
   apps.push(app);

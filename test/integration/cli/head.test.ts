@@ -20,7 +20,7 @@ test.each([['events', '--dump'], ['report'], ['python-stub'], ['jobs', 'list']])
   '%s ends quietly',
   async (...command) => {
     const broker = server.freshDb();
-    // What the test run itself is told is none of its settings, and would be warned of.
+    // The test runner's variables would cause warnings about unknown settings.
     const own = Object.entries(process.env).filter(([name]) => !name.startsWith('CELERIAC_TEST_'));
     const env = { ...Object.fromEntries(own), INTEROP_BROKER: broker, INTEROP_BACKEND: broker };
     const child = spawn(process.execPath, [main, '-A', app, ...command], { env, stdio: ['ignore', 'pipe', 'pipe'] });

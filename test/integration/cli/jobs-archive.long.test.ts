@@ -47,7 +47,7 @@ function jobs(
   return { code: status, stdout, stderr };
 }
 
-/** Every value of jobs, and whether it lives for ever. */
+/** Returns the value of every job key, and whether the key has no expiry. */
 async function stored(port: RedisPort | undefined): Promise<Record<string, unknown>> {
   const all: Record<string, unknown> = {};
   for (const key of ((await port?.command('KEYS', '*')) ?? []) as string[]) {
@@ -93,7 +93,7 @@ test('every value arrives, byte for byte, and both may be broken off and repeate
   expect(idsOf(readFileSync(file, 'utf8'))).toEqual([...ids.toReversed(), 'python']);
   expect(idsOf(jobs(from, ['export']).stdout)).toEqual(idsOf(whole));
 
-  // With the mark that editors of Windows put first.
+  // Starts with a byte order mark, as Windows editors write it.
   expect(jobs(to, ['import'], `\uFEFF${lines.slice(0, 3).join('\n')}`).stdout).toBe(
     '3 jobs imported, 0 already existed\n',
   );

@@ -76,7 +76,7 @@ test('a job is paused, resumed, cancelled, restarted, and shown', async () => {
   expect(jobs(['logs', id, '--tail', '5']).stdout).toBe('now info begins\n');
   expect(jobs(['list', '--user', 'cid', '--older-than', '1h']).stdout).toBe('');
   expect(jobs(['list', '--user', 'cid', '--older-than', '0s']).stdout).toContain(id);
-  // What has ended cannot be paused.
+  // A finished job cannot be paused.
   expect(jobs(['pause', id])).toMatchObject({ code: 1, stderr: expect.stringContaining('is cancelled') });
   const restarted = jobs(['restart', id]).stdout;
   expect(restarted).toMatch(/^[\da-f-]{36} {2}pending\n$/u);

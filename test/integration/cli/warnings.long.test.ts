@@ -14,7 +14,7 @@ beforeAll(async () => {
 afterEach(killLeftovers);
 afterAll(() => server.stop());
 
-/** What the command has written when it is ready. */
+/** Starts a command, and returns its output up to the point where it is ready. */
 async function outputOf(args: readonly string[], ready: RegExp, more: NodeJS.ProcessEnv = {}): Promise<string> {
   const env = { ...process.env, INTEROP_BROKER: server.url, INTEROP_BACKEND: server.url, ...more };
   const running = await launch(process.execPath, [...base, ...args], env, ready);

@@ -18,7 +18,7 @@ afterAll(() => rmSync(folder, { recursive: true, force: true }));
 type PackageType = 'module' | 'commonjs' | undefined;
 type Files = Readonly<Record<string, string>>;
 
-/** What the command says of the first file, which is the app's, in a project of its own. */
+/** Creates a project whose first file is the app, and returns the command's output for it. */
 function load(type: PackageType, packages: readonly string[], files: Files): Promise<string> {
   const project = join(folder, String((count += 1)));
   mkdirSync(join(project, 'node_modules'), { recursive: true });

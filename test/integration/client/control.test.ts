@@ -26,7 +26,7 @@ let app: Celeriac;
 let admin: RedisPort;
 let ear: SubscriberPort;
 let log: string[];
-/** What the workers do with a question. */
+/** Handles a request on behalf of the simulated workers. */
 let onAsked: (asked: Asked) => void;
 
 const keys = new BrokerKeys();
@@ -98,7 +98,7 @@ describe('waiting for answers', () => {
       const replies = app.control.ping({ timeout: 600, callback: (reply) => heard.push(reply) });
       await until('three answers', () => heard.length === 3);
       const waits = set.mock.calls.flatMap(([end, ms], i) =>
-        // What the line needs comes on top.
+        // The client adds the network latency to the timeout.
         Number(ms) >= 600_000 ? [{ end, timer: set.mock.results[i]?.value }] : [],
       );
       expect(waits).toHaveLength(4);

@@ -60,7 +60,7 @@ test('calls of several clients, at once and one after the other', async () => {
   await elsewhere.get({ timeout: 60 });
   expect(runs.toSorted()).toEqual(['another note', 'final']);
 
-  // What has begun is not called back: the next call is a task of its own.
+  // A call that has started is not replaced, so the next call is a new task.
   const next = await index(app, 'next', { key: 7, wait: 3600 });
   expect(next.id).not.toBe(calls[0]?.id);
   await makeDue(redis);

@@ -27,7 +27,7 @@ function client(settings: Settings): Celeriac {
   const app = new Celeriac('client', {
     brokerUrl: url,
     resultBackend: 'disabled',
-    // A server that is there, and only slow, is no try lost.
+    // A slow server must not count as a failed attempt.
     brokerConnectionTimeout: 60,
     ...settings,
   });
@@ -83,6 +83,6 @@ test('limits of a call are compared as numbers, also where they are texts', asyn
   const send = (timeLimit: string, softTimeLimit: string): Promise<unknown> =>
     app.sendTask('t.limited', { timeLimit, softTimeLimit } as never);
   await expect(send('9', '10')).rejects.toThrow('softTimeLimit (10) must not exceed timeLimit (9)');
-  // Nothing is wrong with these but that nobody is there.
+  // These limits are valid. The only error is the unreachable broker.
   await expect(send('10', '9')).rejects.toThrow(BrokerConnectionError);
 });

@@ -36,14 +36,14 @@ afterAll(async () => {
   await server.stop();
 });
 
-/** What others see, and what waits. */
+/** Returns the length that monitors see, and the actual number of waiting tasks. */
 const lengths = (): Promise<unknown[]> =>
   redis.pipeline([
     ['LLEN', backlog],
     ['ZCARD', keys.waiting('celery')],
   ]);
 
-/** As if so many had been waiting since before anybody told of them. */
+/** Adds waiting tasks without updating the backlog list. */
 async function wait(count: number): Promise<void> {
   const fields = Array.from({ length: count }, (_, i) => [9e9, `old${i}`]).flat();
   for (const key of [keys.unackedIndex, keys.waiting('celery')]) await redis.command('ZADD', key, ...fields);

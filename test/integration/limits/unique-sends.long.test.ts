@@ -14,7 +14,7 @@ import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
 const keys = new BrokerKeys();
-/** What two tasks give that are sent one after the other, when the second is received first; null: it does not run. */
+/** The results of two consecutive calls if the second is received first. Null means that the call does not run. */
 const KINDS = {
   'skip.done': [1, null],
   'join.done': [1, 1],
@@ -38,7 +38,7 @@ beforeEach(async () => {
   redis = testPort(url);
   client = app();
   workers = [];
-  // Somebody consumes it, and has not come to what waits there.
+  // Simulate a worker that consumes this queue but is too busy to take its messages.
   await redis.command('ZADD', keys.consumers('slow'), 1e11, 'busy');
 });
 afterEach(async () => {

@@ -41,16 +41,16 @@ interface Message {
   tag: string;
   place: Place;
   worker: string;
-  /** What it has taken. */
+  /** The unique key that the message has claimed. */
   claim: UniqueCall | undefined;
   wasTaken: boolean;
   /** Its message, as it is in the queue. */
   text: string;
-  /** Another one was refused for its sake. */
+  /** Another call was rejected as a duplicate of this one. */
   isRival: boolean;
   isRedelivered: boolean;
   isRetry: boolean;
-  /** Somebody deals with it now. */
+  /** A step is in progress for this message. */
   isBusy: boolean;
 }
 
@@ -105,7 +105,7 @@ class Broker {
     return message;
   }
 
-  /** What somebody can deal with now. */
+  /** The messages whose next step can run now. */
   get open(): Message[] {
     return this.messages.filter(
       ({ isBusy, place, worker }) =>
@@ -305,14 +305,14 @@ test.each([3, 10])('never two at once, no key stays locked, nothing is lost: see
     const sent = broker.messages.filter((message) => message.k === k && message.place !== 'purged');
     if (!acksLate || sent.length === 0) continue;
     const ran = broker.ran.get(k) ?? [];
-    // Whoever was refused was so for the sake of one that has run since.
+    // Each rejected call is a duplicate of a call that ran after it was sent.
     expect(sent.filter(({ after }) => after >= ran.length)).toEqual([]);
     // The last write wins, in whichever order they come.
     if (mode !== 'after' || !isStamped) continue;
     if (kind.until === 'done') expect([k, ran.at(-1)]).toEqual([k, sent.at(-1)?.id]);
     else expect(ran).toContain(sent.at(-1)?.id);
   }
-  // What was lost holds no key.
+  // Lost messages hold no key.
   const last = await Promise.all(
     names.map(({ k, kind }) => broker.send(k, { ...kind, acksLate: true, isStamped: true })),
   );

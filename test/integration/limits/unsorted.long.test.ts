@@ -63,7 +63,7 @@ test('it is returned to its list, and purged there', async () => {
   const admitting = proxy.hold('command', calls(ADMIT));
   await change('purged');
   const admission = await admitting;
-  // What remains of a recovery and a purge: the record, without the message.
+  // Simulate a recovery followed by a purge, which leaves the record without its message.
   const [instance] = (await client.broker.command('ZRANGE', 'celeriac:members', 0, 0)) as string[];
   await client.broker.command('DEL', 'unacked', 'unacked_index', `celeriac:held:${instance}`);
   admission.pass();

@@ -18,7 +18,7 @@ type Signer = Awaited<ReturnType<typeof generateKeyPair>>['privateKey'];
 
 let redis: TestServer;
 let keySet: Server;
-/** What the identity provider shows at present; null: it is out of order. */
+/** The keys that the identity provider currently serves. Null simulates an outage. */
 let shown: JWK[] | null = [];
 const lines: string[] = [];
 const running: { server: RunningServer; app: Celeriac }[] = [];

@@ -28,9 +28,9 @@ let worker: TestWorker;
 let server: RunningServer;
 let app: Celeriac;
 const lines: string[] = [];
-/** Items that were worked on, by what the test called its job. */
+/** The processed items, keyed by the job's name in the test. */
 const worked = new Map<string, number[]>();
-/** What the fourth item waits for, by the same. */
+/** The gate that a job's fourth item waits for, keyed by the job's name in the test. */
 const gates = new Map<string, Deferred<undefined>>();
 
 function makeApp(url: string): Celeriac {
@@ -295,7 +295,7 @@ test("a user's job reaches no other's, and no key of the broker", async () => {
     'it to stand',
     async () => (await ask('GET', `/jobs/${id}`, undefined, root)).body['status'] === 'paused',
   );
-  // A worker closes the job that another says it goes on with, so nobody may say so, not even of his own.
+  // A worker closes the job that a new job claims to continue, so no user may make that claim, even for their own job.
   for (const headers of [undefined, root]) {
     for (const claim of [
       { kwargs: { original_job_id: id } },

@@ -129,7 +129,7 @@ test.each([
   if (what.startsWith('null')) expect(fault?.message).toContain('null');
 });
 
-/** An object of so many levels. */
+/** Returns the JSON text of an object that is nested `levels` deep. */
 function nested(levels: number): string {
   return `${'{"a": '.repeat(levels)}1${'}'.repeat(levels)}`;
 }

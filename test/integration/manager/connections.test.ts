@@ -19,7 +19,7 @@ afterAll(async () => {
   await redis.stop();
 });
 
-/** Sends a request whose body goes on until the other end has had enough; the first line of the answer. */
+/** Sends a request body until the server closes the connection. Returns the first line of the response. */
 async function endlessly(headers: Readonly<Record<string, string>>): Promise<string | undefined> {
   const socket: Socket = connect(api.server.port, '127.0.0.1');
   const lines = Object.entries(headers).map(([name, value]) => `${name}: ${value}\r\n`);
@@ -110,7 +110,7 @@ test('who only asks for the head of a stream gets it; who follows a job is told 
   await new Promise((resolve) => socket.once('message', resolve));
   const code = new Promise((resolve) => socket.once('close', resolve));
   const stopped = other.stop();
-  // An end, not a connection that breaks.
+  // The streams end cleanly, instead of with a broken connection.
   expect([await reader.read(), await code]).toEqual([{ done: true, value: undefined }, 1001]);
   await stopped;
 });
@@ -135,6 +135,6 @@ test('an EventSource that comes again after the end is told that there is no mor
   expect(status).toBe(200);
   const [, last = ''] = /^id: (.*)$/mu.exec(text) ?? [];
   expect((await api.ask({ ...alice, 'last-event-id': last }, 'GET', `/jobs/${id}/events`)).status).toBe(204);
-  // Who missed the end is told it.
+  // A client that missed the final event still receives it.
   expect((await api.ask({ ...alice, 'last-event-id': '1' }, 'GET', `/jobs/${id}/events`)).text).toContain('cancelled');
 });

@@ -62,7 +62,7 @@ test('Redis falls silent while a job is created: the caller is told, the job is 
   const answer = create(key);
   const push = await held;
   expect((await answer).status).toBe(503);
-  // Whoever asks now is not kept waiting, and begins nothing.
+  // Further requests fail fast and have no effect.
   expect((await create()).status).toBe(503);
   expect(await waiting()).toBe(0);
   push.pass();

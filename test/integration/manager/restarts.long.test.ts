@@ -75,7 +75,7 @@ test('a job that waits for its time longer than jobs are kept is there until the
     expect(await manager.getJob(id)).toMatchObject({ status: 'scheduled' });
   }
   await worker.stop();
-  // What tells the worker that meets its message not to run it.
+  // The cancellation must be stored until a worker receives the message, so that the job does not run.
   expect(await manager.cancelJob(ours)).toMatchObject({ status: 'cancelled' });
   expect(await daysOf(`job:meta:${ours}`)).toBeGreaterThan(29);
 });

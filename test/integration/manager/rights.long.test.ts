@@ -7,11 +7,11 @@ import WebSocket from 'ws';
 import { API_KEYS, keyOf, startJobApi, tokenOf, type Headers, type JobApi } from '../../support/job-api.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';
 
-/** To whom a route answers. */
+/** The users who may call a route. */
 type Rule =
-  /** Anybody, without a proof. */
+  /** Anyone, without credentials. */
   | 'all'
-  /** Whoever has proved who he is. */
+  /** Any authenticated user. */
   | 'known'
   /** The owner of the job, and admins; viewers if it changes nothing. */
   | 'owner'
@@ -82,7 +82,7 @@ const RULES: Readonly<Record<string, Rule>> = {
 
 interface Caller {
   readonly headers: Headers;
-  /** Null: he proves nothing, or the wrong thing. */
+  /** Null if the credentials are missing or invalid. */
   readonly user: string | null;
   readonly isAdmin: boolean;
   readonly isViewer?: true;
@@ -153,7 +153,7 @@ function expected(
   return isAdmin || rule === 'known' || (rule === 'owner' && owner === user) ? 'let in' : 403;
 }
 
-/** Only the head of an answer: that to `streamJob` ends with its job. */
+/** Returns the status without reading the body, because the body of `streamJob` only ends with its job. */
 async function statusOf({ id, method, path }: Operation, { headers }: Caller, owner: string | null): Promise<number> {
   const job = path.includes('{id}')
     ? await api.manager.createJob('x', { countdown: 3600, ...(owner === null ? {} : { userId: owner }) })

@@ -81,7 +81,7 @@ let manager: JobManager;
 let worker: RunningWorker;
 
 const startOne = (): Promise<RunningWorker> => startWorker({ broker: url }, { app: module, args: ['-c', '4'] });
-/** It is not only dead, but taken for dead; one that stands still is not. */
+/** Kills the worker and expires its lease. A worker that is merely stalled keeps its lease. */
 async function killWorker(): Promise<void> {
   await worker.kill();
   await endLeases(port);
@@ -125,7 +125,7 @@ test('a result that is kept is returned without a run, by name or by place; othe
   expect(await run(['v2'])).toEqual({ version: 'v2', rows: [1, 2] });
   expect(await length('profiled')).toBe(2);
   const [key] = (await port.command('KEYS', '*profiling:v1*')) as string[];
-  // What is there but is no result is computed again.
+  // A corrupt cached result is computed again.
   await port.command('SET', key as string, '{', 'EX', 60);
   expect(await run(['v1'])).toEqual({ version: 'v1', rows: [1, 2] });
   expect(await length('profiled')).toBe(3);
@@ -294,7 +294,7 @@ test('a job is resumed before it has stopped, and an older worker stops it all t
   await port.command('SET', `job:pause:${id}`, '1');
   await app.sendTask('jobs.steps', { taskId: id, args: ['missed', 3], headers: { metadata: {} } });
   await until('it to be held', async () => (await manager.findJob(id))?.state === 'PAUSED');
-  // What that worker would not have taken away.
+  // An older worker would have left this flag in place.
   await port.command('HSET', `celeriac:job:${id}`, 'unpaused', '1');
   await untilStatus(id, 'completed');
   expect(await length('done:missed')).toBe(3);
@@ -343,7 +343,7 @@ test('a job is paused and resumed again and again, at once: each step is done on
 });
 
 test('a paused job is cancelled, or let go, while another manager pauses it again: the last word holds, and is told', async () => {
-  /** Somebody acts right after the look. */
+  /** Pauses a job again, and runs `act` right after the manager has read the job. */
   const pausedAgain = async (act: (id: string) => Promise<unknown>): Promise<Job> => {
     const id = await manager.createJob('jobs.steps', { args: ['again', 3], countdown: 600 });
     await manager.pauseJob(id);

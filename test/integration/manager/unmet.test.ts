@@ -37,7 +37,7 @@ afterAll(async () => {
   await redis.stop();
 });
 
-/** All that was sent before is dealt with. */
+/** Runs a worker until all messages sent so far are processed. */
 async function workOff(): Promise<void> {
   const worker = await startTestWorker(makeApp());
   const last = await app.sendTask('t.sum', { args: [[]] });
@@ -66,7 +66,7 @@ test('a job is cancelled and forgotten while it waits: it does not come back, no
   await port.command('DEL', new BrokerKeys().revoked);
   await workOff();
   expect(ran).toEqual([]);
-  // Whoever waits for it hears of it all the same.
+  // A caller that waits for the result still gets the error.
   expect(String(await result.get({ timeout: 60, propagate: false }))).toContain('ChordError');
   for (const each of [known, id]) expect(await manager.findJob(each)).toBeNull();
   expect((await manager.listJobs()).jobs).toEqual([]);

@@ -40,12 +40,12 @@ test('a job for a task that no living worker knows is created with a warning, or
   await until('its tasks to be known', async () => String((await create('tasks.ad')).body['warnings']) === warning);
   expect((await create('tasks.add')).body['warnings']).toEqual([]);
   expect(await create('tasks.ad', true)).toMatchObject({ status: 400, body: { detail: warning } });
-  // As one that computes, and more: it answers nothing at all.
+  // A suspended worker is worse than a CPU-bound one: it replies to nothing.
   await worker.kill('SIGSTOP');
   const fresh = await startJobApi(url);
   expect(await fresh.ask({}, 'GET', '/health-check/celery')).toMatchObject({ status: 200, body: { workers: ['***'] } });
   expect((await fresh.ask(alice, 'GET', '/workers')).body['workers']).toEqual([expect.stringMatching(/^node@/u)]);
-  // Nobody can tell what it knows.
+  // The worker's tasks are unknown, so the name cannot be rejected.
   expect((await fresh.ask(alice, 'POST', '/jobs', { task_name: 'tasks.ad', strict: true })).status).toBe(201);
   await worker.kill('SIGCONT');
   await fresh.stop();

@@ -27,7 +27,7 @@ export interface Sight {
   readonly runs: number;
   /** The worker of its last run. */
   readonly startedBy: number | undefined;
-  /** What its caller gets. */
+  /** The state that the caller sees. */
   readonly state: string;
   readonly value: unknown;
   readonly body: string | null;
@@ -92,7 +92,7 @@ export class World {
     appendFileSync(join(this.#folder, 'runs'), '');
   }
 
-  /** What the workers have logged. */
+  /** The combined output of all workers. */
   get log(): string {
     return this.#processes.map((worker) => worker.output()).join('\n');
   }

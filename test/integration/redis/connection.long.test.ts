@@ -40,7 +40,7 @@ const once = (port: RedisPort, event: 'ready' | 'lost' | 'retrying'): Promise<un
     port.on(event, listener);
   });
 
-/** Settles when somebody waits in BLPOP. */
+/** Resolves when a client is blocked in BLPOP. */
 const popping = (observer: RedisPort): Promise<void> =>
   until('it waits', async () => /flags=b .*cmd=blpop/.test(String(await observer.command('CLIENT', 'LIST'))));
 
@@ -149,7 +149,7 @@ test('a real Cluster node is refused, and a user who may not ask INFO is not', a
   const cluster = await server(['--cluster-enabled', 'yes']);
   await expect(requireServer(open(cluster.url))).rejects.toThrow(/is a Redis Cluster/);
   const guarded = await server(['--user', 'mute', 'on', 'nopass', '~*', '+@all', '-info']);
-  // What the client library thinks of it is nothing for the program's console.
+  // The client library must not print its own warning to the console.
   const warnings = jest.spyOn(console, 'warn').mockImplementation(() => undefined);
   expect(await requireServer(open(`redis://mute:x@127.0.0.1:${guarded.port}`))).toMatchObject({ version: null });
   expect(warnings).not.toHaveBeenCalled();
@@ -407,11 +407,11 @@ describe('connection loss', () => {
     const errors: (string | undefined)[] = [];
     port.on('retrying', (_delayMs, _attempt, error) => errors.push(error?.message));
     await first.kill();
-    // Ten seconds, unless it is told to hurry; it answers whenever it has read 2 MB.
+    // Loading takes ten seconds, unless the delay is removed. Redis replies each time it has read 2 MB.
     await server(['--dir', first.directory, '--key-load-delay', '5000'], { port: first.port });
     const hasty = open(first.url, { busyLimitMs: 0, maxRetries: 1 });
     await expect(hasty.command('GET', 'k999')).rejects.toThrow('still loading its data');
-    // Redis 6.2 cannot be told meanwhile.
+    // Redis 6.2 rejects CONFIG SET while it loads.
     await ask(first.port, '127.0.0.1', [['CONFIG', 'SET', 'key-load-delay', '0']]).catch(() => undefined);
     expect(await port.command('GET', 'k999')).toBe(value);
     expect(errors.join()).toContain('loading its data');

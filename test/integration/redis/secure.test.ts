@@ -437,7 +437,7 @@ describe('Sentinel', () => {
         const state = (await watcher.command('SENTINEL', 'MASTER', 'mymaster')) as string[];
         return ['num-slaves', 'num-other-sentinels'].every((name) => state[state.indexOf(name) + 1] === '1');
       });
-      // Not before: a master that is only slow would be replaced, and the other tests would look for it in vain.
+      // Not earlier: Sentinel would replace a master that is merely slow, and the other tests would not find it.
       await watcher.command('SENTINEL', 'SET', 'mymaster', 'down-after-milliseconds', 500);
     }
     await master.kill();

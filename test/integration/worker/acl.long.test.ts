@@ -47,7 +47,7 @@ describe.each([
       expect(await result.get({ timeout: 60 })).toBe(5);
       const channel = `${prefix}/${database}.celery.pidbox`;
       const listeners = async (): Promise<unknown> => admin.command('PUBSUB', 'NUMSUB', channel);
-      // Where it stands still another thread of it listens too, for a while.
+      // While the worker is stalled, a second thread of it also subscribes for a while.
       await until('it alone to listen', async () => String(await listeners()) === `${channel},1`);
       await expect(asUser.command('FLUSHDB')).rejects.toThrow(/NOPERM|lacks a permission/);
       if (prefix !== '') await expect(asUser.command('GET', 'other')).rejects.toThrow(/NOPERM|lacks a permission/);

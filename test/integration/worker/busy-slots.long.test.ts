@@ -15,7 +15,7 @@ const INSPECT = [
   ...['ping', 'active', 'reserved', 'scheduled', 'revoked', 'registered', 'stats', 'conf'],
   'active_queues',
 ] as const;
-/** What the issue asks for: seconds from the question to the answer. */
+/** The maximum time from a request to its reply, in seconds. */
 const WITHIN = 1;
 const GRACE_SECONDS = 0.5;
 
@@ -73,7 +73,8 @@ describe('while every slot computes', () => {
         await until('both slots to compute', async () => (await active()).length === 2);
         const answers = new Map<string, unknown>();
         for (const method of INSPECT) {
-          // The time-out is the assertion: a later answer is none. A machine that stood still may make one late, slots all.
+          // The timeout is the assertion: a late reply does not count. Retry, because a stalled machine can delay one
+          // reply, while busy slots would delay all of them.
           await until(`an answer to ${method} in time`, async () => {
             const replies = await app.control.broadcast(method, {}, { reply: true, timeout: WITHIN, limit: 1 });
             answers.set(method, (replies as Record<string, unknown>[])[0]?.['busy@h']);

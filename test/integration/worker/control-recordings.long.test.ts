@@ -44,7 +44,7 @@ const recordedIds = (name: string): string[] =>
     ),
   ].map(([, id = '']) => id);
 
-/** Where ours differs, and why: docs/reference/compat.md. */
+/** The exchanges in which celeriac differs. See docs/reference/compat.md for the reasons. */
 const DIFFERS: ReadonlySet<string> = new Set([
   // To JavaScript 1000 and 1000.0 are one number.
   'hello with integer timestamp',
@@ -102,13 +102,13 @@ async function replay({ traffic = [] }: Exchange): Promise<[envelope: Recorded, 
   let raw: unknown = null;
   await until('an answer', async () => (raw = await redis.command('RPOP', key)) !== null);
   await redis.command('SREM', ...binding);
-  // Where the worker stands still another thread of it answers ping too, and the next exchange may have the same key.
+  // A stalled worker also answers ping from a second thread, and the next exchange may use the same key.
   await redis.command('DEL', key);
   const { body, ...envelope } = JSON.parse(raw as string) as Recorded;
   return [envelope, JSON.parse(Buffer.from(body as string, 'base64').toString()) as Recorded];
 }
 
-/** What is of one run or one machine only: it has the same type. */
+/** Fields that depend on the run or the machine. Only their types are compared. */
 const OF_ONE_RUN =
   /^(?:clock|delivery_tag|pid|uptime|eta|time_start|worker_pid|processes|port|prefetch_count|writes|implementation|max-concurrency|total|rusage|threads|timestamp|utcoffset|loadavg|active|processed|sw_\w+|\w+_url|result_backend)$/u;
 
@@ -123,7 +123,7 @@ function comparable(value: unknown): unknown {
 }
 
 const numbersMasked = (text: unknown): string => String(text).replace(/[\d.]+(?=[MK]B)/gu, 'n');
-/** What is in `from` and in the other one too: each has something of its own. */
+/** Returns the entries of `from` whose keys `other` also has. Each side has additional keys. */
 const common = (from: unknown, other: unknown, except?: ReadonlySet<string>): unknown =>
   Object.fromEntries(
     Object.entries(from as Recorded)
@@ -148,10 +148,10 @@ const tasksOfApp = (lines: unknown): unknown =>
   );
 const sorted = (ids: unknown): unknown => (ids as string[]).toSorted();
 
-/** Of answers that depend on the app and its settings, on memory or on chance, what does not. By method. */
+/** For each method, extracts the part of a reply that does not depend on the app, its settings, memory or chance. */
 const ESSENCE: Readonly<Record<string, (reply: unknown, other: unknown) => unknown>> = {
   active: (tasks) => (tasks as Recorded[]).toSorted((a, b) => (String(a['id']) < String(b['id']) ? -1 : 1)),
-  // How much is taken ahead is each worker's own affair.
+  // The number of prefetched tasks is an implementation detail.
   reserved: (tasks) => (tasks as Recorded[])[0],
   // Celery tells of tasks that wait for their time since 5.7.
   query_task: (tasks) =>

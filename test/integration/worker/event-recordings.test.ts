@@ -15,8 +15,8 @@ import { until } from '../../support/until.ts';
 import { defineRecordedTasks } from '../canvas/recorded-app.ts';
 
 /**
- * Of one task each, without what follows one: canvas/recordings.long.test.ts has those. Of a task that is rejected more is told
- * since Celery 5.7: see test/unit/worker/settling/settle.test.ts.
+ * Scenarios with a single task. canvas/recordings.long.test.ts covers those with follow-up tasks. Celery 5.7 reports
+ * more about a rejected task: see test/unit/worker/settling/settle.test.ts.
  */
 const SCENARIOS = [
   'success',
@@ -61,7 +61,7 @@ afterAll(() => server.stop());
 
 const eventsOf = (body: unknown): Recorded[] => [body as Recorded].flat();
 
-/** What is of one run only has the same type. */
+/** Fields that depend on the run. Only their types are compared. */
 const OF_ONE_RUN = new Set(['hostname', 'pid', 'clock', 'timestamp', 'utcoffset', 'runtime', 'traceback']);
 const comparable = (event: Recorded): Recorded =>
   Object.fromEntries(
@@ -80,7 +80,7 @@ function byTask(events: readonly Recorded[]): Record<string, string[]> {
   return tasks;
 }
 
-/** All that is told in a fresh database from now on. */
+/** Creates an empty database, and collects all events that are published for it. */
 async function listen(): Promise<[url: string, events: Recorded[]]> {
   const url = server.freshDb();
   redis = testPort(url);
@@ -119,7 +119,7 @@ test('the same events with the same fields', async () => {
   expect(new Set(received.map(({ queue }) => queue))).toEqual(new Set(['celery']));
   const shared = events.map(({ queue: _queue, celeriac_sent_at: _sentAt, ...event }) => event);
   expect(byTask(shared)).toEqual(byTask(expected));
-  // Monitors show what they hear last: a task whose next attempt waits is to be in state RETRY.
+  // Monitors show the last event, so a task that waits for its next attempt must end up in state RETRY.
   const retried = events.filter(({ type }) => type === 'task-retried');
   expect(retried.length).toBeGreaterThan(0);
   for (const { uuid } of retried) {

@@ -56,7 +56,7 @@ beforeAll(async () => {
 });
 beforeEach(async () => {
   await redis.command('FLUSHDB');
-  // So that the first call of each script is the call, not a NOSCRIPT.
+  // Preload the scripts, so that the first call of each one runs instead of failing with NOSCRIPT.
   for (const script of scripts) await redis.command('SCRIPT', 'LOAD', script.lua);
   proxy = await Proxy.start(url);
   client = new Celeriac('client', { brokerUrl: url, resultBackend: url });
@@ -94,12 +94,12 @@ function startVictim(concurrency = 2, more: Record<string, unknown> = {}): Promi
   );
 }
 
-/** One that consumes already: what is for later must reach it before its time. */
+/** Starts a victim and waits until it consumes, so that a message can reach it before its ETA. */
 function startReadyVictim(): Promise<RunningWorker> {
   return startWorker({ broker: proxy.url }, { args: ['-c', '2'], settings });
 }
 
-/** One that waits for a message with blocking pops. */
+/** Starts a victim and waits until it is blocked in a pop. */
 async function startIdleVictim(): Promise<RunningWorker> {
   const victim = await startReadyVictim();
   await until('waiting', async () => /cmd=blmove/.test((await redis.command('CLIENT', 'LIST')) as string));
@@ -121,7 +121,7 @@ async function sendToWaiting(held: Promise<unknown>, task: string): Promise<void
   });
 }
 
-/** Where the victim's run of tasks.gated_late looks. */
+/** Returns the gate file that the victim's run of tasks.gated_late waits for. */
 function gateOfVictim(): string {
   return `${gate}.node@${hostname()}`;
 }
@@ -197,7 +197,7 @@ describe.each(instants)('killed with the %s in the air of', (instant) => {
     await send('tasks.mark_late');
     let isHeld = false;
     void held.then(() => (isHeld = true));
-    // What comes while the victim stands still is there when it wakes, and taken without a pop: then one more is sent.
+    // A message that arrives while the victim is stalled is taken without a pop. In that case, send another one.
     await until('a pop to bring something', async () => {
       if (!isHeld) await client.sendTask('tasks.mark_late', { args: [marks, 'one more'] });
       return isHeld;
@@ -221,7 +221,7 @@ describe.each(instants)('killed with the %s in the air of', (instant) => {
     await killAt(held, victim);
     await makeDue(redis);
     const ran = await survive();
-    // What had not been parked comes as it was sent; the survivor of this test does not park.
+    // Unparked messages are recovered unchanged, and this test's survivor does not park them.
     await expectAllRan(ran);
     expect(marked()).toEqual([]);
     expect(ran().sort()).toEqual(ids);

@@ -20,7 +20,7 @@ let url: string;
 let redis: RedisPort;
 let client: Celeriac;
 let folder: string;
-/** Where the tasks leave a line for each run. */
+/** The file to which the tasks write one line per run. */
 let file: string;
 
 beforeAll(async () => {
@@ -72,7 +72,7 @@ test.each([
     taskName: 'poison.kill',
     reason: `WorkerLostError('Worker exited prematurely: 2 processes died while this task ran alone in them, more than celeriac_max_crashes (1) allows.')`,
   });
-  // Sent back, it is as new.
+  // Requeueing resets the crash count.
   expect(await client.deadLetters.requeue('all')).toHaveLength(1);
   expect(await redis.command('LINDEX', 'celery', 0)).not.toContain('celeriac_crashes');
 });

@@ -14,7 +14,7 @@ import { until } from '../../support/until.ts';
 
 const ifPython = findPython() === undefined ? describe.skip : describe;
 const CHORDS = 1000;
-/** Of so many chords one has a part that fails. */
+/** One in this many chords has a failing part. */
 const FAILING = 10;
 const seed = Date.now() % 1_000_000;
 

@@ -1,4 +1,4 @@
-/** What every result backend promises the rest of celeriac. Call it within a `describe` whose site has its tables. */
+/** The contract tests for every result backend. Call it inside a `describe` whose site has created its tables. */
 import { beforeAll, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
 import type { Backend } from '../../../src/backend/backend.ts';
@@ -17,7 +17,7 @@ export const record = (taskId: string, state: string, result: unknown = null): R
   result,
 });
 
-/** Begins a chord of so many parts, which have all succeeded with their index. */
+/** Starts a chord with `size` parts, each of which has succeeded with its index as the result. */
 export async function endedParts(backend: Backend, size: number): Promise<[ChordPart, ChordPart, ...ChordPart[]]> {
   const groupId = randomUUID();
   const parts = Array.from({ length: size }, (_, at) => ({

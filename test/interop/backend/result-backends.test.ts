@@ -1,4 +1,7 @@
-/** Every result backend against the contract, and with a real Django project, on SQLite and Redis. Servers: the long file. */
+/**
+ * Tests every result backend against the contract and with a real Django project, on SQLite and Redis. Database servers
+ * are covered in result-backends.long.test.ts.
+ */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
 import { openBackend } from '../../../src/backend/open.ts';
 import { otherBackendFindings } from '../../../src/cli/doctor/other-backend.ts';

@@ -112,7 +112,7 @@ test('one of both sends, the other takes over after a crash and after a stop', a
   const running = beat.run();
   await until('ours waits', () => log.includes(`INFO beat: another beat holds the lock ${LOCK}; waiting for it`));
   await first.kill();
-  // What time would do.
+  // Expire the lock instead of waiting.
   await redis.command('PEXPIRE', LOCK, 1);
   await until('ours takes over', () => log.includes(`INFO beat: holds the lock ${LOCK} and sends`));
   await sendsOn('ours');

@@ -39,7 +39,7 @@ function someCase(): Case {
     return { ...common, interval: random.pick([10, 90, 3600, 5400, 7200, 86_400, 90_000, 604_800]) };
   const line = [
     random.pick(['*/15', '0,30', '59', '7', '*']),
-    // Where all hours match, ours runs in a repeated hour too: test/unit/beat/schedules/crontab.test.ts.
+    // If all hours match, celeriac also runs in a repeated hour. See test/unit/beat/schedules/crontab.test.ts.
     random.pick(['0', '2', '2,3', '0-6', '*/2', '22-3', '*/6']),
     random.pick(['*', '*', 'mon-fri', 'sun', '6,0']),
     random.pick(['*', '*', '1', '31', '28-31', '1-7', '*/10']),
@@ -68,7 +68,7 @@ function runsOf({ zone, start, count, interval, line }: Case): number[] {
 }
 
 test("random schedules run when Celery's do", () => {
-  // A crontab for 31 February is none.
+  // 31 February is not a valid crontab.
   const cases = Array.from({ length: 150 }, someCase).filter(({ line }) => line?.[4] !== '2' || line[3] !== '31');
   const printed = execFileSync(
     findPython() as string,

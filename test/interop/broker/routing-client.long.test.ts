@@ -42,12 +42,12 @@ interface Written {
   readonly messages: Readonly<Record<string, readonly string[]>>;
 }
 
-/** What lies in Redis, and was published, after `write`. */
+/** Runs `write`, and returns the data that it stored and published. */
 async function written(write: () => Promise<unknown>): Promise<Written> {
   await redis.command('FLUSHDB');
   published.length = 0;
   await write();
-  // Pub/sub is another connection: what was published before is seen once an echo came back.
+  // Pub/sub uses another connection. Once this marker arrives, all earlier messages have arrived too.
   await redis.command('PUBLISH', 'end of case', '');
   while (!published.some(({ channel }) => channel === 'end of case')) await sleep(5);
   const bindings: Record<string, string[]> = {};

@@ -44,7 +44,7 @@ afterAll(async () => {
   await server.stop();
 });
 
-/** Where each goes, and who is to answer. */
+/** The routing options of each case, and the worker that must receive it. */
 const WAYS: readonly [why: string, SendOptions, 'node' | 'python'][] = [
   ['a topic exchange and a routing key', { exchange: 'media', routingKey: 'video.mp4.hd' }, 'node'],
   ['a topic exchange and a routing key', { exchange: 'media', routingKey: 'audio.mp3' }, 'python'],
@@ -60,7 +60,7 @@ test.each(WAYS)('from TypeScript by %s: %j reaches %s', async (_why, options, wh
   expect(await result.get({ timeout: 60 })).toMatch(new RegExp(`^${who}@`));
 });
 
-/** Kombu takes an exchange for a direct one until it was declared on that connection, and drops what it can't place. */
+/** kombu treats an exchange as direct until it is declared on that connection, and drops unroutable messages. */
 const DECLARED = `
 with app.amqp.producer_pool.acquire() as producer:
     for queue in app.amqp.queues.values():

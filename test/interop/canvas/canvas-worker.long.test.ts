@@ -15,7 +15,7 @@ afterAll(() => server.stop());
 
 const imports = 'from celery import chain, chord, group\n';
 
-/** What any worker, and any mix of workers, makes of them. */
+/** Canvases and their expected results, which are the same for any mix of workers. */
 const canvases: [what: string, program: string, result: unknown][] = [
   ['a chain with groups within', 'chain(add.s(1, 1), group(add.s(1), add.s(2)), echo.s())()', [3, 4]],
   [

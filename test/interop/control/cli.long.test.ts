@@ -257,7 +257,7 @@ describe('the worker as a process', () => {
     expect(ran).toEqual({ code: 0, stdout: '', stderr: '' });
     await until('it is ready', () => existsSync(log) && readFileSync(log, 'utf8').includes(' ready.'));
     const pid = Number(readFileSync(pidfile, 'utf8'));
-    // What it makes itself is nobody else's; the log was there before.
+    // Files that the worker creates are private. The log file already existed.
     expect(statSync(pidfile).mode & 0o077).toBe(0);
     const { stdout } = await run(ours, ['call', 'tasks.add', '-a', '[2, 2]', '--queue', 'detached']);
     expect((await run(ours, ['result', stdout.trim()])).stdout).toBe('4\n');
@@ -273,7 +273,7 @@ describe('the worker as a process', () => {
   });
 
   test('--statedb: what was revoked stays revoked over a restart', async () => {
-    // What is kept in Redis would do as well.
+    // Turn off the revoke store in Redis, which would also make this test pass.
     const args = ['-S', join(folder, '%n.state'), 'celeriac_revoked_store=no', '-Q'];
     // The first worker does not get the message, or it would discard it at once.
     const first = await worker({ args: [...args, 'other'] });

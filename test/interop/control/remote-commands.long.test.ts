@@ -98,12 +98,12 @@ describe('the same words and exit codes as celery', () => {
     theirs = JSON.parse(stdout) as Ran[];
   });
 
-  // What Celery says of its commands is not what we say.
+  // Skip the last command: Celery describes its commands differently.
   test.each(commands.slice(0, -1))('%j', async (...command) => {
     const [args, code] = command;
     const at = commands.findIndex((each) => each[0] === args);
     const [mine, python] = [await run(ours, addressed(command)), theirs[at] as Ran];
-    // A value of a wrong type is a traceback in Celery, and a wrong command line to us.
+    // A value of the wrong type causes a traceback in Celery, and a usage error in celeriac.
     expect([mine.code, python.code]).toEqual([code === 1 ? 2 : code, code]);
     expect(steady(mine.stdout)).toBe(steady(python.stdout));
     const last = (text: string): string | undefined => text.trimEnd().split('\n').at(-1);

@@ -57,7 +57,7 @@ function copySample(page: string, name: string): string {
   return join(folder, name);
 }
 
-/** What the program prints, as JSON. */
+/** Runs a program and parses its output as JSON. */
 async function output(program: string, variables: NodeJS.ProcessEnv = {}): Promise<unknown> {
   writeFileSync(join(folder, 'main.js'), program);
   const env = { ...process.env, ...variables, URL: redis.freshDb(), NODE_OPTIONS: '' };

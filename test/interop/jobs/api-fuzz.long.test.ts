@@ -15,7 +15,7 @@ import { testRedis, type TestRedis } from '../../support/redis.ts';
 const root = join(import.meta.dirname, '..', '..', '..');
 const KEY = randomUUID();
 
-/** Whatever arguments it is given, a task takes them. */
+/** An app whose tasks accept any arguments. */
 const SOURCE = `
 import { Celeriac } from ${JSON.stringify(join(root, 'dist', 'index.js'))};
 const url = process.env.INTEROP_BROKER;
@@ -112,7 +112,7 @@ test.each([
       (error: unknown) => error as { code: number; stdout: string },
     );
     expect(code === 0 ? '' : stdout).toBe('');
-    // It has done what it is there for.
+    // Check that the fuzzer generated enough requests.
     expect(Number(/(\d+) generated/u.exec(stdout)?.[1])).toBeGreaterThan(least);
     expect(manager.output()).not.toContain('failed');
   },

@@ -41,7 +41,7 @@ async function page(path: string): Promise<string> {
 }
 const get = async (path: string): Promise<Json> => JSON.parse(await page(path)) as Json;
 const statuses = (): Promise<Json> => get('/api/workers?status=1');
-/** What the workers' page is made of; what Flower shows is what it heard at the last look. */
+/** Returns the data of the worker's page, which Flower collected in its last refresh. */
 async function details(): Promise<Json> {
   return ((await get(`/api/workers?refresh=1&workername=${node}`))[node] ?? {}) as Json;
 }
@@ -50,7 +50,7 @@ interface Answer {
   readonly status: number;
   readonly text: string;
 }
-/** Flower waits for the worker for a second, and then has no reason to tell. */
+/** Flower waits one second for the worker's reply, and then fails without a reason. */
 const isLate = ({ text }: Answer): boolean => text.includes('Unknown reason');
 
 async function postOnce(path: string, form: Record<string, string>): Promise<Answer> {

@@ -68,7 +68,7 @@ async function runClient(module: Module): Promise<Record<string, unknown>> {
   return JSON.parse(stdout) as Record<string, unknown>;
 }
 
-/** What one and the same client program prints, whoever it imports and whoever answers. */
+/** The client program's expected output, for either library and any worker. */
 const PRINTED = {
   delay: 5,
   applyAsync: 9,
@@ -83,7 +83,7 @@ describe('clients and workers', () => {
   test.each<[client: Module, worker: Module, failed: object]>([
     [THEIRS, OURS, FAILED],
     [OURS, OURS, FAILED],
-    // Their worker stores nothing of an error, so nobody can be told.
+    // celery-node's worker does not store errors, so the client gets no details.
     [OURS, THEIRS, { message: 'FAILURE', isError: true }],
   ])('a client of %s on a worker of %s', async (client, worker, failed) => {
     await startTheir(worker);
@@ -147,11 +147,11 @@ interface Row {
   readonly program: string;
   readonly theirs: unknown;
   readonly ours: unknown;
-  /** Of celery-node there is something that never comes. */
+  /** With celery-node, an expected reply never arrives. */
   readonly isSilent?: true;
 }
 
-/** What each program knows: how long to wait for what should come, and a countdown, which celery-node does not heed. */
+/** Returns Python code that sets each program's timeout, and a countdown, which celery-node ignores. */
 function waits(module: Module, { isSilent }: Row): string {
   return `patience, countdown = ${module === THEIRS && isSilent === true ? 1.5 : 60}, ${module === THEIRS ? 60 : 2}\n`;
 }

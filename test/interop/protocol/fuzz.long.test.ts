@@ -20,15 +20,18 @@ import { seededRandom } from '../../support/random.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
-/** The same damage each time, so that a change is to blame for what it brings to light; another seed is another hunt. */
+/**
+ * A fixed seed makes the mutations repeatable, so a new failure is caused by a code change. Use another seed to search
+ * further.
+ */
 const SEED = Number(process.env['CELERIAC_TEST_SEED'] ?? 452_858);
 const MESSAGES = Number(process.env['CELERIAC_TEST_FUZZ'] ?? 20_000);
 const BATCH = 2000;
 const STEPS = ['', '\x06\x163', '\x06\x166', '\x06\x169'];
-/** Where the worker that is killed in the middle takes from, so that the live one leaves it alone. */
+/** The queue of the worker that gets killed. The surviving worker does not consume it. */
 const VICTIMS_QUEUE = 'victim';
 
-/** What the log of a sound worker never says, whatever it is fed. */
+/** Log messages that no input may cause. */
 const TROUBLE =
   /Unexpected failure|Receiving a message|Cannot take|Lease lost|[Uu]nhandled|INTERNAL ERROR|is not a function|of undefined|of null/;
 
@@ -47,12 +50,12 @@ function troubles(output: string): string[] {
 }
 
 const settings = {
-  // What follows a task, in a chain or a chord, is another message: it goes where nobody looks.
+  // Route the follow-up tasks of chains and chords to a queue that no worker consumes.
   task_routes: { '*': { queue: 'follow-ups' } },
   accept_content: ['json', 'msgpack', 'yaml'],
   celeriac_max_message_bytes: 2_000_000,
   celeriac_quarantine_max_length: 1_000_000,
-  // Nobody's runs out by itself, however long he is stalled: that of the dead is ended by hand.
+  // No lease expires by itself, even if a worker stalls. The test expires the leases of killed workers.
   celeriac_lease_seconds: 3600,
   celeriac_recovery_interval: 0.5,
 };
@@ -132,7 +135,7 @@ interface Counts {
   readonly overdue: number;
 }
 
-/** What the live worker has said so far. */
+/** Counts the outcomes that a worker has recorded so far, by default the surviving one. */
 function look(file = ledger, output = live.output()): Counts {
   const count = (pattern: RegExp): number => output.match(pattern)?.length ?? 0;
   return {
@@ -209,7 +212,7 @@ async function isDrained(): Promise<boolean> {
   return lists === 0 && own.length === 0 && unacked === parked && index === parked;
 }
 
-/** What a failure needs to be understood: the keys, and what is held although it is not parked. */
+/** Returns debugging data for a failure: the keys, and the entries that are held but not parked. */
 async function leftover(): Promise<string> {
   const keys = ((await redis.command('KEYS', '*')) as string[]).filter((key) => !key.startsWith('celery-task-meta'));
   const index = (await redis.command('ZRANGE', 'unacked_index', 0, -1)) as string[];
@@ -238,7 +241,7 @@ async function account(
   const revoked = after.revoked - before.revoked + (victim?.revoked ?? 0);
   const summary = { batch, quarantined: quarantined.length, ran: ran.length, revoked, parked: parked.length };
   process.stdout.write(`fuzz: ${JSON.stringify(summary)}\n`);
-  // Python writes anew what it restores, so there only the numbers can be held to account.
+  // Python serializes restored messages again, so only the counts can be compared in that case.
   if (victim === undefined) {
     expect({ ...summary, sum: quarantined.length + ran.length + revoked + parked.length }).toEqual({
       ...summary,
@@ -268,7 +271,7 @@ async function account(
   expect(quarantined.filter(({ reason }) => reason === '')).toEqual([]);
 }
 
-/** Who sent a task nobody knows is told so. */
+/** Checks that a failure is stored for each unregistered task. */
 async function expectAnswers(quarantined: readonly { message: Buffer; reason: string }[]): Promise<void> {
   for (const { message, reason } of quarantined) {
     if (!reason.includes('not registered') || reason.includes('no id to store a result under')) continue;

@@ -95,7 +95,7 @@ try:
 except NotRegistered as exc:
     print(json.dumps(str(exc)))`;
     expect(await python({ broker: url }, program)).toBe("'tasks.nobody_knows'");
-    // Who asked is answered first.
+    // The worker stores the failure before it quarantines the message.
     await until('it is kept', async () => (await redis.command('XLEN', 'celeriac:quarantine')) === 1);
     await redis.command('DEL', 'celeriac:quarantine');
     expect(await own.stop()).toBe(0);

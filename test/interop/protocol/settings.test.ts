@@ -8,7 +8,7 @@ import { findPython, python } from '../../support/processes.ts';
 
 const withPython = findPython() === undefined ? test.skip : test;
 
-/** Where another default is chosen; each says so in its row. */
+/** Settings whose default deliberately differs from Celery's. Each one's row in the table says so. */
 const CHOSEN = new Set([
   'broker_url',
   'worker_pool',

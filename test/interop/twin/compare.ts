@@ -2,13 +2,13 @@
 import type { Seen } from './stage.ts';
 
 const UUID = /[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}/gu;
-/** Those of the producer are counted, and the same in all runs. */
+/** The producer's ids are sequential, and the same in all runs. */
 const COUNTED = /^\d{8}-0000-4000-8000-\d{12}$/u;
 const TIME = /\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d[\d.]*(?:\+00:00|Z)?/gu;
 
 /**
- * Who has counted a chord, and who completes it. After a failure Celery leaves a claim that runs out; ours is for good, so
- * that a part that is delivered again does not fail the chord once more.
+ * Keys that track a chord's counted parts and the worker that completes it. After a failure, Celery's claim expires.
+ * celeriac's stays, so that a redelivered part does not fail the chord again.
  */
 const COUNTING = /^celery-taskset-meta-.*\.[cdt]$/u;
 
@@ -78,8 +78,8 @@ const RESULT = /"result":"(?:<(?:Async|Group)Result: |\[\[')[^"]*"/gu;
 const LINEAGE = /((?:root_id|parent_id)\\?['"]: ?\\?['"])([\da-f-]{36})/gu;
 
 /**
- * The parent of a chord's body is the task of the header that ended last, and its root that one's: chance has a say in
- * it. So all tasks of a header are called by the name of their chord there.
+ * The parent and root of a chord's body depend on which header task finishes last, which is random. So in these fields,
+ * each header task is replaced by its chord's name.
  */
 function lastOfHeaders(messages: readonly Record<string, unknown>[]): Map<string, string> {
   const lasts = new Map<string, string>();
@@ -93,7 +93,7 @@ function lastOfHeaders(messages: readonly Record<string, unknown>[]): Map<string
   return lasts;
 }
 
-/** The next attempt may be received before the last one is told of. */
+/** Sorts events, because a retry may be received before the previous attempt is reported. */
 function inAnyOrder(events: readonly unknown[]): unknown[] {
   const keyOf = (event: unknown): string => {
     const { type, retries } = event as Record<string, unknown>;
@@ -123,7 +123,7 @@ function isOfUnknown({ result }: Fields): boolean {
   return (result as Fields | null | undefined)?.['exc_type'] === 'NotRegistered';
 }
 
-/** Keys in one order, without what tells of the run. */
+/** Sorts keys, and removes the fields that depend on the run. */
 function plain(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(plain);
   if (typeof value !== 'object' || value === null) return value;
@@ -152,8 +152,8 @@ export interface Normalised {
 }
 
 /**
- * Both without the tasks that only ours answers for: they can no longer run, since something before them failed, and Celery
- * leaves who waits for them waiting. So they were never sent, and have a state in ours alone.
+ * Removes from both sides the tasks that can no longer run because an earlier one failed. They were never sent. Celery
+ * leaves their callers waiting, so only celeriac stores a state for them.
  */
 export function withoutUnrun(theirs: Normalised, ours: Normalised): [Normalised, Normalised] {
   const idOf = (key: string): string => key.slice('celery-task-meta-'.length);
@@ -190,7 +190,7 @@ export function withoutUnrun(theirs: Normalised, ours: Normalised): [Normalised,
   return [without(theirs), without(ours)];
 }
 
-/** What a caller finds, but for those tasks and what he is told of all together. */
+/** Returns the caller's view without the tasks in `unrun`, and without the summary fields that they affect. */
 function readWithout(value: unknown, unrun: ReadonlySet<string>): unknown {
   if (Array.isArray(value)) return value.map((item) => readWithout(item, unrun));
   if (typeof value !== 'object' || value === null) return value;
@@ -203,7 +203,7 @@ function readWithout(value: unknown, unrun: ReadonlySet<string>): unknown {
   );
 }
 
-/** Where two values differ, as `path: one | other`. */
+/** Lists the differences between two values, as `path: one | other`. */
 export function differences(one: unknown, other: unknown, path = ''): string[] {
   if (Object.is(one, other)) return [];
   if (typeof one === 'object' && typeof other === 'object' && one !== null && other !== null) {

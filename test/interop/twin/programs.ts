@@ -9,7 +9,7 @@ export interface Spec {
   readonly args?: readonly unknown[];
   readonly kwargs?: Readonly<Record<string, unknown>>;
   readonly immutable?: boolean;
-  /** What the task sends, or is replaced by. */
+  /** The signature that the task sends, or replaces itself with. */
   readonly sig?: Spec;
   readonly parts?: readonly Spec[];
   readonly body?: Spec;
@@ -23,9 +23,9 @@ export interface Spec {
 
 export interface Program {
   readonly spec: Spec;
-  /** Of the call. */
+  /** The options of the call. */
   readonly options?: Readonly<Record<string, unknown>>;
-  /** What the producer does as soon as it is sent. */
+  /** The producer's action right after sending. */
   readonly then?: 'save';
 }
 

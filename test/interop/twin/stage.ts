@@ -11,7 +11,7 @@ import { sleep } from '../../../src/util/async/sleep.ts';
 type Json = Record<string, unknown>;
 
 export interface Seen {
-  /** What the producer was answered when it sent, and what it found in the end. */
+  /** The producer's return value from sending. `read` is the result that it read at the end. */
   readonly sent: unknown;
   readonly read: unknown;
   readonly messages: readonly Json[];
@@ -49,7 +49,7 @@ export class Monitor {
   #hear(line: string): void {
     const [, database = '', command = ''] = /^\+[\d.]+ \[(\d+) [^\]]+\] (.*)$/u.exec(line) ?? [];
     const listener = this.#listeners.get(database);
-    // What nobody looks at is not worth the reading: workers ask all the time.
+    // Parse only the relevant commands, because workers poll constantly.
     if (listener === undefined || !/^"(?:lpush|rpush|publish)"/iu.test(command)) return;
     listener([...command.matchAll(/"((?:[^"\\]|\\.)*)"/gu)].map(([, word = '']) => unquoted(word)));
   }
@@ -83,7 +83,7 @@ export class Stage {
     monitor.on(new URL(url).pathname.slice(1), (words) => this.#hear(words));
   }
 
-  /** Settles when the worker has done all there was, and what came of it. */
+  /** Resolves when the worker has finished all tasks, including follow-up tasks. */
   async settled(): Promise<void> {
     for (;;) {
       const before = this.#heard;
@@ -116,7 +116,7 @@ export class Stage {
     this.#events = {};
   }
 
-  /** One more task behind all others: once it has ended, they have. */
+  /** Sends a sentinel task and waits for it. Once it has finished, all earlier tasks have too. */
   async #passThrough(): Promise<void> {
     const id = `${SENTINEL}-${(this.#sentinels += 1)}`;
     const embed = { callbacks: null, errbacks: null, chain: null, chord: null };

@@ -116,7 +116,7 @@ export class Troupe {
     return new Troupe(server, monitor, stages, [producers[0], producers[1]], worker);
   }
 
-  /** Both run the program; what differs once nothing more comes. */
+  /** Runs the program on both workers, and returns the differences that remain once they are idle. */
   async play(program: Program, patienceMs = PATIENCE_MS): Promise<Played> {
     const number = (this.#played += 1);
     const sent = await Promise.all(this.#producers.map((producer) => producer.ask({ do: 'send', number, ...program })));
@@ -133,7 +133,7 @@ export class Troupe {
       played = { theirs, ours, differences: differences(theirs, ours) };
       return played.differences.length === 0;
     };
-    // What differs for good, differs when all have had their time.
+    // A difference only counts if it persists until the timeout.
     await until('the same', look, patienceMs).catch(() => undefined);
     await Promise.all(this.stages.map((stage) => stage.clear()));
     return played as Played;
@@ -158,12 +158,12 @@ export class Troupe {
     return best;
   }
 
-  /** What a Python program finds at each of them; see `run` of twin_app.py. */
+  /** Runs Python code against each worker and returns both results. See `run` in twin_app.py. */
   run(code: string): Promise<readonly [theirs: unknown, ours: unknown]> {
     return Promise.all([this.#run(0, code), this.#run(1, code)]);
   }
 
-  /** What it finds at ours alone, where Celery has a fault. */
+  /** Runs Python code against the celeriac worker only, for cases in which Celery has a bug. */
   runAtOurs(code: string): Promise<unknown> {
     return this.#run(1, code);
   }

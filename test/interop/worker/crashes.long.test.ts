@@ -125,8 +125,8 @@ test(`${KILLS} SIGKILLs at random instants under load lose nothing; the survivor
   expect(await Promise.all([survivor.stop(), helper.stop()])).toEqual([0, 0]);
   await client.close();
   const own = (await redis.command('KEYS', 'celeriac:*')) as string[];
-  // Answers wait for a day, since the dead might have been cut off only; who died while he asked waits for half a minute.
-  // Who runs what is remembered for minutes.
+  // Stored answers are kept for a day, because a worker declared dead may only be disconnected. A requester that died
+  // is kept for half a minute, and the workers' task lists for minutes.
   expect(
     own.filter((key) => !/^celeriac:(answers:|asker:|expiry$|failed|python-queues$|tasks|workers:)/.test(key)),
   ).toEqual([]);

@@ -41,7 +41,7 @@ const scenarios: readonly Scenario[] = [
   { task: 'hooks.onSuccess_onFailure', how: 'ok', hooks: 3 },
 ];
 
-/** What the hooks of each scenario wrote, and how the task ended, on a worker that `start` starts. */
+/** Runs each scenario on the worker that `start` creates, and returns the hooks' output and the task's outcome. */
 async function observe(start: (url: string) => Promise<RunningWorker>): Promise<Record<string, unknown>> {
   const url = server.freshDb();
   const folder = mkdtempSync(join(tmpdir(), 'celeriac-hooks-'));
@@ -54,7 +54,7 @@ async function observe(start: (url: string) => Promise<RunningWorker>): Promise<
   const lines = (): unknown[] =>
     existsSync(file)
       ? readFileSync(file, 'utf8')
-          // What is not ended yet is still being written.
+          // Drop the last line, which may be incomplete.
           .split('\n')
           .slice(0, -1)
           .map((line) => JSON.parse(line) as unknown)
@@ -86,7 +86,7 @@ test('hooks run in the order of Celery, on the same stored states, also where on
   const args = ['-P', 'prefork', '-c', '1', '-I', 'hooks_app'];
   const theirs = await observe((url) => startPythonWorker({ broker: url }, { args }));
   expect(ours).toEqual(theirs);
-  // So that two workers which call nothing would not do.
+  // Guard against a false pass in which neither worker calls any hook.
   expect(ours['hooks.none ok']).toEqual([
     ['beforeStart', 'PENDING'],
     ['onSuccess', 1, 'SUCCESS'],

@@ -221,7 +221,7 @@ print(json.dumps([[active, reserved, known, i.registered()], [kind(stats['js@h']
 
 type Infos = Record<string, Record<string, unknown>[]>;
 
-/** What differs from one task and worker to the next. */
+/** Masks the fields that vary between tasks and workers. */
 function masked(info: Record<string, unknown> | undefined): unknown {
   const { id, hostname, time_start, worker_pid, delivery_info, ...rest } = info ?? {};
   const { routing_key: _, ...delivery } = delivery_info as Record<string, unknown>;
@@ -236,13 +236,13 @@ function maskedEvent(event: Record<string, unknown>): unknown {
       .toSorted(([a], [b]) => (a < b ? -1 : 1))
       .map(([name, value]) => [
         name,
-        // What JavaScript and Python say of a call that does not fit differs in the quotes' place only.
+        // The errors of JavaScript and Python for wrong arguments differ only in the placement of quotes.
         fixed.includes(name) ? value : value === null ? null : typeof value,
       ]),
   );
 }
 
-/** What Python tells of its pool's inner workings. */
+/** Removes the pool statistics, which describe Python's internals. */
 function without(stats: object): object {
   const { pool: _, ...rest } = stats as Record<string, unknown>;
   return rest;

@@ -64,7 +64,7 @@ describe.each(['today', '5.6'] as const)('beside Celery of %s', (version) => {
     expect(await node.stop()).toBe(0);
     expect(await python.stop()).toBe(0);
     expect(node.output()).not.toContain('py.only');
-    // Nobody put one back, or took one twice.
+    // No message was requeued or received twice.
     expect(python.output().match(/Task py\.only\[[^\]]*\] received/gu)).toHaveLength(40);
     expect(await redis.command('EXISTS', 'celery', 'unacked', keys.quarantine)).toBe(0);
   });

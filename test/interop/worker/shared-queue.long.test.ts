@@ -51,14 +51,14 @@ async function areIdle({ url, port }: Pair): Promise<boolean> {
   return waiting('brpop') === 1 && waiting('blmove') === 4;
 }
 
-/** Who ran each of `count` tasks sent at this spacing. */
+/** Sends `count` tasks at this interval, and returns the worker that ran each one. */
 async function hosts(pair: Pair, spacingMs: number, count: number): Promise<string[]> {
   const { client } = pair;
   const results: Promise<string>[] = [];
   for (let i = 0; i < count; i += 1) {
     await until('both are idle', () => areIdle(pair));
     results.push((await client.sendTask<string>('tasks.who')).get({ timeout: 60 }));
-    // A little jitter, as life has it: else tasks could fall in step with the re-issued blocking pops.
+    // Add jitter, so that tasks do not synchronize with the renewal of blocking pops.
     await new Promise((resolve) => setTimeout(resolve, spacingMs * (0.8 + Math.random() * 0.4)));
   }
   return Promise.all(results);

@@ -77,8 +77,8 @@ async function record(start: (file: string) => Promise<RunningWorker>): Promise<
 }
 
 /**
- * What was sent for each task; a result is stored before its signals are sent, so tasks overlap and lines of two may mix. So
- * may a retry be received before the first run is over: a receipt stands here where its run begins.
+ * Groups signals by task. A result is stored before its signals are sent, so the lines of two tasks may interleave. A
+ * retry may also be received before the first run has finished, so each receipt is moved to the start of its run.
  */
 function byTask(lines: readonly Line[]): Record<string, unknown[]> {
   const tasks: Record<string, unknown[]> = {};
@@ -115,7 +115,7 @@ test('success, failure, retry, revoked, expired, unknown, ignored, rejected: as 
   );
   expect(byTask(oursWithCurrentTask)).toEqual(byTask(theirsWithCurrentTask));
   const [theirs, ours] = [theirsWithCurrentTask, oursWithCurrentTask].map(withoutCurrentTask) as [Line[], Line[]];
-  // So that two empty recordings are not the same.
+  // Guard against a false pass with two empty recordings.
   expect(byTask(theirs)).toMatchObject({
     success: [
       ['taskReceived', 'tasks.add', 0],

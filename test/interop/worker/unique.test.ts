@@ -16,7 +16,7 @@ import { until } from '../../support/until.ts';
 
 const APP = join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'limits.mjs');
 const keys = new BrokerKeys();
-/** What the callers of two tasks get that are sent one after the other; null: it is a duplicate. */
+/** The results of two consecutive calls. Null means that the call is a duplicate. */
 const KINDS = new Map([
   ['unique.skip', [1, null]],
   ['unique.join', [1, 1]],

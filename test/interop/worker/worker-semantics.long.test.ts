@@ -72,7 +72,7 @@ describe('with one worker', () => {
     expect(await worker.stop()).toBe(0);
     const left = (await redis.command('KEYS', '*')) as string[];
     const own = left.filter((key) => key.startsWith('unacked') || key.startsWith('celeriac:') || key === 'celery');
-    // What was revoked is remembered in bounded sets, failures for days, and who runs what for minutes.
+    // Revokes are kept in bounded sets, failures for days, and the workers' task lists for minutes.
     expect(
       own
         .filter((key) => !/^celeriac:(?:expiry$|failed|tasks|workers|revoke-checks$|revoked-messages$)/u.test(key))

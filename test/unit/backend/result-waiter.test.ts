@@ -10,7 +10,10 @@ interface Meta {
   result?: unknown;
 }
 
-/** What happened on the two connections, in order: the waiter's correctness is an order. */
+/**
+ * A fake subscriber that records its calls in a shared list. The waiter's correctness depends on the order of calls
+ * across both connections.
+ */
 class FakeSubscriber implements SubscriberPort {
   isReady = true;
   refusal: Error | null = null;

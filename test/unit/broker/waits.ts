@@ -21,7 +21,7 @@ export interface Call {
   readonly refuse: (error: Error) => void;
 }
 
-/** What a call of `take` asks for. */
+/** Returns the demand that a `take` call sent. */
 export function requestOf({ args }: Call): Demand {
   return JSON.parse(args[0] as string) as Demand;
 }

@@ -14,7 +14,7 @@ function helpOf(command: Command): string {
   return text;
 }
 
-/** Words as a shell splits them; what stands behind a pipe or a redirection is somebody else's. */
+/** Splits a command line like a shell, ignoring everything after a pipe or a redirection. */
 function wordsOf(line: string): string[] {
   const [own = ''] = line.split(/ [|>] /u);
   return [...own.matchAll(/'([^']*)'|(\S+)/gu)].map(([, quoted, bare]) => quoted ?? bare ?? '');

@@ -416,7 +416,7 @@ describe('environment variables', () => {
     ['CELERY_TASK_ACKS_LATE', '"true" # late', 'taskAcksLate', true],
     ['CELERY_TASK_SERIALIZER', 'json # all', 'taskSerializer', 'json'],
     ['CELERY_TASK_DEFAULT_QUEUE', '"mails" # all', 'taskDefaultQueue', 'mails'],
-    // Where it may be meant, it stays.
+    // A `#` that may be part of the value is kept.
     ['CELERY_TASK_QUEUES', 'mails #1,mails #2', 'taskQueues', ['mails #1', 'mails #2']],
     ['CELERY_TASK_ROUTES', '{"a.b": "mails #1"}', 'taskRoutes', { 'a.b': 'mails #1' }],
     ['CELERY_TASK_ROUTES', '{"a.b": "mails"} # all', 'taskRoutes', { 'a.b': 'mails' }],
@@ -428,7 +428,7 @@ describe('environment variables', () => {
     ['CELERY_ACCEPT_CONTENT', "('json',)", 'acceptContent', ['json']],
     ['CELERY_ACCEPT_CONTENT', 'None', 'acceptContent', ['json']],
     ['CELERY_BROKER_URL', "['redis://a', 'redis://b']", 'brokerUrl', ['redis://a', 'redis://b']],
-    // With other signs between them.
+    // With other separators.
     ['CELERY_ACCEPT_CONTENT', 'JSON yaml', 'acceptContent', ['json', 'yaml']],
     ['CELERY_ACCEPT_CONTENT', '"json","yaml"', 'acceptContent', ['json', 'yaml']],
     ['CELERY_IMPORTS', './my tasks.mjs\n./b.mjs', 'imports', ['./my tasks.mjs', './b.mjs']],

@@ -25,7 +25,7 @@ test.each([
     { args: [], kwargs: { name: 'a', count: 5 } },
     { args: ['b'], kwargs: { count: 5 } },
   ],
-  // What an earlier resume brought is no argument of the task.
+  // The keywords that an earlier resume added are not arguments of the task.
   [
     { args: [], kwargs: {} },
     { args: [], kwargs: { name: 'a', resume_from: 1, original_job_id: 'x' } },

@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { sentences } from '../../../src/log.ts';
 
-/** What real Celery 5.6.3 prints, with these values filled in. */
+/** The expected lines are those that Celery 5.6.3 prints for these values. */
 test.each([
   [sentences.taskReceived('a.b', 'i'), 'Task a.b[i] received'],
   [sentences.taskAccepted('a.b', 'i', 7), 'Task accepted: a.b[i] pid:7'],

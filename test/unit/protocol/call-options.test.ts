@@ -4,7 +4,7 @@ import { readEntry } from '../../../src/beat/entries.ts';
 import { chain } from '../../../src/canvas/canvas.ts';
 import { Celeriac } from '../../../src/client/app.ts';
 
-// Nobody is there: what is wrong is told before anything is sent.
+// No broker listens here: invalid options must be rejected before anything is sent.
 const app = new Celeriac('options', { brokerUrl: 'redis://127.0.0.1:1/0' });
 afterAll(() => app.close());
 const add = app.task('tasks.add', (x: number, y: number) => x + y);

@@ -7,7 +7,7 @@ import { readTable } from '../../support/recorded.ts';
 
 type Outcome = string | { error: string };
 
-/** What our side gives: the text, or that it refused; any other error fails the test. */
+/** Returns the text, or 'refused' after a DecodeError. Any other error fails the test. */
 function outcome(attempt: () => string | null): string | null {
   try {
     return attempt();

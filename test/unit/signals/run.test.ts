@@ -36,7 +36,7 @@ function listenToAll(): void {
   note('taskPostrun', ({ state, retval, task }) => [state, retval, (task as TaskContext).name, currentTask().name]);
 }
 
-/** What a worker does: run, store, tell the end, and at last that all is over. */
+/** Mimics a worker: runs the task, then sends the signal for its outcome and the final signal. */
 async function runWhole({ definition, context }: Bench, args: unknown[] = []): Promise<void> {
   const outcome = await runTask(definition, context, args, {});
   if (outcome.kind === 'success' || outcome.kind === 'failure' || outcome.kind === 'retry') {

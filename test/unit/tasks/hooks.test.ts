@@ -29,7 +29,7 @@ function hooked(handler: (...args: never[]) => unknown, bad: readonly string[] =
 
 type Hooked = ReturnType<typeof hooked>;
 
-/** What a worker does: run, (store,) hooks; after a hook that threw (store the failure,) onFailure. */
+/** Mimics a worker without storing results: runs the task and its hooks, and calls `onFailure` if a hook throws. */
 async function runWhole({
   definition,
   context,

@@ -148,7 +148,7 @@ test('throwIfAborted throws the reason, once there is one', async () => {
 
 describe('the next attempt is given', () => {
   const parameters = ['a', 'b', 'c'].map((name) => ({ name, kind: 'positional' as const, required: false }));
-  // What Celery 5.7.0 was seen to send.
+  // The expected arguments were observed with Celery 5.7.0.
   test.each<[what: string, plan: Partial<Arguments>, request: Arguments, next: Arguments]>([
     ['what the request had', {}, { args: [1], kwargs: { b: 2 } }, { args: [1], kwargs: { b: 2 } }],
     ['args over kwargs', { args: [5] }, { args: [], kwargs: { a: 1, b: 2 } }, { args: [5], kwargs: { b: 2 } }],

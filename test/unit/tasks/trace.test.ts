@@ -17,7 +17,7 @@ const run = async (
 
 const runBench = async ({ definition, context }: Bench, args: unknown[] = [], kwargs = {}): Promise<RunOutcome> => {
   const outcome = await runTask(definition, context, args, kwargs);
-  // Whatever came of it must cross the border of a process.
+  // Every outcome must be transferable to another process.
   expect(structuredClone(outcome)).toEqual(outcome);
   return outcome;
 };

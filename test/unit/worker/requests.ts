@@ -12,7 +12,7 @@ import { compileTaskType } from '../../../src/worker/request/task-type.ts';
 
 export interface Made {
   readonly request: Request;
-  /** What ended its hold: `ack`, `requeue` ... */
+  /** The calls that ended the hold, such as `ack` or `requeue`. */
   readonly ends: string[];
 }
 
@@ -41,7 +41,7 @@ export function makeRequest(
     deadLetterFailed: end('deadLetterFailed'),
   };
   const built = buildTaskMessage({ id: 'id-1', task: 't.t', origin: 'gen1@h', ...message });
-  // Told by every producer of 5.6; left out here, so that the task's option counts.
+  // Every Celery 5.6 producer sets this header. Omit it, so that the task's option applies.
   if (message.ignoreResult === undefined) delete built.headers['ignore_result'];
   const envelope: Envelope = {
     body: '',

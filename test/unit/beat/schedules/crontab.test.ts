@@ -75,7 +75,7 @@ describe('a crontab is due', () => {
     expect([at(14 * 60 - 1), at(14 * 60)]).toEqual([false, true]);
   });
 
-  /** What the clocks of the zone show at the first runs after `last`. */
+  /** Returns the local times of the first `count` runs after `last`. */
   const runs = (fields: CrontabOptions, zone: string, last: string, count: number): string[] => {
     const schedule = crontab(fields);
     const clock = new Intl.DateTimeFormat('sv', { timeZone: zone, dateStyle: 'short', timeStyle: 'short' });

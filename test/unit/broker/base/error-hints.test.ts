@@ -6,7 +6,7 @@ import type { RedisCommand, RedisPort } from '../../../../src/redis/base/port.ts
 
 const keys = new BrokerKeys({ globalKeyprefix: 'p:' });
 
-/** The words about a WRONGTYPE on a server where these keys hold strings, and no others are there. */
+/** Returns the hint for a WRONGTYPE error on a server that has only these keys, all of them strings. */
 function explain(...strings: string[]): Promise<string> {
   const pipeline = async (commands: readonly RedisCommand[]): Promise<unknown[]> =>
     commands.map(([, key]) => (strings.includes(String(key)) ? 'string' : 'none'));

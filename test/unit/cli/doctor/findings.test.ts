@@ -76,7 +76,7 @@ test('members that disagree on the visibility timeout are named; one that says n
 
 test('settings: early and late acknowledgement, limits beyond the visibility timeout', () => {
   const app = new Celeriac('shop', { taskTimeLimit: 7200 });
-  // What the test run itself is told is none of its settings.
+  // Do not read the test runner's environment variables as settings.
   app.configure({ env: {} });
   const tasks = [app.task('early', () => 1), app.task('late', { acksLate: true }, () => 1)].map(({ name }) =>
     app.registry.get(name),

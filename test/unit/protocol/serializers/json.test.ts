@@ -182,7 +182,7 @@ describe('loads', () => {
         expect(error).toMatchObject({ code: 'CELERIAC_DECODE' });
       }
     }
-    // Were the time to grow with the square of the length, it would be minutes.
+    // A quadratic algorithm would take minutes.
     expect(performance.now() - started).toBeLessThan(30_000);
   });
 });

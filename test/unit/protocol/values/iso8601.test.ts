@@ -65,7 +65,7 @@ describe('parseIso8601', () => {
     const started = performance.now();
     expect(parseIso8601(`2026-01-02T03:04:05.${'1'.repeat(200_000)}x`)).toBeNull();
     expect(parseIso8601('2'.repeat(200_000))).toBeNull();
-    // Were the time to grow with the square of the length, it would be minutes.
+    // A quadratic algorithm would take minutes.
     expect(performance.now() - started).toBeLessThan(15_000);
   });
 });

@@ -261,7 +261,7 @@ describe('passwords', () => {
     expect(refusal(url).replaceAll('hunter://', '')).not.toMatch(/hunter2|ter2/),
   );
 
-  // What stands before the first / ? or # looks like a host, a port or a database otherwise.
+  // The part of a password before the first /, ? or # could be mistaken for a host, a port or a database.
   test.each(['/', '?', '#', '@/', '/@', '@?', '@#'].flatMap((cut) => ['hun', '123', ''].map((head) => [head, cut])))(
     'with an unencoded part, as in %s%ster2, is told as that, and nothing of it is shown',
     (head, cut) => {

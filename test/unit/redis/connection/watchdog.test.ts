@@ -11,7 +11,7 @@ function watch(healthCheckMs: number | null, limitMs: number | null, probeAfterM
     pendingBytes: 0,
     unsent: 0,
     pings: 0,
-    /** What ends each probe. */
+    /** The callbacks that complete each probe. */
     probes: [] as ((isAnswered: boolean) => void)[],
     drops: [] as string[],
   };

@@ -13,7 +13,7 @@ import { bench } from '../runtime.ts';
 
 const context = (request: Partial<TaskRequest> = {}, options: object = {}) => bench(() => 0, options, request).context;
 
-/** What retry() threw. */
+/** Returns the error that `retry()` throws. */
 const thrownBy = (options: RetryOptions, request?: Partial<TaskRequest>, taskOptions?: object): unknown => {
   const task = context(request, taskOptions);
   try {

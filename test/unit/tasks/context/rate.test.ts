@@ -5,7 +5,7 @@ import { parseLimitConfig } from '../../../../src/tasks/options/limit-options.ts
 import { parseRate, readRate } from '../../../../src/tasks/context/rate.ts';
 import { parseThrottleRate } from '../../../../src/tasks/context/throttle.ts';
 
-// What rate() of Celery 5.7 gives for each.
+// The expected values come from `rate()` in Celery 5.7.
 test.each<[rate: unknown, perSecond: number]>([
   ['10 /m', 1 / 6],
   [' 10/m', 1 / 6],

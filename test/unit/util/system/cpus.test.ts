@@ -2,7 +2,7 @@ import { describe, expect, test } from '@jest/globals';
 import { availableParallelism } from 'node:os';
 import { cpuQuota, usableCpus } from '../../../../src/util/system/cpus.ts';
 
-/** A machine by its files. */
+/** Simulates a machine with these files. */
 const reader =
   (files: Readonly<Record<string, string>>) =>
   (path: string): string | null =>

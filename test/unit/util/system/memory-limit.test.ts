@@ -1,7 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
 import { oomKillCount, memoryLimit } from '../../../../src/util/system/memory-limit.ts';
 
-/** A machine by its files. */
+/** Simulates a machine with these files. */
 const reader =
   (files: Readonly<Record<string, string>>) =>
   (path: string): string | null =>

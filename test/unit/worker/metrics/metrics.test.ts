@@ -19,7 +19,7 @@ const figures: WorkerSnapshot = {
 
 afterEach(() => register.clear());
 
-/** What several samples have the same name and labels of. */
+/** Returns the series (name and labels) that occur more than once. */
 function repeated(text: string): string[] {
   const names = text.split('\n').flatMap((line) => /^[a-z][^ ]*/u.exec(line) ?? []);
   return names.filter((name, i) => names.indexOf(name) !== i);

@@ -7,7 +7,7 @@ export class FakeChild implements ChildLink {
   readonly name: string;
   readonly frames: Frame[] = [];
   readonly signals: NodeJS.Signals[] = [];
-  /** Signals do not end it, or not yet. */
+  /** If true, signals do not make the child exit. */
   isDeaf = false;
   readonly #handlers: LinkHandlers;
 
@@ -17,12 +17,12 @@ export class FakeChild implements ChildLink {
     this.#handlers = handlers;
   }
 
-  /** Kinds of what it was sent. */
+  /** The kinds of the frames that the child has received. */
   get sent(): number[] {
     return this.frames.map(({ kind }) => kind);
   }
 
-  /** Numbers of the runs it was sent. */
+  /** The sequence numbers of the runs that the child has received. */
   get runs(): number[] {
     return this.frames.filter(({ kind }) => kind === FRAME.run).map(({ seq }) => seq);
   }
@@ -41,7 +41,7 @@ export class FakeChild implements ChildLink {
     this.#handlers.frame({ kind, seq, head, body });
   }
 
-  /** Its run has returned this. */
+  /** Reports that a run has returned this value. */
   returns(seq: number | undefined, json = '1'): void {
     this.say(FRAME.outcome, json, seq, '0.1');
   }
@@ -51,7 +51,7 @@ export class FakeChild implements ChildLink {
   }
 }
 
-/** Keeps all that are made. */
+/** Returns a launcher that adds each new child to `made`. */
 export function fakeLaunch(made: FakeChild[]): Launch {
   return ({ name }, handlers) => {
     const child = new FakeChild(100 + made.length, name, handlers);

@@ -49,12 +49,12 @@ const rejected = (requeue: boolean): Outcome => ({ kind: 'rejected', reason: 'no
 const ignored: Outcome = { kind: 'ignored', runtimeSeconds: 1 };
 
 interface Settled {
-  /** What happened to task and message, in order: the states stored, `send`, `ack`, `requeue`. */
+  /** The steps in order: stored states, `send`, `ack` and `requeue`. */
   readonly steps: string[];
   readonly records: ResultRecord[];
   readonly lines: string[];
   readonly successful: LimitedSet;
-  /** What monitors are told, without what all events have. */
+  /** The emitted events, without the fields that all events have. */
   readonly events: Record<string, unknown>[];
 }
 
@@ -197,7 +197,7 @@ test.each<[what: string, outcome: Outcome, options: object, events: object[]]>([
     ],
   ],
   [
-    // In this order: monitors show what they hear last, and the next attempt waits.
+    // The order matters: monitors show the last event, and the next attempt is still waiting.
     'retry',
     retry,
     {},

@@ -45,7 +45,7 @@ test('the event loop turns between handlers that compute for long', async () => 
   expect(begun).toEqual([0]);
   await turn();
   expect(begun).toEqual([0, 1]);
-  // What is short shares a turn, until it was long together.
+  // Short handlers share a turn of the event loop until their total time is too long.
   await turn();
   expect(begun).toEqual([0, 1, 2, 3, 4]);
   expect(await Promise.all(runs)).toMatchObject(requests.map((_, value) => ({ kind: 'success', value })));

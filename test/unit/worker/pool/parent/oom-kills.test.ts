@@ -10,7 +10,7 @@ test('a death is explained where the kernel has killed for memory since', () => 
     () => count,
     () => limit,
   );
-  // Somebody sent the signal.
+  // The OOM count has not changed, so another process sent the signal.
   expect(kills.explain()).toBeUndefined();
   count = 5;
   expect(kills.explain()).toMatch(/^the memory of the container ran out \(256 MiB\), and the kernel killed it: /u);
