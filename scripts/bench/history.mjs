@@ -28,7 +28,7 @@ const LIMIT_MS = 300_000;
 const lifetime = openLifetime();
 try {
   await build({ log });
-  const server = await startRedis({ log, install: false, wholeServer: true });
+  const server = await startRedis({ log, urlFrom: null });
   lifetime.defer(server.stop);
   const url = server.urlOf(0);
   const redis = new Redis(url);

@@ -9,8 +9,7 @@ import { startRedis } from '../bootstrap/redis/redis.mjs';
 /** @param {import('../bootstrap/log.mjs').Log} log */
 export async function startServer(log) {
   // Every turn flushes the server, so never use an existing one from the environment.
-  delete process.env.CELERIAC_REDIS_URL;
-  const redis = await startRedis({ log });
+  const redis = await startRedis({ log, urlFrom: null });
   const admin = new Redis({ host: redis.host, port: redis.port, maxRetriesPerRequest: null });
 
   return {

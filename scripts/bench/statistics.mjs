@@ -20,7 +20,7 @@ import { startRedis } from '../bootstrap/redis/redis.mjs';
 const NAMES = Number(process.argv[2] ?? 10_000);
 const BACKLOG = 1_000_000;
 
-const server = await startRedis({ log, install: false, wholeServer: true });
+const server = await startRedis({ log, urlFrom: null });
 const app = new Celeriac('bench', { brokerUrl: server.urlOf(0) });
 const [redis, brokerKeys] = [app.broker, new BrokerKeys()];
 const keys = new HistoryKeys(brokerKeys);

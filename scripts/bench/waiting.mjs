@@ -19,7 +19,7 @@ const QUEUES = [
 const lifetime = openLifetime();
 try {
   await build({ log });
-  const server = await startRedis({ log, install: false, wholeServer: true });
+  const server = await startRedis({ log, urlFrom: null });
   lifetime.defer(server.stop);
   const { Celeriac } = await import('../../dist/index.js');
   const app = new Celeriac('bench', { brokerUrl: server.urlOf(0) });

@@ -149,7 +149,7 @@ export async function startDatabase(name, { port, log }) {
         () => false,
       );
     for (const deadline = Date.now() + START_MS; !(await answers()); await sleep(50)) {
-      if (server.child.exitCode !== null || Date.now() > deadline)
+      if ((server.child.exitCode ?? server.child.signalCode) !== null || Date.now() > deadline)
         throw new Error(`${name} did not start:\n${server.output()}`);
     }
   };

@@ -49,6 +49,12 @@ function isAlive(pid) {
   }
 }
 
+/** @param {string} path */
+function removeIfStale(path) {
+  const pid = holderOf(path);
+  if (pid !== undefined && !isAlive(pid)) rmSync(path, { force: true });
+}
+
 /**
  * Runs `work` while holding the lock at `path`.
  * @template T
@@ -69,7 +75,8 @@ export async function withLock(path, work, { limitMs = 900_000, onWait } = {}) {
     }
     const pid = holderOf(path);
     if (pid !== undefined && !isAlive(pid)) {
-      rmSync(path, { force: true });
+      // Two waiters can both see the stale lock. The later one must not delete the lock that the first has taken since.
+      await withLock(`${path}.stale`, async () => removeIfStale(path));
       continue;
     }
     if (performance.now() > deadline) throw new BootstrapError(`process ${pid} has held ${path} for too long`);

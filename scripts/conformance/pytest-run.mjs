@@ -32,7 +32,7 @@ export async function runPytest({ tree, excluded, python, worker, newBackend }, 
   rmSync(out, { recursive: true, force: true });
   mkdirSync(out, { recursive: true });
   const stage = mkdtempSync(join(tmpdir(), 'celeriac-conformance-'));
-  const redis = await startRedis({ log: silentLog, wholeServer: true });
+  const redis = await startRedis({ log: silentLog, urlFrom: null });
   try {
     mkdirSync(join(stage, 't'));
     for (const part of TAKEN) {

@@ -69,4 +69,4 @@ export function withDatabase(url, database) {
  * Masks the password in a URL, for printing.
  * @param {string} url
  */
-export const hidePassword = (url) => url.replace(/^([^/]*\/\/[^:@/]*):[^@]*@/, '$1:***@');
+export const hidePassword = (url) => url.replace(/^([^/]*\/\/[^:@/]*):.*@/, '$1:***@');

@@ -37,11 +37,11 @@ export const VALKEY = { program: 'valkey-server', from: 'valkey-server==9.1.0' }
 
 /**
  * @param {{
- *   log: import('../log.mjs').Log, allowStandIn?: boolean, install?: boolean, urlFrom?: string, wholeServer?: boolean,
+ *   log: import('../log.mjs').Log, allowStandIn?: boolean, install?: boolean, urlFrom?: string | null, wholeServer?: boolean,
  * }} options
  *   allowStandIn: falls back to the JavaScript substitute if there is no Redis (for the quickstart);
  *   install: as root, apt may install redis-server (CI, or `--install-redis`);
- *   urlFrom: the environment variable that may hold a server's URL;
+ *   urlFrom: the environment variable that may hold a server's URL, or null to always start a server;
  *   wholeServer: requires all databases to be empty, because they will be used and flushed (for the tests)
  * @returns {Promise<RunningRedis>}
  * @throws {BootstrapError} with the reason why each source failed
@@ -53,9 +53,9 @@ export async function startRedis({
   urlFrom = 'CELERIAC_REDIS_URL',
   wholeServer = false,
 }) {
-  const given = isSkipped('url') ? undefined : process.env[urlFrom];
+  const given = urlFrom === null || isSkipped('url') ? undefined : process.env[urlFrom];
   // If the user names a server, never fall back to another one.
-  if (given) return await useGiven(given, { log, urlFrom, wholeServer });
+  if (urlFrom !== null && given) return await useGiven(given, { log, urlFrom, wholeServer });
 
   const fetched = (/** @type {() => Promise<import('./redis-cache.mjs').CachedServer>} */ fetchServer) => async () => {
     const kept = await withLock(inCache('redis.lock'), fetchServer);
@@ -73,7 +73,7 @@ export async function startRedis({
     ['docker', startInDocker],
     ...(allowStandIn ? [/** @type {const} */ (['stand-in', startStandIn])] : []),
   ];
-  const reasons = [`${urlFrom}: not set`];
+  const reasons = urlFrom === null ? [] : [`${urlFrom}: not set`];
   for (const [kind, way] of ways) {
     try {
       if (isSkipped(kind)) throw new Error(SKIPPED);
@@ -85,9 +85,10 @@ export async function startRedis({
     }
   }
   const list = reasons.map((reason) => `  - ${reason}`).join('\n');
+  const orGiven = urlFrom === null ? '' : `   (or set ${urlFrom}=redis://host:6379/0)`;
   throw new BootstrapError(
     `No Redis or Valkey 6.2+ could be started. Tried, in this order:\n${list}\n` +
-      `Install one and try again:  sudo apt-get install -y redis-server   (or set ${urlFrom}=redis://host:6379/0)`,
+      `Install one and try again:  sudo apt-get install -y redis-server${orGiven}`,
   );
 }
 

@@ -54,5 +54,6 @@ test.each([
 test('a password is not printed', () => {
   expect(hidePassword('redis://me:secret@host:1/0')).toBe('redis://me:***@host:1/0');
   expect(hidePassword('redis://:secret@host')).toBe('redis://:***@host');
+  expect(hidePassword('redis://:p@ss@host/0')).toBe('redis://:***@host/0');
   expect(hidePassword('redis://host:6379/0')).toBe('redis://host:6379/0');
 });
