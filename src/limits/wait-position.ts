@@ -8,7 +8,7 @@ import { isPartOf, parseStoredConfig, splitLimitKey } from './limit-config.ts';
 
 export interface WaitPosition extends PermitUse {
   /**
-   * What the message's wait list is waiting for.
+   * The reason why the message waits.
    *
    * - `permit`: a permit of the limit `name`
    * - `turn`: the turn of its `fairBy` key
@@ -33,20 +33,16 @@ const FIND_IN_WAIT_LISTS = defineScript({
   file: 'limits/lua/find-in-wait-lists.lua',
   call: (keys: BrokerKeys, queue: string, waitLists: readonly string[], field: string, first: number) => ({
     keys: [keys.unsorted(queue), keys.waiting(queue), ...waitLists],
-    args: [field, first, MAX_POSITIONS],
+    args: [field, first, MAX_POSITIONS, keys.own],
   }),
   reply: reply.record({
     number: reply.integer,
     ahead: reply.integer,
     hasMore: reply.flag,
     isBehindUnsorted: reply.flag,
+    ordered: reply.text,
+    closed: reply.list(reply.text),
   }),
-});
-
-const IS_OPEN = defineScript({
-  file: 'limits/lua/is-open.lua',
-  call: (keys: BrokerKeys, limitKey: string) => ({ keys: [keys.limits], args: [keys.own, limitKey] }),
-  reply: reply.flag,
 });
 
 /** Returns the limit and position of a waiting message, or null if the message is no longer in a wait list. */
@@ -60,7 +56,7 @@ export async function waitPositionOf(
   for (let at = 0; at < names.length; at += MAX_WAIT_LISTS) {
     const waitLists = names.slice(at, at + MAX_WAIT_LISTS).map((name) => keys.waitList(queue, name));
     for (let first = 0; ; first += MAX_POSITIONS) {
-      const { number, ahead, hasMore, isBehindUnsorted } = await FIND_IN_WAIT_LISTS.run(
+      const { number, ahead, hasMore, ...item } = await FIND_IN_WAIT_LISTS.run(
         redis,
         keys,
         queue,
@@ -68,8 +64,7 @@ export async function waitPositionOf(
         field,
         first,
       );
-      if (number > 0)
-        return { ...(await limitOf(redis, keys, names[at + number - 1] as string, isBehindUnsorted)), ahead };
+      if (number > 0) return { ...(await limitOf(redis, keys, names[at + number - 1] as string, item)), ahead };
       if (!hasMore) break;
     }
   }
@@ -95,15 +90,17 @@ async function limitOf(
   redis: RedisPort,
   keys: BrokerKeys,
   waitList: string,
-  isBehindUnsorted: boolean,
+  { isBehindUnsorted, ordered, closed }: { isBehindUnsorted: boolean; ordered: string; closed: readonly string[] },
 ): Promise<Omit<WaitPosition, 'ahead'>> {
-  const limitKey = limitKeyOf(waitList);
+  const listed = limitKeyOf(waitList);
+  // A message stays in its list until a worker asks for it, so another of its limits may be the closed one by now. In
+  // any list but that of its `keepOrder` limit, the permit of that limit is already reserved for it.
+  const limitKey = closed.includes(listed) ? listed : (closed.find((each) => each !== ordered) ?? listed);
   const { name, key } = splitLimitKey(limitKey);
   const { concurrency = null, rate = null } = parseStoredConfig(await redis.command('HGET', keys.limits, name));
   const use = summarize(concurrency === null ? [] : (await permitHolders(redis, keys)).get(limitKey));
   const limit = { name: decodeURIComponent(name), key, concurrency, rate, ...use };
-  const isFull = use.running + use.reserved >= (concurrency ?? Infinity);
-  if (isFull || (rate !== null && !(await IS_OPEN.run(redis, keys, limitKey)))) return { ...limit, reason: 'permit' };
+  if (closed.includes(limitKey)) return { ...limit, reason: 'permit' };
   if (isBehindUnsorted) return { ...limit, reason: 'unsorted' };
   if (concurrency === null && name.startsWith('turns/')) return { ...limit, reason: 'turn' };
   return { ...limit, reason: concurrency === null && name.startsWith('rateLimit/') ? 'token' : 'slot' };

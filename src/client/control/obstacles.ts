@@ -1,6 +1,6 @@
 /**
- * What keeps a worker from starting a task. A celeriac worker reports it as a task attribute in its reply to
- * `registered`. Other workers omit attributes that they do not know.
+ * The reason why a worker cannot start a task. A celeriac worker reports it as a task attribute in its reply
+ * to `registered`. Other workers omit attributes that they do not know.
  */
 
 /** `token`: the task's `rateLimit` sets the pace. `slot`: the worker is full. */

@@ -527,6 +527,18 @@ describe('waiting does not count as running', () => {
     },
   );
 
+  test('why names a limit that has closed since the task began to wait for a token', async () => {
+    await start(url, { celeriacQueueLimits: { other: { concurrency: 1 } } });
+    await (await client.sendTask('slow', { args: ['first'], queue: 'other' })).get();
+    const second = await client.sendTask('slow', { args: ['second'], queue: 'other' });
+    await until('it to wait', async () => (await client.why(second.id)).place === 'limited');
+    close('holder');
+    const holder = await client.sendTask('plain', { args: ['holder'], queue: 'other' });
+    await untilStarts(2);
+    const holders = [{ taskId: holder.id, state: 'running' }];
+    expect(await waitsFor(second)).toMatchObject({ kind: 'limit', reason: 'permit', name: 'queue/other', holders });
+  });
+
   test('why and inspect limits name the task for which a permit is reserved', async () => {
     await start();
     const retried = await send('retries', 'retried');
