@@ -32,7 +32,7 @@ interface Attempt {
   readonly body: unknown;
 }
 
-/** Task ids tell two attempts apart by their number. */
+/** Two consecutive attempts: the same task id, with retry counts that differ by one. */
 interface Pair {
   readonly name: string;
   readonly first: Attempt;
@@ -62,7 +62,7 @@ const pairs: Pair[] = scenarios.flatMap(({ scenario, variant, steps }) => {
     const first = attempts.find(
       (other) => field(other, 'id') === field(next, 'id') && Number(field(other, 'retries')) === retries - 1,
     );
-    // Settings of a variant change more than retries: told apart by its name.
+    // A variant's settings affect more than retries, so its name is part of the case's name.
     const name = `${variant === undefined ? '' : `${variant}: `}${scenario} ${retries}`;
     return first === undefined ? [] : [{ name, first, next }];
   });

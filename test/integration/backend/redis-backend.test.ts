@@ -393,7 +393,7 @@ describe('waiting', () => {
     const later = backend.wait('b', { timeoutMs: 60_000 });
     const numsub = async (): Promise<unknown> => redis.command('PUBSUB', 'NUMSUB', key('a'));
     await until(async () => String(await numsub()) === `${key('a')},1`, 'the subscription');
-    // Killed and stored in one transaction: nobody is subscribed when it is published.
+    // One transaction kills the subscriber and stores the result, so the publish has no subscriber.
     await redis.transaction([
       ['CLIENT', 'KILL', 'TYPE', 'pubsub'],
       ['SET', key('a'), '{"status": "SUCCESS", "result": "meanwhile"}'],

@@ -358,7 +358,7 @@ describe('parking', () => {
     const eta = Date.now() / 1000 + 0.7;
     expect(await deliveries[0]?.park(eta)).toBe(true);
     channel.wakeAt(eta);
-    // Looks of 10 ms or more, through Redis: whatever stands still, they stand still too.
+    // Count polls instead of time. Each takes at least 10 ms and goes through Redis, so a stall delays the polls too.
     let looks = 0;
     await until('due', async () => {
       looks += 1;

@@ -83,7 +83,7 @@ async function push(...ids: string[]): Promise<void> {
   for (const id of ids) await source.command('LPUSH', 'celery', message(id));
 }
 
-/** Lets messages wait for a limit. Their tags tell no order. */
+/** Adds messages to a limit's wait list. Their tags are random, so they do not reveal the order. */
 async function lineUp(ids: readonly string[]): Promise<WaitLists> {
   await source.command('HSET', keys.member('w'), 'node', 'w');
   const lines = openLines(from, source);

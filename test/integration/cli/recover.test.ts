@@ -54,7 +54,7 @@ test('what was held, in an inbox, set aside or parked goes back to its queue; of
   await dying.deliveries.find(({ field }) => field === 'parked')?.park(Date.now() / 1000 + 3600);
   const { instance } = dying.channel;
   dying.channel.destroy();
-  // Of one that had been buried when this landed, so that no record tells of it.
+  // These messages arrived after their instance was recovered, so no member record refers to them.
   await redis.command('LPUSH', keys.inbox('buried', 'celery:x'), message('inbox'));
   await redis.command('LPUSH', keys.aside('buried'), `6:celery${message('aside')}`);
   const lease = async (): Promise<number> => Number(await redis.command('ZSCORE', keys.members, instance));

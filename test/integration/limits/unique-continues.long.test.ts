@@ -20,7 +20,7 @@ let manager: JobManager;
 let worker: TestWorker;
 let runs: string[] = [];
 const gates = new Map<string, Deferred<undefined>>();
-/** What a run does after its gate has opened, by its note. Each action is used once. */
+/** The action that a run performs after its gate opens, keyed by its note. Each action is used once. */
 const actions = new Map<string, (task: TaskContext) => unknown>();
 /** Each test has its own key, because Redis remembers the last holder. */
 let key = '';

@@ -77,7 +77,7 @@ test('of two that wait in two queues the first has the key, though the second is
   await startWorker('fast');
   const second = (kind: keyof typeof KINDS): AsyncResult<number> => sent.get(kind)?.[1] as AsyncResult<number>;
   for (const kind of ['skip.done', 'skip.started'] as const) expect(await outcome(second(kind))).toBeNull();
-  // The newest counts, and waits for nobody who has not begun.
+  // The newest call wins, and does not wait for calls that have not started.
   for (const kind of ['after.done', 'after.started'] as const) expect(await outcome(second(kind))).toBe(2);
   // An older one is refused though it comes hours later, and others have run since.
   expect(await outcome(await send('fast', 3, 'a', 'after.done'))).toBe(3);

@@ -145,7 +145,7 @@ class Broker {
       message.place = isLost ? 'lost' : 'queue';
       message.isRedelivered = true;
     }
-    // It stood still, and goes on when others have its messages.
+    // The worker may only be stalled, and resume after its peers have taken over its messages.
     this.#ghosts.push(...calls);
   }
 

@@ -88,7 +88,7 @@ test('tokens are proved by a key set; a key that was rotated in is known soon, o
   const { port } = keySet.address() as AddressInfo;
   const server = await start({ celeriacManagerJwksUrl: `http://127.0.0.1:${port}/keys`, celeriacManagerApiKeys: {} });
   const old = await bearer(first.sign, 'one', 'ann');
-  // The key set is given 5 s to answer, which a machine that stands still may take.
+  // Retry, because a stalled machine may exceed the 5 s timeout for fetching the key set.
   await until('the key set to be read', async () => (await ask(server, '/jobs', old)).status !== 503);
   const { status, body } = await ask(server, '/jobs', old);
   expect([status, body]).toEqual([200, { jobs: [], count: 0, total: 0, next_cursor: null }]);

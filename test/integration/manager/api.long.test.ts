@@ -321,7 +321,7 @@ test("a user's job reaches no other's, and no key of the broker", async () => {
     400,
   );
   expect((await ask('POST', '/jobs', { task_name: 'jobs.add', args: [1, 2], queue: 'celery' })).status).toBe(201);
-  // An admin who mistypes a queue opens it to nobody.
+  // An admin's job in a mistyped queue does not give users access to that queue.
   const mistyped = { task_name: 'jobs.add', args: [1, 2], queue: 'celrey' };
   expect((await ask('POST', '/jobs', mistyped, root)).status).toBe(201);
   expect((await ask('POST', '/jobs', mistyped)).status).toBe(403);
@@ -404,7 +404,7 @@ test('health, queues, workers, tasks and metrics', async () => {
     redis_url: '***',
     result_backend: '***',
   });
-  // One that nobody takes from is there for what waits in it.
+  // A queue without consumers is listed if messages wait in it.
   await port.command('LPUSH', 'nobodys', 'task');
   await port.command('SADD', '_kombu.binding.nobodys', 'nobodys\x06\x16\x06\x16nobodys', 'empty\x06\x16\x06\x16empty');
   const queues = async (): Promise<string[]> =>

@@ -79,7 +79,7 @@ test('what has expired goes from the index although nobody lists it; a job that 
   await store.index.put(Array.from({ length: 600 }, (_, i) => entry(`gone-${i}`, old + i)));
   await store.index.put([entry('paused', old)]);
   await port.command('SET', store.keys.meta('paused'), '{"task_name": "x", "paused": true}');
-  // A type that nobody uses any more: its set has ids of which the others know nothing.
+  // The index of an unused job type, with an id that no other index has.
   await port.command('ZADD', store.keys.index('type', 'forgotten'), old, 'gone-1');
   // A key with the right beginning that is no job's holds up nothing.
   await port.command('SET', store.keys.meta(''), '{}');
@@ -138,7 +138,7 @@ test("a page that ends before it is full names nobody else's job, and the next o
   await store.index.put([{ ...entry('eves', 4000), userId: 'eve' }]);
   const page = await manager.listJobs({ userId: 'eve', status: 'completed' });
   expect(page.jobs).toEqual([]);
-  // Of the 40 characters of an id there are as many as tell it from the next one.
+  // The cursor has only as many of the id's 40 characters as it needs to differ from the next id.
   expect(page.nextCursor).toMatch(/^5000_[\da-f]{1,15}$/u);
   expect(await listed({ userId: 'eve', status: 'completed' }, 100)).toEqual(['eves']);
 });

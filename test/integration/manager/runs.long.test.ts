@@ -25,7 +25,7 @@ import { until } from '../../support/until.ts';
 const dist = join(import.meta.dirname, '..', '..', '..', 'dist', 'index.js');
 const module = join(tmpdir(), `celeriac-runs-${randomUUID()}.mjs`);
 
-/** Each run is noted in Redis; one that is told to hang waits for its end. */
+/** The tasks record each run in Redis. A task can be made to hang until its worker is killed. */
 const SOURCE = `
 import { Celeriac } from ${JSON.stringify(dist)};
 const url = process.env.INTEROP_BROKER;
@@ -142,7 +142,7 @@ test('a worker is killed: a job it had acknowledged has failed, one it had not r
   await killWorker();
   const waiting = app.asyncResult(early).get({ timeout: 60, propagate: false });
   await Promise.all([untilStatus(early, 'failed'), untilStatus(late, 'pending')]);
-  // Told to who waits for it, too.
+  // A caller that waits for the result gets the error too.
   expect(await waiting).toMatchObject({ message: expect.stringContaining('its message was acknowledged') });
   const { error } = await manager.getJob(early);
   expect(error).toMatchObject({ type: 'WorkerLostError' });
@@ -254,7 +254,7 @@ test('a job is resumed by one manager while another has looked at it and not act
   await app.sendTask('jobs.steps', { taskId: id, args: ['looked', 3], headers: { metadata: {} } });
   await untilStatus(id, 'paused');
   await until('it to be held', async () => (await port.command('HEXISTS', `celeriac:job:${id}`, 'held_at')) === 1);
-  // As it is for who looks between the two writes of a worker that holds it.
+  // Recreate the state between the two writes of a worker that holds the job.
   await port.command('DEL', `celery-task-meta-${id}`);
   const proxy = await Proxy.start(url);
   const slowApp = new Celeriac('slow', { brokerUrl: proxy.url, resultBackend: proxy.url });

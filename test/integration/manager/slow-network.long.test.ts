@@ -36,7 +36,7 @@ test('it asks the workers, and a line of seconds is not taken for a Redis that i
   expect(body['tasks']).toContain('far.task');
 
   line.line.delayMs = 1_900;
-  // The first requests may be refused, while nobody knows yet how slow the line is.
+  // The first requests may be rejected, until the manager has measured the latency.
   await until('it has seen that', async () => (await status()) === 200 && (await status()) === 200);
   expect(await status()).toBe(200);
 });

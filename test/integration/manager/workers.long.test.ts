@@ -34,7 +34,7 @@ test('a job for a task that no living worker knows is created with a warning, or
   expect((await create('tasks.add', true)).status).toBe(400);
   expect((await api.ask({}, 'GET', '/health-check/celery')).status).toBe(503);
   const worker = await startWorker({ broker: url });
-  // It has only just started, and nobody has asked it yet.
+  // The worker has just started, so the manager has not queried its tasks yet.
   expect((await create('tasks.add', true)).status).toBe(201);
   const warning = 'no running worker knows the task tasks.ad; did you mean tasks.add?';
   await until('its tasks to be known', async () => String((await create('tasks.ad')).body['warnings']) === warning);

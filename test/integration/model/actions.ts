@@ -1,4 +1,4 @@
-/** What each action does to the model, before any call moves on. */
+/** The immediate effect of each action on the model, before any automatic transition. */
 import { noteWhoAwaitsTurn } from './limits.ts';
 import {
   callsIn,

@@ -34,7 +34,7 @@ function differencesOf(model: Model, call: Call, sight: Sight, sights: Sights): 
   };
   check('the number of runs', runs, call.runs);
   if (call.lingers !== false) {
-    // A purge tells no caller, so of a resumed job only the new id may have the state of its revoke.
+    // A purge notifies no caller, so for a resumed job only the new id may have the state REVOKED.
     const isPurged = call.lingers === 'purged' && (why.place === 'unknown' || why.state === 'REVOKED');
     check('being dead', why.willBeDiscarded !== null || state === 'REVOKED' || isPurged, true);
     return found;

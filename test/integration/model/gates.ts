@@ -1,4 +1,4 @@
-/** How calls move by themselves in the model: from the list through the gates, out of their lines, and into a slot. */
+/** The model's automatic transitions: a call moves from its list through the gates and wait lists into a slot. */
 import { hasLimits, nextInLines, noteTurn } from './limits.ts';
 import {
   callsIn,
@@ -23,7 +23,7 @@ export interface Move {
   readonly isCertain: boolean;
 }
 
-/** So many calls of a task wait in the worker for `rate_limit`. It takes more when half of them have left. */
+/** The number of a task's calls that may wait in the worker for `rate_limit`. It takes more once half have left. */
 const ROOM = 4;
 
 const GATES = { receive, admit, token, start, timeOut: fail };
@@ -32,7 +32,7 @@ export function makeMove(model: Model, { gate, label }: Move, choose: Choose): v
   GATES[gate](model, model.calls.find((call) => call.label === label) as Call, choose);
 }
 
-/** What may happen next, in the order of the gates. */
+/** Returns the possible next transitions, in the order of the gates. */
 export function movesOf(model: Model): Move[] {
   const isFree = hasFreeSlot(model);
   const isWanted = (call: Call): boolean => hasLimits(model, call) || awaitingToken(model, call).length <= ROOM / 2;

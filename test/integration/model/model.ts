@@ -26,7 +26,7 @@ export interface Setup {
   readonly isFair: boolean;
   /** A failed call becomes a dead letter. Otherwise only the history of failures has its message. */
   readonly hasDeadLetters: boolean;
-  /** What happens to Redis' replies (relay.ts). The rules are the same in each case. */
+  /** The fault that is injected into Redis' replies (relay.ts). The model's rules are the same in each case. */
   readonly replies: 'prompt' | 'delayed' | 'dropped';
   /** Decides which replies. */
   readonly seed: number;

@@ -183,7 +183,7 @@ describe.each(POOLS)('pool %s', (title, args) => {
   test('a hook that never ends is held to the hard time limit, and frees its slot', async () => {
     const hooked = isOwn ? ['endless_hook', 'busy_hook'] : ['endless_hook'];
     for (const name of hooked) {
-      // The limit holds for the run itself too, and where the machine stood still that was what it ended.
+      // Retry, because the limit also applies to the run itself, which may exceed it on a stalled machine.
       await until(`a run of ${name} that ends in time`, async () => {
         const outcome = await run(name).catch((error: unknown) => error);
         if (outcome !== 1) expect(outcome).toMatchObject({ excType: 'TimeLimitExceeded', excMessage: [0.5] });

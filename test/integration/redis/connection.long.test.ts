@@ -456,7 +456,7 @@ describe('connection loss', () => {
 describe('silent servers', () => {
   const silent: { server: Server; sockets: Socket[] }[] = [];
 
-  /** Answers `replies` chunks, then nothing more for ever. */
+  /** Starts a server that replies to each chunk with the result of `answer`, or not at all if that is null. */
   async function silentServer(answer: (chunk: string) => string | null): Promise<number> {
     const sockets: Socket[] = [];
     const tcp = createServer((socket) => {

@@ -36,7 +36,7 @@ const session = (first: string, last: string): readonly Exchange[] =>
   );
 const argumentsOf = (name: string): Recorded =>
   exchanges.find(({ command }) => command === name)?.traffic?.[0]?.body_decoded['arguments'] as Recorded;
-/** Of the tasks that a recorded answer told of. */
+/** Returns the task ids in a recorded reply. */
 const recordedIds = (name: string): string[] =>
   [
     ...JSON.stringify(exchanges.find(({ command }) => command === name)?.traffic?.[1]?.body_decoded).matchAll(
@@ -153,7 +153,7 @@ const ESSENCE: Readonly<Record<string, (reply: unknown, other: unknown) => unkno
   active: (tasks) => (tasks as Recorded[]).toSorted((a, b) => (String(a['id']) < String(b['id']) ? -1 : 1)),
   // The number of prefetched tasks is an implementation detail.
   reserved: (tasks) => (tasks as Recorded[])[0],
-  // Celery tells of tasks that wait for their time since 5.7.
+  // Celery only reports scheduled tasks here since 5.7.
   query_task: (tasks) =>
     Object.fromEntries(
       Object.entries(tasks as Record<string, [string, unknown]>).filter(([, [state]]) => state !== 'scheduled'),
@@ -199,7 +199,7 @@ async function expectSame(exchange: Exchange): Promise<void> {
 const sortedKeys = (event: Recorded): Recorded =>
   Object.fromEntries(Object.entries(event).toSorted(([a], [b]) => (a < b ? -1 : 1)));
 
-/** How many things the one worker tells of. */
+/** Returns the number of items in the only worker's reply. */
 async function count(asked: Promise<Readonly<Record<string, unknown>> | null>): Promise<number> {
   return (Object.values((await asked) ?? {}) as unknown[][]).flat().length;
 }
@@ -248,7 +248,7 @@ describe('a worker answers each recorded request as the Python worker did', () =
       if (!DIFFERS.has(exchange.command)) await expectSame(exchange);
     }
     await until('it has ended', () => worker.child.exitCode === 0);
-    // Nothing was sent to those who wanted no answer.
+    // No reply was sent for requests that asked for none.
     expect(await redis.command('KEYS', '*reply.celery.pidbox')).toEqual([]);
   });
 

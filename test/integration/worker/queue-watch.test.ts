@@ -36,7 +36,7 @@ test('the one that joined first tells of a queue, and when it is gone the next o
   const [one, two] = instances.map(
     (instance) => new QueueWatch({ redis: port, keys, prioritySteps, instance: () => instance }),
   ) as [QueueWatch, QueueWatch];
-  // The other may be scraped by nobody.
+  // Export both queues at first, because the other worker may never be scraped.
   expect([...(await two.collect(['celery', 'mails'])).keys()]).toEqual(['celery', 'mails']);
   expect([...(await one.collect(['celery'])).keys()]).toEqual(['celery']);
   expect([...(await two.collect(['celery', 'mails'])).keys()]).toEqual(['mails']);

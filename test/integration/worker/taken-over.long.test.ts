@@ -25,7 +25,7 @@ beforeAll(async () => {
 beforeEach(() => {
   url = server.freshDb();
   client = new Celeriac('client', { brokerUrl: url, resultBackend: url });
-  // For longer than it may stand still: the worker is not to take it back.
+  // The lease outlasts any stall, so that the worker cannot take the task back.
   other = testChannel(url, { leaseSeconds: 600 });
 });
 afterEach(async () => {

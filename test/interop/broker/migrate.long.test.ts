@@ -36,7 +36,7 @@ async function messagesAt(url: string): Promise<unknown[]> {
     list.map((raw) => {
       const message = JSON.parse(raw) as { properties: Record<string, unknown> };
       expect(message.properties['delivery_tag']).toMatch(/^[\da-f-]{36}$/u);
-      // Celery takes the milliseconds for seconds, each time anew; on Redis nobody reads them.
+      // Celery reads the milliseconds as seconds on each migration. The Redis transport ignores this property.
       return { ...message, properties: { ...message.properties, delivery_tag: '', expiration: '' } };
     }),
   );

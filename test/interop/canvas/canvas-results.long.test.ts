@@ -90,7 +90,7 @@ async function resultsOf(app: Celeriac): Promise<unknown[]> {
   return Promise.all(sent.map((result) => result.get(TIMEOUT)));
 }
 
-/** Without tasks that nobody has, results that nobody keeps, delays, and an id that all would share. */
+/** Removes unregistered tasks, ignored results, delays, and a task id that all cases would share. */
 function runnable(each: CanvasCase): CanvasCase {
   const text = JSON.stringify(each, (name, value: unknown) =>
     ['countdown', 'ignore_result', 'task_id'].includes(name) ? undefined : value,

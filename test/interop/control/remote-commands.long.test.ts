@@ -82,7 +82,7 @@ const commands: readonly (readonly [args: readonly string[], code: number])[] = 
   [['control', 'heartbeat', '-j'], 0],
   [['inspect', '--list'], 0],
 ];
-/** Addressed by its name the worker's answer is the last, and nobody waits for more. */
+/** Addresses the worker by name, so that the command returns after its reply instead of waiting for more. */
 const addressed = ([args, code]: (typeof commands)[number]): readonly string[] =>
   code === 0 ? [...args, '-d', node, '-t', '60'] : args;
 

@@ -28,7 +28,7 @@ inBrowser('in a browser (skipped where there is no Chromium on the PATH)', () =>
     const broker = redis.freshDb();
     app = new Celeriac('watched', { brokerUrl: broker, resultBackend: broker });
     watched = await startWithFlower(app, broker);
-    // As root Chromium wants to be told that it has no sandbox; it sees nothing but Flower here.
+    // Chromium needs --no-sandbox to run as root. It only loads Flower here.
     browser = await chromium.launch({ executablePath: executablePath ?? '', args: ['--no-sandbox'] });
     page = await browser.newPage();
     page.setDefaultTimeout(60_000);

@@ -78,7 +78,7 @@ describe('the worker', () => {
   test('is online, with its counts and load', async () => {
     await until('it is online', async () => (await statuses())[node] === true);
     let rows: Json[] = [];
-    // The first heartbeat was asked for, and tells no load. One that is late makes the worker offline for a moment.
+    // The first heartbeat was requested and has no load. A late heartbeat briefly marks the worker as offline.
     await until('a heartbeat of its own', async () => {
       rows = ((await get('/workers?json=1')) as unknown as { data: Json[] }).data;
       return rows[0]?.['active'] === 0 && rows[0]['status'] === true;
@@ -155,7 +155,7 @@ describe('tasks', () => {
       traceback: expect.stringContaining('ValueError'),
     });
     expect(await task(retried.id)).toMatchObject({ retries: 1, retried: expect.any(Number) });
-    // As a Python worker's: RETRY for as long as the next attempt waits, of which it tells already.
+    // As with a Python worker, the state is RETRY while the next attempt waits, and shows that attempt's count and ETA.
     await until('it is scheduled', async () => (((await details())['scheduled'] ?? []) as unknown[]).length === 1);
     expect(await task(waiting.id)).toMatchObject({ state: 'RETRY', retries: 1, eta: expect.any(String) });
     const html = await page(`/task/${done.id}`);

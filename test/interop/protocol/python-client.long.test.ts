@@ -37,8 +37,8 @@ describe('with one worker', () => {
   });
   afterAll(async () => {
     expect(await worker.stop()).toBe(0);
-    // A clean stop leaves nothing but results, bindings, and what is remembered for a while: revokes, and who runs what.
-    // Only the bounded record of revokes has no time to live.
+    // A clean stop leaves only results, bindings and temporary data: revokes and the workers' task lists. Only the
+    // bounded record of revokes has no TTL.
     const left = (await traces()).filter((key) => !/^celeriac:revoke(?:-checks|-log|d-messages)$/u.test(key));
     expect(left.filter((key) => !/^celeriac:(?:expiry$|failed|revoked$|tasks|workers)/u.test(key))).toEqual([]);
     expect(await Promise.all(left.map((key) => redis.command('TTL', key)))).not.toContain(-1);

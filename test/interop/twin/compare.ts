@@ -12,7 +12,7 @@ const TIME = /\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d[\d.]*(?:\+00:00|Z)?/gu;
  */
 const COUNTING = /^celery-taskset-meta-.*\.[cdt]$/u;
 
-/** Fields that tell of the run or of the language, and whether they are there. */
+/** Fields that depend on the run or the language: `gone` ones are removed, and of `there` ones only presence counts. */
 const OF_THE_RUN: Readonly<Record<string, 'gone' | 'there'>> = {
   lang: 'gone',
   origin: 'gone',
@@ -117,7 +117,7 @@ const EXTENDED: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * The state of a task that no worker knows: Celery tells neither group nor parent of it, and all else as null.
+ * Detects the result of an unregistered task. Celery omits its group and parent, and stores null for the other fields.
  */
 function isOfUnknown({ result }: Fields): boolean {
   return (result as Fields | null | undefined)?.['exc_type'] === 'NotRegistered';

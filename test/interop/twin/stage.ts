@@ -189,7 +189,7 @@ export class Stage {
     for (const key of await this.#keys()) {
       const type = String(await this.redis.command('TYPE', key));
       const ttl = Number(await this.redis.command('TTL', key));
-      // To the minute: whoever wrote later has some seconds more.
+      // Round to minutes, because a key that was written later has a few more seconds left.
       left[key] = [type, ttl < 0 ? ttl : Math.round(ttl / 60), await this.#valueOf(key, type)];
     }
     return left;

@@ -191,7 +191,7 @@ def err_id(task_id):
 
 @app.task(name='t.hold', bind=True)
 def hold(self, *args, **kwargs):
-    """Runs until it is let go."""
+    """Blocks until the test releases it."""
     while not marks.exists('go'):
         time.sleep(0.01)
     return 'held'
@@ -237,7 +237,7 @@ def build(spec):
 
 
 def told(value):
-    """A value that a result has, in words that do not depend on who stored it."""
+    """Converts a result's value to a form that does not depend on the worker that stored it."""
     if isinstance(value, BaseException):
         return {'error': type(value).__name__, 'module': type(value).__module__, 'args': repr(value.args), 'text': str(value)}
     if isinstance(value, (AsyncResult, GroupResult, ResultSet)):
@@ -257,7 +257,7 @@ def got(result):
 
 
 def seen(result):
-    """What a caller finds at a result, and at those before and below it."""
+    """Returns a caller's view of a result, including its parents and children."""
     if result is None:
         return None
     if isinstance(result, ResultSet):
@@ -270,7 +270,7 @@ def seen(result):
             'date_done': result.date_done is not None}
 
 
-# What a member finds at a worker, for the programs that twin-member.long.test.ts gives to `Producer.run`.
+# Helpers that inspect a worker, for the programs that twin-member.long.test.ts passes to `Producer.run`.
 
 heard = []
 plays = itertools.count(1)
@@ -293,14 +293,14 @@ def until(condition):
 
 
 def steady(value):
-    """Without what differs from run to run."""
+    """Masks the fields that vary between runs."""
     if isinstance(value, dict):
         return {str(key): item is not None if key in OF_THE_RUN else steady(item) for key, item in value.items()}
     return [steady(item) for item in value] if isinstance(value, (list, tuple)) else value
 
 
 def ask(command, **arguments):
-    """What the worker replies."""
+    """Returns the worker's reply."""
     with app.connection_for_write() as connection:
         replies = app.control.broadcast(command, arguments=arguments, reply=True, timeout=60, limit=1, connection=connection)
     [[reply]] = [each.values() for each in replies]
@@ -308,7 +308,7 @@ def ask(command, **arguments):
 
 
 def listen():
-    """Hears all events from now on."""
+    """Starts collecting all events."""
     def capture():
         with app.connection_for_read() as connection:
             app.events.Receiver(connection, handlers={'*': heard.append}).capture(wakeup=False)
@@ -323,14 +323,14 @@ def events(task_id):
 
 
 def pass_through():
-    """One more task behind all others: once it has ended, they have."""
+    """Sends a sentinel task and waits for it. Once it has finished, all earlier tasks have too."""
     task_id = f'after-{next(plays)}'
     app.send_task('t.one', task_id=task_id)
     until(lambda: any(event['type'] == 'task-succeeded' for event in list(heard) if event.get('uuid') == task_id))
 
 
 def end_of(task_id):
-    """What is heard of a task and what its result says, once there is no more to come."""
+    """Waits until a task is finished, and returns its events and its result."""
     pass_through()
     result = app.AsyncResult(task_id)
     meta = {key: steady({key: value})[key] if key == 'traceback' else told(value) for key, value in result._get_task_meta().items()}
@@ -382,7 +382,7 @@ class Producer:
         return told(self.last)
 
     def run(self, code, **_):
-        """What a program finds: `answer`, or what it raises. Its names stay for the next one."""
+        """Runs a program and returns its `answer` or its exception. Its variables persist for the next program."""
         self.names.pop('answer', None)
         try:
             exec(code, self.names)

@@ -55,7 +55,7 @@ ifPython('a cluster of a celeriac and a Python worker', () => {
       { ...env, PYTHONPATH: `${import.meta.dirname}/../../support/python` },
       / ready\./,
     );
-    // Debug lines tell who joined.
+    // Peers that join are only logged at debug level.
     ours = await startMingled(() =>
       startWorker(urls, { args: ['-n', 'js@h', '-Q', 'js', '-c', '2', '-l', 'debug'], env: SHORT_GRACE }),
     );

@@ -170,7 +170,7 @@ out(call('s.reject_once'))`);
     await untilSaid(worker, /Task s\.reject\[d1\] reject requeue=False: no thanks/);
     await untilSaid(worker, /Task s\.reject_early\[e1\] reject requeue=True: too late/);
     await untilHeld(0);
-    // It never runs again: whoever waits for it hears of that.
+    // The task never runs again, so a failure is stored for its callers.
     expect(await stored('d1')).toMatchObject({
       status: 'FAILURE',
       result: { exc_type: 'Reject', exc_message: ['no thanks', false], exc_module: 'celery.exceptions' },
@@ -378,7 +378,7 @@ out(states)`)) as Record<string, unknown>[];
       queue: 'celery',
     });
   }
-  // Arguments that are no data any more are told by their repr.
+  // Arguments that are no longer serializable are stored as their repr.
   expect(await stored('x2')).toMatchObject({
     status: 'FAILURE',
     name: 'bad.changes_arguments',

@@ -32,7 +32,7 @@ describe('workers', () => {
     const worker = state.workers.get('w@h');
     expect([worker?.isAlive(1003.9), worker?.isAlive(1004)]).toEqual([true, false]);
     state.event(event('worker-heartbeat', { freq: 5, local_received: 1010 }));
-    // A heartbeat that was asked for tells less; what is known stays.
+    // A requested heartbeat has fewer fields. The known values are kept.
     expect(worker).toMatchObject({ freq: 5, active: 1, loadavg: [1, 2, 3] });
     expect(state.aliveWorkers(1019)).toHaveLength(1);
     state.event(event('worker-offline'));

@@ -4,7 +4,7 @@ import { Writable } from 'node:stream';
 import { createLogger } from '../../../src/log.ts';
 import { BoundedStderr } from '../../../src/log/bounded-stderr.ts';
 
-/** A pipe of which the test is the reader: it takes a line when told to, or all from then on. */
+/** A pipe that the test reads: one line at a time, or everything from some point on. */
 class Reader extends Writable {
   readonly lines: string[] = [];
   #next: (() => void) | undefined;

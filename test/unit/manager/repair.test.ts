@@ -4,7 +4,7 @@ import { STANDARD_KEYS } from '../../../src/jobs/keys.ts';
 import { Repair, type RepairPorts } from '../../../src/manager/repair.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 
-/** An index whose pending jobs nobody has sent yet. */
+/** Returns a repair for an index whose pending jobs have not been sent yet. */
 function repairOf(pending: readonly string[], ensureSent: (id: string) => Promise<void>) {
   const looked: string[] = [];
   const lines: string[] = [];

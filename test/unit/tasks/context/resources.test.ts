@@ -102,7 +102,7 @@ describe('what a run borrows', () => {
       'close b',
       'close a',
     ]);
-    // The outcome stands; the failing close is told.
+    // The outcome is unchanged, and the failure to close is logged.
     expect(lines).toEqual([expect.objectContaining({ level: 'error', message: 'could not close b', task_id: 'id-1' })]);
   });
 

@@ -7,7 +7,7 @@ import { makeRequest } from '../requests.ts';
 
 const NOTHING: StoredJob = { id: '', meta: null, record: null, isFlagged: false, further: null, problems: [] };
 
-/** A gate whose store knows no job, unless it is told of some. */
+/** Returns a gate with an empty job store. `store` overrides its methods. */
 function gateOn(store: object, instance = (): string => 'i'): JobGate {
   const empty = {
     readOne: async () => NOTHING,
