@@ -214,6 +214,7 @@ export class BlockingWaits {
       while (this.#wanted.includes(watch) && !watch.isDropped && this.#options.mayPop()) {
         inbox = this.#options.inboxOf(list);
         const requeueCount = this.#requeueCount;
+        watch.blockingMs = this.#popMs(watch);
         const found = await this.#block(watch, inbox);
         watch.blockingMs = 0;
         if (found === null || found === false) continue;
@@ -236,13 +237,10 @@ export class BlockingWaits {
 
   /** Blocks once. Resolves to the message that is now in the inbox, or to true if one must be taken from the list. */
   #block(watch: Watch, inbox: string): Promise<Buffer | boolean | null> {
-    const { list, port, usedAt } = watch;
+    const { list, port } = watch;
     const { numbering, instance } = this.#options;
-    const isPeeking = numbering?.mustPeek(list) === true;
-    // Short timeouts only serve Python workers, and a list that they consume is not peeked at.
-    watch.blockingMs = this.#popMs(isPeeking || performance.now() - usedAt > QUIET_AFTER_MS);
     const seconds = (watch.blockingMs / 1000).toFixed(3);
-    if (!isPeeking)
+    if (numbering?.mustPeek(list) !== true)
       return port.commandBuffers('BLMOVE', list, inbox, 'RIGHT', 'LEFT', seconds) as Promise<Buffer | null>;
     const peek = port.commandBuffers('BLMOVE', list, list, 'RIGHT', 'RIGHT', seconds);
     return Promise.all([peek, numbering.movePlain(port, instance(), list)]).then(([, found]) => found);
@@ -252,8 +250,9 @@ export class BlockingWaits {
    * Returns the timeout for the next pop. It is randomized so that workers do not keep a fixed order among Redis'
    * blocked clients.
    */
-  #popMs(isLong: boolean): number {
-    const maxMs = isLong ? maxPopMs(this.#options.leaseSeconds) : FAIR_POP_MS;
+  #popMs({ usedAt }: Watch): number {
+    const isQuiet = performance.now() - usedAt > QUIET_AFTER_MS;
+    const maxMs = isQuiet ? maxPopMs(this.#options.leaseSeconds) : FAIR_POP_MS;
     return maxMs - Math.random() * (FAIR_POP_MS - MIN_POP_MS);
   }
 

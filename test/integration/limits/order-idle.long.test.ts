@@ -90,9 +90,15 @@ test.each([
     await warmUp();
     const sentLater = new Set<readonly string[]>();
     let [roundTrips, atStart] = [0, -1];
-    proxy.fail((command) => sentLater.add(command).size < 0);
+    let hasArrived = false;
+    // Both matchers only observe.
+    proxy.fail((command) => {
+      if (hasArrived) sentLater.add(command);
+      return false;
+    });
     void proxy.hold('reply', (command, reply) => {
       if (sentLater.has(command) && `${String(command)} ${String(reply)}`.includes('counted')) roundTrips += 1;
+      hasArrived ||= popsFrom('celery')(command, reply);
       return false;
     });
     onStart = () => (atStart = roundTrips);
@@ -105,18 +111,18 @@ test.each([
 test('one of several idle workers gets a message, and none of them fetches a batch', async () => {
   for (let i = 0; i < 3; i += 1) await start();
   await warmUp();
-  const batches: unknown[] = [];
-  void proxy.hold(
-    'reply',
-    (command, reply) => calls(TAKE)(command) && reply?.includes('single') === true && batches.push(reply) < 0,
-  );
+  let batches = 0;
+  void proxy.hold('reply', (command, reply) => {
+    if (calls(TAKE)(command) && reply?.includes('single') === true) batches += 1;
+    return false;
+  });
   const ids = Array.from({ length: 6 }, (_, i) => `single ${i}`);
   for (const [i, id] of ids.entries()) {
     await send(id);
     await untilDone(i + 1);
     await untilIdle();
   }
-  expect([starts, batches]).toEqual([ids, []]);
+  expect([starts, batches]).toEqual([ids, 0]);
 });
 
 test('the task runs once if the reply with its message is lost', async () => {
