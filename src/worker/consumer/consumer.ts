@@ -203,6 +203,7 @@ export function openConsumer(ports: ConsumerPorts): Consumer {
   });
   const { unique, limits, rateLimits, outlived, park, reserve } = ports;
   const mapPorts: MapGatePorts = {
+    logger,
     definitionOf: (task) => types.get(task)?.definition,
     hasPythonConsumer: async (queue) =>
       (await pythonConsumers(ports.channel.redis, ports.broker.keys, queue, config.celeriacNeighbourMemory)).length > 0,

@@ -16,6 +16,7 @@ let worker: Worker;
 let starts: string[];
 let peak: number;
 let release: Deferred<undefined>;
+const log: string[] = [];
 const running = new Map<string, number>();
 
 async function run(key: string, item: string): Promise<string> {
@@ -37,7 +38,7 @@ const hourly = app.task('hourly', { limits: { rate: '1/h' } }, (item: string) =>
 const join = app.task('join', (items: string[]) => items.join());
 
 beforeAll(async () => {
-  app.configure({ logger: keepingLogger() });
+  app.configure({ logger: keepingLogger(log) });
   worker = testWorker(app, { concurrency: 2 });
   await worker.start();
 });
@@ -88,6 +89,20 @@ test('with keepOrder, no later call starts between two items', async () => {
   release.resolve(undefined);
   await Promise.all([result.get({ timeout: 60 }), later.get({ timeout: 60 })]);
   expect(starts).toEqual(['blocks', 'a2', 'a3', 'later']);
+});
+
+test('with keepOrder, a map waits at the back for each further key, and the worker says so once', async () => {
+  const warnings = (): string[] => log.filter((line) => line.includes('Send one map per key'));
+  await (await ordered.starmap(pairs('b1', 'b2')).applyAsync()).get({ timeout: 60 });
+  expect(warnings()).toEqual([]);
+  starts = [];
+  const map = await ordered.starmap([['a', 'blocks'], ...pairs('b3', 'a2')]).applyAsync();
+  await until('the first item to run', () => starts.length === 1);
+  await (await ordered.delay('b', 'later')).get({ timeout: 60 });
+  release.resolve(undefined);
+  expect(await map.get({ timeout: 60 })).toEqual(['BLOCKS', 'B3', 'A2']);
+  expect([starts, peak]).toEqual([['blocks', 'later', 'b3', 'a2'], 1]);
+  expect(warnings()).toEqual([expect.stringContaining(`WARNING Task celery.starmap[${map.id}] calls ordered`)]);
 });
 
 test('a rate counts each item', async () => {
