@@ -33,7 +33,9 @@ export function apply(model: Model, action: Action): void {
   }
   // Two workers that take from one list at once may exchange its calls.
   const listed = callsIn(model, 'queued').filter((call) => isServed(model, call));
-  if (model.workers.length > 1 && listed.length > 1) for (const call of listed) call.isInOrder = false;
+  // So do two takes of one worker if the reply to the first is lost. Only `keepOrder` promises more.
+  const isRaced = model.workers.length > 1 || model.setup.replies === 'dropped';
+  if (isRaced && listed.length > 1) for (const call of listed) call.isInOrder = false;
 }
 
 function act(model: Model, action: Action): void {
@@ -112,6 +114,7 @@ function send(model: Model, { label, kind, key, queue, timing, inChord }: Extrac
     isForLater: timing.endsWith('later'),
     isForSoon: timing === 'soon',
     isDebounced,
+    hasStamp: !isDebounced,
     isTimeLimited: timing === 'time-limited',
     position: isAtOnce ? model.clock : null,
     isInOrder: isAtOnce,
@@ -153,6 +156,7 @@ function endRun(model: Model, call: Call, ending: Ending): void {
     case 'retry':
     case 'retry later':
     case 'retry with another key':
+      if (ending.startsWith('replace')) call.hasStamp = false;
       if (ending.endsWith('another key')) Object.assign(call, { key: `${call.key}-${call.label}`, ...UNRANKED });
       move(call, 'queued');
       call.keepsPlace = kindOf(model, call).limit === 'ordered';

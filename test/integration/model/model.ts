@@ -107,6 +107,8 @@ export interface Call {
   /** Its ETA may not have come when a worker first receives it. */
   isForSoon: boolean;
   readonly isDebounced: boolean;
+  /** As in Celery, a replacement does not inherit stamps. */
+  hasStamp: boolean;
   readonly isTimeLimited: boolean;
   /** Its rank under `keepOrder`. Null if an ETA decides that, which the model cannot compare with a list. */
   position: number | null;

@@ -52,6 +52,9 @@ export async function play(url: string, { setup, steps }: Scenario, patienceMs: 
     await agreed(world, states, () => true, patienceMs);
     await world.discardDeadLetters();
     await expectNoKeysBut(world, patienceMs, ...LASTING, OF_WORKER);
+    // A worker that has lost a connection waits for one lease before it recovers a killed one.
+    const isRecovered = async (): Promise<boolean> => (await world.memberCount()) === states[0].workers.length;
+    await until('the killed workers to be recovered', isRecovered, patienceMs);
     await Promise.all(states[0].workers.map((worker) => world.do({ do: 'stop', worker })));
     await expectNoKeysBut(world, patienceMs, ...LASTING);
     return null;

@@ -134,7 +134,7 @@ export function actionsOf(model: Model, step: Step): Action[] {
     case 'revoke':
       return on(
         (call) => isWaiting(call) || call.place === 'running',
-        ({ label, isDebounced }) => ({ do: 'revoke', label, by: flag && !isDebounced ? 'stamp' : 'id' }),
+        ({ label, hasStamp }) => ({ do: 'revoke', label, by: flag && hasStamp ? 'stamp' : 'id' }),
       );
     case 'resume job':
       return on(

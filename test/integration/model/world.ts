@@ -186,6 +186,10 @@ export class World {
     return (await this.#redis.command('KEYS', '*')) as string[];
   }
 
+  async memberCount(): Promise<number> {
+    return (await this.#redis.command('ZCARD', keys.members)) as number;
+  }
+
   async discardDeadLetters(): Promise<void> {
     await this.#operator.deadLetters.discard('all');
   }
