@@ -118,7 +118,9 @@ function printWorkflow({ summary, tasks, chords, unknowns, isTruncated }: Workfl
 
 function rerunCommand(): Command {
   return withFilter(new Command('rerun'))
-    .description('Run failed tasks again under their ids: those that you name, or all that match a filter.')
+    .description(
+      'Run failed tasks again under their ids: those that you name, or all that match a filter. You can also name a task whose worker has died.',
+    )
     .argument('[id...]', 'ids of the tasks')
     .option('-a, --args <json>', 'other positional arguments, as a JSON array', jsonList)
     .option('-k, --kwargs <json>', 'keyword arguments to change, as a JSON object', jsonDict)

@@ -271,7 +271,7 @@ export class TaskHistory {
   }
 
   /**
-   * Runs a failed task again with the same id.
+   * Runs a task again with the same id, if it has failed or its worker died with it.
    *
    * @throws InputError with the reason if the task cannot be rerun
    */
