@@ -6,7 +6,13 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/gl
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { BrokerKeys } from '../../../src/broker/base/keys.ts';
+import { HistoryKeys } from '../../../src/history/keys.ts';
+import { TASK_RESOLUTIONS } from '../../../src/history/statistics/periods.ts';
+import { RUNS_BY_NAME } from '../../../src/history/statistics/runs.ts';
+import { bucketAt } from '../../../src/history/statistics/table.ts';
 import { Celeriac, RedBeat } from '../../../src/index.ts';
+import { COMMAND } from '../../support/commands.ts';
 import { hasChromium, Operator, yes } from '../../support/console.ts';
 import {
   killLeftovers,
@@ -52,12 +58,12 @@ async function stop(): Promise<void> {
 }
 
 const nodeWorker = (name: string, queue: string, more: Parameters<typeof startWorker>[1] = {}) =>
-  startWorker({ broker }, { app: shop, args: ['-E', '-n', name, '-Q', queue], ...more });
+  startWorker({ broker }, { app: shop, args: ['-E', '-n', name, '-Q', queue, '-c', '4'], ...more });
 
-const pythonWorker = (name: string, queue: string, args = ['-E', '-P', 'threads', '-c', '4']) =>
+const pythonWorker = (name: string, queue: string, args = ['-E', '-P', 'threads', '-c', '4'], more = {}) =>
   startPythonWorker(
     { broker },
-    { app: 'shop_app', settings: pythonSettings, args: ['-n', name, '-Q', queue, ...args] },
+    { app: 'shop_app', settings: pythonSettings, args: ['-n', name, '-Q', queue, ...args], ...more },
   );
 
 /** Evaluates a Python expression in which `send(name, queue, *args, **options)` sends a task and returns its id. */
@@ -82,9 +88,28 @@ const reach = (state: string, ids: readonly string[]): Promise<void> =>
     (await Promise.all(ids.map((id) => app.history.get(id)))).every((task) => task?.state === state),
   );
 
+/** Copies the statistics that the manager has stored so far to the hour before, as if the same had happened then. */
+async function repeatAnHourAgo(): Promise<void> {
+  const [keys, resolution] = [new HistoryKeys(new BrokerKeys()), TASK_RESOLUTIONS['1h']];
+  const keyOf = (number: number): string => keys.bucket(RUNS_BY_NAME.name, resolution.stepMs, number);
+  const now = bucketAt(Date.now(), resolution);
+  for (const number of [now - 1, now])
+    await app.broker.command('COPY', keyOf(number), keyOf(number - resolution.steps - 1));
+}
+
+/** Sends tasks of one second each to the queue `photos`. Three of four are `photos.resize`. */
+const sendPhotos = (count: number): Promise<unknown> =>
+  Promise.all(
+    Array.from({ length: count }, (_, at) =>
+      app.sendTask(at % 4 === 3 ? 'photos.index' : 'photos.resize', { queue: 'photos' }),
+    ),
+  );
+
 (hasChromium ? describe : describe.skip)('with result_extended, task_send_sent_event and redbeat', () => {
   beforeAll(async () => {
     await start({ result_extended: true, task_send_sent_event: true }, { CELERY_BEAT_SCHEDULER: REDBEAT });
+    // Rates are those of the last 40 seconds, so this backlog is old by the time that its test begins.
+    await sendPhotos(1200);
     await Promise.all([nodeWorker('celeriac@shop-1', 'node'), pythonWorker('python@shop-2', 'python')]);
   });
   afterEach(() => {
@@ -121,25 +146,34 @@ const reach = (state: string, ids: readonly string[]): Promise<void> =>
     expect((await app.history.list({ name: 'orders.ship', state: 'FAILURE' })).total).toBe(2);
   });
 
-  test('a task type became slow: statistics sort by p95, which links to the slow tasks', async () => {
+  test('a task type became slow: statistics sort by the trend of p95, and p95 links to the slow tasks', async () => {
     const types = "(('thumbnails.make', 'node'), ('invoices.print', 'python'))";
-    await reach(
-      'SUCCESS',
-      await inPython(`[send(name, queue, seconds) for name, queue in ${types} for seconds in [0] * 8 + [3] * 2]`),
-    );
+    const run = async (seconds: number, times: number, total: number): Promise<void> => {
+      await reach(
+        'SUCCESS',
+        await inPython(`[send(name, queue, ${seconds}) for name, queue in ${types} for _ in range(${times})]`),
+      );
+      await until('the runs to be counted', async () => {
+        const { rows } = await app.history.taskStatistics();
+        return rows.filter(({ name, count }) => /^(?:thumbnails|invoices)/u.test(name) && count === total).length === 2;
+      });
+    };
+    await run(0, 8, 8);
+    await repeatAnHourAgo();
+    await run(3, 2, 10);
     await operator.open();
     await operator.follow('All statistics');
-    await operator.button('p95').click();
-    operator.clicks += 1;
-    const rows = operator.table('Statistics').locator('tbody tr');
-    await until('both types to come first', async () => {
-      const slowest = (await rows.allInnerTexts()).slice(0, 2).toSorted();
-      return /^invoices\.print\s+10\s+0\s+0%.* ms\s+[\d.]+ s\s.*,thumbnails\.make\s+10\s+0\s+0%.* ms\s+[\d.]+ s\s/su.test(
-        slowest.join(','),
-      );
-    });
+    const slowest = async (): Promise<string[]> =>
+      (await operator.table('Statistics').locator('tbody tr').allInnerTexts()).slice(0, 2).toSorted();
+    await until('both types to come first', async () => /^invoices.*,thumbnails/su.test((await slowest()).join(',')));
+    for (const row of await slowest()) expect(row).toMatch(/^\S+\s+10\s+0\s+0%.* ms\s+[\d.]+ s\s+[\d.]+× slower/su);
+    await operator.sees('steady', operator.row('Statistics', 'orders.ship'));
+    await operator.page.getByRole('img', { name: 'p95 of invoices.print over time' }).waitFor();
     expect(await operator.row('Statistics', 'orders.charge').innerText()).toMatch(/\s2\s+2\s+100%/u);
     await operator.inspect('incident-statistics');
+    await operator.button('p95').click();
+    operator.clicks += 1;
+    await operator.table('Statistics').locator('[aria-sort=descending]').getByText('p95', { exact: true }).waitFor();
     await operator.row('Statistics', 'invoices.print').locator('[data-title=p95] a').click();
     operator.clicks += 1;
     await operator.sees('2 tasks in the history');
@@ -165,29 +199,42 @@ const reach = (state: string, ids: readonly string[]): Promise<void> =>
   });
 
   test('a queue grows: its depth, rates, time until empty, and the tasks that fill it', async () => {
-    await operator.open();
-    let isFeeding = true;
-    const feeding = until(
-      'the end of the test',
-      async () => {
-        for (const name of ['archive.pack', 'archive.pack', 'archive.pack', 'archive.index'])
-          await app.sendTask(name, { queue: 'archive' });
-        return !isFeeding;
-      },
-      200_000,
-    );
+    const workers = { destination: ['celeriac@shop-1', 'python@shop-2'], reply: true };
+    const figures = operator.page.locator('.figures');
+    /** Waits until the figures match, and returns the rates in and out. */
+    const rates = async (rateIn: string, untilEmpty: string): Promise<number[]> => {
+      const pattern = new RegExp(
+        String.raw`In\s+(${rateIn})/s\s+Out\s+(?!0/)([\d.]+)/s\s+Until empty\s+${untilEmpty}`,
+        'u',
+      );
+      let text = '';
+      const matches = async (): Promise<boolean> => pattern.test((text = await figures.innerText()));
+      await until(`the figures to match ${pattern.source}`, matches, 120_000);
+      return (pattern.exec(text) ?? []).slice(1).map(Number);
+    };
+    await app.control.addConsumer('photos', workers);
     try {
-      await operator.follow('archive', operator.table('Queues'));
-      await operator.sees(/grows by [\d,.]+\/s/u);
+      await operator.open();
+      await operator.follow('photos', operator.table('Queues'));
+      const [, draining = 0] = await rates('0', String.raw`[\d.]+ (?:s|min|h)\b`);
+
+      // The workers' eight slots finish at most 320 tasks in the 40 seconds that the rates cover, and prefetch 32.
+      await sendPhotos(600);
+      const [arriving = 0, leaving = 0] = await rates(String.raw`[\d.]+`, String.raw`grows by [\d.]+/s`);
+      expect(arriving).toBeGreaterThan(leaving);
+      // In the shortest span, the 5 seconds between two samples, they take 40 tasks and those 32.
+      expect(Math.max(draining, leaving)).toBeLessThan(15);
+      await operator.page.getByRole('img', { name: /^The depth went from [\d,]+ to 1,\d{3}/u }).waitFor();
+      await operator.row('Tasks that fill the queue', /photos\.resize\s*7\d(?:\.\d)?%/u).waitFor();
+      await operator.row('Tasks that fill the queue', /photos\.index\s*2\d(?:\.\d)?%/u).waitFor();
+      await operator.sees('celeriac@shop-1, python@shop-2');
+      for (const worker of workers.destination)
+        expect((await app.history.list({ name: 'photos.*', state: 'SUCCESS', worker })).total).toBeGreaterThan(0);
+      await operator.inspect('incident-queue');
     } finally {
-      isFeeding = false;
-      await feeding;
+      await app.control.cancelConsumer('photos', workers);
     }
-    expect(await operator.page.locator('.figures').innerText()).toMatch(/In\s+[1-9][\d,.]*\/s\s+Out\s+0\/s/u);
-    await operator.page.getByRole('img', { name: /^The depth went from [\d,]+ to [1-9]/u }).waitFor();
-    await operator.row('Tasks that fill the queue', /archive\.pack\s*[678]\d(?:\.\d)?%/u).waitFor();
-    await operator.inspect('incident-queue');
-    await operator.act('Purge: archive', 'deleted from archive', yes);
+    await operator.act('Purge: photos', 'deleted from photos', yes);
   });
 
   test('a waiting task must go, or run now: pages of a queue, revoke, and run now where that is possible', async () => {
@@ -232,25 +279,42 @@ const reach = (state: string, ids: readonly string[]): Promise<void> =>
     },
   );
 
-  test('a worker died: the lost worker, since when, and what became of each task', async () => {
+  test('a worker died: the lost worker, since when, what became of each task, and lost ones run again', async () => {
+    const [env, settings] = [{ SHOP_HANGS: '1' }, { result_extended: true, task_track_started: true }];
     const doomed = await Promise.all([
-      nodeWorker('celeriac@doomed', 'videos', { env: { SHOP_HANGS: '1' } }),
-      pythonWorker('python@doomed', 'films'),
+      nodeWorker('celeriac@doomed', 'videos', { env, settings }),
+      pythonWorker('python@doomed', 'films', undefined, { env, settings: { ...pythonSettings, ...settings } }),
     ]);
+    // The history has these arguments only masked and truncated.
+    const video = { token: 'hunter2', title: 'x'.repeat(2000) };
     const ids = await inPython(
-      `[send('videos.encode', 'videos', 1), send('videos.encode', 'films', 2), send('videos.upload', 'videos', 3)]`,
+      `[*(send('videos.encode', queue, ${JSON.stringify(video)}) for queue in ('videos', 'films')), send('videos.upload', 'videos', 3)]`,
     );
-    await reach('STARTED', ids);
+    const part = await inPython<string>(
+      `chord([app.signature('videos.encode', (4,), queue='films')])(app.signature('reports.join', queue='node')).parent.results[0].id`,
+    );
+    await reach('STARTED', [...ids, part]);
+    await until('the workers to store that they have started', async () =>
+      (await Promise.all([...ids, part].map((id) => app.asyncResult(id).state()))).every(
+        (state) => state === 'STARTED',
+      ),
+    );
+    await expect(app.history.rerun(ids[0] ?? '')).rejects.toThrow('its state is STARTED');
     await Promise.all(doomed.map((worker) => worker.kill()));
     await app.control.addConsumer('videos', { destination: ['celeriac@shop-1'], reply: true });
-    await Promise.all([reach('LOST', ids.slice(0, 2)), reach('SUCCESS', ids.slice(2))]);
+    await Promise.all([reach('LOST', [...ids.slice(0, 2), part]), reach('SUCCESS', ids.slice(2))]);
     await operator.open();
     await operator.sees(/python@doomed/u, operator.page.getByRole('listitem'));
+    const hung = operator.page.getByRole('listitem').filter({ hasText: 'its part videos.encode was lost' });
+    expect(await hung.getByRole('link', { name: 'See the lost part' }).getAttribute('href')).toContain(part);
     await operator.inspect('incident-overview');
     await operator.follow('See its tasks');
     await operator.sees('It stopped responding without shutting down. It was last seen');
     for (const name of ['celeriac@doomed', 'python@doomed'])
-      await operator.row(`Tasks of ${name}`, /videos\.encode.*running\s*lost/su).waitFor();
+      await operator
+        .row(`Tasks of ${name}`, /videos\.encode.*running\s*lost/su)
+        .first()
+        .waitFor();
     await operator.row('Tasks of celeriac@doomed', /videos\.upload.*success.*celeriac@shop-1/su).waitFor();
     await operator.inspect('incident-workers');
     await operator.act('Dismiss: python@doomed', 'is no longer listed', yes);
@@ -259,6 +323,15 @@ const reach = (state: string, ids: readonly string[]): Promise<void> =>
     await operator.button('Send a task: videos.encode').click();
     expect(await operator.page.getByRole('dialog').getByLabel('Queue').inputValue()).toBe('videos');
     await operator.page.keyboard.press('Escape');
+    await operator.act('Run again: videos.encode', '1 task sent again.', (dialog) =>
+      operator.sees('may have done some or all of its work', dialog),
+    );
+
+    // Of two operators, only one sends the task, also while it waits without a consumer.
+    const rerun = async (): Promise<number> => (await app.history.rerunAll(ids.slice(1, 2))).sent.length;
+    expect([...(await Promise.all([rerun(), rerun()])).toSorted((a, b) => a - b), await rerun()]).toEqual([0, 1, 0]);
+    await app.control.addConsumer('films', { destination: ['python@shop-2'], reply: true });
+    for (const id of ids.slice(0, 2)) expect(await app.asyncResult(id).get()).toEqual(video);
   });
 
   test("a periodic task did not run: the entry is overdue, and no beat is running until Python's starts", async () => {
@@ -342,5 +415,13 @@ const reach = (state: string, ids: readonly string[]): Promise<void> =>
     await operator.sees('redbeat');
     await operator.row('Schedules', /enabled.*digest.*sent by Python's beat\s*unknown/su).waitFor();
     expect(operator.troubles).toEqual([]);
+  });
+
+  test('a finding that has a command in doctor has none in the page', async () => {
+    await nodeWorker('python@plain', 'node');
+    await operator.open();
+    await operator.page.getByText('Findings about Redis, settings and this machine').click();
+    await operator.sees(/Several workers are named python@plain.*give each its own name\.\s*$/u);
+    expect(await operator.page.locator('main').innerText()).not.toMatch(COMMAND);
   });
 });

@@ -46,4 +46,15 @@ def join(parts):
 
 @app.task(name='videos.encode')
 def encode(video):
-    time.sleep(3600)
+    time.sleep(3600 if os.environ.get('SHOP_HANGS') else 0)
+    return video
+
+
+@app.task(name='photos.resize')
+def resize():
+    time.sleep(1)
+
+
+@app.task(name='photos.index')
+def index():
+    time.sleep(1)
