@@ -20,7 +20,7 @@ export interface ProcessOptions<Item> {
   /**
    * Number of items between checkpoints. A checkpoint is also saved on completion, pause and failure.
    *
-   * @defaultValue 10, but at most 5% and at least 0.1% of all items
+   * @defaultValue 10 for a list of 200 to 10,000 items, 5% of a shorter list, and 0.1% of a longer one
    */
   readonly every?: number;
   /** Returns the id that identifies an item in the checkpoint. @defaultValue the item's `id`, or else its index */
