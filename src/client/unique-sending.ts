@@ -4,6 +4,7 @@
  * inherits the lock if its arguments produce the same key.
  */
 import type { Push } from '../broker/routing/producer.ts';
+import type { OnDuplicate } from '../limits/unique/scripts.ts';
 import type { UniqueSends } from '../limits/unique/sends.ts';
 import { encodeEnvelope, readBody, type Envelope } from '../protocol/envelope.ts';
 import { parseIso8601 } from '../protocol/values/iso8601.ts';
@@ -60,7 +61,7 @@ export function uniqueSending({ registry, annotate, redis, sends }: UniqueSendin
     headers[SENT_AT] = `${seconds}.${microseconds.padStart(6, '0')}`;
   };
   const pushWith =
-    (read: KeyReader): Push =>
+    (read: KeyReader, onDuplicate: OnDuplicate | undefined): Push =>
     async (envelope, [place, ...others]) => {
       const { headers, properties } = envelope;
       const key = await keyOf(envelope, read);
@@ -70,7 +71,15 @@ export function uniqueSending({ registry, annotate, redis, sends }: UniqueSendin
         return false;
       }
       const [id, tag] = [String(headers['id']), String(properties['delivery_tag'])];
-      await sends().add({ key, id, tag, ...place, text: textOf(envelope), expiresAtMs: epochMsOf(headers['expires']) });
+      await sends().add({
+        key,
+        id,
+        tag,
+        onDuplicate,
+        ...place,
+        text: textOf(envelope),
+        expiresAtMs: epochMsOf(headers['expires']),
+      });
       return true;
     };
   return (headers) => {
@@ -80,7 +89,7 @@ export function uniqueSending({ registry, annotate, redis, sends }: UniqueSendin
     if (annotated.options.unique === undefined) return undefined;
     let sending = known.get(annotated);
     if (sending === undefined) {
-      sending = { push: pushWith(uniqueReader(annotated)), stamp };
+      sending = { push: pushWith(uniqueReader(annotated), annotated.options.unique.onDuplicate), stamp };
       known.set(annotated, sending);
     }
     return sending;

@@ -82,6 +82,7 @@ export interface ReleasingCall extends UniqueCall {
 export interface OutgoingMessage extends UniqueMessage {
   readonly queue: string;
   readonly list: string;
+  readonly onDuplicate?: OnDuplicate | undefined;
   readonly expiresAtMs: number | null;
   /**
    * The serialized message. For a new call, it is split at the position where the script inserts the send time.
@@ -223,12 +224,13 @@ export const RELEASE_UNIQUE = defineBatch<ReleasingCall, Released>('limits/uniqu
 
 export const SEND_UNIQUE = defineBatch<OutgoingMessage, unknown>(
   'limits/unique/lua/unique-send.lua',
-  ({ key, id, tag, queue, list, expiresAtMs, text: [head, tail] }) => ({
+  ({ key, id, tag, queue, list, onDuplicate, expiresAtMs, text: [head, tail] }) => ({
     key,
     id,
     tag,
     queue,
     list,
+    mode: onDuplicate,
     expires: inSeconds(expiresAtMs),
     head,
     tail,

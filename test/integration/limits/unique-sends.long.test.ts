@@ -181,6 +181,23 @@ test('the key is that of the message: of a date, in any serializer, compressed, 
   expect(Object.values(answers ?? {})[0]).toMatchObject({ 'unique/skip.done': { taken: { zipped: sent[1]?.id } } });
 });
 
+test("with 'after', a call that is sent again after a lost reply does not replace a newer one", async () => {
+  const proxy = await Proxy.start(url);
+  const far = new Celeriac('far', { brokerUrl: proxy.url, resultBackend: url });
+  far.task('after.done', { unique: { by: 'key', onDuplicate: 'after' } }, (key: string, _write: number) => key);
+  await send('celery', 1, 'a', 'after.done');
+  const sending = proxy.hold('reply', calls(SEND_UNIQUE));
+  const older = far.sendTask<number>('after.done', { args: ['a', 2] });
+  const held = await sending;
+  const newer = await send('celery', 3, 'a', 'after.done');
+  held.cut();
+  await older;
+  await startWorker('celery');
+  expect(await outcome(newer)).toBe(3);
+  await far.close();
+  await proxy.close();
+});
+
 test('a lost reply sends nothing twice; a full Redis takes no message', async () => {
   const proxy = await Proxy.start(url);
   const far = new Celeriac('far', { brokerUrl: proxy.url, resultBackend: 'disabled' });

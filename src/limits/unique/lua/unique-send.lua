@@ -10,6 +10,9 @@
 -- retry's message still exists: they respect the key until the time in its `kept` field. For them, `kept` is set this
 -- many seconds ahead.
 local TRUSTED_SECONDS = 600
+-- With 'after', a second copy of a call would get a later send time, and displace the calls that were sent in between.
+-- So each message is remembered for longer than a client keeps resending it.
+local SENT_SECONDS = 120
 
 -- Reads the record of the call that holds a key. Uses pcall, so that the message is sent even if the read fails.
 local function find_holder(name) return decode(redis.pcall('HGET', holders_key, name)) end
@@ -39,8 +42,11 @@ return each_call(function(call)
   -- If the unique key's record already has this delivery tag, this message was pushed before, and the client is
   -- repeating the script because it lost the reply. Do not push it twice.
   if former and former.tag == call.tag then return {} end
+  local sent_key = call.mode == 'after' and key_unique(prefix, ':sent:' .. call.tag)
+  if sent_key and redis.call('EXISTS', sent_key) == 1 then return {} end
   local pushed = redis.pcall('LPUSH', call.list, call.tail and call.head .. sent_at .. call.tail or call.head)
   if type(pushed) == 'table' then return { error = pushed.err } end
+  if sent_key then redis.pcall('SET', sent_key, 1, 'EX', SENT_SECONDS) end
   if record then redis.pcall('HSET', holders_key, name, cmsgpack.pack(record)) end
   return {}
 end)
