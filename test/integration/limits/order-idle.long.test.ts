@@ -5,6 +5,7 @@ import { Celeriac } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import type { Worker } from '../../../src/worker/worker.ts';
 import { envelope, testPort } from '../../support/channel.ts';
+import { TestCluster, type ClusterNode } from '../../support/cluster.ts';
 import { calls, popsFrom, Proxy } from '../../support/proxy.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { startServer } from '../../support/redis.ts';
@@ -166,4 +167,34 @@ test('a message that is sent to a paused queue stays in its list', async () => {
   expect([await redis.command('LLEN', 'celery'), await redis.command('KEYS', '*inbox*')]).toEqual([1, []]);
   await client.control.resumeQueue('celery');
   await untilDone(1);
+});
+
+test('on Redis Cluster, plain and ordered tasks reach an idle worker', async () => {
+  const cluster = await TestCluster.start(1, 0);
+  const [node] = cluster.nodes as [ClusterNode];
+  const log: string[] = [];
+  const app = new Celeriac('test', { brokerUrl: node.url, brokerTransportOptions: { global_keyprefix: '{app}' } });
+  app.configure({ logger: keepingLogger(log) });
+  const note = (label: string): void => void starts.push(label);
+  const [plain, ordered] = [
+    app.task('plain', note),
+    app.task('ordered', { limits: { concurrency: 1, by: 0, keepOrder: true } }, note),
+  ];
+  const worker = testWorker(app, { concurrency: 8 });
+  try {
+    await worker.start();
+    await until('the worker to be idle', async () =>
+      String(await node.call('INFO', 'clients')).includes('blocked_clients:4'),
+    );
+    await plain.delay('plain');
+    await until('the plain task to start', () => starts.length === 1);
+    await ordered.applyAsync({ args: ['a'], countdown: 0.1 });
+    for (const key of ['a', 'a', 'b', 'b']) await ordered.delay(key);
+    await until('the ordered tasks to start', () => starts.length === 6);
+    expect(log.filter((line) => /^(ERROR|CRITICAL)|cut short/u.test(line))).toEqual([]);
+  } finally {
+    await worker.stop();
+    await app.close();
+    await cluster.stop();
+  }
 });

@@ -81,6 +81,12 @@ test('positions grow even if the clock is set back, and a message that is taken 
   expect(await unsorted()).toEqual(['w 1', 'w 2']);
 });
 
+test('after the clock was set back, a message that waits for its ETA holds up no other', async () => {
+  await redis.command('SET', keys.position, (Date.now() + 3_600_000) * 1000);
+  await take(messageOf('delayed', { task: 'ordered', eta: new Date(Date.now() + 60_000).toISOString() }));
+  expect(await unsorted()).toEqual([]);
+});
+
 test('a message stays unsorted while it is held or back in its list, and no longer once it is gone', async () => {
   const [, returned] = await take(...['held', 'returned', 'purged'].map((tag) => messageOf(tag, { task: 'ordered' })));
   await Promise.all([giveUp('returned'), giveUp('purged')]);

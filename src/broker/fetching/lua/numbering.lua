@@ -64,7 +64,8 @@ local function numbered(numbering, queue, treatment, message, eta)
     local is_reached = position <= (now_seconds + MAX_SHIFT_SECONDS) * 1000000 + now_micros
     if eta or is_reached or position <= last_position(numbering) then return message, position end
   end
-  if eta and (treatment ~= 'ordered' or eta > MAX_POSITION) then return message, nil end
+  -- After the clock was set back, a future ETA can be earlier than new positions. It would hold them all up until then.
+  if eta and (treatment ~= 'ordered' or eta > MAX_POSITION or eta <= last_position(numbering)) then return message, nil end
   position = eta and position_at(queue, eta) or next_position(numbering)
   return with_position(message, position), position
 end
