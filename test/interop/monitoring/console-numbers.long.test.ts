@@ -67,12 +67,13 @@ async function listedIn(page: Page): Promise<number> {
     app = new Celeriac('client', { brokerUrl: broker, resultBackend: broker, taskSendSentEvent: true });
     const manager = [join(root, 'dist', 'cli', 'main.js'), '-b', broker, '--result-backend', broker, 'manager'];
     const python = ['-E', '-n', 'celery@shop-2', '-Q', 'legacy', '-P', 'threads', '-c', '1'];
+    const env = { SHOP_HANGS: '1' };
     [operator] = await Promise.all([
       Operator.start(`http://127.0.0.1:${port}`),
       launch(process.execPath, [...manager, '--open-access', '--port', port], {}, /manager ready/u),
-      startWorker({ broker }, { app: shop, args: ['-E', '-n', 'celery@shop-1'], env: { SHOP_HANGS: '1' } }),
-      startWorker({ broker }, { app: shop, args: ['-E', '-n', 'celery@shop-2', '-Q', 'media,spare', '-c', '5'] }),
-      startPythonWorker({ broker }, { app: 'shop_app', args: python }),
+      startWorker({ broker }, { app: shop, args: ['-E', '-n', 'celery@shop-1'], env }),
+      startWorker({ broker }, { app: shop, args: ['-E', '-n', 'celery@shop-2', '-Q', 'media,spare', '-c', '5'], env }),
+      startPythonWorker({ broker }, { app: 'shop_app', args: python, env }),
     ]);
     await until('the manager to record', async () => (await app.history.coverage()).isRecording);
     await fill();
@@ -96,6 +97,8 @@ async function listedIn(page: Page): Promise<number> {
     await app.history.rerun(stillBad);
 
     await sendEach('exports.render', ['acme', 'acme', 'acme', 'acme-labs', 'acme-labs']);
+    // Otherwise the other worker could get the permit first.
+    await steps('STARTED', 18);
     await sendEach('exports.render', ['acme'], { queue: 'media' });
     await sendEach('ledger.post', ['a-17', 'a-17']);
     await send('videos.upload', ['intro.mp4']);
