@@ -198,6 +198,14 @@ test("with 'after', a call that is sent again after a lost reply does not replac
   await proxy.close();
 });
 
+test('the record of a waiter that has not been seen for a day is deleted, though its key is busy', async () => {
+  const save = `redis.call('HSET', KEYS[1], ARGV[1], cmsgpack.pack({ tag = ARGV[1], queue = 'celery', since = 1 }))`;
+  for (const tag of ['purged', 'waits']) await redis.command('EVAL', save, 1, keys.waitingUnique('k'), tag);
+  await redis.command('SET', keys.awaitedUnique('waits'), 'k');
+  await new Uniques(redis, { keys, prioritySteps: [0] }).wake('k');
+  expect(await redis.command('HKEYS', keys.waitingUnique('k'))).toEqual(['waits']);
+});
+
 test('a lost reply sends nothing twice; a full Redis takes no message', async () => {
   const proxy = await Proxy.start(url);
   const far = new Celeriac('far', { brokerUrl: proxy.url, resultBackend: 'disabled' });
