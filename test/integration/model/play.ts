@@ -20,6 +20,8 @@ const LASTING = [
   /^celeriac:(answers|chord|debounce|history|jobs?|rate|rerun-sent|revoke-search|tasks|tasks-asked|unique(-runs)?|workers):/u,
   /^celeriac:(debounced|expiry|failed|failed-index|limits|position|quarantine|revoke-(checks|log)|revoked(-messages|-stamps)?)$/u,
 ];
+/** The records of a unique call that waited for its key, and that no celeriac worker met again. They expire in a day. */
+const OF_VANISHED_WAITER = /^celeriac:(awaited|waiting)-unique:/u;
 /** Keys of a running worker. */
 const OF_WORKER = /^celeriac:(members$|member:|consumers:|slot-owners$|asker:)/u;
 
@@ -51,12 +53,14 @@ export async function play(url: string, { setup, steps }: Scenario, patienceMs: 
     for (const call of states.flatMap(({ calls }) => calls)) if (call.lingers === 'waiting') call.lingers = false;
     await agreed(world, states, () => true, patienceMs);
     await world.discardDeadLetters();
-    await expectNoKeysBut(world, patienceMs, ...LASTING, OF_WORKER);
+    const mayVanish = history.some((line) => /purge|python takes over/u.test(line));
+    const lasting = mayVanish ? [...LASTING, OF_VANISHED_WAITER] : LASTING;
+    await expectNoKeysBut(world, patienceMs, ...lasting, OF_WORKER);
     // A worker that has lost a connection waits for one lease before it recovers a killed one.
     const isRecovered = async (): Promise<boolean> => (await world.memberCount()) === states[0].workers.length;
     await until('the killed workers to be recovered', isRecovered, patienceMs);
     await Promise.all(states[0].workers.map((worker) => world.do({ do: 'stop', worker })));
-    await expectNoKeysBut(world, patienceMs, ...LASTING);
+    await expectNoKeysBut(world, patienceMs, ...lasting);
     return null;
   } catch (cause) {
     const problem = cause instanceof Error ? cause.message : String(cause);
