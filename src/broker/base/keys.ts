@@ -328,11 +328,6 @@ export class BrokerKeys {
     return this.#own(`awaited-unique:${field}`);
   }
 
-  /** Sorted set of the tasks that have released the unique key `k` before their end, scored by when they did. */
-  uniqueRuns(k: string): string {
-    return this.#own(`unique-runs:${k}`);
-  }
-
   /** Hash that identifies the message of the latest call with this debounce name, and says when it is due. */
   debounce(name: string): string {
     return this.#own(`debounce:${name}`);

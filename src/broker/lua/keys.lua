@@ -26,6 +26,5 @@ local function key_waiting(own, escaped_queue) return own .. 'waiting:' .. escap
 -- Keys for the `unique` task option.
 local function key_uniques(own) return own .. 'uniques' end
 local function key_unique(own, name) return own .. 'unique:' .. name end
-local function key_unique_runs(own, name) return own .. 'unique-runs:' .. name end
 local function key_awaited_unique(own, field) return own .. 'awaited-unique:' .. field end
 local function key_waiting_unique(own, name) return own .. 'waiting-unique:' .. name end

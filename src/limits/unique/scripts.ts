@@ -27,11 +27,6 @@ export interface UniqueCall extends UniqueMessage {
   readonly instance: string;
   readonly onDuplicate: OnDuplicate;
   readonly isUntilStarted: boolean;
-  /**
-   * With 'after', the ids of the tasks that the message may continue, its own first (lua/runs.lua). Omitted if it runs
-   * even after a newer call.
-   */
-  readonly taskIds?: readonly string[] | undefined;
 }
 
 export interface EnteringCall extends UniqueCall {
@@ -73,9 +68,6 @@ export interface BeginningCall extends UniqueCall {
 export interface ReleasingCall extends UniqueCall {
   /** How the task's run finished. Null if the task did not do its work, in which case a duplicate may run instead. */
   readonly run: 'ended' | 'terminated' | 'replaced' | null;
-  readonly hasSucceeded?: boolean;
-  /** True if a retry or a replacement continues the task. */
-  readonly goesOn?: boolean;
   readonly storesOutcome: boolean;
 }
 
@@ -117,8 +109,6 @@ export type EnterResult =
   /** The call is a duplicate with the same task id as the call that runs instead, so it must not store a result. */
   | { readonly kind: 'copy' }
   | { readonly kind: 'duplicate'; readonly of: string }
-  /** The message continues a task, but a newer call has succeeded since that task released the key ('after' mode). */
-  | { readonly kind: 'outdated' }
   | ({ readonly kind: 'wait'; readonly hasWoken: boolean } & ParkDelay)
   /**
    * The call shares the outcome of task `of` ('join' mode), which has finished. If that outcome is not stored yet,
@@ -165,16 +155,8 @@ function defineBatch<Call, Result>(file: string, fieldsOf: (call: Call) => LuaFi
   });
 }
 
-function callFields({ key, id, tag, instance, onDuplicate, isUntilStarted, taskIds }: UniqueCall): LuaFields {
-  return {
-    key,
-    id,
-    tag,
-    instance,
-    mode: onDuplicate,
-    until_started: isUntilStarted,
-    task_ids: taskIds && JSON.stringify(taskIds),
-  };
+function callFields({ key, id, tag, instance, onDuplicate, isUntilStarted }: UniqueCall): LuaFields {
+  return { key, id, tag, instance, mode: onDuplicate, until_started: isUntilStarted };
 }
 
 const inSeconds = (ms: number | null | undefined): number | null => (ms == null ? null : ms / 1000);
@@ -184,7 +166,7 @@ export const ENTER_UNIQUE = defineBatch<EnteringCall, EnterResult | Search>(
   (call) => ({
     ...callFields(call),
     queue: call.queue,
-    origin: call.origin ?? 'call',
+    origin: call.origin,
     predecessor: call.predecessor,
     parent: call.parentId,
     is_redelivered: call.isRedelivered,
@@ -217,8 +199,6 @@ export const BEGIN_UNIQUE = defineBatch<BeginningCall, Released & { readonly may
 export const RELEASE_UNIQUE = defineBatch<ReleasingCall, Released>('limits/unique/lua/unique-release.lua', (call) => ({
   ...callFields(call),
   run: call.run,
-  has_succeeded: call.hasSucceeded,
-  goes_on: call.goesOn,
   stored: call.storesOutcome,
 }));
 

@@ -14,8 +14,6 @@ import { countFailed, countPart } from '../../canvas/follow-ups/chord-parts.ts';
 import { isFollowed, sendFollowers } from '../../canvas/follow-ups/followers.ts';
 import { callErrbacks } from '../../canvas/follow-ups/errbacks.ts';
 import type { FollowUpPorts, Failed, HeaderTask } from '../../canvas/follow-ups/ports.ts';
-import { unsentTasks } from '../../canvas/follow-ups/unsent-tasks.ts';
-import { isPlainObject } from '../../util/values/objects.ts';
 import { runInTaskContext } from './send-in-context.ts';
 
 export interface FollowUps {
@@ -37,19 +35,6 @@ export interface FollowUps {
    * if failures are not stored for this task.
    */
   fail(request: Request, failed: Failed, stores: boolean, children: Children): Promise<void>;
-}
-
-/** Returns the ids of the tasks that follow the request: the rest of its chain, and the bodies of the chords on the way. */
-export function laterIds({ body: { embed } }: Request, app: FollowUpPorts['app']): string[] {
-  const signatures = [...(embed.chain ?? []), ...(embed.chord === null ? [] : [embed.chord])];
-  const ids: string[] = [];
-  for (const signature of signatures) {
-    for (const { id, options, isPart } of unsentTasks(signature, app)) {
-      ids.push(id);
-      if (isPart && isPlainObject(options['chord'])) signatures.push(options['chord']);
-    }
-  }
-  return ids;
 }
 
 type Children = readonly ResultTuple[] | undefined;

@@ -15,7 +15,7 @@ import type { Background } from '../../util/async/background.ts';
 import { reportSettled } from '../../tasks/tracing/instruments.ts';
 import { systemClock } from '../../util/async/clock.ts';
 import { Acceptance } from './acceptance.ts';
-import { followUps, laterIds } from '../canvas/follow-ups.ts';
+import { followUps } from '../canvas/follow-ups.ts';
 import { openJobGate, type JobGate } from '../jobs/job-gate.ts';
 import { HookLimit } from '../pool/base/hook-limit.ts';
 import type { Pool } from '../pool/base/pool.ts';
@@ -104,8 +104,6 @@ export interface Consumer {
   readonly cleanupHooks: CleanupHooks;
   readonly revoked: RevokedMessages;
   readonly settlement: Settlement;
-  /** Returns the ids of the tasks that follow a request in its chain or chord. */
-  readonly laterIds: (request: Request) => readonly string[];
   /**
    * Handles jobs (tasks that can be paused and resumed). Undefined without a result backend, because job state is
    * stored there.
@@ -272,15 +270,5 @@ export function openConsumer(ports: ConsumerPorts): Consumer {
     rateLimits.set(name, type.rateLimit);
     strategies.set(name, createStrategy(type, strategyPorts));
   }
-  return {
-    receiver,
-    types,
-    gates,
-    acceptance,
-    cleanupHooks,
-    revoked,
-    settlement,
-    jobs,
-    laterIds: (request) => laterIds(request, app),
-  };
+  return { receiver, types, gates, acceptance, cleanupHooks, revoked, settlement, jobs };
 }

@@ -130,7 +130,7 @@ export class OptionalGates {
 
   async #openUnique(): Promise<void> {
     const { broker, channel, consumer, backend, park, background, logger } = this.#options;
-    const { settlement, laterIds } = consumer();
+    const { settlement } = consumer();
     const { UniqueGate: Gate } = await import('../gates/unique-gate.ts');
     this.#unique = new Gate({
       channel: channel(),
@@ -139,7 +139,6 @@ export class OptionalGates {
       background,
       logger,
       settle: (request, end) => settlement.settle(request, end),
-      laterIds,
       park,
     });
   }

@@ -29,7 +29,7 @@ import type { TaskDefinition } from '../../tasks/task.ts';
 import { uniqueReader } from '../../tasks/unique-key.ts';
 import type { Background } from '../../util/async/background.ts';
 import { periodic } from '../../util/async/periodic.ts';
-import { continuationOf, isOnDemand, originOf } from '../request/continuation.ts';
+import { continuationOf, originOf } from '../request/continuation.ts';
 import type { RequestOutcome } from '../request/end.ts';
 import type { GateResult } from '../request/gate-result.ts';
 import type { Request } from '../request/request.ts';
@@ -42,8 +42,6 @@ export interface UniqueGatePorts {
   readonly background: Background;
   readonly logger: Logger;
   readonly settle: (request: Request, end: RequestOutcome) => Promise<void>;
-  /** Returns the ids of the tasks that follow the request in its chain or chord. */
-  readonly laterIds: (request: Request) => readonly string[];
   readonly park: (delivery: Delivery, etaSeconds: number) => Promise<void>;
 }
 
@@ -100,7 +98,7 @@ export class UniqueGate implements CleanupHook {
       return false;
     }
     try {
-      return await this.#enter(request, this.#describe(request, key, channel.instance), false);
+      return await this.#enter(request, callOf(request, key, channel.instance), false);
     } catch (error) {
       // The Redis call failed because this worker has shut down. Do not start the task: other workers will requeue its
       // message.
@@ -190,9 +188,7 @@ export class UniqueGate implements CleanupHook {
         await delivery.ack();
         return false;
       case 'duplicate':
-        return this.#discard(request, `${decision.of} has the same key`);
-      case 'outdated':
-        return this.#discard(request, 'a newer call with the same key has succeeded');
+        return this.#discardDuplicate(request, decision.of);
       case 'wait':
         return this.#wait(request, call, decision);
       case 'ended':
@@ -200,8 +196,8 @@ export class UniqueGate implements CleanupHook {
     }
   }
 
-  async #discard(request: Request, why: string): Promise<false> {
-    this.#log(request, why);
+  async #discardDuplicate(request: Request, of: string): Promise<false> {
+    this.#log(request, `${of} has the same key`);
     await this.#ports.settle(request, { kind: 'discarded', reason: 'duplicate' });
     return false;
   }
@@ -221,7 +217,7 @@ export class UniqueGate implements CleanupHook {
   /** Completes a duplicate with the outcome of the original task that had the same key. */
   async #join(request: Request, call: UniqueCall, ended: Extract<EnterResult, { kind: 'ended' }>): Promise<boolean> {
     const { backend, settle } = this.#ports;
-    if (!ended.isStored) return this.#discard(request, `${ended.of} has the same key`);
+    if (!ended.isStored) return this.#discardDuplicate(request, ended.of);
     const outcome = await backend.fetch(ended.of).catch(() => null);
     if (outcome === null || !READY_STATES.has(outcome.status))
       return ended.seconds > 0 ? this.#wait(request, call, ended) : this.#enter(request, call, true);
@@ -242,14 +238,7 @@ export class UniqueGate implements CleanupHook {
   async #release(request: Request): Promise<void> {
     const call = this.#callOf(request);
     if (call === null) return;
-    const continuation = continuationOf(request)?.kind;
-    const releasing = {
-      ...call,
-      run: runOf(request),
-      hasSucceeded: request.end?.kind === 'success',
-      goesOn: continuation === 'retry' || continuation === 'replace',
-      storesOutcome: this.#stores(request),
-    };
+    const releasing = { ...call, run: runOf(request), storesOutcome: this.#stores(request) };
     const { isAwaited } = await this.#calls.retry('free a key', () => this.#uniques.release(releasing));
     this.#released.set(request, isAwaited);
   }
@@ -280,20 +269,7 @@ export class UniqueGate implements CleanupHook {
     const call = this.#holders.get(request);
     if (call !== undefined) return call;
     const key = this.#keyOf(request);
-    return typeof key === 'string' ? this.#describe(request, key, '') : null;
-  }
-
-  #describe(request: Request, key: string, instance: string): UniqueCall {
-    const { id, delivery, type } = request;
-    const { onDuplicate = 'skip', until } = type.definition.options.unique ?? {};
-    const taskIds = onDuplicate === 'after' ? this.#taskIdsOf(request) : undefined;
-    return { key, id, tag: delivery.field, instance, onDuplicate, isUntilStarted: until === 'started', taskIds };
-  }
-
-  #taskIdsOf(request: Request): string[] | undefined {
-    if (isOnDemand(request)) return undefined;
-    // The last task of a replacement has the id of the replaced task, so its other steps lead to that id.
-    return [request.id, ...(request.headers.replacedTaskNesting > 0 ? this.#ports.laterIds(request) : [])];
+    return typeof key === 'string' ? callOf(request, key, '') : null;
   }
 
   /** Computes the request's unique key. Returns null for a broadcast, which every worker runs. */
@@ -352,4 +328,9 @@ function enteringCallOf(request: Request, call: UniqueCall): EnteringCall {
     etaMs,
     expiresAtMs,
   };
+}
+
+function callOf({ id, delivery, type }: Request, key: string, instance: string): UniqueCall {
+  const { onDuplicate = 'skip', until } = type.definition.options.unique ?? {};
+  return { key, id, tag: delivery.field, instance, onDuplicate, isUntilStarted: until === 'started' };
 }

@@ -61,14 +61,6 @@ export function originOf({ headers, continues }: Request): Origin {
   return continues === null ? 'call' : 'resume';
 }
 
-/**
- * Returns true for a rerun, a restart or a resumed job, and for their retries. Someone has asked for these to run, so a
- * newer call does not make them outdated.
- */
-export function isOnDemand({ headers, continues }: Request): boolean {
-  return headers.custom[RERUN_HEADER] === true || continues !== null;
-}
-
 /** Returns the task ids, newest first, under which an earlier message may have left a permit or key for this request. */
 export function continuedIds(request: Request): readonly string[] {
   switch (originOf(request)) {

@@ -3,7 +3,6 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/gl
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { Celeriac, chain, chord, group, JobManager, type AsyncResult, type TaskContext } from '../../../src/index.ts';
 import type { AnySignature } from '../../../src/canvas/signature.ts';
-import { markRedelivered } from '../../../src/protocol/redelivery.ts';
 import { startTestWorker, type TestWorker } from '../../../src/testing/index.ts';
 import { deferred, type Deferred } from '../../../src/util/async/deferred.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
@@ -139,6 +138,14 @@ describe.each(Object.entries(WITH_SAME_KEY))('a %s with the same key', (_, conti
     await newer.revoke();
   });
 
+  test("after until 'started': runs though a newer call has succeeded", async () => {
+    const name = 'after.started';
+    const first = await running(name, 'first', continuing(name));
+    expect(await outcome(await send(name, 'newer'))).toBe('newer');
+    open('first');
+    expect([await outcome(first), runs]).toEqual(['next', ['first', 'newer', 'next']]);
+  });
+
   test('its chain, chord and callback run once, with the final result', async () => {
     actions.set('first', continuing('skip.done'));
     const part = call('skip.done', 'first');
@@ -160,7 +167,7 @@ const REPLACEMENTS: Record<string, [(name: string) => AnySignature, unknown]> = 
   'a group with its own key': [(name) => group([call(name, 'step'), call('plain', 'last')]), ['step', 'last']],
 };
 
-describe.each(Object.entries(REPLACEMENTS))('a task that is replaced by %s', (by, [replacement, result]) => {
+describe.each(Object.entries(REPLACEMENTS))('a task that is replaced by %s', (_, [replacement, result]) => {
   test.each(UNTILS)('join until %s: gives its outcome to the joined calls, and frees its key', async (end) => {
     const name = `join.${end}`;
     close('first', 'last');
@@ -188,10 +195,7 @@ describe.each(Object.entries(REPLACEMENTS))('a task that is replaced by %s', (by
     const second = await send(name, 'second');
     await (mode === 'skip' ? outcome(second) : parked(1));
     open('first');
-    expect(await outcome(second)).toBe(mode === 'skip' ? 'duplicate' : 'second');
-    // The waiting call gets the key first, and then a step with that key is outdated.
-    const isOutdated = mode === 'after' && by.endsWith('its own key');
-    expect(await outcome(first)).toEqual(isOutdated ? expect.stringContaining('duplicate') : result);
+    expect([await outcome(first), await outcome(second)]).toEqual([result, mode === 'skip' ? 'duplicate' : 'second']);
   });
 });
 
@@ -210,113 +214,6 @@ test.each([
   await parked(1);
   open('first');
   expect(await outcome(joined)).toBe(expected);
-});
-
-describe("with 'after', an older task does not go on once a newer call has succeeded", () => {
-  const hasRuns = (name: string): Promise<unknown> => app.broker.command('EXISTS', keys.uniqueRuns(`${name}:${key}`));
-  const throughStep = (name: string) => (task: TaskContext) =>
-    task.replace(chain(call('plain', 'step'), call('plain', 'step 2'), call(name, 'next'), call('plain', 'last')));
-
-  describe.each(Object.entries(WITH_SAME_KEY))("a %s until 'started'", (_, continuing) => {
-    const name = 'after.started';
-
-    test('is dropped, also after Redis has forgotten the last holder', async () => {
-      const first = await running(name, 'first', continuing(name));
-      await outcome(await send(name, 'newer'));
-      await app.broker.command('DEL', keys.unique(`${name}:${key}`));
-      open('first');
-      expect([await outcome(first), runs]).toEqual(['duplicate', ['first', 'newer']]);
-      await until('no record to be left', async () => (await hasRuns(name)) === 0);
-    });
-
-    test.each(['fails', 'still runs'])('runs if the newer call %s', async (what) => {
-      const first = await running(name, 'first', continuing(name));
-      const newer = await running(name, 'newer', fails);
-      if (what === 'fails') await (open('newer'), outcome(newer));
-      open('first');
-      expect(await outcome(first)).toBe('next');
-    });
-
-    test('runs if an older call has succeeded meanwhile', async () => {
-      const older = await running(name, 'older');
-      const first = await running(name, 'first', continuing(name));
-      open('older');
-      await outcome(older);
-      open('first');
-      expect(await outcome(first)).toBe('next');
-      await until('no record to be left', async () => (await hasRuns(name)) === 0);
-    });
-
-    test('runs if it continues a rerun', async () => {
-      const repeat = await REPEATS.rerun(name);
-      close('old');
-      actions.set('old', continuing(name));
-      const repeated = await repeat();
-      await until('the rerun to start', () => runs.length === 2);
-      await outcome(await send(name, 'newer'));
-      open('old');
-      expect(await outcome(repeated)).toBe('next');
-    });
-  });
-
-  test('a retry that already waits for a slot is dropped', async () => {
-    const name = 'after.started';
-    const first = await running(name, 'first', (task) => {
-      throw task.retry({ args: [key, 'next'], countdown: 0, queue: 'narrow' });
-    });
-    const narrow = await startTestWorker(app, { concurrency: 1, queues: ['narrow'], hostname: 'narrow@h' });
-    close('blocks');
-    await send('plain', 'blocks', { queue: 'narrow' });
-    await started('blocks');
-    open('first');
-    await until('the retry to be reserved', async () =>
-      JSON.stringify(await app.control.inspect({ limit: 2, timeout: 60 }).reserved()).includes(first.id),
-    );
-    await outcome(await send(name, 'newer'));
-    open('blocks');
-    expect(await outcome(first)).toBe('duplicate');
-    await narrow.stop();
-  });
-
-  test.each(UNTILS)('a later step of a replacement is dropped, until %s', async (end) => {
-    const name = `after.${end}`;
-    close('step');
-    actions.set('first', throughStep(name));
-    const first = await send(name, 'first');
-    await started('step');
-    await outcome(await send(name, 'newer'));
-    open('step');
-    expect([await outcome(first), runs]).toEqual(['duplicate', ['first', 'step', 'newer', 'step 2']]);
-  });
-
-  test.each(UNTILS)('such a step does not displace a newer call that is still queued, until %s', async (end) => {
-    const name = `after.${end}`;
-    close('step');
-    actions.set('first', throughStep(name));
-    const first = await send(name, 'first');
-    await started('step');
-    const newer = await sendToBusyQueue(name, 'newer');
-    open('step');
-    expect(await outcome(first)).toBe('last');
-    await leaveBusyQueue();
-    expect(await outcome(newer)).toBe('newer');
-  });
-
-  test('a redelivered call that had not started is dropped', async () => {
-    const name = 'after.started';
-    const old = await sendToBusyQueue(name, 'old');
-    await outcome(await send(name, 'newer'));
-    await app.broker.command('LPUSH', 'celery', markRedelivered(String(await app.broker.command('RPOP', 'busy'))));
-    expect(await outcome(old)).toBe('duplicate');
-  });
-
-  test.each(UNTILS)('but a resumed job runs, until %s', async (end) => {
-    const name = `job.after.${end}`;
-    const id = await pausedJob(name);
-    await outcome(await send(name, 'newer'));
-    await manager.resumeJob(id);
-    expect([await outcome(app.asyncResult(id)), runs]).toEqual(['old', ['old', 'newer', 'old']]);
-  });
 });
 
 /** Ways to repeat a call with the note `old`. Each lets it end, and returns the function that repeats it. */

@@ -18,9 +18,6 @@ import {
   type Model,
   type Queue,
 } from './model.ts';
-import { outdateOlder } from './unique.ts';
-
-const UNRANKED = { startRank: null, isOutdated: false };
 
 export function apply(model: Model, action: Action): void {
   noteWhoAwaitsTurn(model);
@@ -40,7 +37,7 @@ export function apply(model: Model, action: Action): void {
 
 function act(model: Model, action: Action): void {
   const call = ('label' in action ? model.calls.find(({ label }) => label === action.label) : undefined) as Call;
-  const sentAgain = { place: 'queued', isInOrder: false, sentAt: model.clock, listedAt: model.clock, ...UNRANKED };
+  const sentAgain = { place: 'queued', isInOrder: false, sentAt: model.clock, listedAt: model.clock };
   switch (action.do) {
     case 'send':
       send(model, action);
@@ -121,8 +118,6 @@ function send(model: Model, { label, kind, key, queue, timing, inChord }: Extrac
     hasKey: false,
     waitsForKey: false,
     needsNoKey: false,
-    startRank: null,
-    isOutdated: false,
     isResumed: false,
     isRerun: false,
     keepsPlace: false,
@@ -140,7 +135,6 @@ function send(model: Model, { label, kind, key, queue, timing, inChord }: Extrac
 function endRun(model: Model, call: Call, ending: Ending): void {
   switch (ending) {
     case 'succeed':
-      outdateOlder(model, call);
       end(model, call, { state: 'SUCCESS', value: call.label });
       break;
     case 'fail':
@@ -157,7 +151,7 @@ function endRun(model: Model, call: Call, ending: Ending): void {
     case 'retry later':
     case 'retry with another key':
       if (ending.startsWith('replace')) call.hasStamp = false;
-      if (ending.endsWith('another key')) Object.assign(call, { key: `${call.key}-${call.label}`, ...UNRANKED });
+      if (ending.endsWith('another key')) call.key = `${call.key}-${call.label}`;
       move(call, 'queued');
       call.keepsPlace = kindOf(model, call).limit === 'ordered';
       Object.assign(call, { isForLater: ending === 'retry later', isInOrder: false, listedAt: model.clock });

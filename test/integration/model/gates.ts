@@ -14,7 +14,7 @@ import {
   type Choose,
   type Model,
 } from './model.ts';
-import { endsAsOutdated, mustNotGoOn, passesUnique } from './unique.ts';
+import { passesUnique } from './unique.ts';
 
 export interface Move {
   readonly gate: keyof typeof GATES;
@@ -121,7 +121,6 @@ function admit(model: Model, call: Call): void {
   call.keepsPlace = false;
   noteTurn(model, call);
   if (isThrottled(model, call)) token(model, call);
-  endsAsOutdated(model, call);
 }
 
 function token(model: Model, call: Call): void {
@@ -130,17 +129,11 @@ function token(model: Model, call: Call): void {
 }
 
 function start(model: Model, call: Call): void {
-  const { hasRate, unique, until } = kindOf(model, call);
-  // It is requeued, and ends when it is received again.
-  if (mustNotGoOn(model, call)) {
-    move(call, 'queued');
-    return;
-  }
+  const { hasRate, until } = kindOf(model, call);
   move(call, 'running');
   call.runs += 1;
   if (hasRate) model.usedRates = [...model.usedRates, { kind: call.kind, key: call.key }].toSorted(byKindAndKey);
   if (until === 'done' || !call.hasKey) return;
-  if (unique === 'after' && !call.isRerun && !call.isResumed) call.startRank = model.releases.length;
   release(model, call);
   call.needsNoKey = true;
 }

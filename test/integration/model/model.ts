@@ -118,10 +118,6 @@ export interface Call {
   waitsForKey: boolean;
   /** It has started with `until: 'started'`. */
   needsNoKey: boolean;
-  /** With `after`, its rank among the calls that have done so. Null for a rerun or a resumed job. */
-  startRank: number | null;
-  /** A call of a higher `startRank` has succeeded. */
-  isOutdated: boolean;
   /** A resumed job is no duplicate. */
   isResumed: boolean;
   /** A rerun is no duplicate either, but it continues nothing. */

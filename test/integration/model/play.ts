@@ -17,7 +17,7 @@ export interface Failure {
 /** Keys that may outlast all tasks and workers. Each expires, or has a bounded size (docs/reference/redis-keys.md). */
 const LASTING = [
   /^(_kombu\.|celery-task(set)?-meta-|job:|checkpoint:|unacked_mutex$)|\.reply\.celery\.pidbox$/u,
-  /^celeriac:(answers|chord|debounce|history|jobs?|rate|rerun-sent|revoke-search|tasks|tasks-asked|unique(-runs)?|workers):/u,
+  /^celeriac:(answers|chord|debounce|history|jobs?|rate|rerun-sent|revoke-search|tasks|tasks-asked|unique|workers):/u,
   /^celeriac:(debounced|expiry|failed|failed-index|limits|position|quarantine|revoke-(checks|log)|revoked(-messages|-stamps)?)$/u,
 ];
 /** The records of a unique call that waited for its key, and that no celeriac worker met again. They expire in a day. */

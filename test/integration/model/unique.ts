@@ -11,29 +11,9 @@ import {
   type Outcome,
 } from './model.ts';
 
-/** A job that has started and is delivered again counts as resumed. */
-const isRecoveredJob = (model: Model, call: Call): boolean =>
-  kindOf(model, call).isJob && call.listedAt === null && call.runs > (call.place === 'running' ? 1 : 0);
-
-export const mustNotGoOn = (model: Model, call: Call): boolean => call.isOutdated && !isRecoveredJob(model, call);
-
-export function endsAsOutdated(model: Model, call: Call): boolean {
-  if (!mustNotGoOn(model, call)) return false;
-  end(model, call, REVOKED);
-  return true;
-}
-
-/** The call succeeds. With `after`, those that started before it do not start again. */
-export function outdateOlder(model: Model, call: Call): void {
-  const { startRank } = call;
-  if (startRank === null || isRecoveredJob(model, call)) return;
-  for (const other of siblings(model, call)) other.isOutdated ||= (other.startRank ?? Infinity) < startRank;
-}
-
 /** False: the call has ended as a duplicate, or waits for the key. */
 export function passesUnique(model: Model, call: Call, choose: Choose): boolean {
   const { unique, until } = kindOf(model, call);
-  if (endsAsOutdated(model, call)) return false;
   if (unique === 'none' || call.hasKey || call.needsNoKey) return true;
   const others = siblings(model, call).filter((other) => other !== call);
   // With `until: 'started'` a resumed job has the key if that was free at its resume, and else runs without it.

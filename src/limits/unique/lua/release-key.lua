@@ -18,11 +18,6 @@ local function hand_over(name, holder)
   if holder.next then save_holder(name, holder.next) else redis.call('HDEL', holders_key, name) end
 end
 
--- With 'after', returns true if the holder is newer than every call that has run. Ask before `last` is overwritten.
-local function is_newest(call, holder)
-  return not holder.yields and not is_superseded(holder, load_last(call.key) or { at = 0 })
-end
-
 -- Returns the `last` record for a holder that gives up its key after running. `at` says which calls are its duplicates:
 -- normally all that were sent until now.
 local function last_of(call, holder)
@@ -33,11 +28,11 @@ local function last_of(call, holder)
     return last
   end
   -- In 'after' mode, a run stands only for older calls, and never lets a superseded call run after all.
-  if is_newest(call, holder) then
-    last.at, last.arrival = holder.since, holder.arrival
-  else
-    local before = load_last(call.key) or { at = 0 }
+  local before = load_last(call.key) or { at = 0 }
+  if holder.yields or is_superseded(holder, before) then
     last.at, last.arrival = before.at, before.arrival
+  else
+    last.at, last.arrival = holder.since, holder.arrival
   end
   return last
 end

@@ -6,12 +6,8 @@
 --- @include "redis/lua/full-memory.lua"
 --- @include "limits/unique/lua/batch.lua"
 --- @include "limits/unique/lua/release-key.lua"
---- @include "limits/unique/lua/runs.lua"
 
 local function begin(call)
-  -- The task became outdated while it waited for a slot. Its message is requeued, and dropped when it arrives again.
-  local continued = find_run(call)
-  if continued and continued.is_outdated then return { mayStart = false, isAwaited = false } end
   local name, holder = held_by(call)
   if not holder then return { mayStart = call.until_started ~= nil, isAwaited = false } end
   holder.early = call.is_acknowledged and true
@@ -19,7 +15,6 @@ local function begin(call)
     save_holder(name, holder)
     return { mayStart = true, isAwaited = false }
   end
-  if call.task_ids and not continued and is_newest(call, holder) then add_run(call) end
   local last = last_of(call, holder)
   if call.mode == 'join' then
     -- The task gives up its unique key, but its duplicates share its outcome and must wait for it. Record the run under

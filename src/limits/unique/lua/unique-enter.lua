@@ -8,7 +8,6 @@
 --- @include "limits/unique/lua/waiters.lua"
 --- @include "limits/unique/lua/call-order.lua"
 --- @include "limits/unique/lua/holder-liveness.lua"
---- @include "limits/unique/lua/runs.lua"
 
 -- Interval at which a waiting call rechecks its unique key, in case the task that holds the key was lost.
 local RECHECK_SECONDS = 5
@@ -154,23 +153,14 @@ end
 -- Returns true if the message belongs to the replacement of a task that has or had the key. Without this check, it
 -- would be a duplicate of the task whose work it does.
 local function replaces_own_key(call, holder, last)
-  if call.continued then return true end
-  for _, id in ipairs(task_ids_of(call)) do
-    if holder and holder.id == id then return true end
-  end
   if holder and (holder.id == call.id or holder.id == call.parent) then return true end
   return last and (last.id == call.id or (last.id == call.parent and call.since <= last.ended))
-end
-
--- Returns true for a redelivered message that may have started. With 'after', Redis has a record of any that has.
-local function may_have_started(call, last)
-  return call.is_redelivered and (not call.task_ids or call.continued or (last and last.id == call.id))
 end
 
 local function role_of(call, holder, last, waiter)
   if holder and holder.tag == call.tag then return 'holder' end
   local continues = call.origin == 'retry' or call.origin == 'resume'
-  if call.until_started and not waiter and (continues or may_have_started(call, last)) then return 'keyless' end
+  if call.until_started and not waiter and (continues or call.is_redelivered) then return 'keyless' end
   if call.origin == 'rerun' then return 'rerun' end
   if continues or (waiter and waiter.continues) then return 'continuing' end
   -- The task has run and released the key, but its worker died before the acknowledgment.
@@ -204,8 +194,7 @@ end
 -- Returns the holder record for a call. `former` is the record that it takes over, if any.
 local function holder_from(call, former)
   local first = former or call
-  local is_step = call.origin == 'replacement' and (call.continued or call.role == 'continuing')
-  local is_repeated = call.origin == 'rerun' or call.origin == 'resume' or is_step
+  local is_repeated = call.origin == 'rerun' or call.origin == 'resume'
   return {
     id = call.id, tag = call.tag, queue = call.queue, by = call.instance, expires = call.expires, ahead = call.ahead,
     since = first.since, arrival = first.list and call.arrival or first.arrival, next = first.next,
@@ -227,18 +216,7 @@ local function recall(call, own_record, waiter, last)
   call.expires = tonumber(call.expires)
 end
 
--- Returns the recorded task that a call continues (runs.lua). A new call continues none, even if it reuses a task id.
-local function continued_by(call)
-  local is_new = (call.origin == 'call' or call.origin == 'rerun') and not call.is_redelivered
-  if is_new and call.mode == 'after' then delete_run(call) end
-  local continued = not is_new and find_run(call)
-  if continued then keep_runs(call) end
-  return continued
-end
-
 local function enter(call, unparked)
-  call.continued = continued_by(call)
-  if call.continued and call.continued.is_outdated then return { kind = 'outdated' } end
   local holder, last = load_holder(call.key), load_last(call.key)
   local waiter, field = load_waiter(call)
   recall(call, holder and holder.tag == call.tag and holder, waiter, last)

@@ -7,7 +7,6 @@
 --- @include "limits/unique/lua/batch.lua"
 --- @include "limits/unique/lua/waiters.lua"
 --- @include "limits/unique/lua/release-key.lua"
---- @include "limits/unique/lua/runs.lua"
 
 -- Records that the holder has run, so that its duplicates can be recognized, and can find its outcome.
 local function remember_run(call, name, holder)
@@ -21,16 +20,6 @@ local function remember_run(call, name, holder)
   if name == call.key then save_last(name, last, seconds) end
 end
 
-local function update_runs(call, holder)
-  local continued = find_run(call)
-  local is_new = not continued and holder and is_newest(call, holder)
-  if call.has_succeeded and (continued or is_new) then
-    record_success(call, continued and continued.at or string.format('%.6f', call.now))
-  end
-  if is_new and call.run == 'replaced' then add_run(call) end
-  if not call.goes_on then delete_run(call) end
-end
-
 local function withdraw_as_next(call)
   local holder = load_holder(call.key)
   if not (holder and holder.next and holder.next.tag == call.tag) then return end
@@ -42,7 +31,6 @@ local function release(call)
   local waiter, field = load_waiter(call)
   if waiter then delete_waiter(call, field) end
   local name, holder = held_by(call)
-  if call.task_ids then update_runs(call, holder) end
   if holder then
     if call.run then remember_run(call, name, holder) end
     hand_over(name, holder)
