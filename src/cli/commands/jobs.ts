@@ -5,7 +5,7 @@ import type { Job } from '../../manager/job.ts';
 import type { JobLogLine, JobManager } from '../../manager/manager.ts';
 import { printable } from '../../log/celery-log-lines.ts';
 import { pastDateTime, oneOf, wholeNumber } from '../base/options.ts';
-import { printableJson, print, printJson } from '../base/printing.ts';
+import { printableJson, print, printJson, warn } from '../base/printing.ts';
 import { exportCommand, importCommand } from './jobs-archive.ts';
 import { withJobs } from './with-jobs.ts';
 
@@ -177,11 +177,30 @@ function logsCommand(): Command {
     .option('--json', 'print one JSON object per line')
     .addHelpText('after', `\nExample:\n  $ celeriac -A ./tasks.mjs jobs logs ${EXAMPLE_ID} --tail 20\n`)
     .action(async (id: string, { json, tail }: JsonFlag & { readonly tail: number }, command: Command) => {
-      for (const line of await withJobs(command, (manager) => manager.getJobLogs(id, { tail }))) {
+      const { lines, notes } = await withJobs(command, (manager) => readLog(manager, id, tail));
+      for (const line of lines) {
         if (json === true) printJson(line);
         else print(formatLogLine(line));
       }
+      for (const note of notes) warn(printable(note));
     });
+}
+
+/** Returns the last lines of a job's log, and a note for each reason why they may not be all that the job has logged. */
+async function readLog(
+  manager: JobManager,
+  id: string,
+  tail: number,
+): Promise<{ lines: JobLogLine[]; notes: string[] }> {
+  // The extra line shows whether there are more.
+  const lines = await manager.getJobLogs(id, { tail: tail + 1 });
+  const [{ resumedAs }, { store }] = await Promise.all([manager.getJob(id), manager.parts()]);
+  const notes: string[] = [];
+  if (lines.length > tail) notes.push(`The log has earlier lines. To see them, raise --tail from ${tail}.`);
+  else if (lines.length === store.keys.settings.logLines)
+    notes.push('The log is full (celeriac_job_log_max_lines), so earlier lines may have been dropped.');
+  if (resumedAs !== null) notes.push(`The job was resumed, and its log continues: celeriac jobs logs ${resumedAs}`);
+  return { lines: lines.slice(-tail), notes };
 }
 
 function formatJob({ jobId, status, createdAt, taskName, jobType, userId }: Job): string {

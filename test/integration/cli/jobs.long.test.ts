@@ -83,6 +83,36 @@ test('a job is paused, resumed, cancelled, restarted, and shown', async () => {
   expect(restarted).not.toContain(id);
 });
 
+test('logs says on stderr why it does not show all that a job has logged', async () => {
+  const id = await manager.createJob('reports.build');
+  const { store } = await manager.parts();
+  const log = (count: number): Promise<unknown> =>
+    store.redis.command(
+      'RPUSH',
+      store.keys.log(id),
+      ...Array.from({ length: count }, (_, n) => JSON.stringify({ message: `line ${n}` })),
+    );
+  await log(3);
+  expect(jobs(['logs', id, '--tail', '3'])).toEqual({ code: 0, stdout: 'line 0\nline 1\nline 2\n', stderr: '' });
+  expect(jobs(['logs', id, '--tail', '2'])).toEqual({
+    code: 0,
+    stdout: 'line 1\nline 2\n',
+    stderr: 'The log has earlier lines. To see them, raise --tail from 2.\n',
+  });
+  await log(app.config.celeriacJobLogMaxLines - 3);
+  expect(jobs(['logs', id, '--tail', '5000']).stderr).toMatch(/^The log is full .* may have been dropped\.\n$/u);
+});
+
+test('logs names the job under which the log of a resumed job continues', async () => {
+  const id = await manager.createJob('reports.build');
+  const { store } = await manager.parts();
+  const paused = { task_id: id, status: 'PAUSED', result: {} };
+  await store.redis.command('SET', `celery-task-meta-${id}`, JSON.stringify(paused));
+  const next = await manager.resumeJob(id);
+  expect(next).not.toBe(id);
+  expect(jobs(['logs', id]).stderr).toBe(`The job was resumed, and its log continues: celeriac jobs logs ${next}\n`);
+});
+
 test('a job that has ended is forgotten, and no other', async () => {
   const id = await manager.createJob('reports.build');
   expect(jobs(['forget', id])).toMatchObject({ code: 1, stderr: expect.stringContaining('cancel it first') });
