@@ -2,6 +2,7 @@
 import type { SearchProgress } from '../../broker/places/search.ts';
 import { isRevokeNote } from '../../history/revoke-notes.ts';
 import { FAILURE, PENDING } from '../../protocol/states.ts';
+import { cutText } from '../../util/values/cut-text.ts';
 import { describeNeeded } from './needed-worker.ts';
 import type { Facts, WaitsFor, Whereabouts } from './task-location.ts';
 
@@ -10,6 +11,8 @@ type Of<Kind> = Extract<WaitsFor, { kind: Kind }>;
 /** Maximum number of a chord's unfinished header tasks that the summary lists by id. */
 const MAX_LISTED_PARTS = 5;
 const MAX_LISTED_HOLDERS = 3;
+/** Maximum number of an error's characters in the summary. The field `exception` has more. */
+const MAX_EXCEPTION_LENGTH = 200;
 
 export function explain(facts: Facts, hasUnsentRerun: boolean): Pick<Whereabouts, 'summary' | 'advice'> {
   const { taskId, taskName, willBeDiscarded } = facts;
@@ -26,7 +29,7 @@ export function explain(facts: Facts, hasUnsentRerun: boolean): Pick<Whereabouts
 }
 
 function where(facts: Facts): string {
-  const { place, queue, ahead, worker, taskState, deadLetter, resumedAs, waitsFor } = facts;
+  const { place, queue, ahead, worker, taskState, deadLetter, resumedAs, waitsFor, exception } = facts;
   const inQueue = queue === null ? '' : ` in queue "${queue}"`;
   const behind = ahead === null ? '' : ` with ${count(ahead, 'message')} ahead of it`;
   const name = worker === null ? 'a Python worker' : `worker ${worker.name}`;
@@ -51,6 +54,7 @@ function where(facts: Facts): string {
     case 'ended':
       if (resumedAs !== null) return `was resumed as job ${resumedAs}`;
       if (isRevokeNote(facts.note)) return `has ended with state REVOKED: ${asClause(facts.note)}`;
+      if (exception !== null) return `has ended with state FAILURE: ${shorten(exception)}`;
       return taskState === 'IGNORED'
         ? 'has ended without an outcome, as after Ignore or replace'
         : `has ended with state ${taskState ?? 'unknown'}`;
@@ -61,6 +65,10 @@ function where(facts: Facts): string {
 
 function asClause(sentence: string): string {
   return sentence.charAt(0).toLowerCase() + sentence.slice(1, -1);
+}
+
+function shorten(exception: string): string {
+  return exception.length > MAX_EXCEPTION_LENGTH ? `${cutText(exception, MAX_EXCEPTION_LENGTH)} [...]` : exception;
 }
 
 function health(worker: Facts['worker']): string {

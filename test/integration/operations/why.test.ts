@@ -110,6 +110,21 @@ test('tasks that run, wait for their limit, and have ended', async () => {
   expect(await whyOnceIn('ended', last)).toMatchObject({ state: 'SUCCESS', waitsFor: null });
 });
 
+test.each([
+  [
+    'with its secrets masked',
+    'no login at redis://ann:hunter2@db',
+    /^ValueError\('no login at redis:\/\/ann:\*+@db'\)\.$/u,
+  ],
+  ['shortened if it is long', 'word '.repeat(100), /^ValueError\('[a-z ]{188} \[\.{3}\]\.$/u],
+])('the summary of a failed task has its error, %s', async (_, message, error) => {
+  const id = randomUUID();
+  const result = { exc_type: 'ValueError', exc_message: [message], exc_module: 'builtins' };
+  await redis.command('SET', `celery-task-meta-${id}`, JSON.stringify({ task_id: id, status: 'FAILURE', result }));
+  const { summary } = await whyOnceIn('ended', id);
+  expect(summary.replace(`Task ${id} has ended with state FAILURE: `, '')).toMatch(error);
+});
+
 test('a duplicate names the task that holds its unique key', async () => {
   const gate = closedGate();
   const holder = await send('unique.after', 'shop 5', gate.path);
