@@ -57,7 +57,11 @@ export class RemoteTask<
     return this.#app.sendTask<Result>(this.name, { ...this.#options, args });
   }
 
-  /** Sends the task with options. @throws ConfigError or EncodeError if the task cannot be sent. */
+  /**
+   * Sends the task with options, which {@link SendOptions} lists.
+   *
+   * @throws TypeError if an option is unknown; ConfigError or EncodeError if the task cannot be sent.
+   */
   applyAsync(options: ApplyOptions<Args, Kwargs> = {}): Promise<AsyncResult<Result>> {
     return this.#app.sendTask<Result>(this.name, { ...this.#options, ...options });
   }

@@ -103,9 +103,11 @@ export class Task<
 
   /**
    * Sends the task with options, such as `{ args: [2, 2], countdown: 60, queue: 'reports' }`.
+   * {@link SendOptions} lists them all.
    *
-   * @throws TypeError if the arguments do not match the handler's parameters (unless the `typing` option is false);
-   * ConfigError or EncodeError if the task cannot be sent; BrokerConnectionError if Redis is unreachable.
+   * @throws TypeError if an option is unknown, or if the arguments do not match the handler's parameters (unless the
+   * `typing` option is false); ConfigError or EncodeError if the task cannot be sent; BrokerConnectionError if Redis is
+   * unreachable.
    */
   async applyAsync(options: ApplyOptions<Args, Kwargs> = {}): Promise<AsyncResult<Result>> {
     // Users who port Python's `apply_async((2, 2))` often pass the arguments as an array instead of `{ args: [2, 2] }`.

@@ -256,7 +256,8 @@ export class JobManager {
   }
 
   /**
-   * Returns the last lines that the task wrote with `task.log`, oldest first.
+   * Returns the last `tail` lines (100 by default) that the task wrote with `task.log`, oldest first. Redis keeps only
+   * the last `celeriac_job_log_max_lines`. The log of a resumed job continues under the id in its `resumedAs`.
    * @throws JobNotFoundError if the job does not exist.
    */
   async getJobLogs(id: string, { tail = 100 }: JobLogOptions = {}): Promise<JobLogLine[]> {

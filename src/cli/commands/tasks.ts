@@ -119,7 +119,7 @@ function printWorkflow({ summary, tasks, chords, unknowns, isTruncated }: Workfl
 function rerunCommand(): Command {
   return withFilter(new Command('rerun'))
     .description(
-      'Run failed tasks again under their ids: those that you name, or all that match a filter. You can also name a task whose worker has died.',
+      'Run failed tasks again under their ids: those that you name, or all that match a filter. You can also name a task whose worker has died. --search also matches arguments, so check it with tasks list first.',
     )
     .argument('[id...]', 'ids of the tasks')
     .option('-a, --args <json>', 'other positional arguments, as a JSON array', jsonList)

@@ -13,7 +13,8 @@ import { readRate, invalidRateMessage } from '../context/rate.ts';
 /** A bound on how many calls of a task run at once, or on how often they start, across all celeriac workers. */
 export interface LimitOptions {
   /**
-   * Maximum start rate, evenly spaced: `'10/s'`, `'100/m'`, `'1000/h'`, or a number per second.
+   * Maximum average start rate, evenly spaced: `'10/s'`, `'100/m'`, `'1000/h'`, or a number per second. A single period
+   * can have slightly more starts, so stay below a hard quota.
    * @defaultValue no limit
    */
   readonly rate?: string | number;

@@ -73,7 +73,7 @@ export interface TaskOptions<Context = TaskContext> extends TaskHooks<Context> {
   readonly dontAutoretryFor?: readonly ErrorKind[];
   /**
    * Enables exponential backoff for automatic retries. `true` starts at 1 second, and a number sets the first delay in
-   * seconds.
+   * seconds. It does not apply to `task.retry()`.
    * @defaultValue false
    */
   readonly retryBackoff?: boolean | number;

@@ -14,7 +14,7 @@ export interface SendOptions {
   readonly args?: readonly unknown[];
   /** The keyword arguments, which are matched to the handler's parameters by name. */
   readonly kwargs?: Readonly<Record<string, unknown>>;
-  /** Delay in seconds before the task may start. */
+  /** Delay in seconds before the task may start. Unless it is 0, it takes precedence over `eta`. */
   readonly countdown?: number;
   /** The earliest time at which the task may start. */
   readonly eta?: Date | string;
