@@ -105,9 +105,10 @@ export class FromLists {
     this.#isCutShort = reply.isCutShort;
     this.#logWrongTypes(reply.wrongType.map((list) => lists.keys[list] as string));
 
+    const leftAt = new Map(reply.leftAt.map(({ field, micros }) => [field, micros]));
     const batch = reply.taken.map(({ list, field, message }) => {
       sources.markSeen(lists.keys[list] as string);
-      return { field, queue: lists.queues[list] as string, message };
+      return { field, queue: lists.queues[list] as string, message, leftAt: leftAt.get(field) };
     });
     await this.#intake.accept(unacked, batch, 'hidden');
     const hasSkipInInbox = this.#recordSkips(reply.crowded, lists, new Map(inboxes), refill);

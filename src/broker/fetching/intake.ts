@@ -46,6 +46,8 @@ export interface Fetched {
    */
   readonly message: Buffer | number | string;
   readonly permit?: string | null;
+  /** See `Delivery.leftAt`. */
+  readonly leftAt?: number | undefined;
 }
 
 export class Intake {
@@ -96,6 +98,7 @@ export class Intake {
       }
       const delivery = new Delivery(unacked, fetched.field, fetched.queue, valid.raw, valid.envelope, state === 'due');
       delivery.permit = fetched.permit ?? null;
+      delivery.leftAt = fetched.leftAt ?? null;
       this.#setPosition(delivery, position);
       deliveries.push(delivery);
       if (valid.isRewritten) rewritten.add(delivery);

@@ -82,6 +82,7 @@ export const TAKE = defineScript({
     taken: reply.rows({ list: index, field: reply.text, message: bytesOrSize }),
     crowded: reply.rows({ list: index, mark: reply.text }),
     isCutShort: reply.flag,
+    leftAt: reply.rows({ field: reply.text, micros: reply.decimal }),
   }),
 });
 

@@ -33,10 +33,12 @@ export class Delivery {
   readonly isDue: boolean;
   /**
    * When the message first left its list, in microseconds of Redis' clock. A redelivered message keeps its own. Null
-   * unless the task has `keepOrder` or `unique`. While the ETA is in the future, it is that time with `keepOrder`, and
-   * otherwise null (fetching/numbering.ts).
+   * unless the task has `keepOrder` or `unique`. With `keepOrder`, a later ETA is the position instead
+   * (fetching/numbering.ts).
    */
   position: number | null = null;
+  /** When the message left its list, if its ETA has just become its position. Redis does not store this. */
+  leftAt: number | null = null;
   /** Set while Redis may record the message as unsorted. Deletes that record. */
   onSorted: (() => void) | undefined;
   /**

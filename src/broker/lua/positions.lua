@@ -1,6 +1,6 @@
--- Reads and writes the position of a message: the time, in microseconds, at which it first left its list, or its ETA if
--- that was later. The position is the first member of the envelope, so it stays with the message wherever that is moved,
--- and needs no JSON parser. Mirrors holding/position.ts.
+-- Reads and writes the position of a message: the time, in microseconds, at which it first left its list. With
+-- `keepOrder`, a later ETA is the position instead. The position is the first member of the envelope, so it stays with
+-- the message wherever that is moved, and needs no JSON parser. Mirrors holding/position.ts.
 
 local POSITION_PATTERN = '^{"celeriac_position": (' .. string.rep('%d', 16) .. '), '
 

@@ -15,6 +15,7 @@ import type { Backend } from '../../backend/backend.ts';
 import { shouldStore } from '../../backend/should-store.ts';
 import { IdempotentCalls } from '../../broker/holding/idempotent-calls.ts';
 import type { Channel } from '../../broker/channel.ts';
+import { isDueBy } from '../../broker/holding/position.ts';
 import type { Delivery } from '../../broker/holding/delivery.ts';
 import type { PlaceSettings } from '../../broker/places/place.ts';
 import type { EnteringCall, EnterResult, ParkDelay, ReleasingCall, UniqueCall } from '../../limits/unique/scripts.ts';
@@ -309,6 +310,12 @@ function runOf(request: Request): ReleasingCall['run'] {
   return kind === 'revoked' ? 'terminated' : 'ended';
 }
 
+/** Returns when the message left its list, which decides the call's age. Returns null if that is not known. */
+function arrivalOf({ delivery: { leftAt, position }, hasFutureEta, etaMs }: Request): number | null {
+  // With `keepOrder`, a future ETA is the position, which does not tell when the call was made.
+  return leftAt ?? (hasFutureEta && isDueBy((etaMs ?? 0) / 1000, position) ? null : position);
+}
+
 function enteringCallOf(request: Request, call: UniqueCall): EnteringCall {
   const { delivery, deliveryInfo, headers, etaMs, expiresAtMs, continues } = request;
   const sentAt = headers.custom[SENT_AT];
@@ -322,8 +329,7 @@ function enteringCallOf(request: Request, call: UniqueCall): EnteringCall {
     parentId: headers.parentId,
     isRedelivered: deliveryInfo.redelivered,
     sentAt: typeof sentAt === 'string' ? sentAt : undefined,
-    // With `keepOrder`, a future ETA is the position, which does not tell when the call was made.
-    position: request.hasFutureEta ? null : delivery.position,
+    position: arrivalOf(request),
     priority: deliveryInfo.priority,
     etaMs,
     expiresAtMs,

@@ -46,6 +46,8 @@ beforeAll(async () => {
       app.task(`job.${onDuplicate}.${end}`, { ...options, unique, job: true }, work);
     }
   }
+  const limits = { by: 'key', concurrency: 1, keepOrder: true };
+  app.task('after.ordered', { ...options, limits, unique: { by: 'key', onDuplicate: 'after' } }, work);
   app.task('plain', options, work);
   app.task('echo', (value: unknown) => value);
   worker = await startTestWorker(app, { concurrency: 10 });
@@ -325,6 +327,19 @@ test.each(MODES)('%s: a job that is resumed while it stops for a pause is no dup
   await parked(1);
   open('other');
   expect([await outcome(app.asyncResult(id)), await outcome(other)]).toEqual(['old', 'other']);
+});
+
+test.each(['after.done', 'after.ordered'])('%s: an ETA does not make a call newer than the next one', async (task) => {
+  // Like Python, this sender does not know the task's options, so its messages have no send time.
+  const sender = new Celeriac('sender', { brokerUrl: app.config.brokerUrl, resultBackend: app.config.resultBackend });
+  await sender.control.pauseQueue('celery', { timeout: 60 });
+  const older = await sender.sendTask(task, { args: [key, 'older'], countdown: 3600 });
+  const newer = await sender.sendTask(task, { args: [key, 'newer'] });
+  await sender.control.resumeQueue('celery', { timeout: 60 });
+  await until('the newer call to wait', async () => (await sender.why(newer.id)).waitsFor?.kind === 'unique');
+  await older.revoke();
+  expect(await outcome(newer)).toBe('newer');
+  await sender.close();
 });
 
 test('a call that shares a failure can be rerun at once, with its chain', async () => {

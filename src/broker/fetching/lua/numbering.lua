@@ -57,6 +57,8 @@ end
 -- Returns a message with the position that it needs, and that position or nil. `eta` is its ETA, if that is in the
 -- future. Deletes the record of an earlier delivery.
 local function numbered(numbering, queue, treatment, message, eta)
+  -- Without `keepOrder`, the position only tells which of two unique calls is newer, and an ETA has no part in that.
+  eta = treatment == 'ordered' and eta
   local position = position_of(message)
   if position then
     delete_unsorted(numbering.prefix, queue.unsortedKey, position)
@@ -65,7 +67,7 @@ local function numbered(numbering, queue, treatment, message, eta)
     if eta or is_reached or position <= last_position(numbering) then return message, position end
   end
   -- After the clock was set back, a future ETA can be earlier than new positions. It would hold them all up until then.
-  if eta and (treatment ~= 'ordered' or eta > MAX_POSITION or eta <= last_position(numbering)) then return message, nil end
+  if eta and (eta > MAX_POSITION or eta <= last_position(numbering)) then return message, nil end
   position = eta and position_at(queue, eta) or next_position(numbering)
   return with_position(message, position), position
 end

@@ -8,7 +8,8 @@
 --       6... the queue name of each list, as JSON
 -- Returns { the column served last, { position of a key that is not a list, ... },
 -- { position of the list, field, the message or its size if it is too large, ... },
--- { position of a list with skipped messages, its mark, ... }, whether the scan past skipped messages hit its limit }.
+-- { position of a list with skipped messages, its mark, ... }, whether the scan past skipped messages hit its limit,
+-- { field of a message whose position is its ETA, the position that it would have had without that, ... } }.
 
 --- @include "broker/lua/hold.lua"
 --- @include "broker/lua/membership.lua"
@@ -37,7 +38,7 @@ local refusal = refuse_non_member(member_key)
 if refusal then return refusal end
 local hold, write_scores = begin_holds(unacked_key, index_key, held_key, true)
 
-local taken, wrong_type, bytes, with_slot, without_slot = {}, {}, 0, 0, 0
+local taken, left_at, wrong_type, bytes, with_slot, without_slot = {}, {}, {}, 0, 0, 0
 
 local function needs_no_slot(message, eta)
   return (without_slot < MAX_PARKED and eta)
@@ -49,10 +50,11 @@ end
 local function hold_numbered(message, queue_json, eta)
   local queue = numbering.queues[queue_json]
   local treatment = queue and treatment_of(numbering, queue, message)
-  local position
+  local is_new_eta, position = eta and treatment == 'ordered' and not position_of(message), nil
   if treatment then message, position = numbered(numbering, queue, treatment, message, eta) end
   local field = hold(message, tag_hint(message), queue_json)
   if treatment == 'ordered' and position then add_unsorted(numbering, queue, field, position, not eta) end
+  if is_new_eta then left_at[#left_at + 1], left_at[#left_at + 2] = field, position_text(next_position(numbering)) end
   return field, message
 end
 
@@ -142,4 +144,4 @@ for list = 1, list_count do
   local key, n = KEYS[4 + list], #lists_with_skips
   if (scan.depths[key] or 0) > 0 then lists_with_skips[n + 1], lists_with_skips[n + 2] = list, scan.marks[key] or '' end
 end
-return { served, wrong_type, taken, lists_with_skips, is_cut_short(scan) }
+return { served, wrong_type, taken, lists_with_skips, is_cut_short(scan), left_at }
