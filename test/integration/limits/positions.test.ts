@@ -67,7 +67,7 @@ test('only messages that may need a position get one, and only those that may be
   ];
   const taken = await take(...sent);
   expect(taken.map(({ message }) => String(message))).toEqual(sent);
-  expect(taken.map(({ position }) => position !== null)).toEqual([false, true, true, true, true, false, false]);
+  expect(taken.map(({ position }) => position !== null)).toEqual([false, true, true, true, true, true, false]);
   expect(await unsorted()).toEqual(['w ordered', 'w second key', 'w protocol 1']);
 });
 
