@@ -7,6 +7,7 @@ import { resultTarget } from '../../backend/open.ts';
 import { boundQueues } from '../../broker/admin/bound-queues.ts';
 import { explainError } from '../../broker/base/error-hints.ts';
 import { brokerSettings, type BrokerSettings } from '../../broker/base/settings.ts';
+import { PausedQueues } from '../../broker/places/paused-queues.ts';
 import { Places } from '../../broker/places/places.ts';
 import type { Celeriac } from '../../client/app.ts';
 import type { NodeReply } from '../../client/control/mailbox.ts';
@@ -109,12 +110,13 @@ async function writableBrokerFindings(
     const served = consumed.length === 0 ? null : new Set(consumed.flatMap(([, names]) => names));
     const places = new Places(redis, settings);
     const waiting = await countWaiting(places, queues);
+    const paused = new Set((await new PausedQueues(redis, keys).all()).keys());
     const consumersOf = (queue: string): string[] =>
       consumed.flatMap(([node, names]) => (names.includes(queue) ? [node] : []));
     const registered = async (): Promise<Map<string, unknown>> =>
       mergeReplies(await ask('registered', { builtins: true }));
     return [
-      ...queueFindings({ waiting, served }),
+      ...queueFindings({ waiting, served, paused }),
       ...(await awaitedTaskFindings(
         { config: app.config, redis, settings, places, registered },
         new Map([...waiting].flatMap(([queue, count]) => (count > 0 ? [[queue, consumersOf(queue)]] : []))),

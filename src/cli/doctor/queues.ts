@@ -1,4 +1,4 @@
-/** Finds queues that have waiting tasks but no consumer. */
+/** Finds queues that have waiting tasks but are paused or have no consumer. */
 import type { Places } from '../../broker/places/places.ts';
 import { linked, type Finding } from './finding.ts';
 
@@ -7,6 +7,7 @@ export interface QueueFacts {
   readonly waiting: ReadonlyMap<string, number>;
   /** The queues that workers consume, or null if no worker replied. */
   readonly served: ReadonlySet<string> | null;
+  readonly paused: ReadonlySet<string>;
 }
 
 export async function countWaiting(places: Places, queues: readonly string[]): Promise<Map<string, number>> {
@@ -14,13 +15,15 @@ export async function countWaiting(places: Places, queues: readonly string[]): P
   return new Map([...counts].map(([queue, { queued, limited }]) => [queue, queued + limited]));
 }
 
-export function queueFindings({ waiting, served }: QueueFacts): Finding[] {
-  const unconsumed = [...waiting].filter(([queue, count]) => count > 0 && served?.has(queue) !== true);
+export function queueFindings({ waiting, served, paused }: QueueFacts): Finding[] {
+  const unconsumed = [...waiting].filter(
+    ([queue, count]) => count > 0 && (paused.has(queue) || served?.has(queue) !== true),
+  );
   const findings = unconsumed.map(([queue, count]) =>
     linked('delays', 'unconsumed-queue', {
       subject: queue,
-      summary: `${count === 1 ? '1 task waits' : `${count} tasks wait`} in queue "${queue}", which no worker consumes`,
-      fix: `start one with -Q ${queue}`,
+      summary: `${count === 1 ? '1 task waits' : `${count} tasks wait`} in queue "${queue}", which ${paused.has(queue) ? 'is paused' : 'no worker consumes'}`,
+      fix: paused.has(queue) ? `resume it with celeriac queues resume ${queue}` : `start one with -Q ${queue}`,
     }),
   );
   if (served !== null) return findings;

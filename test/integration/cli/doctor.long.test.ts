@@ -72,6 +72,15 @@ describe('a sound server', () => {
     expect(found).toMatch(/^delays: 2 tasks are held by dead workers \(1\).*celeriac recover$/mu);
   });
 
+  test('a paused queue is reported as paused', async () => {
+    const app = appOf(freshUrl());
+    await app.sendTask('shop.pay', { queue: 'mails' });
+    await app.control.pauseQueue('mails');
+    const found = await findings(app);
+    expect(found).toMatch(/^delays: 1 task waits in queue "mails", which is paused: .*queues resume mails$/mu);
+    expect(found).not.toContain('no worker consumes');
+  });
+
   test.each([
     ['keys', ['~celery*', '~unacked*', '~_kombu*', '&*', '+@all']],
     ['commands', ['~*', '&*', '+@all', '-lmove']],
