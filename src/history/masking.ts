@@ -14,7 +14,7 @@ import {
   type ValueContext,
 } from './value-ends.ts';
 
-const STARS = '********';
+export const STARS = '********';
 const TEXTS = ['args', 'kwargs', 'result', 'exception', 'traceback'] as const;
 
 /** One way to write a name and its value. */
@@ -28,15 +28,21 @@ interface Notation {
   readonly mask: string;
 }
 
-const anyOf = (...patterns: RegExp[]): RegExp => new RegExp(patterns.map(({ source }) => source).join('|'), 'gu');
+/** What follows the name of a nested form field, as in `user[password]`. The brackets can be percent-encoded. */
+const SUBSCRIPTS = /(?:(?:\[|%(?:25)?5[Bb])[\w.-]{0,100}(?:\]|%(?:25)?5[Dd])){0,5}/u;
+const BRACKET = /[[\]]|%(?:25)?5[BbDd]/u;
+
+/** Joins patterns. The word `SUBSCRIPTS` in one stands for that pattern. */
+const anyOf = (...patterns: RegExp[]): RegExp =>
+  new RegExp(patterns.map(({ source }) => source.replace('SUBSCRIPTS', SUBSCRIPTS.source)).join('|'), 'gu');
 
 const NOTATIONS: readonly Notation[] = [
   {
     pattern: anyOf(
       // A quoted key of a dict, of JSON inside a string, or of a Map: `'token': ...`, `'token' => ...`.
-      /['"]([\p{L}\w.-][\p{L}\w. -]{0,99})\\{0,2}['"](?:: ?| => )/u,
+      /['"]([\p{L}\w.-][\p{L}\w. -]{0,99}SUBSCRIPTS)\\{0,2}['"](?:: ?| => )/u,
       // A keyword argument, a dataclass field or an assignment: `token='...'`, `token=Token(...)`, `token = '...'`.
-      /(?<![\w.-])([\w.-]{1,100})(?:=|[\t ]{1,40}=[\t ]{0,40})(?=b?\\{0,2}['"`]|[\w.]{0,100}[([{])/u,
+      /(?<![\w.-])([\w.-]{1,100}SUBSCRIPTS)(?:=|[\t ]{1,40}=[\t ]{0,40})(?=b?\\{0,2}['"`]|[\w.]{0,100}[([{])/u,
       // An unquoted key followed by a string, list or object. Does not match `KeyError: 'a'` or `bad token: expired`.
       /(?<![\w.-])([\w.-]{1,100})(?<!Error|Exception|Warning): ?(?=\\?['"`[{])/u,
       // An unquoted key followed by any value, inside an object as Node.js prints it: `{ token: 123 }`.
@@ -50,9 +56,9 @@ const NOTATIONS: readonly Notation[] = [
   {
     pattern: anyOf(
       // A pair, or neighbors in a flat list of headers: `('Cookie', '...')`.
-      /['"]([\w.-]{1,100})['"], ?(?=b?['"])(?!b?['"][\w.-]{1,100}['"]:)/u,
+      /['"]([\w.-]{1,100}SUBSCRIPTS)['"], ?(?=b?['"])(?!b?['"][\w.-]{1,100}['"]:)/u,
       // A name and a value as two fields: `{'name': 'Cookie', 'value': ...}`.
-      /['"]([\w.-]{1,100})['"], ?['"]?[Vv]alue['"]?: ?/u,
+      /['"]([\w.-]{1,100}SUBSCRIPTS)['"], ?['"]?[Vv]alue['"]?: ?/u,
     ),
     signs: ["',", '",'],
     isSecret: isSecretLabel,
@@ -75,8 +81,9 @@ const NOTATIONS: readonly Notation[] = [
   {
     // An unquoted value, as in a query, a connection string or a configuration file: `?token=abc&page=2`,
     // `host=db password=abc`, `password = abc`. Neither `token == a` nor `token => a` assigns a value.
-    pattern:
-      /(?<![\w.-])([\w.-]{1,100})(?:=|[\t ]{1,40}=(?![=>])[\t ]{0,40}(?![\t ]))(?!b?\\{0,2}['"`]|[\w.]{0,100}[([{])/gu,
+    pattern: anyOf(
+      /(?<![\w.-])([\w.-]{1,100}SUBSCRIPTS)(?:=|[\t ]{1,40}=(?![=>])[\t ]{0,40}(?![\t ]))(?!b?\\{0,2}['"`]|[\w.]{0,100}[([{])/u,
+    ),
     signs: ['='],
     isSecret: isSecretKey,
     endOf: endOfBare,
@@ -84,7 +91,7 @@ const NOTATIONS: readonly Notation[] = [
   },
   {
     // A parameter of a URL that is itself a parameter: `?next=%2Fa%3Ftoken%3Dabc`.
-    pattern: /(?<=^|[^\w.%-]|%(?:25|(?!25))[\dA-Fa-f]{2})([\w.-]{1,100})%(?:25)?3[Dd]/gu,
+    pattern: anyOf(/(?<=^|[^\w.%-]|%(?:25|(?!25))[\dA-Fa-f]{2})([\w.-]{1,100}SUBSCRIPTS)%(?:25)?3[Dd]/u),
     signs: ['%'],
     isSecret: isSecretKey,
     endOf: endOfEncoded,
@@ -143,6 +150,13 @@ export function maskFacts(facts: Pick<TaskFacts, (typeof TEXTS)[number]>, secret
   }
 }
 
+/** Reads `card[number]` as `card`, `number` and `card_number`. */
+function readingsOf(name: string): string[] {
+  if (!BRACKET.test(name)) return [name];
+  const parts = name.split(BRACKET).filter((part) => part !== '');
+  return [...parts, parts.join('_')];
+}
+
 /** Returns the positions of the values with secret names, ordered by their start. They can overlap. */
 function findSecrets(text: string, secretNames: SecretNames): { start: number; end: number; mask: string }[] {
   const found = [];
@@ -155,7 +169,8 @@ function findSecrets(text: string, secretNames: SecretNames): { start: number; e
       const name = match[1] ?? match[2] ?? match[3] ?? match[4] ?? '';
       // In a `repr`, the letter of an escaped line break or tab reads as the start of the name: `\npwd=abc`.
       const isAfterEscape = text.charAt(match.index - 1) === '\\' && /^[nrt]/u.test(name);
-      if (!isSecret(name, secretNames) && !(isAfterEscape && isSecret(name.slice(1), secretNames))) continue;
+      const names = isAfterEscape ? [name, name.slice(1)] : [name];
+      if (!names.flatMap(readingsOf).some((each) => isSecret(each, secretNames))) continue;
       const start = pattern.lastIndex;
       closing ??= closingQuotes(text);
       const limit = closing[start] || text.length;

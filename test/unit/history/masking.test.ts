@@ -5,6 +5,12 @@ import { pyRepr } from '../../../src/protocol/values/python-repr.ts';
 
 const NOTATIONS = [
   "{'NAME': 'hunter2', 'page': 7}",
+  "{'user[NAME]': 'hunter2', 'page': 7}",
+  "([('user[0][NAME]', 'hunter2'), ('page', '7')],)",
+  "('a=1&user%5BNAME%5D=hunter2&page=7',)",
+  "('a=1&user[NAME]=hunter2&user[page]=7',)",
+  "('/a?NAME[]=hunter2&page=7',)",
+  "('/login?next=%2Fa%3Fuser%255BNAME%255D%3Dhunter2%26page%3D7',)",
   "{b'NAME': b'hunter2', 'page': 7}",
   String.raw`('{\"NAME\": \"hunter2\"}', 'page')`,
   "Map(2) { 'NAME' => 'hunter2', 'page' => 7 }",
@@ -112,6 +118,8 @@ test.each([
   'token=(',
   '?token=a',
   '<token>',
+  'token[a]',
+  'a%5Bb%5D',
   '<token> ',
   'token = ',
   'token%3D',
