@@ -57,6 +57,7 @@ import { runEagerly } from './eager.ts';
 import { localRuntime } from './local-runtime.ts';
 import { PeriodicTasks, type PeriodicCall, type PeriodicOptions } from './periodic.ts';
 import { RemoteTask } from './remote-task.ts';
+import { announceSend } from '../history/announced-sends.ts';
 import { TaskHistory } from './history/history.ts';
 import { TaskModules } from './task-modules.ts';
 import { uniqueSending } from './unique-sending.ts';
@@ -125,7 +126,7 @@ export class Celeriac {
   });
   /** Lists past tasks and reruns failed ones. Not in Celery. */
   readonly history: TaskHistory = new TaskHistory(() => {
-    const { redis, settings, bindings } = this.#connection();
+    const { redis, settings, bindings, events } = this.#connection();
     const { config, deadLetters } = this;
     return {
       config,
@@ -135,6 +136,7 @@ export class Celeriac {
       deadLetters,
       bindings,
       app: this,
+      announceSend: (taskId, queue) => announceSend(events, taskId, queue),
       send: (name, options, push) => this.#sender.sendThrough(name, options, push),
       backend: () => this.backend(),
       operations: () => this.#operations(),
@@ -593,6 +595,7 @@ export class Celeriac {
       config: this.config,
       redis,
       settings,
+      tasks: this.registry,
       queueNames: this.queues.select({ nodename: '' }).map(({ name }) => name),
       logger: this.logger,
       backend: () => this.backend(),

@@ -131,8 +131,8 @@ export class EventDispatcher {
    * Sends a custom event from task code immediately, without batching, even if its group is disabled. Celery:
    * Task.send_event, 5.6.3.
    */
-  sendCustom(type: string, fields: EventFields): void {
-    this.#sink.publish(this.#event(type, fields), eventRoutingKey(type));
+  sendCustom(type: string, fields: EventFields, routingKey = eventRoutingKey(type)): void {
+    this.#sink.publish(this.#event(type, fields), routingKey);
   }
 
   /** Enables an event group. Returns false if it was already enabled. */

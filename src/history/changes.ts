@@ -22,7 +22,7 @@ const STATES: ReadonlyMap<string, HistoryState> = new Map([
   ['task-cancelled', 'REJECTED'],
 ]);
 
-const MAX_NAME_LENGTH = 255;
+export const MAX_NAME_LENGTH = 255;
 /** Maximum length of stored arguments, results and exceptions. Matches Celery's limit for the `repr` of arguments. */
 export const MAX_TEXT_LENGTH = 1024;
 const MAX_TRACEBACK_LENGTH = 4096;

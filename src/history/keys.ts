@@ -66,6 +66,11 @@ export class HistoryKeys {
     return `${this.#own}rerun-unsent:${taskId}`;
   }
 
+  /** Exists if the task has this mark. */
+  mark(mark: string, taskId: string): string {
+    return `${this.#own}history:mark:${mark}:${taskId}`;
+  }
+
   /** Exists if the client with this lock token has sent its rerun. */
   rerunReceipt(token: string): string {
     return `${this.#own}rerun-sent:${token}`;

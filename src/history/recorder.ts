@@ -11,10 +11,12 @@ import type { Logger } from '../log.ts';
 import type { RedisPort } from '../redis/base/port.ts';
 import { infoFields, infoText } from '../redis/connection/server-info.ts';
 import { sleep } from '../util/async/sleep.ts';
+import { AnnouncedSends } from './announced-sends.ts';
 import { encodeBatch, type Gap } from './batch.ts';
 import { changeOf } from './changes.ts';
 import { incrementsOf } from './counters.ts';
 import type { HistoryKeys } from './keys.ts';
+import { Marks } from './marks.ts';
 import type { Change, TaskRecord } from './record.ts';
 import type { RecordedTasks } from './recorded-tasks.ts';
 import { BEGIN_RECORDING, RECORD, type Appending, type Bounds, type Recording } from './scripts.ts';
@@ -72,6 +74,7 @@ const WARN_EVERY_MS = 60_000;
 export class Recorder {
   readonly #ports: RecorderPorts;
   readonly #stopping = new AbortController();
+  readonly #announced = new AnnouncedSends();
   #running: Promise<void> | undefined;
   #pending: Change[] = [];
   #gaps: Gap[] = [];
@@ -199,8 +202,17 @@ export class Recorder {
       );
       return;
     }
+    this.#announced.observe(event);
     const change = changeOf(event, this.#ports.hidesArguments, this.#ports.secretNames);
-    if (change !== null) this.#pending.push(change);
+    if (change !== null) this.#pending.push(this.#announced.complete(change));
+  }
+
+  /** Removes the reason `expired` from the tasks whose messages expired only because they were revoked. */
+  async #correctRevokes(changes: readonly Change[]): Promise<void> {
+    const expired = changes.filter(([, , , , facts]) => facts?.revokeReason === 'expired');
+    const ids = expired.map(([id]) => id);
+    const revoked = await new Marks(this.#ports.redis, this.#ports.keys).read('revoked', ids);
+    for (const [id, , , , facts] of expired) if (revoked.has(id)) delete facts?.revokeReason;
   }
 
   async #nextBatch(term: Term, isLast: boolean): Promise<Omit<Recording, 'token' | 'number' | 'leaseMs'>> {
@@ -210,6 +222,7 @@ export class Recorder {
     const changes = this.#pending.splice(0, BATCH_CHANGES);
     const gaps = this.#gaps.splice(0);
     const untilMs = Math.min(Date.now(), this.#pending[0]?.[2] ?? Infinity);
+    await this.#correctRevokes(changes);
     const { secretNames } = this.#ports;
     const batch = changes.length + gaps.length === 0 ? null : encodeBatch({ changes, gaps, secretNames });
     const finished = changes.filter(([, state]) => state === 'SUCCESS' || state === 'FAILURE' || state === 'REVOKED');

@@ -90,10 +90,22 @@ export function splitLimitKey(limitKey: string): { name: string; key: string | n
     : { name: limitKey.slice(0, colon), key: limitKey.slice(colon + 1) };
 }
 
-/** True if the limit key belongs to the limit with this name and, if given, has this key. Both are as reports show them. */
-export function isPartOf(limitKey: string, name: string, key?: string): boolean {
+/** Returns a key of the limit with this name as reports show it, which is masked if it is a secret. */
+export type KeyMask = (name: string, key: string) => string;
+
+/** A limit by its name in reports, and optionally one of its keys, which may be masked. */
+export interface LimitChoice {
+  readonly name: string;
+  readonly key?: string | undefined;
+  readonly mask: KeyMask;
+}
+
+/** True if the limit key belongs to the chosen limit and key. */
+export function isPartOf(limitKey: string, { name, key, mask }: LimitChoice): boolean {
   const own = splitLimitKey(limitKey);
-  return decodeURIComponent(own.name) === name && (key === undefined || (own.key ?? '*') === key);
+  if (decodeURIComponent(own.name) !== name) return false;
+  const ownKey = own.key ?? '*';
+  return key === undefined || key === ownKey || key === mask(name, ownKey);
 }
 
 /** Returns the current config of a limit, or undefined if no limit has this name. */

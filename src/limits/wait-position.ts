@@ -4,7 +4,7 @@ import type { RedisPort } from '../redis/base/port.ts';
 import * as reply from '../redis/scripting/reply.ts';
 import { defineScript } from '../redis/scripting/script.ts';
 import { permitHolders, summarize, type PermitUse } from './holders.ts';
-import { isPartOf, parseStoredConfig, splitLimitKey } from './limit-config.ts';
+import { isPartOf, parseStoredConfig, splitLimitKey, type LimitChoice } from './limit-config.ts';
 
 export interface WaitPosition extends PermitUse {
   /**
@@ -76,11 +76,11 @@ export async function waitListsOf(
   redis: RedisPort,
   keys: BrokerKeys,
   queues: readonly string[],
-  limit: { readonly name: string; readonly key?: string | undefined },
+  limit: LimitChoice,
 ): Promise<{ queue: string; name: string }[]> {
   const lists = queues.map(async (queue) =>
     ((await redis.command('ZRANGE', keys.waitLists(queue), 0, -1)) as string[])
-      .filter((name) => isPartOf(limitKeyOf(name.replace(/^next\//u, '')), limit.name, limit.key))
+      .filter((name) => isPartOf(limitKeyOf(name.replace(/^next\//u, '')), limit))
       .map((name) => ({ queue, name })),
   );
   return (await Promise.all(lists)).flat();

@@ -8,6 +8,7 @@ import { readCoverage, type Coverage } from '../../history/coverage.ts';
 import { groupFailures, type FailureGroup } from '../../history/error-groups.ts';
 import { Failures } from '../../history/failures.ts';
 import { HistoryKeys } from '../../history/keys.ts';
+import { Marks } from '../../history/marks.ts';
 import {
   groupByError,
   matcherOf,
@@ -310,6 +311,23 @@ export class TaskHistory {
     if (waiting.length === 0) return;
     const { expireWaiting } = await import('../operations/waiting-actions.ts');
     await expireWaiting(operations, waiting);
+  }
+
+  /**
+   * Tells the recorder that this task is about to be sent, so that its wait and queue are known on any worker.
+   * @internal
+   */
+  announceSend(taskId: string, queue?: string): Promise<void> {
+    return this.#ports().announceSend(taskId, queue);
+  }
+
+  /**
+   * Returns the id of the group of each of these tasks that was lost, and then rerun without its chord.
+   * @internal
+   */
+  detachedParts(taskIds: readonly string[]): Promise<Map<string, string>> {
+    const { redis, keys } = this.#sources();
+    return new Marks(redis, keys).read('detached', taskIds);
   }
 
   #rerun(taskId: string, options: RerunOptions, sourceQueues: SourceQueues): Promise<Rerun> {

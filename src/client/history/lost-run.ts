@@ -4,6 +4,7 @@
  */
 import { requeueHeld } from '../../broker/places/requeue-held.ts';
 import { Fleet } from '../operations/fleet.ts';
+import { timeIn } from '../operations/message-times.ts';
 import { openRunOf } from '../operations/open-run.ts';
 import type { OperationsPorts } from '../operations/ports.ts';
 import { Survey } from '../operations/survey.ts';
@@ -12,7 +13,12 @@ export type LostRun =
   /** The task was acknowledged early, so its message is gone. */
   | { readonly kind: 'lost' }
   /** The dead worker still holds the message. `requeue` returns false if that has changed. */
-  | { readonly kind: 'held'; readonly taskName: string; readonly requeue: () => Promise<boolean> };
+  | {
+      readonly kind: 'held';
+      readonly taskName: string;
+      readonly isDue: boolean;
+      readonly requeue: () => Promise<boolean>;
+    };
 
 const REPLY_SECONDS = 1;
 const MAX_MESSAGES = 100_000;
@@ -30,5 +36,11 @@ export async function lostRunOf(ports: OperationsPorts, id: string): Promise<Los
   // Redis does not say which Python worker holds a message. One that was taken after the death has another holder.
   const left = openRunOf(past.task(id), stored.startedBy, evidence)?.left;
   if (message.instance === null && message.since * 1000 > (left?.byMs ?? 0)) return null;
-  return { kind: 'held', taskName: message.taskName, requeue: () => requeueHeld(ports.redis, ports.settings, message) };
+  const isDue = (timeIn(message, 'eta')?.getTime() ?? 0) <= Date.now();
+  return {
+    kind: 'held',
+    taskName: message.taskName,
+    isDue,
+    requeue: () => requeueHeld(ports.redis, ports.settings, message),
+  };
 }

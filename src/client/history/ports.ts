@@ -21,6 +21,8 @@ export interface HistoryPorts {
   readonly operations: () => OperationsPorts;
   readonly bindings: Bindings;
   readonly app: CanvasApp;
+  /** Tells the recorder that this task is about to be sent. */
+  readonly announceSend: (taskId: string, queue?: string) => Promise<void>;
   /** Builds a task message as `sendTask` does, and lets `push` write it to Redis. */
   readonly send: (name: string, options: SendOptions, push: Push) => Promise<void>;
 }

@@ -43,6 +43,8 @@ export interface RerunPlan {
   readonly following: readonly string[];
   /** If the task was lost, the state that its last run left in the result backend. */
   readonly lostState?: string;
+  /** If the task was lost and is sent without the chord that it may be a part of, the id of its group. */
+  readonly detachedFrom?: string | undefined;
   /** Builds the message and passes it to `push`. */
   readonly publish: (push: (message: RerunMessage) => Promise<void>) => Promise<void>;
 }
@@ -54,7 +56,7 @@ export interface RequeuePlan extends Pick<RerunPlan, 'taskName' | 'notes'> {
 }
 
 /** A call, as a result stored with `result_extended` has it. */
-interface StoredCall extends Pick<TaskBody, 'args' | 'kwargs'> {
+interface StoredCall extends Pick<TaskBody, 'args' | 'kwargs'>, Pick<TaskMeta, 'groupId' | 'parentId'> {
   readonly taskName: string;
   readonly routingKey: string | null;
 }
@@ -72,6 +74,7 @@ const CHORD_NOTE = "It is a part of a chord. If the chord has failed already, th
 const LOST_NOTE = 'Its worker died while it ran, so it may have done some or all of its work already.';
 const HELD_NOTE =
   'Its worker died, and may have begun its work. Its message is requeued now, as it would be later anyway.';
+const SCHEDULED_NOTE = 'Its worker died before it was due. Its message is requeued now, and still waits for its ETA.';
 const EARLIER_NOTE = 'Its arguments are those of an earlier attempt. If the last attempt had others, they are lost.';
 const RESULT_NOTE = 'It is sent from its stored result, which has no chain, chord or callbacks: these will not run.';
 
@@ -108,7 +111,7 @@ export async function planRerun(
   if (lost === null) return mayHaveFailed ? refuse(taskId, 'no failure of it is stored') : refuseState(taskId, state);
   if (lost.kind === 'held') {
     if (isChanged(changes)) refuse(taskId, 'its arguments cannot be changed, since its message is requeued as it is');
-    return { taskName: lost.taskName, notes: [HELD_NOTE], requeue: lost.requeue };
+    return { taskName: lost.taskName, notes: [lost.isDue ? HELD_NOTE : SCHEDULED_NOTE], requeue: lost.requeue };
   }
   await refuseJob(ports, taskId);
   const message = await keptMessage();
@@ -116,7 +119,13 @@ export async function planRerun(
     ? fromResult(ports, taskId, lostCall(taskId, stored), failure, changes)
     : fromMessage(ports, taskId, message, changes));
   const isEarlier = message !== null || state === RETRY;
-  return { ...plan, lostState: state, notes: [LOST_NOTE, ...(isEarlier ? [EARLIER_NOTE] : []), ...plan.notes] };
+  const detachedFrom = message === null ? (stored?.groupId ?? undefined) : undefined;
+  return {
+    ...plan,
+    lostState: state,
+    detachedFrom,
+    notes: [LOST_NOTE, ...(isEarlier ? [EARLIER_NOTE] : []), ...plan.notes],
+  };
 }
 
 async function lostRun(ports: RerunPorts, taskId: string): Promise<LostRun | null> {
@@ -129,7 +138,7 @@ async function lostRun(ports: RerunPorts, taskId: string): Promise<LostRun | nul
 /** A job whose worker died has no kept failure that says that it is a job. */
 async function refuseJob(ports: RerunPorts, taskId: string): Promise<void> {
   const { storedState } = await import('../operations/on-demand.ts');
-  if ((await storedState(ports, taskId)).isJob) refuse(taskId, JOB_REFUSAL);
+  if ((await storedState(ports.operations(), taskId)).isJob) refuse(taskId, JOB_REFUSAL);
 }
 
 function refuseState(taskId: string, state: string): never {
@@ -193,10 +202,11 @@ async function fromMessage(
 }
 
 function callIn(stored: TaskMeta | null): StoredCall | null {
-  const { name, args, kwargs, queue } = stored?.extra ?? {};
+  if (stored === null) return null;
+  const { name, args, kwargs, queue } = stored.extra;
   const taskName = textOrNull(name);
   if (taskName === null || !Array.isArray(args) || !isObjectNotArray(kwargs)) return null;
-  return { taskName, args, kwargs, routingKey: textOrNull(queue) };
+  return { taskName, args, kwargs, routingKey: textOrNull(queue), groupId: stored.groupId, parentId: stored.parentId };
 }
 
 async function failedCall(
@@ -236,16 +246,21 @@ function lostCall(taskId: string, stored: TaskMeta | null): StoredCall {
 async function fromResult(
   ports: RerunPorts,
   taskId: string,
-  { taskName, args, kwargs, routingKey }: StoredCall,
+  { taskName, args, kwargs, routingKey, groupId, parentId }: StoredCall,
   failure: Failure | undefined,
   changes: ArgumentChanges,
 ): Promise<RerunPlan> {
   // Logs and events show a task's arguments as `argsrepr`, which the original sender may have customized to mask
   // secrets. A stored result lacks that text, so take it from the task history instead of printing the real arguments.
-  const known = failure ?? (await ports.recorded(taskId));
+  const recorded = await ports.recorded(taskId);
+  const known = failure ?? recorded;
   const queue = failure?.queue ?? (await sourceQueue(ports, taskId, routingKey, known?.queue));
   const options = {
     taskId,
+    // These keep the task in its workflow. Without the chord's body, a worker does not count it as a part.
+    ...(groupId !== null && { groupId }),
+    ...(parentId !== null && { parentId }),
+    ...(recorded?.rootId !== undefined && { rootId: recorded.rootId }),
     ...withOverrides({ args, kwargs }, changes),
     ...reprsOf(ports.config, { args, kwargs }, { argsrepr: known?.args, kwargsrepr: known?.kwargs }, changes),
     ...(queue === undefined ? {} : { queue }),

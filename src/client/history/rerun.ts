@@ -9,6 +9,7 @@
  *   4 push, and delete the kept message or mark   it is sent; this step is one script
  */
 import { RedisReplyError } from '../../errors.ts';
+import { Marks } from '../../history/marks.ts';
 import { RerunLock } from '../../history/rerun-lock.ts';
 import type { RerunReply } from '../../history/scripts.ts';
 import { FailedResults } from './pending-result.ts';
@@ -56,7 +57,10 @@ async function prepareAndSend(
     const waited = await lock.acquire();
     if (waited !== 'acquired') refuse(taskId, waited === 'sent' ? SENT_BY_ANOTHER : 'another client is sending it now');
     const plan = await prepare();
+    await ports.announceSend(taskId);
     if ('requeue' in plan) return (await plan.requeue()) ? plan : refuse(taskId, NOT_REQUEUED);
+    if (plan.detachedFrom !== undefined)
+      await new Marks(ports.redis, ports.historyKeys).set('detached', taskId, plan.detachedFrom);
     const results = await FailedResults.read(await ports.backend(), [taskId, ...plan.following], plan.lostState);
     await plan.publish(async (message) => {
       const unsentSeconds = plan.source.kind === 'result' ? ports.config.celeriacFailedMaxAge : 0;

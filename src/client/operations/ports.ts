@@ -5,6 +5,7 @@ import type { FollowUpPorts } from '../../canvas/follow-ups/ports.ts';
 import type { Config } from '../../config/config.ts';
 import type { Logger } from '../../log.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
+import type { TaskDefinition } from '../../tasks/task.ts';
 import type { BroadcastOptions, NodeReply } from '../control/mailbox.ts';
 import type { Past } from './past.ts';
 
@@ -15,6 +16,7 @@ export interface OperationsPorts {
   readonly settings: BrokerSettings;
   /** Names of the queues in the app's settings. */
   readonly queueNames: readonly string[];
+  readonly tasks: Iterable<TaskDefinition>;
   readonly backend: () => Promise<Backend>;
   /** Reads the task history. The first call loads all of it. */
   readonly past: () => Promise<Past>;

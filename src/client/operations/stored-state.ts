@@ -4,6 +4,8 @@
  */
 import { DecodeError } from '../../errors.ts';
 import { MAX_TEXT_LENGTH } from '../../history/changes.ts';
+import { HistoryKeys } from '../../history/keys.ts';
+import { Marks } from '../../history/marks.ts';
 import { maskedText } from '../../history/masking.ts';
 import type { HistoryState } from '../../history/record.ts';
 import { revokeNote } from '../../history/revoke-notes.ts';
@@ -41,7 +43,7 @@ export interface StoredState {
   readonly parentId: string | null;
 }
 
-type Ports = Pick<OperationsPorts, 'backend' | 'config'>;
+type Ports = Pick<OperationsPorts, 'backend' | 'config' | 'redis' | 'settings'>;
 
 const NO_STATE: StoredState = {
   state: null,
@@ -87,6 +89,9 @@ export async function storedStates(ports: Ports, ids: readonly string[]): Promis
       else if (!(meta instanceof DecodeError)) throw meta;
     }
   }
+  const expired = ids.filter((id) => states.get(id)?.revokeNote === revokeNote('expired'));
+  const revoked = await new Marks(ports.redis, new HistoryKeys(ports.settings.keys)).read('revoked', expired);
+  for (const id of revoked.keys()) states.set(id, { ...(states.get(id) as StoredState), revokeNote: null });
   return states;
 }
 

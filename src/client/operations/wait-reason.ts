@@ -3,11 +3,13 @@
  * knows about times, unique keys and shared limits. Only the workers know about their slots and `rateLimit` tokens.
  */
 import type { DeferredMessage, QueuedMessage } from '../../broker/places/place.ts';
+import { splitLimitKey } from '../../limits/limit-config.ts';
 import { blockerOf } from '../../limits/unique/uniques.ts';
 import { waitPositionOf, type WaitPosition } from '../../limits/wait-position.ts';
 import type { Obstacle } from '../control/obstacles.ts';
 import { timeIn } from './message-times.ts';
 import type { OperationsPorts } from './ports.ts';
+import { keyMaskOf } from './secret-keys.ts';
 import type { Facts, WaitsFor } from './task-location.ts';
 
 export type Waiting = Pick<Facts, 'place'> & Partial<Pick<Facts, 'ahead'>> & { readonly waitsFor: WaitsFor };
@@ -16,10 +18,11 @@ export type Waiting = Pick<Facts, 'place'> & Partial<Pick<Facts, 'ahead'>> & { r
 export type AskConsumers = () => Promise<readonly (Obstacle | null)[]>;
 
 export async function waitReason(
-  { redis, settings }: OperationsPorts,
+  { redis, settings, config, tasks }: OperationsPorts,
   message: QueuedMessage | DeferredMessage,
   ask: AskConsumers,
 ): Promise<Waiting> {
+  const mask = keyMaskOf(config, tasks);
   switch (message.place) {
     case 'queued': {
       const until = timeIn(message, 'eta');
@@ -29,13 +32,18 @@ export async function waitReason(
     }
     case 'parked': {
       const blocker = await blockerOf(redis, settings.keys, message);
-      if (blocker !== null) return { place: 'limited', waitsFor: { kind: 'unique', ...blocker } };
+      if (blocker !== null) {
+        const { name, key } = splitLimitKey(blocker.key);
+        const shown = key === null ? name : `${name}:${mask(`unique/${decodeURIComponent(name)}`, key)}`;
+        return { place: 'limited', waitsFor: { kind: 'unique', ...blocker, key: shown } };
+      }
       return { place: 'scheduled', waitsFor: { kind: 'time', until: new Date(message.dueAt * 1000) } };
     }
     case 'limited': {
       const position = await waitPositionOf(redis, settings.keys, message.queue, message.field);
       if (position === null) return { place: 'limited', waitsFor: { kind: 'slot' } };
-      return { place: 'limited', ahead: position.ahead, waitsFor: await inWaitList(position, message.taskName, ask) };
+      const shown = { ...position, key: position.key === null ? null : mask(position.name, position.key) };
+      return { place: 'limited', ahead: position.ahead, waitsFor: await inWaitList(shown, message.taskName, ask) };
     }
   }
 }

@@ -5,6 +5,8 @@ import { PausedQueues } from '../../broker/places/paused-queues.ts';
 import { literalPartOf } from '../../broker/places/places.ts';
 import { expire, startParked } from '../../broker/places/reschedule.ts';
 import { InputError } from '../../errors.ts';
+import { HistoryKeys } from '../../history/keys.ts';
+import { Marks } from '../../history/marks.ts';
 import { Fleet } from './fleet.ts';
 import type { OperationsPorts } from './ports.ts';
 import { REPLY_TIMEOUT } from './waiting-list.ts';
@@ -81,11 +83,13 @@ export async function expireWaiting(
   onProgress?: (seconds: number) => Promise<void>,
 ): Promise<string[]> {
   const missing = new Set(ids);
+  const marks = new Marks(ports.redis, new HistoryKeys(ports.settings.keys));
   let startedAt: number | undefined;
   for await (const hits of search(ports, ids, queue, BROWSED_PLACES)) {
     for (const { message } of hits) missing.delete(message.taskId as string);
     // A message of protocol 1 has its expiry time in the body.
     const editable = hits.filter(({ message }) => message.taskName !== null);
+    await Promise.all(editable.map(({ message }) => marks.set('revoked', message.taskId as string)));
     await Promise.all(editable.map((hit) => expire(ports.redis, ports.settings, hit)));
     const seconds = (performance.now() - (startedAt ??= performance.now())) / 1000;
     if (missing.size === 0 || seconds >= timeout) break;

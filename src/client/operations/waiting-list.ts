@@ -16,6 +16,7 @@ import { Fleet } from './fleet.ts';
 import { openRunOf } from './open-run.ts';
 import type { Past } from './past.ts';
 import type { OperationsPorts } from './ports.ts';
+import { keyMaskOf } from './secret-keys.ts';
 import { WAITING_STATES } from './task-places.ts';
 import { describeWaiting, isEarly, type WaitingState, type WaitingTask } from './waiting-task.ts';
 
@@ -93,7 +94,11 @@ export async function listWaiting(ports: OperationsPorts, query: WaitingQuery = 
     waitLists:
       limitName === undefined
         ? undefined
-        : await waitListsOf(redis, settings.keys, queues, { name: limitName, key: limitKey }),
+        : await waitListsOf(redis, settings.keys, queues, {
+            name: limitName,
+            key: limitKey,
+            mask: keyMaskOf(ports.config, ports.tasks),
+          }),
     otherQueues: queue === undefined,
     places: state === undefined ? BROWSED_PLACES : PLACES_OF[state],
     containing: literalsOf(query),

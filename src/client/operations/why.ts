@@ -6,6 +6,7 @@ import { revokedStore } from '../../broker/control/revoked-store.ts';
 import { PausedQueues } from '../../broker/places/paused-queues.ts';
 import type { ArrivingMessage, DeferredMessage, Found, HeldMessage, QueuedMessage } from '../../broker/places/place.ts';
 import { Places } from '../../broker/places/places.ts';
+import { LONG_EXPIRED } from '../../broker/places/reschedule.ts';
 import type { SearchOptions, SearchProgress } from '../../broker/places/search.ts';
 import { MAX_TEXT_LENGTH } from '../../history/changes.ts';
 import { HistoryKeys } from '../../history/keys.ts';
@@ -264,7 +265,7 @@ function factsIn({ id, stored, message, report, past }: Evidence, verdict: Verdi
 
 /** Returns why a task that has not started will be discarded, or null if it can still run. */
 function discardReason(message: Found | undefined, isRevoked: boolean): Facts['willBeDiscarded'] {
-  if (isRevoked) return 'revoked';
+  if (isRevoked || message?.envelope.headers['expires'] === LONG_EXPIRED) return 'revoked';
   const expires = message === undefined ? null : timeIn(message, 'expires');
   return expires !== null && expires.getTime() < Date.now() ? 'expired' : null;
 }

@@ -3,10 +3,11 @@ import { z } from 'zod';
 import { brokerSettings } from '../../../broker/base/settings.ts';
 import { readMembers } from '../../../broker/places/members.ts';
 import type { Celeriac } from '../../../client/app.ts';
+import { keyMaskOf } from '../../../client/operations/secret-keys.ts';
 import { InputError } from '../../../errors.ts';
 import { permitHolders } from '../../../limits/holders.ts';
 import { inspectLimits, MAX_KEYS, type LimitStats } from '../../../limits/inspect-limits.ts';
-import { isPartOf } from '../../../limits/limit-config.ts';
+import { isPartOf, type KeyMask } from '../../../limits/limit-config.ts';
 import { parseLimitConfig } from '../../../tasks/options/limit-options.ts';
 import { isObjectNotArray } from '../../../util/values/objects.ts';
 import { textOrNull } from '../../../util/values/text-or-null.ts';
@@ -38,10 +39,11 @@ export const LIMIT_OPERATIONS = [
       const names = new Set(reports.filter(([, report]) => 'running' in fieldsOf(report)).map(([name]) => name));
       const { keys } = brokerSettings(app.config, 'read');
       const queues = new Set((await readMembers(app.broker, keys)).flatMap((member) => member.queues));
+      const mask = keyMaskOf(app.config, app.registry);
       const limits = Object.entries(await inspectLimits(app.broker, keys, [...queues], () => false))
         .filter(([name]) => names.has(name))
         .sort(([a], [b]) => (a < b ? -1 : 1))
-        .map(([name, stats]) => limitOf(name, stats));
+        .map(([name, stats]) => limitOf(name, stats, mask));
       return { limits, is_truncated: limits.flatMap((limit) => limit.keys).length >= MAX_KEYS };
     },
   }),
@@ -59,8 +61,9 @@ export const LIMIT_OPERATIONS = [
     async handle({ app, id: name, input: { key, state } }) {
       const { keys } = brokerSettings(app.config, 'read');
       const [all, past] = await Promise.all([permitHolders(app.broker, keys), app.history.past()]);
+      const choice = { name, key, mask: keyMaskOf(app.config, app.registry) };
       const matching = [...all]
-        .flatMap(([limitKey, holders]) => (isPartOf(limitKey, name, key) ? holders : []))
+        .flatMap(([limitKey, holders]) => (isPartOf(limitKey, choice) ? holders : []))
         .filter((holder) => state === undefined || holder.state === state);
       const holders = matching.slice(0, MAX_HOLDERS).map(({ taskId, state: permit }) => {
         const task = taskId === null ? undefined : past.task(taskId);
@@ -107,10 +110,11 @@ async function changeLimit(app: Celeriac, name: string, change: Fields): Promise
 function limitOf(
   name: string,
   { concurrency, rate: perTime, running, reserved = {}, waiting }: LimitStats,
+  mask: KeyMask,
 ): z.output<typeof documents.Limit> {
   const countIn = (counts: LimitStats['running'], key: string): number => Number(counts[key]) || 0;
   const keys = Object.keys({ ...running, ...reserved, ...waiting }).map((key) => ({
-    key,
+    key: mask(name, key),
     running: countIn(running, key),
     reserved: countIn(reserved, key),
     waiting: countIn(waiting, key),

@@ -1,4 +1,5 @@
 /** The routes for tasks that wait: list and search them, revoke them, start one early, and send a new one. */
+import { randomUUID } from 'node:crypto';
 import { z } from 'zod';
 import { WAITING_STATES } from '../../../client/operations/task-places.ts';
 import { describeRevoke, describeStart } from '../../../client/operations/waiting-actions.ts';
@@ -91,13 +92,17 @@ export const WAITING_OPERATIONS = [
       maySend(name);
       rejectReservedFields({ kwargs });
       const definition = app.registry.find(name);
-      const result = await app.sendTask(name, {
+      const options = {
         ...(definition && app.sendOptionsOf(definition)),
         args,
         kwargs,
         ...(queue === undefined ? {} : { queue }),
         ...(countdown ? { countdown } : {}),
-      });
+      };
+      // A debounced call gets its id when it is sent, and its wait is measured from its ETA.
+      const taskId = options.debounce === undefined ? randomUUID() : undefined;
+      if (taskId !== undefined) await app.history.announceSend(taskId, app.sender.queueOf(name, options));
+      const result = await app.sendTask(name, { ...options, ...(taskId !== undefined && { taskId }) });
       // The task has been sent, so a failure of these checks must not fail the request.
       const checks = await Promise.allSettled([
         system.workers.warningFor(name),

@@ -1,0 +1,51 @@
+/** The key of a limit or a unique task is masked if it is read from a secret argument, and can still be linked to. */
+import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import type { Celeriac } from '../../../src/index.ts';
+import { startTestWorker } from '../../../src/testing/index.ts';
+import { deferred } from '../../../src/util/async/deferred.ts';
+import { keyOf, startJobApi } from '../../support/job-api.ts';
+import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { until } from '../../support/until.ts';
+
+let server: TestRedis;
+
+beforeAll(async () => {
+  server = await testRedis();
+});
+afterAll(() => server.stop());
+
+test('secret keys are masked in the limits and in why, and a masked key selects its tasks', async () => {
+  const gate = deferred<null>();
+  const api = await startJobApi(server.freshDb(), {}, (app: Celeriac) => {
+    const run = (_key: string): Promise<null> => gate.promise;
+    app.task('call', { params: ['apiKey'], limits: { by: 'apiKey', concurrency: 1 } }, run);
+    app.task('sync', { params: ['token'], unique: { by: 'token', onDuplicate: 'after' } }, run);
+    app.task('bill', { params: ['tenant'], limits: { by: 'tenant', concurrency: 1 } }, run);
+  });
+  const worker = await startTestWorker(api.app, { concurrency: 10 });
+  const ask = (path: string) => api.ask(keyOf('root'), 'GET', path);
+  try {
+    for (const [name, key, shown] of [
+      ['call', 'hunter2', /key "\*{8}[\da-f]{8}"/u],
+      ['sync', 'hunter2', /key "sync:\*{8}[\da-f]{8}"/u],
+      ['bill', 'acme', /key "acme"/u],
+    ] as const) {
+      await api.app.sendTask(name, { args: [key], taskId: `${name}-1` });
+      await until('the first to run', async () => (await api.app.why(`${name}-1`)).place === 'running', 30_000);
+      await api.app.sendTask(name, { args: [key], taskId: `${name}-2` });
+      await until('the second to wait', async () => (await api.app.why(`${name}-2`)).place === 'limited', 30_000);
+      const { body, text } = await ask(`/tasks/${name}-2/why`);
+      expect(body['summary']).toMatch(shown);
+      expect(text).not.toContain('hunter2');
+    }
+    const { text } = await ask('/cluster/limits');
+    expect(text).not.toContain('hunter2');
+    const [key] = /\*{8}[\da-f]{8}/u.exec(text) ?? [];
+    expect((await ask(`/cluster/limits/call/holders?key=${key}`)).body['holders']).toMatchObject([{ id: 'call-1' }]);
+    expect((await ask(`/waiting?limit_name=call&limit_key=${key}`)).body['tasks']).toMatchObject([{ id: 'call-2' }]);
+  } finally {
+    gate.resolve(null);
+    await worker.stop();
+    await api.stop();
+  }
+}, 120_000);
