@@ -160,15 +160,25 @@ function unknownsOf(
   return unknowns;
 }
 
-function summaryOf(tasks: readonly WorkflowTask[], chords: readonly WorkflowChord[]): string {
-  const blocking = tasks.filter(({ isBlocking }) => isBlocking);
-  const named = blocking.slice(0, MAX_NAMED).map(({ id, name, state, isSent, worker }) => {
+function namesOf(tasks: readonly WorkflowTask[]): string[] {
+  const named = tasks.slice(0, MAX_NAMED).map(({ id, name, state, isSent, worker }) => {
     const where = worker === null || state === 'PENDING' ? '' : ` on ${worker}`;
     return `${name === null ? id : `${name}[${id}]`} (${state ?? (isSent ? 'not found' : 'not sent')}${where})`;
   });
-  if (blocking.length > MAX_NAMED) named.push(pluralize(blocking.length - MAX_NAMED, 'more task'));
+  return tasks.length > MAX_NAMED ? [...named, pluralize(tasks.length - MAX_NAMED, 'more task')] : named;
+}
+
+function summaryOf(tasks: readonly WorkflowTask[], chords: readonly WorkflowChord[]): string {
+  const named = namesOf(tasks.filter(({ isBlocking, state }) => isBlocking && state !== 'FAILURE'));
   const unidentified = chords.reduce((sum, chord) => sum + chord.unidentified, 0);
   if (unidentified > 0) named.push(`${pluralize(unidentified, 'part')} that cannot be identified`);
+  const failed = tasks.filter(({ state }) => state === 'FAILURE');
+  if (failed.length > 0) {
+    // Those that were not sent have only inherited a failure.
+    const causes = failed.filter(({ isSent }) => isSent);
+    const rest = named.length === 0 ? '' : ` There is no result of ${named.join(', ')}.`;
+    return `The workflow has failed at ${namesOf(causes.length > 0 ? causes : failed).join(', ')}.${rest}`;
+  }
   if (named.length === 0) return 'All known tasks of this workflow have finished.';
   const open = chords.find(({ size, finished }) => size !== null && (finished ?? 0) < size);
   const subject =

@@ -237,7 +237,9 @@ print('null')`,
       exception,
     });
     expect(await get('/tasks/blind-body/why')).toMatchObject({ place: 'ended', task_state: 'FAILURE', exception });
-    expect((await workflow('blind-body')).states).toEqual({
+    const failed = await workflow('blind-body');
+    expect(failed.summary).toMatch(/^The workflow has failed at \S*blind-fails\S* \(FAILURE on \S+\)\.$/u);
+    expect(failed.states).toEqual({
       'blind-fails': 'FAILURE!',
       'blind-runs': 'SUCCESS',
       'blind-body': 'unsent',
