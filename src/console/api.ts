@@ -101,14 +101,21 @@ export interface Resource<T> {
  * Hook that polls a GET route. It fetches immediately, whenever `revision` changes, and `everyMs` after each response
  * while the tab is visible. Pass null as the route to fetch nothing.
  * @param trigger - a change of this value also fetches immediately.
+ * @returns the resource. `isStale` is true from a change of `revision` or `trigger` until the next response.
  */
-export function useApi<T>(route: string | null, everyMs = 3000, trigger?: unknown): Resource<T> {
-  const [resource, setResource] = useState<Resource<T> & { route: string | null }>({
+export function useApi<T>(
+  route: string | null,
+  everyMs = 3000,
+  trigger?: string | null,
+): Resource<T> & { isStale: boolean } {
+  const changes = revision.use();
+  const version = `${changes} ${trigger}`;
+  const [resource, setResource] = useState<Resource<T> & { route: string | null; version: string }>({
     route,
+    version,
     data: undefined,
     error: undefined,
   });
-  const changes = revision.use();
   useEffect(() => {
     if (route === null) return undefined;
     // A browser has only six connections to a host, so the slow requests of a closed view would delay the next one.
@@ -120,7 +127,7 @@ export function useApi<T>(route: string | null, everyMs = 3000, trigger?: unknow
       const startedAt = performance.now();
       try {
         const data = await request<T>('GET', route, undefined, signal);
-        setResource({ route, data, error: undefined });
+        setResource({ route, version, data, error: undefined });
         pauseMs = Math.max(everyMs, MIN_PAUSE_FACTOR * (performance.now() - startedAt));
       } catch (thrown) {
         if (signal.aborted) return;
@@ -129,6 +136,7 @@ export function useApi<T>(route: string | null, everyMs = 3000, trigger?: unknow
         if (isOutage) pauseMs = RETRY_MS;
         setResource((previous) => ({
           route,
+          version,
           data: isOutage && previous.route === route ? previous.data : undefined,
           error,
         }));
@@ -143,6 +151,7 @@ export function useApi<T>(route: string | null, everyMs = 3000, trigger?: unknow
       controller.abort();
       clearTimeout(timer);
     };
-  }, [route, everyMs, changes, trigger]);
-  return resource.route === route ? resource : { data: undefined, error: undefined };
+  }, [route, everyMs, version]);
+  const { data, error } = resource.route === route ? resource : {};
+  return { data, error, isStale: resource.version !== version };
 }

@@ -1,6 +1,7 @@
 /** Buttons that trigger a change, together with their confirmation dialog and the notice that shows the outcome. */
 import { createContext, type ComponentChildren } from 'preact';
-import { useContext, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { useContext, useLayoutEffect, useReducer, useRef, useState } from 'preact/hooks';
+import type { Resource } from '../api.ts';
 import type { ActionResult, Me } from '../documents.ts';
 import { Store } from '../store.ts';
 
@@ -8,6 +9,9 @@ export const Caller = createContext<Me>({ user: '', role: 'viewer' });
 
 /** Called after an enclosed action has succeeded. A table uses it to clear its selection. */
 export const OnSuccess = createContext<(() => void) | null>(null);
+
+/** Adds to the number of checks that the open dialog waits for. */
+const CountChecks = createContext<(change: number) => void>(() => undefined);
 
 interface Notice {
   readonly isError: boolean;
@@ -131,6 +135,27 @@ export async function forEach<Item>(
 export const Warning = ({ children }: { children: ComponentChildren }) => <p class="hint">{children}</p>;
 
 /**
+ * Shows the warnings of a dialog that depend on requests. The dialog cannot be confirmed until each request has been
+ * answered or has failed.
+ */
+export function Check({ of: requests, children }: { of: readonly Resource<unknown>[]; children: ComponentChildren }) {
+  const countChecks = useContext(CountChecks);
+  const isRunning = requests.some(({ data, error }) => data === undefined && error === undefined);
+  const failure = requests.find(({ data, error }) => data === undefined && error !== undefined)?.error;
+  useLayoutEffect(() => {
+    if (!isRunning) return undefined;
+    countChecks(1);
+    return () => countChecks(-1);
+  }, [isRunning]);
+  return (
+    <div class="stack" aria-live="polite">
+      {isRunning ? <p class="quiet loading">Checking…</p> : children}
+      {failure && <Warning>The consequences could not be checked: {failure.message}</Warning>}
+    </div>
+  );
+}
+
+/**
  * Displays a notice. It disappears after `NOTICE_MS`, except that multi-line notices stay until they are closed,
  * and errors until then or until the user opens another page.
  */
@@ -169,10 +194,12 @@ function Dialog({ pending }: { pending: Confirmation }) {
   const dialog = useRef<HTMLDialogElement>(null);
   const [isBusy, setBusy] = useState(false);
   const [failure, setFailure] = useState('');
+  const [checks, countChecks] = useReducer((sum: number, change: number) => sum + change, 0);
+  const mustWait = isBusy || checks > 0;
   useLayoutEffect(() => dialog.current?.showModal(), [pending]);
   const submit = (event: SubmitEvent): void => {
     event.preventDefault();
-    if (isBusy) return;
+    if (mustWait) return;
     setBusy(true);
     pending.run(Object.fromEntries(new FormData(event.currentTarget as HTMLFormElement)) as Values).then(
       () => dialog.current?.close(),
@@ -193,7 +220,7 @@ function Dialog({ pending }: { pending: Confirmation }) {
       <form onSubmit={submit}>
         <h2 id="question">{pending.title}</h2>
         <p id="question-text">{pending.text}</p>
-        {pending.fields}
+        <CountChecks.Provider value={countChecks}>{pending.fields}</CountChecks.Provider>
         <p role="alert" class="bad">
           {failure}
         </p>
@@ -201,7 +228,7 @@ function Dialog({ pending }: { pending: Confirmation }) {
           <button type="button" onClick={() => dialog.current?.close()}>
             Back
           </button>
-          <button type="submit" aria-disabled={isBusy} class={pending.isDangerous ? 'primary danger' : 'primary'}>
+          <button type="submit" aria-disabled={mustWait} class={pending.isDangerous ? 'primary danger' : 'primary'}>
             {pending.verb}
           </button>
         </div>

@@ -28,17 +28,28 @@ const HEIGHT = 44;
 const MIN_SCALE = 0.7;
 const MAX_NAME_LENGTH = 23;
 
+/** A task that was never sent still has an outcome if a failure or a revoke before it has ended it. */
+function statusOf({ state, is_sent }: Workflow['tasks'][number], hasFailed: boolean): Pick<Node, 'status' | 'tone'> {
+  const [status, tone] = [state?.toLowerCase() ?? 'unknown', toneOf(state ?? 'unknown')];
+  if (is_sent) return { status, tone };
+  if (state === 'FAILURE' || state === 'REVOKED') return { status: `${status} · did not run`, tone };
+  return { status: hasFailed ? 'not sent' : 'not sent yet', tone: 'quiet' };
+}
+
 function nodesOf({ tasks, chords }: Workflow): Node[] {
   const incomplete = chords.filter(({ unidentified }) => unidentified > 0);
+  const hasFailed = tasks.some(({ state }) => state === 'FAILURE');
   return [
-    ...tasks.map(({ id, name, state, is_sent, is_blocking, after }) => ({
-      id,
-      title: name ?? shortId(id),
-      status: is_sent ? (state?.toLowerCase() ?? 'unknown') : 'not sent yet',
-      tone: is_sent ? toneOf(state ?? 'unknown') : 'quiet',
-      isBlocking: is_blocking,
+    ...tasks.map((task) => ({
+      id: task.id,
+      title: task.name ?? shortId(task.id),
+      ...statusOf(task, hasFailed),
+      isBlocking: task.is_blocking && !hasFailed,
       isTask: true,
-      after: [...after, ...incomplete.filter(({ body_id }) => body_id === id).map(({ group_id }) => group_id)],
+      after: [
+        ...task.after,
+        ...incomplete.filter(({ body_id }) => body_id === task.id).map(({ group_id }) => group_id),
+      ],
     })),
     ...incomplete.map(({ group_id, unidentified }) => ({
       id: group_id,

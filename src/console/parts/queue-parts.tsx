@@ -3,7 +3,7 @@ import { path, post, useApi } from '../api.ts';
 import type { ActionResult, Api, Queue, QueueTrend, WaitingTask } from '../documents.ts';
 import { duration, pluralize, rate } from '../format.ts';
 import { link } from '../route.ts';
-import { Action, forEach, Warning } from './action.tsx';
+import { Action, Check, forEach, Warning } from './action.tsx';
 import { State, Unknown } from './basics.tsx';
 import { Count } from './count.tsx';
 
@@ -36,9 +36,11 @@ export function QueueLink({ name, isPaused = false }: { name: string; isPaused?:
   );
 }
 
-export function TimeUntilEmpty({ trend }: { trend: QueueTrend | undefined }) {
+/** The trend comes from samples, which are older than the queue's counts. Where they disagree, the counts decide. */
+export function TimeUntilEmpty({ queue, trend }: { queue: Queue | undefined; trend: QueueTrend | undefined }) {
   const { seconds_until_empty: seconds = null, growth = null } = trend ?? {};
-  if (seconds === 0) return <span class="quiet">is empty</span>;
+  if (queue === undefined ? seconds === 0 : waitingIn(queue) === 0) return <span class="quiet">is empty</span>;
+  if (seconds === 0) return <Unknown why="The queue was empty at the last sample" />;
   if (seconds !== null) return <>{duration(seconds)}</>;
   if (growth === null) return <Unknown why="The manager has too few samples of this queue" />;
   return growth > 0 ? <span class="bad">grows by {rate(growth)}</span> : <span class="warn">does not shrink</span>;
@@ -89,18 +91,18 @@ export function QueueActions({ queues, on }: { queues: readonly Queue[]; on: str
 }
 
 function PythonConsumers({ queues }: { queues: readonly Queue[] }) {
-  const { workers = [] } = useApi<Api<'WorkerList'>>('cluster/workers', 60_000).data ?? {};
-  const names = workers
+  const list = useApi<Api<'WorkerList'>>('cluster/workers', 60_000);
+  const names = (list.data?.workers ?? [])
     .filter(({ name, language }) => language !== 'node' && queues.some(({ consumers }) => consumers.includes(name)))
     .map(({ name }) => name);
   return (
-    <div aria-live="polite">
+    <Check of={[list]}>
       {names.length > 0 && (
         <Warning>
           Python workers may still run prefetched tasks, and consume the queue again after a restart: {names.join(', ')}
           .
         </Warning>
       )}
-    </div>
+    </Check>
   );
 }

@@ -1,31 +1,37 @@
-import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import { post, useApi } from '../api.ts';
-import type { ActionResult, Api } from '../documents.ts';
+import type { ActionResult, Api, Task } from '../documents.ts';
 import { jsonBody } from '../json-body.ts';
 import { link } from '../route.ts';
-import { Action, Warning, type Values } from './action.tsx';
+import { Action, Check, Warning, type Values } from './action.tsx';
 import { Suggestions } from './filters.tsx';
+import { argumentsOf, isEmpty } from './task-link.tsx';
 
-/** Sends a new task and opens its page. */
-export function SendTask({
-  name = '',
-  queue = '',
-  children,
-}: {
-  name?: string;
-  queue?: string;
-  children?: ComponentChildren;
-}) {
+type Arguments = Pick<Task, 'args' | 'kwargs'>;
+
+/**
+ * Sends a new task and opens its page.
+ * @param lost - the recorded arguments of a lost task that the new one replaces. They are masked and truncated text, so
+ * the user must enter them again.
+ */
+export function SendTask({ name = '', queue = '', lost }: { name?: string; queue?: string; lost?: Arguments }) {
+  const asks =
+    lost === undefined
+      ? 'The task is sent like any other call.'
+      : 'This sends a new task with a new id. If the lost task is part of a workflow, the new one does not complete its chord or continue its chain.';
   return (
-    <Action
-      label="Send a task"
-      on={name || queue || 'any queue'}
-      asks="The task is sent like any other call."
-      run={send}
-    >
-      {children}
-      <Fields initialName={name} initialQueue={queue} />
+    <Action label="Send a task" on={name || queue || 'any queue'} asks={asks} run={send}>
+      {lost && (
+        <p>
+          No arguments are copied. Enter them below, or <code>[]</code> and <code>{'{}'}</code> for none.{' '}
+          {argumentsOf(lost) !== '' && (
+            <>
+              They were recorded as <code>{argumentsOf(lost)}</code>.
+            </>
+          )}
+        </p>
+      )}
+      <Fields initialName={name} initialQueue={queue} lost={lost} />
     </Action>
   );
 }
@@ -37,9 +43,14 @@ async function send({ name, queue, countdown, args, kwargs }: Values): Promise<A
   return { message: [sent.message, ...sent.warnings].join(' ') };
 }
 
-function Fields({ initialName, initialQueue }: { initialName: string; initialQueue: string }) {
-  const names = useApi<Api<'TasksDocument'>>('tasks', 60_000).data?.tasks;
-  const queues = useApi<Api<'QueueList'>>('cluster/queues', 60_000).data?.queues;
+function Fields(props: { initialName: string; initialQueue: string; lost: Arguments | undefined }) {
+  const { initialName, initialQueue, lost } = props;
+  const taskList = useApi<Api<'TasksDocument'>>('tasks', 60_000);
+  const queueList = useApi<Api<'QueueList'>>('cluster/queues', 60_000);
+  const [names, queues] = [taskList.data?.tasks, queueList.data?.queues];
+  // Arguments that were not recorded may have existed too. The pattern refuses a value of only spaces.
+  const rulesOf = (part: keyof Arguments) =>
+    lost === undefined || isEmpty(lost[part]) ? {} : { required: true, pattern: '.*\\S.*' };
   const [name, setName] = useState(initialName);
   const [queue, setQueue] = useState(initialQueue);
   const isConsumed = queues?.some((each) => each.name === queue && each.consumers.length > 0);
@@ -59,11 +70,11 @@ function Fields({ initialName, initialQueue }: { initialName: string; initialQue
       </label>
       <label>
         Positional arguments, as JSON
-        <input name="args" placeholder="[1, 2]" spellcheck={false} />
+        <input name="args" placeholder="[1, 2]" spellcheck={false} {...rulesOf('args')} />
       </label>
       <label>
         Keyword arguments, as JSON
-        <input name="kwargs" placeholder={'{"to": "ann@example.com"}'} spellcheck={false} />
+        <input name="kwargs" placeholder={'{"to": "ann@example.com"}'} spellcheck={false} {...rulesOf('kwargs')} />
       </label>
       <label>
         Queue; empty to follow the manager's routes
@@ -80,12 +91,12 @@ function Fields({ initialName, initialQueue }: { initialName: string; initialQue
         Delay in seconds
         <input name="countdown" type="number" min={0} step="any" />
       </label>
-      <div class="stack" aria-live="polite">
+      <Check of={[taskList, queueList]}>
         {name !== '' && names?.some((known) => known.startsWith(name.trim())) === false && (
           <Warning>No responding worker has a task of this name.</Warning>
         )}
         {queue !== '' && isConsumed === false && <Warning>No responding worker consumes this queue.</Warning>}
-      </div>
+      </Check>
     </>
   );
 }

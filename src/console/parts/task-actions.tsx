@@ -1,10 +1,10 @@
 /** Buttons that rerun, revoke or start tasks: one, a selection, or all that match a filter. */
 import { useEffect, useState } from 'preact/hooks';
-import { path, post, preview } from '../api.ts';
+import { path, post, preview, type ApiError, type Resource } from '../api.ts';
 import type { ActionResult, Task } from '../documents.ts';
 import { pluralize } from '../format.ts';
 import { jsonBody } from '../json-body.ts';
-import { Action, detailsOf, forEach, Warning, type Values } from './action.tsx';
+import { Action, Check, detailsOf, forEach, Warning, type Values } from './action.tsx';
 import { argumentsOf } from './task-link.tsx';
 
 type TaskSelection = { readonly ids: readonly string[] } | { readonly filter: Values };
@@ -56,19 +56,19 @@ export function RerunMany({ choice, total, label }: { choice: TaskSelection; tot
 
 /** Asks the manager how many of the tasks would run, and what a rerun would leave out or refuse. */
 function RerunWarnings({ choice, total }: { choice: TaskSelection; total: number }) {
-  const [outcome, setOutcome] = useState<ActionResult>();
+  const [dryRun, setDryRun] = useState<Resource<ActionResult>>({ data: undefined, error: undefined });
   useEffect(() => {
-    preview<ActionResult>('history/rerun', { ...choice, dry_run: true }).then(setOutcome, (error: unknown) =>
-      setOutcome({ message: (error as Error).message }),
+    preview<ActionResult>('history/rerun', { ...choice, dry_run: true }).then(
+      (data) => setDryRun({ data, error: undefined }),
+      (error: unknown) => setDryRun({ data: undefined, error: error as ApiError }),
     );
   }, []);
+  const outcome = dryRun.data;
   // The manager checks only the first tasks of a long list.
   const checked = (outcome?.sent?.length ?? 0) + (outcome?.refused?.length ?? 0);
   return (
-    <div class="stack" aria-live="polite">
-      {outcome === undefined ? (
-        <p class="quiet loading">Checking…</p>
-      ) : (
+    <Check of={[dryRun]}>
+      {outcome && (
         <>
           <p>
             <strong>
@@ -81,7 +81,7 @@ function RerunWarnings({ choice, total }: { choice: TaskSelection; total: number
           ))}
         </>
       )}
-    </div>
+    </Check>
   );
 }
 

@@ -17,6 +17,9 @@ export function TaskLink({ id, name }: Named) {
   );
 }
 
+/** True if the recorded positional or keyword arguments are known to be empty. */
+export const isEmpty = (text: string | null): boolean => text === '()' || text === '[]' || text === '{}';
+
 /** Returns a call's arguments as one line, without the empty parts. */
 export const argumentsOf = ({ args, kwargs }: { args: string | null; kwargs: string | null }): string =>
-  [args, kwargs].filter((text) => !['()', '[]', '{}'].includes(text ?? '()')).join(' ');
+  [args, kwargs].filter((text) => text !== null && !isEmpty(text)).join(' ');

@@ -134,8 +134,9 @@ function WaitsFor({
         </div>
       </>
     );
-  if (state === 'limited') return <>a limit</>;
-  if (state === 'reserved') return <>a slot of {worker ?? 'its worker'}</>;
+  // The list knows only where a message is. The task's page asks the workers whether it lacks a slot or a token.
+  if (state === 'limited') return <>a limit or its turn</>;
+  if (state === 'reserved') return <>{worker ?? 'its worker'} to start it</>;
   if (state === 'queued') return <>{ahead === 0 || ahead === null ? 'a worker' : `${count(ahead)} ahead of it`}</>;
   return (
     <>

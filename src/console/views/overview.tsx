@@ -226,7 +226,11 @@ function QueueDepths({ queues, period }: { queues: readonly Queue[]; period: str
           title: 'Trend',
           cell: (queue) => <Sparkline values={trendOf(queue)?.series.depth ?? []} label={`Depth of ${queue.name}`} />,
         },
-        { title: 'Until empty', kind: 'number', cell: (queue) => <TimeUntilEmpty trend={trendOf(queue)} /> },
+        {
+          title: 'Until empty',
+          kind: 'number',
+          cell: (queue) => <TimeUntilEmpty queue={queue} trend={trendOf(queue)} />,
+        },
       ]}
     />
   );

@@ -53,7 +53,7 @@ export function QueueView({ id: name, params }: Route) {
           <Rate trend={trend} of="out" />
         </Figure>
         <Figure label="Until empty">
-          <TimeUntilEmpty trend={trend} />
+          <TimeUntilEmpty queue={queue} trend={trend} />
         </Figure>
       </div>
       <Loaded from={statistics}>

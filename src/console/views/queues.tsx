@@ -104,7 +104,11 @@ function QueueTable({ queues, trends }: { queues: readonly Queue[]; trends: read
               [flow(queue, 'in'), flow(queue, 'out')]
             ),
         },
-        { title: 'Until empty', kind: 'number', cell: (queue) => <TimeUntilEmpty trend={trendOf(queue)} /> },
+        {
+          title: 'Until empty',
+          kind: 'number',
+          cell: (queue) => <TimeUntilEmpty queue={queue} trend={trendOf(queue)} />,
+        },
         { title: 'Actions', kind: 'end', cell: (queue) => <QueueActions queues={[queue]} on={queue.name} /> },
       ]}
     />

@@ -124,7 +124,12 @@ function EntryActions({ entries, on }: { entries: readonly Schedule[]; on: strin
         />
       )}
       {canDisable && entries.some(({ enabled }) => enabled) && (
-        <Action label="Disable" on={on} run={run('disable', 'disabled')} />
+        <Action
+          label="Disable"
+          on={on}
+          asks="Beat sends no task for a disabled schedule until you enable it again."
+          run={run('disable', 'disabled')}
+        />
       )}
       {canDisable && entries.some(({ enabled }) => !enabled) && (
         <Action label="Enable" on={on} run={run('enable', 'enabled')} />

@@ -10,7 +10,7 @@ import { QueueLink } from '../parts/queue-parts.tsx';
 import { SendTask } from '../parts/send-task.tsx';
 import { Sentence } from '../parts/sentence.tsx';
 import { isRevocable, Rerun, RerunMany, Revoke, RevokeWaiting, StartNow } from '../parts/task-actions.tsx';
-import { argumentsOf, TaskLink } from '../parts/task-link.tsx';
+import { TaskLink } from '../parts/task-link.tsx';
 import { link, type Route } from '../route.ts';
 import { useSteady } from '../steady.ts';
 
@@ -21,13 +21,16 @@ const MAX_BLOCKING_SHOWN = 10;
 export function TaskView({ id }: Route) {
   const recorded = useApi<Api<'PastTaskDocument'>>(path`history/tasks/${id}`);
   const task = recorded.data?.task;
-  // Both searches begin when the recorded state is known, and run again at once when it changes.
+  // Both searches begin when the recorded state is known, and run again at once when the state changes.
   const searchRoute = (search: string) => ((recorded.data ?? recorded.error) ? path`tasks/${id}/${search}` : null);
   const why = useApi<Whereabouts>(searchRoute('why'), SEARCH_EVERY_MS, task?.state);
-  const related = useApi<Api<'WorkflowDocument'>>(searchRoute('workflow'), SEARCH_EVERY_MS, task?.state);
-  const workflow = related.data;
-  const name = task?.name ?? why.data?.task_name ?? workflow?.tasks.find((each) => each.id === id)?.name ?? 'Task';
   const state = why.data?.task_state ?? task?.state ?? null;
+  const related = useApi<Api<'WorkflowDocument'>>(searchRoute('workflow'), SEARCH_EVERY_MS, state);
+  const workflow = related.data;
+  const drawn = workflow?.tasks.find((each) => each.id === id);
+  // One search answers before the other. Until both have, the graph must not contradict the state above it.
+  const isOutdated = (why.isStale || related.isStale) && drawn !== undefined && drawn.state !== state;
+  const name = task?.name ?? why.data?.task_name ?? drawn?.name ?? 'Task';
   const queue = task?.queue ?? why.data?.queue ?? null;
   return (
     <Page
@@ -44,7 +47,11 @@ export function TaskView({ id }: Route) {
         </Loaded>
       </Card>
       {workflow !== undefined && (workflow.tasks.length > 1 || workflow.chords.length > 0) && (
-        <Workflow workflow={workflow} current={id} />
+        <Card title="Canvas" aside={isOutdated && <span class="quiet loading">Updating…</span>}>
+          <div class={isOutdated ? 'outdated' : undefined}>
+            <Workflow workflow={workflow} current={id} />
+          </div>
+        </Card>
       )}
       {workflow === undefined && (
         <p class={related.error ? 'quiet' : 'quiet loading'}>
@@ -82,12 +89,7 @@ function Actions(props: { id: string; name: string; state: string; queue: string
     return (
       <>
         <Rerun task={task} on={name} />
-        <SendTask name={task.name ?? ''} queue={queue ?? ''}>
-          <p>
-            This sends a new task, for a lost one whose arguments are not stored. They were recorded as{' '}
-            <code>{argumentsOf(task) || '()'}</code>.
-          </p>
-        </SendTask>
+        <SendTask name={task.name ?? ''} queue={queue ?? ''} lost={task} />
       </>
     );
   if (!isRevocable(state)) return null;
@@ -145,6 +147,8 @@ function nextStepOf(why: Whereabouts): ComponentChildren {
       if (worker !== null) return `${worker.name} keeps it in memory, so it cannot be run now.`;
       return place === 'scheduled' && queue !== null && <StartNow tasks={[{ id, queue }]} on={name ?? id} />;
     case 'limit': {
+      if (waitsFor.reason === 'token')
+        return "Each worker applies the task's option rateLimit by itself. The console cannot change it.";
       const holder = waitsFor.holders.find(({ task_id }) => task_id !== null)?.task_id;
       return (
         <>
@@ -170,7 +174,7 @@ function nextStepOf(why: Whereabouts): ComponentChildren {
 function Workflow({ workflow, current }: { workflow: Api<'WorkflowDocument'>; current: string }) {
   const blocking = useSteady(workflow.tasks.filter(({ is_blocking }) => is_blocking));
   return (
-    <Card title="Canvas">
+    <>
       <p class="prose">
         <Sentence>{workflow.summary}</Sentence>{' '}
         {workflow.is_truncated &&
@@ -194,7 +198,7 @@ function Workflow({ workflow, current }: { workflow: Api<'WorkflowDocument'>; cu
       )}
       <Canvas workflow={workflow} current={current} />
       <Unknowns items={workflow.unknowns} />
-    </Card>
+    </>
   );
 }
 

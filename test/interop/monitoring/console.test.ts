@@ -136,6 +136,17 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
 
   const result = (id: string): Promise<unknown> => app.asyncResult(id).get({ timeout: 60 });
 
+  /** Delays the page's matching requests until the returned function is called. */
+  async function hold(url: RegExp): Promise<() => Promise<void>> {
+    let release = (): void => undefined;
+    const isReleased = new Promise<void>((resolve) => (release = resolve));
+    await page.route(url, (request) => isReleased.then(() => request.continue()));
+    return () => {
+      release();
+      return page.unrouteAll({ behavior: 'wait' });
+    };
+  }
+
   test('asks for a key, and refuses a wrong one', async () => {
     await page.goto(home());
     await logIn('a key that is not known');
@@ -241,14 +252,12 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
   });
 
   test('a list that loads late does not move the row under the pointer', async () => {
-    let release = (): void => undefined;
-    const isReleased = new Promise<void>((resolve) => (release = resolve));
-    await page.route(/\/waiting\?/u, (request) => isReleased.then(() => request.continue()), { times: 1 });
+    const release = await hold(/\/waiting\?/u);
     await operator.open('tasks?search=reports.part');
     const row = operator.row('Tasks', 'north');
     await row.hover();
     const box = await row.boundingBox();
-    release();
+    await release();
     await operator.sees('This appears when the pointer leaves');
     expect(await row.boundingBox()).toEqual(box);
     await operator.moveAway();
@@ -280,6 +289,68 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     expect(page.url()).toContain((await jobs.getJob(resumed)).restartedAs);
   });
 
+  test.each([
+    ['Pause: legacy', () => 'queues', /cluster\/workers/u],
+    ['Send a task', () => 'queues/legacy', /v1\/tasks$/u],
+    ['Run all again', () => 'tasks?state=FAILURE', /history\/rerun/u],
+  ])('the dialog "%s" cannot be confirmed while its check runs', async (button, fragment, check) => {
+    await operator.open(fragment());
+    const release = await hold(check);
+    await operator.button(button).click();
+    const dialog = page.getByRole('dialog');
+    await operator.sees('Checking…', dialog);
+    await dialog.locator('form').dispatchEvent('submit');
+    expect(await dialog.locator('[type=submit]').isDisabled()).toBe(true);
+    await release();
+    await dialog.getByRole('button', { name: /^(?:Pause|Send|Run)/u, disabled: false }).waitFor();
+    expect(await dialog.getByRole('alert', { includeHidden: true }).textContent()).toBe('');
+    await page.keyboard.press('Escape');
+  });
+
+  test('a failed chord is drawn as failed, and no outdated graph is shown after a rerun', async () => {
+    const part = app.signature('orders.charge', { args: [1044] }).set({ taskId: 'declined' });
+    const body = await chord([part], app.signature('reports.join')).applyAsync();
+    await expect(result(body.id)).rejects.toThrow('the card has expired');
+    await operator.open(`tasks/${body.id}`);
+    await operator.sees('The workflow has failed at orders.charge[declined]');
+    expect(await page.locator('.canvas [aria-current=true] .status').textContent()).toBe('failure · did not run');
+    const node = page.getByRole('link', { name: 'orders.charge failure', exact: true });
+    await node.click();
+    await operator.moveAway();
+    await node.and(page.locator('[aria-current=true]')).waitFor();
+    const release = await hold(/\/workflow$/u);
+    await operator.act('Run again', '1 task sent again.', (dialog) =>
+      dialog.getByLabel('Keyword arguments').fill('{"card": "valid"}'),
+    );
+    await operator.sees('Updating…');
+    expect(await node.count()).toBe(0);
+    await release();
+    await page.getByRole('link', { name: 'orders.charge success' }).waitFor();
+  });
+
+  test('a task that waits for its rateLimit is not said to wait for a slot or a shared limit', async () => {
+    await result((await app.sendTask('sms.send')).id);
+    const { id } = await app.sendTask('sms.send');
+    await operator.open('waiting?name=sms.send');
+    await operator.row('Waiting tasks', /celeriac@shop-1 to start it|a limit or its turn/u).waitFor();
+    await page.setViewportSize({ width: 390, height: 800 });
+    expect((await page.getByLabel('Name', { exact: true }).boundingBox())?.width).toBeGreaterThan(300);
+    await page.setViewportSize({ width: 1280, height: 800 });
+    await operator.open(`tasks/${id}`);
+    await operator.sees("Each worker applies the task's option rateLimit");
+    expect(await page.getByRole('link', { name: 'Open the limits' }).count()).toBe(0);
+  });
+
+  test('an empty queue is not said to grow, although its last sample did', async () => {
+    const rates = { in: 0.1, out: 0, source: 'events' };
+    const series = { depth: [], in: [], out: [] };
+    const queues = [{ name: 'legacy', depth: 4, growth: 0.1, seconds_until_empty: null, rates, series }];
+    await page.route(/statistics\/queues/u, (request) => request.fulfill({ json: { queues } }));
+    await operator.open('queues');
+    await operator.row('Queues', /legacy.*6\/min in.*is empty/su).waitFor();
+    await page.unrouteAll({ behavior: 'wait' });
+  });
+
   test('pauses, resumes and purges a queue; Escape takes a question back', async () => {
     await operator.open('queues');
     await operator.act('Pause: celery', 'Queue celery is paused.', yes);
@@ -309,7 +380,7 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     await operator.open('schedules');
     await operator.act('Run now: morning-digest', 'Sent morning-digest', yes);
     await until('its run', async () => (await app.history.list({ search: 'sent to digest@' })).total === 1);
-    await operator.act('Disable: morning-digest', 'is disabled.');
+    await operator.act('Disable: morning-digest', 'is disabled.', yes);
     expect((await redbeat.load('morning-digest'))?.enabled).toBe(false);
     await operator.act('Enable: morning-digest', 'is enabled.');
     expect((await redbeat.load('morning-digest'))?.enabled).toBe(true);

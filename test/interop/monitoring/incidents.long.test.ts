@@ -321,7 +321,11 @@ const sendPhotos = (count: number): Promise<unknown> =>
     await operator.table('Tasks of python@doomed').waitFor({ state: 'hidden' });
     await operator.follow('videos.encode', operator.table('Tasks of celeriac@doomed'));
     await operator.button('Send a task: videos.encode').click();
-    expect(await operator.page.getByRole('dialog').getByLabel('Queue').inputValue()).toBe('videos');
+    const sending = operator.page.getByRole('dialog');
+    expect(await sending.getByLabel('Queue').inputValue()).toBe('videos');
+    await operator.sees('does not complete its chord', sending);
+    await sending.locator('[type=submit]').click();
+    expect(await sending.locator('input:invalid').getAttribute('name')).toBe('args');
     await operator.page.keyboard.press('Escape');
     await operator.act('Run again: videos.encode', '1 task sent again.', (dialog) =>
       operator.sees('may have done some or all of its work', dialog),
