@@ -1,4 +1,6 @@
 /** Implements `app.history.workflow()`: the tasks of a workflow with their states, and what blocks it. */
+import { HistoryKeys } from '../../history/keys.ts';
+import { Marks } from '../../history/marks.ts';
 import { pluralize } from '../../util/values/pluralize.ts';
 import { Fleet } from './fleet.ts';
 import type { OperationsPorts } from './ports.ts';
@@ -12,6 +14,7 @@ const MAX_MESSAGES = 100_000;
 const REPLY_SECONDS = 1;
 /** Maximum number of blocking tasks that the summary names. */
 const MAX_NAMED = 3;
+const DETACHED_NOTE = 'It was lost, and was sent again without its chord, which will never count it.';
 
 export async function workflow(ports: OperationsPorts, id: string): Promise<Workflow> {
   if (typeof id !== 'string' || id === '') throw new TypeError('workflow() needs the id of a task');
@@ -30,7 +33,9 @@ export async function workflow(ports: OperationsPorts, id: string): Promise<Work
   const nodes = all.filter((node) => kept.has(node));
   const surveyed = await new Survey(ports, fleet, MAX_MESSAGES, queues).of(nodes.map((node) => node.id));
   const chords = chordsOf(graph);
-  const tasks = inOrder(nodes.map((node) => taskOf(node, surveyed, graph, chords)));
+  const uncounted = nodes.filter((node) => isAwaited(graph, node)).map((node) => node.id);
+  const detached = await new Marks(ports.redis, new HistoryKeys(ports.settings.keys)).read('detached', uncounted);
+  const tasks = inOrder(nodes.map((node) => taskOf(node, surveyed, graph, chords, new Set(detached.keys()))));
   const unknowns = unknownsOf(tasks, chords, surveyed.get(id));
   if (!search.isComplete) {
     const text = `A queue has more than ${MAX_MESSAGES.toLocaleString('en-US')} messages, and was not searched to its end.`;
@@ -55,6 +60,7 @@ function taskOf(
   surveyed: ReadonlyMap<string, Surveyed>,
   graph: WorkflowGraph,
   chords: readonly WorkflowChord[],
+  detached: ReadonlySet<string>,
 ): WorkflowTask {
   const { id, groupId } = node;
   const { verdict, evidence } = surveyed.get(id) as Surveyed;
@@ -63,6 +69,7 @@ function taskOf(
   const after = [...node.after].filter((before) => surveyed.has(before));
   const state = verdict?.state ?? null;
   const isOutstanding = (before: string): boolean => {
+    if (detached.has(before)) return true;
     const other = surveyed.get(before)?.verdict;
     // A task without a stored result has still ended if its chord has counted it.
     return other == null ? !isCounted(graph, before) : other.state !== 'SUCCESS';
@@ -86,13 +93,18 @@ function taskOf(
     worker: verdict?.worker ?? null,
     queue: message?.queue || (recorded?.queue ?? null),
     exception: state === 'FAILURE' ? (recorded?.exception ?? stored.exception) : null,
-    note: verdict?.note ?? null,
-    isBlocking: !hasEnded && (isSent || !waits),
+    note: detached.has(id) ? DETACHED_NOTE : (verdict?.note ?? null),
+    isBlocking: detached.has(id) || (!hasEnded && (isSent || !waits)),
   };
 }
 
 function isCounted({ nodes, groups }: WorkflowGraph, id: string): boolean {
   return groups.get(nodes.get(id)?.groupId ?? '')?.counted.has(id) === true;
+}
+
+/** True if the task is a part of a chord that has yet to count it. */
+function isAwaited(graph: WorkflowGraph, { id, groupId }: Node): boolean {
+  return graph.groups.get(groupId ?? '')?.size != null && !isCounted(graph, id);
 }
 
 /** True if a task that follows this one has been sent. */

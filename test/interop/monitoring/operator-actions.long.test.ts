@@ -77,7 +77,12 @@ print('null')`,
     gate.open();
     await history.rerun('lost');
     await reaches('lost', 'SUCCESS');
-    const { body } = await api.ask(keyOf('root'), 'GET', '/cluster/warnings');
+    const [{ body }, graph] = await Promise.all([
+      api.ask(keyOf('root'), 'GET', '/cluster/warnings'),
+      history.workflow('lost'),
+    ]);
     expect(body['warnings']).toContainEqual(expect.objectContaining({ kind: 'hung-chord', subject: 'lost' }));
+    expect(graph.summary).toMatch(/has 1 of 2 parts, and is held up by incidents\.tracked\[lost\]/u);
+    expect(graph.tasks.find(({ id }) => id === 'lost')?.note).toContain('without its chord');
   }, 180_000);
 });
