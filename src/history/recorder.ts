@@ -222,7 +222,8 @@ export class Recorder {
     const changes = this.#pending.splice(0, BATCH_CHANGES);
     const gaps = this.#gaps.splice(0);
     const untilMs = Math.min(Date.now(), this.#pending[0]?.[2] ?? Infinity);
-    await this.#correctRevokes(changes);
+    // The changes have left `#pending`, so an error here must not lose them.
+    await this.#correctRevokes(changes).catch(() => undefined);
     const { secretNames } = this.#ports;
     const batch = changes.length + gaps.length === 0 ? null : encodeBatch({ changes, gaps, secretNames });
     const finished = changes.filter(([, state]) => state === 'SUCCESS' || state === 'FAILURE' || state === 'REVOKED');

@@ -1,11 +1,17 @@
 /** Masks the keys of limits and unique tasks that are read from a secret argument, as with `by: 'apiKey'`. */
-import { createHmac } from 'node:crypto';
+import { createHmac, randomBytes } from 'node:crypto';
 import type { Config } from '../../config/config.ts';
 import { STARS } from '../../history/masking.ts';
 import { isSecretKey } from '../../history/secret-names.ts';
 import type { KeyMask } from '../../limits/limit-config.ts';
 import type { TaskDefinition } from '../../tasks/task.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
+
+/** Random, because a digest with a key that can be guessed would let its readers test guesses of the secret. */
+const DIGEST_KEY = randomBytes(32);
+
+/** The digest tells keys apart, and lets a link name one. It is valid only in this process. */
+const digestOf = (key: string): string => createHmac('sha256', DIGEST_KEY).update(key).digest('hex').slice(0, 8);
 
 /**
  * Returns the mask for this app's limits. It knows them by the names in reports: that of the limit, `queue/<queue>`,
@@ -26,8 +32,5 @@ export function keyMaskOf(config: Config, tasks: Iterable<TaskDefinition>): KeyM
     add(`queue/${queue}`, options['by']);
     add(`turns/${queue}`, options['fairBy']);
   }
-  // The digest tells keys apart, and lets a link name one. All managers have the broker's URL, and their users do not.
-  const digestOf = (key: string): string =>
-    createHmac('sha256', String(config.brokerUrl)).update(key).digest('hex').slice(0, 8);
   return (name, key) => (secret.has(name) && key !== '*' ? STARS + digestOf(key) : key);
 }
