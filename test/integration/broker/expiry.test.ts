@@ -57,7 +57,10 @@ test('answers of a member stay as long as it lives, and a day longer, whoever bu
   await redis.command('LPUSH', 'celery', envelope());
   await until('delivered', () => deliveries.length === 1);
   expect(await deliveries[0]?.ack()).toBe(true);
-  expect(await redis.command('HLEN', answers)).toBe(2);
+  // The ack uses a second answer field if the call that reveals or claims the message is still in flight.
+  const fields = (await redis.command('HKEYS', answers)) as string[];
+  expect(fields).toContain('answer:0');
+  expect(fields.filter((field) => field !== 'answer:1')).toHaveLength(2);
   expect(await ttl(answers)).toBe(-1);
   const [now] = (await redis.command('TIME')) as [string];
   const goesAt = Number(await redis.command('ZSCORE', keys.expiry, answers));

@@ -26,7 +26,7 @@ export function requestOf({ args }: Call): Demand {
   return JSON.parse(args[0] as string) as Demand;
 }
 
-export const NOTHING_TAKEN = [1, [], [], [], 0];
+export const NOTHING_TAKEN = [1, [], [], [], 0, []];
 export const NOTHING_DUE = [[], null];
 
 function limits(limited: string, dueAt: number, take: WaitListSource['take']): WaitListSource {
@@ -97,7 +97,7 @@ export class FetcherRig {
 
   /** One message came. */
   static taken(): unknown[] {
-    return [1, [], [1, 'tag', Buffer.from(envelope())], [], 0];
+    return [1, [], [1, 'tag', Buffer.from(envelope())], [], 0, []];
   }
 
   destroy(): void {
