@@ -102,11 +102,12 @@ const hasTaken = (worker: RunningWorker, id: string): boolean => worker.output()
       'nothing is held',
       async () => (await redis.command('EXISTS', 'unacked', 'unacked_index', 'celery')) === 0,
     );
-    const counts = runs();
     const own = ids.filter((id) => hasTaken(node, id) && !hasTaken(python, id));
     expect(own.length).toBeGreaterThan(TASKS / 10);
-    expect(own.filter((id) => counts.get(id) !== 1)).toEqual([]);
+    // A task that was acknowledged early is no longer held, but may not have run yet.
     expect(await Promise.all(own.map((id) => client.asyncResult(id).get({ timeout: 60 })))).toEqual(own);
+    const counts = runs();
+    expect(own.filter((id) => counts.get(id) !== 1)).toEqual([]);
     const leftovers = (await redis.command('KEYS', 'celeriac:*')) as string[];
     expect(leftovers.filter((key) => /^celeriac:(held|inbox|aside|parked|waiting)/.test(key))).toEqual([]);
 

@@ -7,9 +7,9 @@ import { ConfigError } from '../../../errors.ts';
 
 /**
  * File descriptors that the worker itself needs: for Redis connections, its keep-alive (lease) thread, and spawning a
- * process.
+ * process, which briefly needs both ends of its sockets and a pipe.
  */
-const WORKER_DESCRIPTORS = 16;
+const WORKER_DESCRIPTORS = 22;
 /**
  * File descriptors that the worker process needs per child, by pool type. A thread needs extra ones while it loads
  * modules.
