@@ -339,11 +339,11 @@ def end_of(task_id):
             'got': [got(result), told(result.get(propagate=False))] if result.ready() else None}
 
 
-def play(name, *args, again=False, **options):
-    """`again`: it runs more than once."""
+def play(name, *args, again=False, fails=False, **options):
+    """`again`: it runs more than once. `fails`: its last event follows its ack, so the next task can end before it."""
     task_id = f'play-{next(plays)}'
     app.send_task(name, args, task_id=task_id, **options)
-    if again:
+    if again or fails:
         until(lambda: any(event['type'] in ENDS for event in list(heard) if event.get('uuid') == task_id))
     return end_of(task_id)
 
