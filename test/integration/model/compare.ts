@@ -1,6 +1,6 @@
 /** Compares what a user can see of the calls with one state of the model. */
 import { lacksToken } from './gates.ts';
-import { isOpen, isOutOfTokens } from './limits.ts';
+import { isOpen, isOutOfTokens, overtakes } from './limits.ts';
 import {
   callsIn,
   hasFreeSlot,
@@ -9,6 +9,7 @@ import {
   isInWorker,
   isServed,
   isThrottled,
+  kindOf,
   siblings,
   type Call,
   type Model,
@@ -40,7 +41,7 @@ function differencesOf(model: Model, call: Call, sight: Sight, sights: Sights): 
     return found;
   }
   check('the place', why.place, ...placesOf(model, call));
-  const reasons = reasonsOf(model, call);
+  const reasons = isBehindNext(model, call, why, sights) ? [] : reasonsOf(model, call);
   if (reasons.length > 0) check('the reason', why.waitsFor?.kind, ...reasons);
   if (why.waitsFor?.kind === 'unique' && reasons.includes('unique')) {
     const holders = siblings(model, call).filter(({ hasKey, needsNoKey }) => hasKey || needsNoKey);
@@ -73,6 +74,18 @@ function placesOf(model: Model, call: Call): string[] {
   // A purged call that was requeued still has the state of its first failure.
   if (call.place === 'gone') return call.runs > 0 ? ['unknown', 'ended'] : ['unknown'];
   return [call.place];
+}
+
+/**
+ * With `keepOrder`, the first call in the line has the permit reserved if it was once held up by anything else, such as
+ * a token or a slot. The model does not track that, so it accepts the limit as the reason if `why` names that call.
+ */
+function isBehindNext(model: Model, call: Call, { waitsFor }: Sight['why'], sights: Sights): boolean {
+  if (call.place !== 'limited' || kindOf(model, call).limit !== 'ordered' || waitsFor?.kind !== 'limit') return false;
+  const [holder, ...more] = waitsFor.holders;
+  const next = siblings(model, call).find(({ label }) => sights.get(label)?.why.taskId === holder?.taskId);
+  if (next === undefined || next === call || more.length > 0 || holder?.state !== 'reserved') return false;
+  return next.place === 'limited' && isServed(model, call) && isOpen(model, next) && !overtakes(model, next);
 }
 
 /** Empty: any. */

@@ -66,7 +66,7 @@ function isOpenForTask(model: Model, call: Call): boolean {
   return !isUsed && !others.some(isInWorker);
 }
 
-function overtakes(model: Model, call: Call): boolean {
+export function overtakes(model: Model, call: Call): boolean {
   const { limit, hasRate, unique } = kindOf(model, call);
   const others = siblings(model, call).filter(({ queue }) => queue === call.queue);
   // With `keepOrder`, nothing but the position counts: not the worker, and not the way that a message has taken.
