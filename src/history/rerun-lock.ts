@@ -9,9 +9,10 @@
  */
 import { randomUUID } from 'node:crypto';
 import type { RedisPort } from '../redis/base/port.ts';
+import { RELEASE_LOCK } from '../redis/scripting/lock.ts';
 import { pause } from '../util/async/sleep.ts';
 import type { HistoryKeys } from './keys.ts';
-import { BEGIN_RERUN, RELEASE_RERUN_LOCK, SEND_RERUN, type RerunMessage, type RerunReply } from './scripts.ts';
+import { BEGIN_RERUN, SEND_RERUN, type RerunMessage, type RerunReply } from './scripts.ts';
 
 const LOCK_SECONDS = 10;
 /** A lock is normally free after a few milliseconds, so the delay between attempts starts small and doubles. */
@@ -74,6 +75,6 @@ export class RerunLock {
 
   /** Never rejects, because the lock also expires. */
   async release(): Promise<void> {
-    await RELEASE_RERUN_LOCK.run(this.#redis, this.#keys, this.#taskId, this.#token).catch(() => undefined);
+    await RELEASE_LOCK.run(this.#redis, this.#keys.rerunLock(this.#taskId), this.#token).catch(() => undefined);
   }
 }

@@ -108,12 +108,6 @@ export const SEND_RERUN = defineScript({
   reply: (found) => reply.text(found) as RerunReply,
 });
 
-export const RELEASE_RERUN_LOCK = defineScript({
-  file: 'history/lua/release-rerun-lock.lua',
-  call: (keys: HistoryKeys, id: string, token: string) => ({ keys: [keys.rerunLock(id)], args: [token] }),
-  reply: reply.ignored,
-});
-
 export const BEGIN_RECORDING = defineScript({
   file: 'history/lua/begin-recording.lua',
   call: (keys: HistoryKeys, token: string, leaseMs: number) => ({ keys: [keys.recorder], args: [token, leaseMs] }),

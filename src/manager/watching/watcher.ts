@@ -6,6 +6,7 @@
 import { randomUUID } from 'node:crypto';
 import type { EventReceiver, ReceivedEvent } from '../../events/receiver.ts';
 import { Roster, type WorkerProcess } from '../../history/roster.ts';
+import { RELEASE_LOCK } from '../../redis/scripting/lock.ts';
 import { periodic } from '../../util/async/periodic.ts';
 import { sleep } from '../../util/async/sleep.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
@@ -179,8 +180,10 @@ export class Watcher {
     const tracker = this.#tracker;
     if (tracker === null) return;
     this.#tracker = null;
+    // If the lock has expired and another manager has taken over, its roster is the newer one.
+    if (!(await this.#lock())) return;
     await this.#store(tracker, true);
-    await this.#ports.operations.redis.command('DEL', this.#ports.keys.watcher);
+    await RELEASE_LOCK.run(this.#ports.operations.redis, this.#ports.keys.watcher, this.#token);
   }
 }
 
