@@ -49,3 +49,42 @@ test('secret keys are masked in the limits and in why, and a masked key selects 
     await api.stop();
   }
 }, 120_000);
+
+test.each([
+  ['a limit of a queue', { by: 'apiKey', concurrency: 1 }, 'queue/celery'],
+  ['fairBy', { fairBy: 'iban' }, 'turns/celery'],
+  ['a limit of a queue with fairBy', { by: 'iban', fairBy: 'apiKey', concurrency: 1 }, 'queue/celery'],
+])(
+  'the secret key of %s is masked, and selects its tasks',
+  async (_name, limit, name) => {
+    const gate = deferred<null>();
+    const settings = { celeriacQueueLimits: { celery: limit }, celeriacSecretNames: ['iban'] };
+    const api = await startJobApi(server.freshDb(), settings, (app: Celeriac) => {
+      app.task('call', { params: ['apiKey', 'iban'] }, (_key: string, _iban: string) => gate.promise);
+    });
+    const send = (taskId: string) =>
+      api.app.sendTask('call', { kwargs: { apiKey: 'hunter2', iban: 'hunter2' }, taskId });
+    const ask = (path: string) => api.ask(keyOf('root'), 'GET', path);
+    const ids = ['1', '2', '3', '4', '5', '6'];
+    for (const id of ids) await send(id);
+    const worker = await startTestWorker(api.app, { concurrency: 1 });
+    try {
+      await until('the last to wait', async () => (await api.app.why('6')).place === 'limited', 30_000);
+      let limits = '';
+      await until('the list of limits', async () => (limits = (await ask('/cluster/limits')).text).includes(name));
+      const [key] = /\*{8}[\da-f]{8}/u.exec(limits) ?? [];
+      const [why, waiting] = await Promise.all([
+        ask('/tasks/6/why'),
+        ask(`/waiting?limit_name=${encodeURIComponent(name)}&limit_key=${key}`),
+      ]);
+      expect(waiting.body['tasks']).toContainEqual(expect.objectContaining({ id: '6' }));
+      expect(why.body['waits_for']).toMatchObject({ key });
+      expect(limits + why.text + waiting.text).not.toContain('hunter2');
+    } finally {
+      gate.resolve(null);
+      await worker.stop();
+      await api.stop();
+    }
+  },
+  120_000,
+);
