@@ -26,6 +26,7 @@ import { pause } from '../../util/async/sleep.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import { setTimeout } from '../../util/async/timers.ts';
 import { errorMessage } from '../../util/values/error-message.ts';
+import { AbsentNodes } from './absent-nodes.ts';
 
 /** One worker's reply, keyed by its node name. */
 export type NodeReply = Readonly<Record<string, unknown>>;
@@ -45,11 +46,11 @@ export interface BroadcastOptions {
   /** Stops waiting after this many replies. @defaultValue the number of workers in `destination` */
   readonly limit?: number | null;
   /**
-   * The number of node names in use. If more workers than that receive the command, some share a name, and `limit` is
-   * raised by the difference.
+   * The node names that have a mailbox. `limit` is lowered for those that are known not to listen. If more workers than
+   * expected receive the command, some share a name or have returned, and it is raised by the difference.
    * @internal
    */
-  readonly nameCount?: number;
+  readonly mailboxes?: readonly string[];
   /**
    * Called with each reply as it arrives. `text` is the raw JSON (null for other formats), which preserves Python's
    * number formatting.
@@ -94,6 +95,7 @@ export class Mailbox {
   /** Broadcasts that are waiting for replies, keyed by ticket (the id that each reply echoes). */
   readonly #calls = new Map<string, Call>();
   readonly #clock = new LamportClock();
+  readonly #absent = new AbsentNodes();
   #reader: RedisPort | undefined;
   #queue: ReplyQueue | undefined;
   /** Promise chain that serializes opening and closing the reply queue. */
@@ -144,12 +146,12 @@ export class Mailbox {
   ): Promise<NodeReply[]> {
     const ticket = randomUUID();
     const done = deferred<undefined>();
-    const { nameCount } = options;
-    const limit = options.limit ?? (options.destination?.length || Infinity);
+    const { mailboxes, destination } = options;
+    const limit = options.limit ?? (destination?.length || Infinity);
     const call: Call = {
       options,
       // A reply can arrive before the number of recipients is known.
-      limit: nameCount === undefined ? limit : Infinity,
+      limit: mailboxes === undefined ? limit : Infinity,
       replies: [],
       settle: (error) => (error === undefined ? done.resolve(undefined) : done.reject(asError(error))),
       latencyMs: 0,
@@ -163,13 +165,20 @@ export class Mailbox {
       const [queue, openingMs] = await this.#serialize(() => this.#open());
       const publishedAt = performance.now();
       const recipients = await this.#publish(method, args, options, { ticket, queue });
-      if (nameCount !== undefined) call.limit = limit + Math.max(0, recipients - nameCount);
+      if (mailboxes !== undefined) {
+        const unexpected = Math.max(0, recipients - (mailboxes.length - this.#absent.countIn(mailboxes)));
+        call.limit = limit - this.#absent.countIn(destination ?? mailboxes) + unexpected;
+      }
       if (call.replies.length >= call.limit) call.settle();
       // Estimate the network latency, which is added to the reply timeout. Opening the reply queue and publishing each
       // took a round trip to Redis. Use the shorter one, because a brief Redis stall may have inflated the other.
       call.latencyMs = ROUND_TRIPS * Math.min(openingMs, performance.now() - publishedAt);
       this.#restartTimeout(call);
       await done.promise;
+      const replied = new Set(call.replies.flatMap((reply) => Object.keys(reply)));
+      if (mailboxes !== undefined && call.replies.length === recipients)
+        this.#absent.add(mailboxes.filter((node) => !replied.has(node)));
+      this.#absent.delete([...replied]);
       return call.replies;
     } finally {
       clearTimeout(call.timer);

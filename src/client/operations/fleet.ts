@@ -77,7 +77,7 @@ export class Fleet {
     const limit = (destination ?? this.mailboxes).length + namesakes.length;
     if (limit === 0) return new Map();
     const options = { reply: true, timeout: this.#timeout, limit, destination: destination ?? null };
-    const replies = await this.#ports.broadcast(method, args, { ...options, nameCount: this.mailboxes.length });
+    const replies = await this.#ports.broadcast(method, args, { ...options, mailboxes: this.mailboxes });
     for (const node of sharedNames(replies)) this.#sharedNames.add(node);
     return mergeReplies(replies);
   }

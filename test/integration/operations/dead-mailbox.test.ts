@@ -1,0 +1,56 @@
+/** A killed worker leaves its remote control mailbox in Redis. Operations must not wait for it again and again. */
+import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { Fleet } from '../../../src/client/operations/fleet.ts';
+import { Celeriac } from '../../../src/index.ts';
+import { startTestWorker } from '../../../src/testing/index.ts';
+import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { until } from '../../support/until.ts';
+
+/** A request that waited for this many seconds would fail its test. */
+const FOREVER = 3600;
+const closers: (() => unknown)[] = [];
+let server: TestRedis;
+let url: string;
+let app: Celeriac;
+
+beforeAll(async () => {
+  server = await testRedis();
+});
+beforeEach(async () => {
+  url = server.freshDb();
+  app = new Celeriac('shop', { brokerUrl: url });
+  await app.broker.command('SADD', '_kombu.binding.celery.pidbox', '\x06\x16\x06\x16killed@h.celery.pidbox');
+});
+afterEach(async () => {
+  for (const close of closers.splice(0).reverse()) await close();
+  await app.close();
+});
+afterAll(() => server.stop());
+
+async function start(hostname: string): Promise<void> {
+  const own = new Celeriac('shop', { brokerUrl: url });
+  const worker = await startTestWorker(own, { hostname });
+  closers.push(
+    () => own.close(),
+    () => worker.stop(),
+  );
+}
+
+async function ping(timeout: number, destination?: string[]): Promise<string[]> {
+  const fleet = await Fleet.open(app.history.watchPorts(AbortSignal.any([])).operations, timeout);
+  return [...(await fleet.request('ping', {}, destination)).keys()].sort();
+}
+
+test('a killed worker is waited for once, and is heard again when it is back', async () => {
+  await start('alive@h');
+  await until('a reply in time', async () => (await ping(0.2)).length === 1);
+  expect(await ping(FOREVER)).toEqual(['alive@h']);
+  expect([await ping(FOREVER, ['alive@h', 'killed@h']), await ping(FOREVER, ['killed@h'])]).toEqual([['alive@h'], []]);
+  await start('killed@h');
+  expect(await ping(FOREVER)).toEqual(['alive@h', 'killed@h']);
+  expect(await ping(FOREVER, ['killed@h'])).toEqual(['killed@h']);
+});
+
+test('the only worker is waited for once', async () => {
+  expect([await ping(0.05), await ping(FOREVER)]).toEqual([[], []]);
+});
