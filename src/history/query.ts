@@ -33,6 +33,10 @@ export interface TaskFilter {
   readonly minRuntime?: number | undefined;
   /** Matches the tasks that were retried, or if false those that were not. */
   readonly retried?: boolean | undefined;
+  /** Matches the tasks with these ids. */
+  readonly ids?: readonly string[] | undefined;
+  /** Matches the tasks whose name, queue or time in the queue is not known. */
+  readonly lacks?: 'name' | 'queue' | 'wait' | undefined;
 }
 
 /** A group of failed tasks whose error messages differ only in numbers and ids. */
@@ -66,7 +70,8 @@ export function parseStates(text: string, path = 'state'): readonly HistoryState
 
 /** Returns a predicate that tests a task against the filter. @throws InputError if the state is unknown */
 export function matcherOf(filter: TaskFilter): (task: TaskRecord) => boolean {
-  const { error, minRuntime, retried } = filter;
+  const { error, minRuntime, retried, lacks } = filter;
+  const ids = filter.ids && new Set(filter.ids);
   const groups = filter.group?.split(',');
   const states = filter.state === undefined ? undefined : parseStates(filter.state);
   const [isInScope, isNamed, countSteps] = [scopeOf(filter), nameMatcherOf(filter), stepCounterOf(filter)];
@@ -75,10 +80,12 @@ export function matcherOf(filter: TaskFilter): (task: TaskRecord) => boolean {
   const search = filter.search ? new RegExp(filter.search.replace(/[$()*+.?[\\\]^{|}]/gu, '\\$&'), 'iu') : undefined;
   const has = (text: string | undefined): boolean => text !== undefined && search?.test(text) === true;
   return (task) =>
+    (ids === undefined || ids.has(task.id)) &&
     (states === undefined || states.includes(task.state)) &&
     (countSteps === null ? isInScope(task, task.queue) && hasName(task) : countSteps(task) > 0) &&
     (minRuntime === undefined || (task.state === 'SUCCESS' && (task.runtime ?? -1) >= minRuntime)) &&
     (retried === undefined || wasRetried(task) === retried) &&
+    (lacks === undefined || (lacks === 'wait' ? !hasDueTime(task) : task[lacks] === undefined)) &&
     (groups === undefined || (task.state === 'FAILURE' && groups.includes(groupIdOf(task)))) &&
     (error === undefined || (task.state === 'FAILURE' && errorPatternOf(task) === error)) &&
     (search === undefined ||
@@ -125,6 +132,14 @@ function nameMatcherOf({ name: wanted }: TaskFilter): (name: string | undefined)
 
 function wasRetried({ retries = 0, steps }: TaskRecord): boolean {
   return retries > 0 || steps.some(({ state }) => state === 'RETRY');
+}
+
+/** True if it is known from when the task could have run, which is where the tracker starts to measure its wait. */
+function hasDueTime({ sentAtMs, eta, steps }: TaskRecord): boolean {
+  const etaMs = Date.parse(eta ?? '');
+  const tells = ({ state, atMs, isDerived }: TaskStep): boolean =>
+    isDerived !== true && (state === 'PENDING' || (state === 'RECEIVED' && atMs <= etaMs));
+  return sentAtMs !== undefined || steps.some(tells);
 }
 
 type Position = Pick<TaskRecord, 'atMs' | 'id'>;

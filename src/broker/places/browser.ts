@@ -12,6 +12,7 @@ import {
   type DeferredMessage,
   type HeldMessage,
   type PlaceSettings,
+  type Message,
   type QueuedMessage,
 } from './place.ts';
 import { BROWSE_LIST, BROWSE_SET, BROWSE_WAIT_LIST, type BrowseRequest, type Position, type Size } from './scripts.ts';
@@ -31,7 +32,7 @@ export interface Browsed {
   readonly cursor: string;
 }
 
-/** The outcome of one call to Redis. Messages that cannot be decoded count as scanned, but are not returned. */
+/** The outcome of one call to Redis. Messages that cannot be decoded count as scanned, also if they are not returned. */
 export interface BrowsedBatch {
   readonly hits: readonly Browsed[];
   readonly scanned: number;
@@ -53,6 +54,8 @@ export interface BrowseOptions {
   readonly waitLists?: readonly WaitList[] | undefined;
   /** ASCII strings that a message must all contain outside its body, in any letter case. @defaultValue none */
   readonly containing?: readonly string[];
+  /** If true, a queued message that cannot be decoded is returned with an empty envelope. @defaultValue false */
+  readonly includesUndecodable?: boolean;
   readonly cursor?: string | undefined;
 }
 
@@ -96,6 +99,7 @@ export class Browser {
     places,
     waitLists,
     containing = [],
+    includesUndecodable = false,
     cursor,
   }: BrowseOptions): AsyncGenerator<BrowsedBatch> {
     const start = cursor === undefined ? null : parseCursor(cursor);
@@ -108,7 +112,11 @@ export class Browser {
       const maxCount = source.place === 'queued' ? LIST_BATCH : SET_BATCH;
       let from: Position | null = start !== null && compare(source.order, start.order) === 0 ? start.position : START;
       while (from !== null) {
-        const { hits, scanned, end } = await this.#page(source, { from, maxCount, containing: lowered });
+        const { hits, scanned, end } = await this.#page(
+          source,
+          { from, maxCount, containing: lowered },
+          includesUndecodable,
+        );
         from = end;
         yield {
           hits: hits.filter(({ message }) => otherQueues || queues.includes(message.queue)),
@@ -187,6 +195,7 @@ export class Browser {
   async #page(
     source: Source,
     request: BrowseRequest,
+    includesUndecodable = false,
   ): Promise<{ hits: Browsed[]; scanned: number; end: Position | null }> {
     const { place, queue, key, before, isWaitList } = source;
     const { isAtEnd, scanned, hits, ...end } = await (place === 'queued'
@@ -196,7 +205,8 @@ export class Browser {
     const entries = place === 'queued' ? [] : hits.map(({ anchor, text }) => ({ field: fieldOf(anchor), text }));
     const located = new Map((await this.#locator.locate(entries)).map((message) => [message.field, message]));
     const browsed = hits.flatMap(({ text, ...position }): Browsed[] => {
-      const queued = place === 'queued' ? readMessage(text) : null;
+      const queued =
+        place === 'queued' ? (readMessage(text) ?? (includesUndecodable ? undecodable(text) : null)) : null;
       const message = queued
         ? ({ ...queued, place: 'queued', queue, list: key, ahead: before + position.offset - 1 } as const)
         : located.get(fieldOf(position.anchor));
@@ -204,6 +214,11 @@ export class Browser {
     });
     return { hits: browsed, scanned, end: isAtEnd ? null : end };
   }
+}
+
+function undecodable(raw: string): Message {
+  const envelope = { body: '', contentType: null, contentEncoding: null, headers: {}, properties: {} };
+  return { raw, envelope, taskId: null, taskName: null };
 }
 
 function compare([place, queue, priority]: Order, other: Order): number {

@@ -7,7 +7,7 @@ import {
   type NeededWorker,
   type NeededWorkerPorts,
 } from '../../client/operations/needed-worker.ts';
-import { linked, type Finding } from './finding.ts';
+import { linked, waitingCount, type Finding } from './finding.ts';
 
 export interface AwaitedTaskPorts extends NeededWorkerPorts {
   readonly places: Places;
@@ -59,12 +59,20 @@ async function findingsOf(ports: AwaitedTaskPorts, queue: string, replies: reado
   return [...new Set(awaited.map(({ needed }) => needed))].map((needed) => {
     const tasks = awaited.filter((each) => each.needed === needed).sort((a, b) => b.count - a.count);
     const total = tasks.reduce((sum, { count }) => sum + count, 0);
-    const names = tasks.slice(0, MAX_NAMES).map(({ task, count }) => `${count} of ${task}`);
+    const filter = { queue, state: 'queued' };
+    const names = tasks
+      .slice(0, MAX_NAMES)
+      .map(({ task, count }) => waitingCount(count, `of ${task}`, { ...filter, name: task }));
     const more = tasks.length > MAX_NAMES ? `, and calls of ${tasks.length - MAX_NAMES} more` : '';
-    const waits = total === 1 ? 'task waits' : 'tasks wait';
+    const all = waitingCount(
+      total,
+      total === 1 ? 'task waits' : 'tasks wait',
+      tasks.length === 1 ? (names[0]?.filter ?? filter) : filter,
+    );
     return linked('delays', 'unconsumed-queue', {
       subject: queue,
-      summary: `In queue "${queue}", ${atLeast}${total} ${waits} for ${describeNeeded(needed)} (${names.join(', ')}${more})`,
+      counts: [all, ...names],
+      summary: `In queue "${queue}", ${atLeast}${all.text} for ${describeNeeded(needed)} (${names.map(({ text }) => text).join(', ')}${more})`,
       fix: `no responding worker of the queue has ${total === 1 ? 'it' : 'them'}. Start one with -Q ${queue}`,
     });
   });

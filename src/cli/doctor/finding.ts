@@ -13,6 +13,21 @@ export interface Finding {
   readonly subject?: string | null;
   /** `text` without the fix, for which the console has a link. */
   readonly summary?: string;
+  /** The numbers in `summary`, in their order. The console links each to its tasks. */
+  readonly counts?: WaitingCount[];
+}
+
+/** A number in a sentence, and the query with which the list of waiting tasks finds what it counts. */
+export interface WaitingCount {
+  /** The number with the words that follow it. */
+  readonly text: string;
+  readonly count: number;
+  readonly list: 'waiting';
+  readonly filter: Record<string, string>;
+}
+
+export function waitingCount(count: number, words: string, filter: Record<string, string>): WaitingCount {
+  return { text: `${count} ${words}`, count, list: 'waiting', filter };
 }
 
 export const loses = (text: string): Finding => ({ cost: 'loses', text });
@@ -23,7 +38,7 @@ export const surprises = (text: string): Finding => ({ cost: 'surprises', text }
 export function linked(
   cost: Finding['cost'],
   kind: NonNullable<Finding['kind']>,
-  { summary, fix, subject = null }: { summary: string; fix: string; subject?: string | null },
+  { fix, subject = null, ...problem }: Pick<Finding, 'subject' | 'counts'> & { summary: string; fix: string },
 ): Finding {
-  return { cost, text: `${summary}: ${fix}`, kind, subject, summary };
+  return { cost, text: `${problem.summary}: ${fix}`, kind, subject, ...problem };
 }

@@ -1,6 +1,6 @@
 /** Finds queues that have waiting tasks but are paused or have no consumer. */
 import type { Places } from '../../broker/places/places.ts';
-import { linked, type Finding } from './finding.ts';
+import { linked, waitingCount, type Finding } from './finding.ts';
 
 export interface QueueFacts {
   /** The number of waiting messages per queue. */
@@ -19,13 +19,15 @@ export function queueFindings({ waiting, served, paused }: QueueFacts): Finding[
   const unconsumed = [...waiting].filter(
     ([queue, count]) => count > 0 && (paused.has(queue) || served?.has(queue) !== true),
   );
-  const findings = unconsumed.map(([queue, count]) =>
-    linked('delays', 'unconsumed-queue', {
+  const findings = unconsumed.map(([queue, count]) => {
+    const tasks = waitingCount(count, count === 1 ? 'task waits' : 'tasks wait', { queue, state: 'due' });
+    return linked('delays', 'unconsumed-queue', {
       subject: queue,
-      summary: `${count === 1 ? '1 task waits' : `${count} tasks wait`} in queue "${queue}", which ${paused.has(queue) ? 'is paused' : 'no worker consumes'}`,
+      counts: [tasks],
+      summary: `${tasks.text} in queue "${queue}", which ${paused.has(queue) ? 'is paused' : 'no worker consumes'}`,
       fix: paused.has(queue) ? `resume it with celeriac queues resume ${queue}` : `start one with -Q ${queue}`,
-    }),
-  );
+    });
+  });
   if (served !== null) return findings;
   return [
     linked('delays', 'no-workers', {

@@ -1,7 +1,7 @@
 /** Finds messages in `unacked` that no running worker is processing. */
 import type { BrokerSettings } from '../../broker/base/settings.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
-import { linked, type Finding } from './finding.ts';
+import { linked, waitingCount, type Finding } from './finding.ts';
 
 export interface UnackedFacts {
   /**
@@ -39,10 +39,14 @@ export async function unackedFacts(
 }
 
 export function unackedFindings({ deadWorkers, heldByDead, overdue }: UnackedFacts): Finding[] {
+  const total = heldByDead || overdue;
+  const tasks = waitingCount(total, total === 1 ? 'task' : 'tasks', { problem: 'abandoned' });
+  const [are, were, have] = total === 1 ? ['is', 'was', 'has'] : ['are', 'were', 'have'];
   if (heldByDead > 0) {
     return [
       linked('delays', 'abandoned-tasks', {
-        summary: `${heldByDead} tasks are held by dead workers (${deadWorkers}), and no running worker is requeuing them`,
+        counts: [tasks],
+        summary: `${tasks.text} ${are} held by dead workers (${deadWorkers}), and no running worker is requeuing them`,
         fix: 'start a celeriac worker, or run celeriac recover',
       }),
     ];
@@ -50,7 +54,8 @@ export function unackedFindings({ deadWorkers, heldByDead, overdue }: UnackedFac
   if (overdue === 0) return [];
   return [
     linked('delays', 'abandoned-tasks', {
-      summary: `${overdue} tasks were taken longer ago than the visibility timeout, and have not been requeued`,
+      counts: [tasks],
+      summary: `${tasks.text} ${were} taken longer ago than the visibility timeout, and ${have} not been requeued`,
       fix: 'start a worker to requeue them',
     }),
   ];

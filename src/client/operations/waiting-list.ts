@@ -33,6 +33,11 @@ export interface WaitingQuery {
   readonly name?: string | undefined;
   /** Text to find in the id, the name or the masked arguments. Case-insensitive. */
   readonly search?: string | undefined;
+  /**
+   * `unreadable` matches the messages without a task name in their headers. `abandoned` matches those that a dead
+   * worker holds, or that were taken longer ago than the visibility timeout.
+   */
+  readonly problem?: 'unreadable' | 'abandoned' | undefined;
   /** @defaultValue 50 */
   readonly limit?: number | undefined;
   /** The `nextCursor` of the previous page. */
@@ -82,7 +87,7 @@ const PLACES_OF: Readonly<Record<WaitingState | 'due', readonly BrowsedPlace[]>>
 /** @throws InputError if the state or the cursor is invalid. */
 export async function listWaiting(ports: OperationsPorts, query: WaitingQuery = {}): Promise<WaitingPage> {
   const { redis, settings, config } = ports;
-  const { queue, state, limitName, limitKey, limit = 50, timeout = 2 } = query;
+  const { queue, state, limitName, limitKey, problem, limit = 50, timeout = 2 } = query;
   if (state !== undefined && !Object.hasOwn(PLACES_OF, state))
     throw new InputError(`the state ${JSON.stringify(state)} must be one of ${WAITING_STATES.join(', ')}`);
   if (limitName === undefined && limitKey !== undefined)
@@ -100,7 +105,10 @@ export async function listWaiting(ports: OperationsPorts, query: WaitingQuery = 
             mask: keyMaskOf(ports.config, ports.tasks),
           }),
     otherQueues: queue === undefined,
-    places: state === undefined ? BROWSED_PLACES : PLACES_OF[state],
+    places: (state === undefined ? BROWSED_PLACES : PLACES_OF[state]).filter(
+      (place) => problem !== 'abandoned' || place === 'held',
+    ),
+    includesUndecodable: true,
     containing: literalsOf(query),
     cursor: query.cursor,
   });
@@ -116,7 +124,8 @@ export async function listWaiting(ports: OperationsPorts, query: WaitingQuery = 
       if (!matches(task, message.taskName)) continue;
       if (message.place === 'held') holders ??= await askHolders(ports, fleet);
       const located = message.place === 'held' ? await holders?.locate(task, message) : task;
-      if (located) found.push({ ...hit, task: located });
+      if (located && (problem !== 'abandoned' || isAbandoned(located, message, settings)))
+        found.push({ ...hit, task: located });
     }
     [scanned, nextCursor] = [scanned + batch.scanned, batch.cursor];
     if (found.length > limit || performance.now() >= deadline) break;
@@ -134,6 +143,14 @@ export async function listWaiting(ports: OperationsPorts, query: WaitingQuery = 
     stoppedEarly: found.length < limit && nextCursor !== null,
     silentWorkers: holders?.silent ?? [],
   };
+}
+
+function isAbandoned(
+  { isWorkerLost }: WaitingTask,
+  message: Browsed['message'],
+  { visibilityTimeoutSeconds }: OperationsPorts['settings'],
+): boolean {
+  return isWorkerLost || (message.place === 'held' && message.since < Date.now() / 1000 - visibilityTimeoutSeconds);
 }
 
 /** Counts by queue the tasks that `listWaiting` finds in workers. */
@@ -181,12 +198,18 @@ function literalsOf({ name = '', search = '' }: WaitingQuery): string[] {
 }
 
 /** The predicate also takes the name under which a task is registered, which differs if it has a `shadow` name. */
-function matcherOf({ state, name, search }: WaitingQuery): (task: WaitingTask, registered: string | null) => boolean {
+function matcherOf({
+  state,
+  name,
+  search,
+  problem,
+}: WaitingQuery): (task: WaitingTask, registered: string | null) => boolean {
   const pattern = name === undefined ? undefined : globToRegExp(name);
   const wanted = search?.toLowerCase();
   const states: readonly string[] = state === 'due' ? PLACES_OF.due : state === undefined ? WAITING_STATES : [state];
   return (task, registered) =>
     states.includes(task.state) &&
+    (problem !== 'unreadable' || registered === null) &&
     (pattern === undefined || [task.name, registered].some((each) => each === name || pattern.test(each ?? ''))) &&
     (wanted === undefined ||
       [task.id, task.name, task.args, task.kwargs].some((text) => text?.toLowerCase().includes(wanted)));

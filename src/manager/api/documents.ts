@@ -406,6 +406,8 @@ export const RerunResult = ActionResult.extend({
   refused: z.array(z.object({ id: z.string(), reason: z.string() })),
 });
 
+export const RevokeResult = ActionResult.extend({ ids: z.array(z.string()).describe('The revoked tasks') });
+
 const Queue = z.object({
   name: z.string(),
   queued: z.int(),
@@ -525,6 +527,16 @@ export const WorkerList = z.object({
   workers: z.array(Worker),
   keeps_events_on: z.boolean().describe('The manager was started with --enable-events'),
 });
+
+/** A number in a sentence, with the list that has what it counts. */
+export const Counted = z.object({
+  text: z.string().describe('The number with the words that follow it, as the sentence has them'),
+  count: z.int(),
+  list: z.enum(['tasks', 'waiting', 'workers', 'schedules']),
+  filter: z.record(z.string(), z.string()).optional().describe('The query that selects them in that list'),
+  ids: z.array(z.string()).optional().describe('Instead of a filter: the ids of the tasks'),
+});
+
 export const WarningList = z.object({
   warnings: z.array(
     z.object({
@@ -546,6 +558,21 @@ export const WarningList = z.object({
       ),
       summary: z.string().describe('The problem, without advice for the command line'),
       text: z.string().describe('The problem and how to fix it'),
+      counts: z.array(Counted).optional().describe('The numbers in `summary`, in their order'),
+    }),
+  ),
+});
+
+/** The content of the console's file settings.json. */
+export const SettingReference = z.object({
+  settings: z.array(
+    z.object({
+      name: z.string(),
+      spellings: z.array(z.string()).describe('The words in a sentence that stand for this setting'),
+      meaning: z.string(),
+      default: nullableString,
+      where: z.string().describe('Which processes need it'),
+      examples: z.array(z.object({ label: z.string(), code: z.string() })),
     }),
   ),
 });

@@ -119,6 +119,23 @@ test('a sample covers the whole queue, and a short queue is counted exactly', as
   });
 });
 
+test('unreadable messages and abandoned ones are listed, and can be selected', async () => {
+  await send(['old', 'recent', 'queued']);
+  const now = Date.now() / 1000;
+  for (const [at, raw] of (await pop(2)).entries()) {
+    const message = JSON.parse(raw) as { properties: { delivery_tag: string } };
+    const tag = message.properties.delivery_tag;
+    await app.broker.command('HSET', 'unacked', tag, JSON.stringify([message, '', 'celery']));
+    await app.broker.command('ZADD', 'unacked_index', at === 0 ? now - 7200 : now, tag);
+  }
+  await app.broker.command('LPUSH', 'celery', 'not a message');
+  expect(await idsOf({})).toEqual(['old', 'recent', 'queued', null]);
+  expect(await idsOf({ problem: 'abandoned' })).toEqual(['old']);
+  expect((await app.control.listWaiting({ problem: 'unreadable' })).tasks).toMatchObject([
+    { id: null, name: null, args: null, state: 'queued', ahead: 1 },
+  ]);
+});
+
 test('revoking changes only the expiry time of the selected messages', async () => {
   await send(range(0, 4), 'mail', { args: ['é'.repeat(100_000)] });
   const messages = async () => (await app.broker.command('LRANGE', 'celery', 0, -1)) as string[];

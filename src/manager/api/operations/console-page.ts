@@ -1,11 +1,12 @@
 /**
- * Serves the static files of the web console (src/console), which the build places next to this module. The files
- * contain no data, so they need no authentication.
+ * Serves the static files of the web console (src/console), which the build places next to this module. They and
+ * the reference of the settings contain no data of the app, so they need no authentication.
  */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { Router, type Request, type Response } from 'express';
+import { settingReference } from '../setting-reference.ts';
 
 /** Directory of the console's files. When running from source, as tests do, it points to the last build in `dist`. */
 const FOLDER = join(
@@ -22,7 +23,11 @@ const FILES = {
   '/console/main.js': 'main.js',
   '/console/style.css': 'style.css',
   '/console/icon.svg': 'icon.svg',
+  '/console/settings.json': 'settings.json',
 };
+
+const contentOf = async (name: string): Promise<Buffer> =>
+  name === 'settings.json' ? Buffer.from(JSON.stringify(settingReference())) : readFile(join(FOLDER, name));
 
 const withCompressed = (plain: Buffer) => ({ plain, compressed: gzipSync(plain) });
 
@@ -38,7 +43,7 @@ export function consoleRoutes(): Router {
         response.redirect(308, `./${requestPath.slice(requestPath.lastIndexOf('/') + 1)}/`);
         return;
       }
-      content ??= withCompressed(await readFile(join(FOLDER, name)));
+      content ??= withCompressed(await contentOf(name));
       response.type(name).vary('Accept-Encoding').set('Content-Security-Policy', POLICY);
       if (request.acceptsEncodings('gzip') === false) response.send(content.plain);
       else response.set('Content-Encoding', 'gzip').send(content.compressed);

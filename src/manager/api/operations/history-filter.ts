@@ -27,6 +27,7 @@ export const Filter = z.strictObject({
     .describe('Ids of groups from /history/error-groups, with commas between them'),
   min_runtime: z.coerce.number().min(0).optional().describe('Successful tasks that ran for at least this many seconds'),
   retried: z.union([z.boolean(), z.stringbool()]).optional().describe('Tasks that were retried, or were not'),
+  lacks: z.enum(['name', 'queue', 'wait']).optional().describe('Tasks of which this is not known'),
 });
 
 export function filterOf({ since, until, min_runtime: minRuntime, ...rest }: z.output<typeof Filter>): TaskFilter {

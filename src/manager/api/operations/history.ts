@@ -31,10 +31,17 @@ export const HISTORY_OPERATIONS = [
     method: 'get',
     path: '/history/tasks',
     summary: 'List past tasks, the latest first',
-    input: Filter.extend({ limit: z.coerce.number().int().min(1).max(1000).default(100), cursor: text }),
+    input: Filter.extend({
+      id: z
+        .union([z.string(), z.array(z.string()).max(1000)])
+        .optional()
+        .describe('Only the task with this id. Repeat it for several'),
+      limit: z.coerce.number().int().min(1).max(1000).default(100),
+      cursor: text,
+    }),
     output: documents.PastTaskList,
-    async handle({ app, input: { limit, cursor, ...given } }) {
-      const filter = filterOf(given);
+    async handle({ app, input: { id, limit, cursor, ...given } }) {
+      const filter = { ...filterOf(given), ids: typeof id === 'string' ? [id] : id };
       const page = await app.history.list({ ...filter, limit, cursor });
       return {
         tasks: page.tasks.map((task) => ({ ...taskDocument(task), traceback: null })),
@@ -111,7 +118,7 @@ export const HISTORY_OPERATIONS = [
     path: '/history/revoke',
     summary: 'Revoke tasks that have not finished',
     input: TaskSelection.extend({ terminate: z.boolean().default(false).describe('Also terminate running tasks') }),
-    output: documents.ActionResult,
+    output: documents.RevokeResult,
     async handle({ app, input: { terminate, ...selection } }) {
       const ids = await selectTaskIds(
         app,
@@ -127,7 +134,7 @@ export const HISTORY_OPERATIONS = [
         });
         await withTimeout(MAX_EXPIRE_WAIT_MS, expiring);
       }
-      return { message: `${pluralize(ids.length, 'task')} revoked.` };
+      return { message: `${pluralize(ids.length, 'task')} revoked.`, ids };
     },
   }),
 ];

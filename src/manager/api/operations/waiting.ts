@@ -28,6 +28,12 @@ export const WAITING_OPERATIONS = [
       limit_key: z.string().max(1000).optional().describe('With limit_name: a key from /cluster/limits'),
       name: text.optional().describe('The name of a task; * stands for any text'),
       search: text.optional().describe('Text to find in the id, name or masked arguments'),
+      problem: z
+        .enum(['unreadable', 'abandoned'])
+        .optional()
+        .describe(
+          'unreadable: no task name can be read. abandoned: held by a dead worker, or past the visibility timeout',
+        ),
       limit: z.coerce.number().int().min(1).max(1000).default(50),
       cursor: z.string().min(1).optional(),
     }),

@@ -1,4 +1,5 @@
 /** The route for the warnings of the console's overview: the checks of `celeriac doctor`, schedules and events. */
+import type { z } from 'zod';
 import { describeSchedule } from '../../../beat/overview.ts';
 import type { Celeriac } from '../../../client/app.ts';
 import type { DepartedWorker } from '../../../client/history/departed-workers.ts';
@@ -6,11 +7,13 @@ import { withoutCommands } from '../../../util/values/command-advice.ts';
 import type { Warning } from '../context.ts';
 import * as documents from '../documents.ts';
 import type { EventSenders } from '../event-senders.ts';
-import { hungChords } from '../hung-chords.ts';
+import { hungChords, type HungChord } from '../hung-chords.ts';
 import { lostWorkers } from './incidents.ts';
 import { isoTime, NoInput, operation, pluralize } from './operation.ts';
 import { broadcastToProcesses } from './replies.ts';
 import { sendsEvents } from './workers.ts';
+
+type Counted = z.output<typeof documents.Counted>;
 
 /** Maximum number of overdue entries that get a warning each. If beat stops, all of them become overdue. */
 const MAX_OVERDUE = 3;
@@ -59,43 +62,55 @@ function warning(
   subject: string | null,
   summary: string,
   fix: string,
+  ...counts: Counted[]
 ): Warning {
-  return { cost, kind, subject, summary, text: `${summary}: ${fix}` };
+  return { cost, kind, subject, summary, text: `${summary}: ${fix}`, ...(counts.length > 0 && { counts }) };
 }
+
+const countedTasks = (text: string, ids: string[]): Counted => ({ text, count: ids.length, list: 'tasks', ids });
 
 /** Warns once for each name, unless the worker is back and all that it had is known to have gone on. */
 function lostWorkerWarnings(lost: readonly DepartedWorker[]): Warning[] {
   const warnings = [...new Set(lost.map(({ name }) => name))].flatMap((name) => {
     const deaths = lost.filter((worker) => worker.name === name);
     const tasks = deaths.flatMap((worker) => worker.tasks);
-    const lostTasks = new Set(tasks.filter(({ state }) => state === 'LOST').map(({ id }) => id)).size;
+    const lostIds = [...new Set(tasks.filter(({ state }) => state === 'LOST').map(({ id }) => id))];
+    const lostTasks = lostIds.length;
     const isUnsettled = tasks.some(({ state }) => state === 'UNKNOWN' || state === 'PENDING');
     const [{ isBack, sinceMs }] = deaths as [(typeof deaths)[number]];
     if (isBack && lostTasks === 0 && !isUnsettled && deaths.every(({ unknowns }) => unknowns.length === 0)) return [];
-    const times = deaths.length === 1 ? '' : ` ${deaths.length} times`;
-    const harm =
-      lostTasks === 0 ? '' : `, and ${pluralize(lostTasks, 'task')} ${lostTasks === 1 ? 'was' : 'were'} lost`;
-    const summary = `Worker ${name} died${times}${harm}. It was last seen at ${isoTime(sinceMs)}`;
+    const times: Counted = { text: `${deaths.length} times`, count: deaths.length, list: 'workers' };
+    const harm = countedTasks(`${pluralize(lostTasks, 'task')} ${lostTasks === 1 ? 'was' : 'were'} lost`, lostIds);
+    const counts = [...(deaths.length > 1 ? [times] : []), ...(lostTasks > 0 ? [harm] : [])];
+    const summary = `Worker ${name} died${deaths.length > 1 ? ` ${times.text}` : ''}${lostTasks > 0 ? `, and ${harm.text}` : ''}. It was last seen at ${isoTime(sinceMs)}`;
     const advice = lostTasks === 0 ? 'check its log and its tasks' : 'send what was lost again, and consider acks_late';
-    return warning(lostTasks === 0 ? 'delays' : 'loses', 'lost-worker', name, summary, advice);
+    return warning(lostTasks === 0 ? 'delays' : 'loses', 'lost-worker', name, summary, advice, ...counts);
   });
   if (warnings.length <= MAX_LOST) return warnings;
   const cost = warnings.slice(MAX_LOST).some((each) => each.cost === 'loses') ? 'loses' : 'delays';
-  const more = `${pluralize(warnings.length - MAX_LOST, 'more worker')} died`;
-  return [...warnings.slice(0, MAX_LOST), warning(cost, 'lost-worker', null, more, 'see the list of workers')];
+  const count = warnings.length - MAX_LOST;
+  const more: Counted = { text: pluralize(count, 'more worker'), count, list: 'workers' };
+  const rest = warning(cost, 'lost-worker', null, `${more.text} died`, 'see the list of workers', more);
+  return [...warnings.slice(0, MAX_LOST), rest];
 }
 
 async function chordWarnings(app: Celeriac, lost: readonly DepartedWorker[]): Promise<Warning[]> {
-  const hung = (subject: string | null, summary: string): Warning =>
-    warning('loses', 'hung-chord', subject, summary, 'send the whole chord again, and consider acks_late');
+  const hung = (subject: string | null, summary: string, ...counts: Counted[]): Warning =>
+    warning('loses', 'hung-chord', subject, summary, 'send the whole chord again, and consider acks_late', ...counts);
+  const idsOf = ({ lostParts }: HungChord): string[] => lostParts.map(({ id }) => id);
   const chords = await hungChords(app, lost);
-  const warnings = chords.slice(0, MAX_CHORDS).map(({ groupId, lostParts }) => {
+  const warnings = chords.slice(0, MAX_CHORDS).map((chord) => {
+    const { groupId, lostParts } = chord;
     const [{ id, name }] = lostParts as [(typeof lostParts)[number]];
-    const parts = lostParts.length === 1 ? `its part ${name ?? id} was` : `${lostParts.length} of its parts were`;
-    return hung(id, `Chord ${groupId} cannot finish, because ${parts} lost with a worker`);
+    const because = (parts: string): string => `Chord ${groupId} cannot finish, because ${parts} lost with a worker`;
+    if (lostParts.length === 1) return hung(id, because(`its part ${name ?? id} was`));
+    const parts = countedTasks(`${lostParts.length} of its parts`, idsOf(chord));
+    return hung(id, because(`${parts.text} were`), parts);
   });
-  const more = chords.length - warnings.length;
-  return more === 0 ? warnings : [...warnings, hung(null, `${pluralize(more, 'more chord')} cannot finish`)];
+  // One lost part stands for each further chord. Its page shows the whole chord.
+  const ids = chords.slice(MAX_CHORDS).flatMap((chord) => idsOf(chord).slice(0, 1));
+  const more = countedTasks(pluralize(ids.length, 'more chord'), ids);
+  return ids.length === 0 ? warnings : [...warnings, hung(null, `${more.text} cannot finish`, more)];
 }
 
 async function scheduleWarnings(app: Celeriac): Promise<Warning[]> {
@@ -103,8 +118,9 @@ async function scheduleWarnings(app: Celeriac): Promise<Warning[]> {
   const overdue = entries
     .flatMap(({ name, overdueSeconds: seconds }) => (seconds === null ? [] : [{ name, seconds }]))
     .sort((a, b) => b.seconds - a.seconds);
-  const late = (subject: string | null, summary: string): Warning =>
-    warning('delays', 'overdue-schedule', subject, summary, 'check that beat is running');
+  const late = (subject: string | null, summary: string, ...counts: Counted[]): Warning =>
+    warning('delays', 'overdue-schedule', subject, summary, 'check that beat is running', ...counts);
+  const all: Counted = { text: `${overdue.length} periodic tasks`, count: overdue.length, list: 'schedules' };
   const isNeeded = entries.some(({ isEnabled }) => isEnabled);
   const hasTwoBeats = ['redbeat', 'settings'].every((source) => entries.some((entry) => entry.source === source));
   const noBeat = hasTwoBeats
@@ -113,7 +129,7 @@ async function scheduleWarnings(app: Celeriac): Promise<Warning[]> {
   return [
     ...(beat.state === 'stopped' && isNeeded ? [warning('delays', 'no-beat', null, noBeat, 'start beat')] : []),
     ...(overdue.length > MAX_OVERDUE
-      ? [late(null, `${overdue.length} periodic tasks are overdue`)]
+      ? [late(null, `${all.text} are overdue`, all)]
       : overdue.map(({ name, seconds }) => late(name, `The periodic task "${name}" is ${lateness(seconds)} late`))),
   ];
 }
