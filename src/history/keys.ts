@@ -28,6 +28,8 @@ export class HistoryKeys {
   readonly workers: string;
   /** Expiring lock of the job manager that currently writes `findings` and `workers`. */
   readonly watcher: string;
+  /** Sorted set of the ids of the tasks that were purged last, scored by the time of the purge in Unix seconds. */
+  readonly purged: string;
   /** The broker's stream of dead letters, from which a task can also be rerun. */
   readonly deadLetters: string;
   readonly #own: string;
@@ -44,6 +46,7 @@ export class HistoryKeys {
     this.findings = `${this.#own}history:findings`;
     this.workers = `${this.#own}history:workers`;
     this.watcher = `${this.#own}history:watcher`;
+    this.purged = `${this.#own}history:purged`;
   }
 
   /** Hash of the per-minute counters for the hour that contains `atMs`. */

@@ -108,6 +108,15 @@ export const SEND_RERUN = defineScript({
   reply: (found) => reply.text(found) as RerunReply,
 });
 
+export const RECORD_PURGE = defineScript({
+  file: 'history/lua/record-purge.lua',
+  call: (keys: HistoryKeys, ids: readonly string[], maxIds: number, seconds: number) => ({
+    keys: [keys.purged],
+    args: [maxIds, seconds, ...ids],
+  }),
+  reply: reply.ignored,
+});
+
 export const BEGIN_RECORDING = defineScript({
   file: 'history/lua/begin-recording.lua',
   call: (keys: HistoryKeys, token: string, leaseMs: number) => ({ keys: [keys.recorder], args: [token, leaseMs] }),

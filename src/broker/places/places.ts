@@ -47,10 +47,15 @@ interface Batch<T> extends Origin {
 /** Observes a purge. `onPurged` is called for each deleted message that contains one of the strings in `containing`. */
 export interface PurgeWatch {
   readonly containing: readonly string[];
+  /** `onPurged` is also called for the first messages whatever they contain, up to about this total size. */
+  readonly firstBytes: number;
   readonly onPurged: (message: Message) => Promise<void>;
 }
 
-const NO_WATCH: PurgeWatch = { containing: [], onPurged: () => Promise.resolve() };
+/** The watch of a purge in progress. `firstBytes` is what is left of it. */
+type Watching = Omit<PurgeWatch, 'firstBytes'> & { firstBytes: number };
+
+const NO_WATCH: PurgeWatch = { containing: [], firstBytes: 0, onPurged: () => Promise.resolve() };
 const BATCH = 500;
 
 export class Places {
@@ -174,7 +179,8 @@ export class Places {
    * Deletes the messages in these queues' lists and those that wait for a limit, and returns their number. As in
    * Celery, ETA messages and messages that workers have taken are kept. kombu 5.6: _purge in transport/redis.py.
    */
-  async purge(queues: Iterable<string>, watch: PurgeWatch = NO_WATCH): Promise<number> {
+  async purge(queues: Iterable<string>, observer: PurgeWatch = NO_WATCH): Promise<number> {
+    const watch: Watching = { ...observer };
     let purged = 0;
     for (const queue of queues) {
       const { keys } = this.#settings;
@@ -191,11 +197,9 @@ export class Places {
     return purged;
   }
 
-  async #purgeLimited(queue: string, { containing, onPurged }: PurgeWatch): Promise<number> {
+  async #purgeLimited(queue: string, watch: Watching): Promise<number> {
     const { keys } = this.#settings;
-    const watched: DeferredMessage[] = [];
-    for await (const message of this.scan({ queues: [queue], places: ['limited'], containing }))
-      if (message.place === 'limited') watched.push(message);
+    const watched = await this.#watchedLimited(queue, watch);
     const removed = await moveAll(watched, (batch) => REMOVE_DEFERRED.run(this.#redis, keys, batch, fieldsOf(batch)));
     let purged = removed.length;
     for (let hasMore = true; hasMore;) {
@@ -203,15 +207,31 @@ export class Places {
       purged += (await REMOVE_DEFERRED.run(this.#redis, keys, { place: 'limited', queue }, fields)).length;
       hasMore = fields.length === BATCH;
     }
-    for (const message of removed) await onPurged(message);
+    for (const message of removed) await watch.onPurged(message);
     return purged;
   }
 
-  async #purgeDetached(list: string, { containing: texts, onPurged }: PurgeWatch): Promise<void> {
-    for (let cursor = '', hasMore = texts.length > 0; hasMore; hasMore = cursor !== '') {
+  async #watchedLimited(queue: string, watch: Watching): Promise<DeferredMessage[]> {
+    const watched = new Map<string, DeferredMessage>();
+    const search = { queues: [queue], places: ['limited'] } as const;
+    for await (const message of watch.firstBytes > 0 ? this.scan(search) : []) {
+      if (message.place === 'limited') watched.set(message.field, message);
+      if ((watch.firstBytes -= message.raw.length) <= 0) break;
+    }
+    if (watch.firstBytes <= 0 && watch.containing.length > 0)
+      for await (const message of this.scan({ ...search, containing: watch.containing }))
+        if (message.place === 'limited') watched.set(message.field, message);
+    return [...watched.values()];
+  }
+
+  async #purgeDetached(list: string, watch: Watching): Promise<void> {
+    for (let cursor = ''; watch.firstBytes > 0 || watch.containing.length > 0;) {
+      const texts = watch.firstBytes > 0 ? [] : watch.containing;
       const page = await SEARCH_LIST.run(this.#redis, { keys: [list], cursor, maxCount: BATCH, texts });
-      for (const message of page.hits.flatMap(({ raw }) => readMessage(raw) ?? [])) await onPurged(message);
+      for (const { raw } of page.hits) watch.firstBytes -= raw.length;
+      for (const message of page.hits.flatMap(({ raw }) => readMessage(raw) ?? [])) await watch.onPurged(message);
       cursor = page.cursor;
+      if (cursor === '') break;
     }
     // Use UNLINK, because DEL would block Redis for 60 ms per million messages.
     await this.#redis.command('UNLINK', list);

@@ -4,6 +4,7 @@
  */
 import type { Finding } from '../../history/findings.ts';
 import { OPEN_STATES, type TaskRecord } from '../../history/record.ts';
+import { PURGED_NOTE } from '../../history/revoke-notes.ts';
 import { Fleet } from '../operations/fleet.ts';
 import { ABSENT_STATES } from '../operations/past.ts';
 import type { OperationsPorts } from '../operations/ports.ts';
@@ -121,7 +122,10 @@ function isDue(task: TaskRecord, checkedAt: number | undefined, now: number, max
 }
 
 /** Returns null if the verdict adds nothing to what the history shows. */
-function findingOf({ verdict, evidence: { id, stored, report, past } }: Surveyed, basis: string): Finding | null {
+function findingOf(
+  { verdict, evidence: { id, stored, report, purgedAtMs, past } }: Surveyed,
+  basis: string,
+): Finding | null {
   const task = past.task(id);
   if (verdict === null || task === undefined) return null;
   const { state, worker, note } = verdict;
@@ -129,7 +133,8 @@ function findingOf({ verdict, evidence: { id, stored, report, past } }: Surveyed
   const confirmsRun = note === null && report?.place === 'running' && past.hasGap(task.recordedAtMs ?? 0, foundAtMs);
   if (state === task.state && note === (task.note ?? null) && !confirmsRun) return null;
   const isStored = state === stored.state;
-  const atMs = Math.round(Math.min((isStored ? stored.doneAtMs : null) ?? foundAtMs, foundAtMs));
+  const knownAtMs = isStored ? stored.doneAtMs : note === PURGED_NOTE ? purgedAtMs : null;
+  const atMs = Math.round(Math.min(knownAtMs ?? foundAtMs, foundAtMs));
   const error = isStored && stored.exception !== null && { exception: stored.exception };
   return { id, basis, state, worker, note, atMs, foundAtMs, ...error };
 }

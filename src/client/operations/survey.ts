@@ -1,6 +1,8 @@
 /** Collects the evidence for many tasks at once, and derives their states. Each source is asked only if needed. */
 import type { Found } from '../../broker/places/place.ts';
 import { Places } from '../../broker/places/places.ts';
+import { HistoryKeys } from '../../history/keys.ts';
+import { readPurged } from '../../history/purged-tasks.ts';
 import { pause } from '../../util/async/sleep.ts';
 import type { Fleet } from './fleet.ts';
 import { ABSENT_STATES } from './past.ts';
@@ -71,6 +73,7 @@ export class Survey {
     );
     const others = await queryTasks(fleet, unplaced);
     for (const [id, state] of await storedStates(ports, unplaced)) stored.set(id, state);
+    const purged = await readPurged(ports.redis, new HistoryKeys(ports.settings.keys), unplaced);
     const past = await ports.past();
     const reports = [...running.all, ...others.all];
     return new Map(
@@ -82,6 +85,7 @@ export class Survey {
           replied: others.replied,
           message: nearestMessage(messages.get(id) ?? []),
           isSearchComplete,
+          purgedAtMs: purged.get(id),
           fleet,
           past,
         };

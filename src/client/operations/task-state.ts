@@ -4,7 +4,7 @@
  */
 import type { Found } from '../../broker/places/place.ts';
 import { OPEN_STATES, type HistoryState, type TaskRecord } from '../../history/record.ts';
-import { isRevokeNote } from '../../history/revoke-notes.ts';
+import { isRevokeNote, PURGED_NOTE } from '../../history/revoke-notes.ts';
 import type { Fleet } from './fleet.ts';
 import { openRunOf, type Run } from './open-run.ts';
 import { ABSENT_STATES, type Past } from './past.ts';
@@ -20,6 +20,8 @@ export interface Evidence {
   readonly message: Found | undefined;
   /** False if the search for the message stopped before the end of a list. */
   readonly isSearchComplete: boolean;
+  /** When a message of the task was last purged, if that is remembered. On the clock of Redis. */
+  readonly purgedAtMs: number | undefined;
   readonly fleet: Fleet;
   readonly past: Past;
 }
@@ -43,6 +45,10 @@ const DEPARTURES = {
   stopped: 'shut down without reporting an outcome',
   gone: 'has left, and no outcome was recorded',
 } as const;
+
+const PURGED: Verdict = { state: 'REVOKED', worker: null, note: PURGED_NOTE };
+/** Time that an event can take to reach the history, so that it seems to follow a purge that it preceded. */
+const RECORDING_DELAY_MS = 2000;
 
 export function nearestMessage(messages: readonly Found[]): Found | undefined {
   return NEAREST_FIRST.flatMap((place) => messages.filter((each) => each.place === place))[0];
@@ -112,21 +118,24 @@ function endingOf(
 
 /** Returns the state of a task that has no outcome, worker or message, or null if the history's state still holds. */
 function absent(
-  { stored, isSearchComplete, past }: Evidence,
+  { stored, isSearchComplete, purgedAtMs = -Infinity, past }: Evidence,
   task: TaskRecord | undefined,
   run: Run | null,
 ): Verdict | null {
   if (task !== undefined && !OPEN_STATES.has(task.state) && !ABSENT_STATES.has(task.state)) return null;
+  const recordedAtMs = task?.recordedAtMs ?? 0;
   if (run === null || (!run.hasStarted && run.status !== 'alive' && run.status !== 'silent')) {
+    if (isSearchComplete && purgedAtMs > recordedAtMs - RECORDING_DELAY_MS) return PURGED;
     // A rejected message that was not requeued is gone for good.
     if ((task === undefined && stored.state !== 'RETRY') || task?.state === 'REJECTED' || !isSearchComplete)
       return null;
-    const note = 'Its message is gone, and no outcome was recorded. It was purged, or it ran unrecorded.';
+    const note = 'Its message is gone, and no outcome was recorded. It ran unrecorded, or was purged without a record.';
     return { state: 'UNKNOWN', worker: null, note };
   }
 
   const { worker, status } = run;
-  const recordedAtMs = task?.recordedAtMs ?? 0;
+  // The run has ended by sending another message with its id, as a replacement does, and that one was purged.
+  if (isSearchComplete && status === 'replies' && run.isReported && purgedAtMs > recordedAtMs) return PURGED;
   const ignoredAtMs = task?.steps.findLast(({ state, atMs }) => state === 'IGNORED' && atMs >= recordedAtMs)?.atMs;
   // An earlier conclusion stands, unless the worker was gone by then, and a successor with its name had replied.
   const wasIgnored = ignoredAtMs !== undefined && (run.left?.afterMs ?? Infinity) >= ignoredAtMs;

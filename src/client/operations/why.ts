@@ -11,6 +11,8 @@ import type { SearchOptions, SearchProgress } from '../../broker/places/search.t
 import { MAX_TEXT_LENGTH } from '../../history/changes.ts';
 import { HistoryKeys } from '../../history/keys.ts';
 import { maskedText } from '../../history/masking.ts';
+import { readPurged } from '../../history/purged-tasks.ts';
+import { PURGED_NOTE } from '../../history/revoke-notes.ts';
 import { PENDING, REVOKED, SUCCESS } from '../../protocol/states.ts';
 import { pause } from '../../util/async/sleep.ts';
 import { explain } from './explain.ts';
@@ -102,7 +104,8 @@ class TaskLocator {
       // A failed or revoked task may since have been sent again under the same id. The first attempt searches only the
       // configured queues and those of celeriac workers, so it could miss that message. Search once more, in all
       // queues, before reporting the task as ended.
-      const mayBeResent = attempt === 1 && located?.place === 'ended' && located.taskState !== SUCCESS;
+      const hasEnded = located?.place === 'ended' || located?.place === 'unknown';
+      const mayBeResent = attempt === 1 && hasEnded && located.taskState !== SUCCESS;
       if (located !== null && !mayBeResent) return located;
       if (attempt === 1 && this.#options.queues === undefined)
         this.#search = { ...this.#search, queues: await this.#fleet.allQueues() };
@@ -122,13 +125,16 @@ class TaskLocator {
     const [report, stored] = [nearestReport(all, id), await storedState(this.#ports, id)];
     // Loading the history takes time, so it is read only if it can change the answer.
     const past = isWaiting || report !== undefined || stored.outcome === SUCCESS ? NO_PAST : await this.#past();
-    const evidence = { id, stored, report, replied, message, isSearchComplete: gaveUp.length === 0, fleet, past };
+    const { redis, settings } = this.#ports;
+    const purged = await readPurged(redis, new HistoryKeys(settings.keys), past === NO_PAST ? [] : [id]);
+    const [isSearchComplete, purgedAtMs] = [gaveUp.length === 0, purged.get(id)];
+    const evidence = { id, stored, report, replied, message, isSearchComplete, purgedAtMs, fleet, past };
     const verdict = deriveState(evidence);
     const run = openRunOf(past.task(id), stored.startedBy, evidence);
     const located = isWaiting
       ? await this.#waiting(message, stored)
       : (fromReport(evidence, verdict) ??
-        ended(message, verdict, this.#ports) ??
+        ended(evidence, verdict, this.#ports) ??
         (message === undefined || message.place === 'dead-letter'
           ? await this.#withoutMessage(evidence, verdict, run, isLast)
           : await this.#taken(message, evidence, run, isLast)));
@@ -237,12 +243,14 @@ function fromReport({ report, message, stored }: Evidence, verdict: Verdict | nu
  * Returns the location of a task that is finished, paused or a dead letter, or null if it can still run without
  * intervention.
  */
-function ended(message: Found | undefined, verdict: Verdict | null, { config }: OperationsPorts): Located | null {
+function ended({ message, stored }: Evidence, verdict: Verdict | null, { config }: OperationsPorts): Located | null {
   if (verdict?.state === 'PAUSED') return { place: 'paused', waitsFor: { kind: 'job-resume' } };
   if (message?.place === 'dead-letter' && verdict?.state !== SUCCESS) {
     const reason = maskedText(message.reason, MAX_TEXT_LENGTH, config.celeriacSecretNames);
     return { place: 'dead-letter', deadLetter: { id: message.deadLetterId, reason } };
   }
+  // A purged task has no outcome for its caller, and its place has always been `unknown`.
+  if (verdict?.note === PURGED_NOTE && stored.outcome === null) return { place: 'unknown' };
   return FINAL_STATES.has(verdict?.state ?? '') ? { place: 'ended' } : null;
 }
 

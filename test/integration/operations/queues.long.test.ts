@@ -163,5 +163,6 @@ test('a purge fails the chords and chains that wait for a purged task, and leave
   gate.open();
   for (const { id } of [ofLimited, ofQueued, next])
     await expect(app.asyncResult(id).get({ timeout: 60 })).rejects.toThrow('purged');
+  expect(await redis.command('ZCARD', 'celeriac:history:purged')).toBe(4);
   expect([await alone.state(), await redis.command('KEYS', '*purging*')]).toEqual(['PENDING', []]);
 });

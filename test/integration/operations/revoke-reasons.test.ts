@@ -6,6 +6,7 @@ import { changeOf } from '../../../src/history/changes.ts';
 import { HistoryKeys } from '../../../src/history/keys.ts';
 import { Celeriac } from '../../../src/index.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { until } from '../../support/until.ts';
 
 let server: TestRedis;
 let app: Celeriac;
@@ -38,6 +39,47 @@ test.each(['expired', 'terminated', 'duplicate', 'purged'])('the stored reason %
   await record('task-revoked');
   const { note, summary } = await app.why('t');
   expect([note, summary]).toEqual([expect.stringContaining(reason), expect.stringContaining(reason)]);
+});
+
+test('a purged task is known as such, with or without events, until it is sent again', async () => {
+  const send = (taskId: string) => app.sendTask('mail', { taskId, queue: 'mails' });
+  await Promise.all([send('t'), send('unrecorded'), record('task-sent', { queue: 'mails' })]);
+  await app.control.purge({ queues: ['mails'] });
+  const [purgedBy, note] = [Date.now() + 1, 'Its queue was purged.'];
+  for (const id of ['t', 'unrecorded'])
+    expect(await app.why(id)).toMatchObject({ place: 'unknown', state: 'PENDING', taskState: 'REVOKED', note });
+  await until('the history to check it', async () => (await app.history.get('t'))?.state !== 'PENDING');
+  const task = await app.history.get('t');
+  expect(task).toMatchObject({ state: 'REVOKED', note });
+  expect(task?.atMs).toBeLessThanOrEqual(purgedBy);
+  await send('t');
+  expect(await app.why('t')).toMatchObject({ place: 'queued', taskState: 'PENDING' });
+});
+
+test('a task is not said to be purged because an earlier call with its id was, or another program deleted it', async () => {
+  await record('task-sent');
+  expect((await app.why('t')).taskState).toBe('UNKNOWN');
+  await app.broker.command('ZADD', new HistoryKeys(new BrokerKeys()).purged, Date.now() / 1000 - 600, 't');
+  expect((await app.why('t')).taskState).toBe('UNKNOWN');
+});
+
+test.each([
+  ['many', 10_600, 0, 10_000],
+  ['large', 30, 1_000_000, 18],
+])('a purge of %s messages remembers a bounded number of the newest', async (_name, count, size, atMost) => {
+  const message = (id: number) =>
+    JSON.stringify({
+      body: 'x'.repeat(size),
+      headers: { id: `t${id}`, task: 'mail' },
+      properties: { delivery_tag: `${id}`, delivery_info: { exchange: '', routing_key: 'mails' } },
+    });
+  await app.broker.command('LPUSH', 'mails', ...Array.from({ length: count }, (_, id) => message(id)));
+  await app.sendTask('mail', { taskId: 'earlier', queue: 'others' });
+  await app.control.purge({ queues: ['others'] });
+  expect(await app.control.purge({ queues: ['mails'] })).toBe(count);
+  const ids = (await app.broker.command('ZRANGE', new HistoryKeys(new BrokerKeys()).purged, 0, -1)) as string[];
+  expect(ids.filter((id) => id !== 'earlier').length).toBeLessThanOrEqual(atMost);
+  expect([ids.includes(`t${count - 1}`), ids.includes('t0'), ids.includes('earlier')]).toEqual([true, false, size > 0]);
 });
 
 test('a plain revoke has no reason', async () => {

@@ -128,7 +128,11 @@ print('null')`,
         expect(await expectEverywhere(ignored, 'IGNORED')).toMatchObject({ place: 'ended', advice: null });
         expect(await expectEverywhere(replaced, 'PENDING')).toMatchObject({ place: 'queued' });
         await app.control.purge({ queues: [`idle@${language}`] });
-        expect(await expectEverywhere(replaced, 'UNKNOWN')).toMatchObject({ place: 'unknown', worker: null });
+        expect(await expectEverywhere(replaced, 'REVOKED')).toMatchObject({
+          place: 'unknown',
+          worker: null,
+          note: 'Its queue was purged.',
+        });
       }),
     );
     const [ignored, started] = await Promise.all(
