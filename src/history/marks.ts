@@ -4,9 +4,9 @@ import type { HistoryKeys } from './keys.ts';
 
 /**
  * - `revoked`: its message was made to expire, so a worker reports the revoked task as expired
- * - `detached`: it was lost, and was rerun without its chord, which never counts it. The value is the group's id.
+ * - `lost-part`: it was lost, and its chord has counted it as failed. The value is the group's id.
  */
-export type Mark = 'revoked' | 'detached';
+export type Mark = 'revoked' | 'lost-part';
 
 const MARK_SECONDS = 7 * 86_400;
 

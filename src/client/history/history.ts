@@ -85,6 +85,9 @@ interface Sources {
   readonly statistics: TaskStatisticsReader;
 }
 
+const RESENT = { state: 'PENDING', note: 'It was sent again.' } as const;
+const GIVEN_UP = { state: 'REVOKED', note: 'It was lost with its worker, and then revoked.' } as const;
+
 const MAX_RELATIVES = 500;
 /** Time within which a worker reports a failure and marks the rest of its chain as failed. */
 const SAME_FAILURE_MS = 5000;
@@ -300,6 +303,18 @@ export class TaskHistory {
   }
 
   /**
+   * Ends those of the tasks that were lost, which no worker would report as revoked, and fails their chords.
+   * @internal
+   */
+  async revokeLost(taskIds: readonly string[]): Promise<void> {
+    const past = await this.past();
+    for (const id of taskIds.filter((each) => past.task(each)?.state === 'LOST')) {
+      const { revokeLost } = await import('../operations/on-demand.ts');
+      await this.#sources().states.noteAction(id, GIVEN_UP, () => revokeLost(this.#ports().operations(), id));
+    }
+  }
+
+  /**
    * Makes the messages of revoked tasks expire, as `app.control.revokeWaiting` does. Tasks that are known to run or to
    * have ended are left out, because the search for them would read every queue to its end.
    * @internal
@@ -322,12 +337,12 @@ export class TaskHistory {
   }
 
   /**
-   * Returns the id of the group of each of these tasks that was lost, and then rerun without its chord.
+   * Returns the id of the chord of each of these tasks that was lost, and that the chord has counted as failed.
    * @internal
    */
-  detachedParts(taskIds: readonly string[]): Promise<Map<string, string>> {
+  failedLostParts(taskIds: readonly string[]): Promise<Map<string, string>> {
     const { redis, keys } = this.#sources();
-    return new Marks(redis, keys).read('detached', taskIds);
+    return new Marks(redis, keys).read('lost-part', taskIds);
   }
 
   #rerun(taskId: string, options: RerunOptions, sourceQueues: SourceQueues): Promise<Rerun> {
@@ -341,7 +356,7 @@ export class TaskHistory {
     };
     const send = (): Promise<Rerun> =>
       rerun({ ...this.#ports(), historyKeys: keys, failures, recorded, failedAround, sourceQueues }, taskId, options);
-    return options.dryRun === true ? send() : states.whileResending(taskId, send);
+    return options.dryRun === true ? send() : states.noteAction(taskId, RESENT, send);
   }
 
   /** Returns a copy of the task, with its traceback or result from the result backend if no event had it. */

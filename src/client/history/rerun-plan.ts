@@ -43,8 +43,8 @@ export interface RerunPlan {
   readonly following: readonly string[];
   /** If the task was lost, the state that its last run left in the result backend. */
   readonly lostState?: string;
-  /** If the task was lost and is sent without the chord that it may be a part of, the id of its group. */
-  readonly detachedFrom?: string | undefined;
+  /** Set if the task was lost, and is sent without the chord that waits for it. */
+  readonly failChord?: () => Promise<void>;
   /** Builds the message and passes it to `push`. */
   readonly publish: (push: (message: RerunMessage) => Promise<void>) => Promise<void>;
 }
@@ -72,6 +72,7 @@ interface KeptMessage {
 const JOB_REFUSAL = withCommand('it is a job, so restart it instead', 'celeriac jobs restart');
 const CHORD_NOTE = "It is a part of a chord. If the chord has failed already, the chord's body will not run.";
 const LOST_NOTE = 'Its worker died while it ran, so it may have done some or all of its work already.';
+const LOST_PART_NOTE = 'Its chord cannot get its result, and fails. To run the body, send the whole chord again.';
 const HELD_NOTE =
   'Its worker died, and may have begun its work. Its message is requeued now, as it would be later anyway.';
 const SCHEDULED_NOTE = 'Its worker died before it was due. Its message is requeued now, and still waits for its ETA.';
@@ -119,13 +120,12 @@ export async function planRerun(
     ? fromResult(ports, taskId, lostCall(taskId, stored), failure, changes)
     : fromMessage(ports, taskId, message, changes));
   const isEarlier = message !== null || state === RETRY;
-  const detachedFrom = message === null ? (stored?.groupId ?? undefined) : undefined;
-  return {
-    ...plan,
-    lostState: state,
-    detachedFrom,
-    notes: [LOST_NOTE, ...(isEarlier ? [EARLIER_NOTE] : []), ...plan.notes],
-  };
+  const notes = [LOST_NOTE, ...(isEarlier ? [EARLIER_NOTE] : []), ...plan.notes];
+  const { chordAwaiting, failLostPart } = await import('../operations/on-demand.ts');
+  const groupId = message === null ? await chordAwaiting(ports.operations(), taskId) : null;
+  if (groupId === null) return { ...plan, lostState: state, notes };
+  const failChord = (): Promise<void> => failLostPart(ports.operations(), taskId, groupId);
+  return { ...plan, lostState: state, notes: [...notes, LOST_PART_NOTE], failChord };
 }
 
 async function lostRun(ports: RerunPorts, taskId: string): Promise<LostRun | null> {

@@ -4,12 +4,12 @@
  *
  *   step                                          if the client dies after it
  *   1 take the rerun lock, and plan the rerun     the lock expires
- *   2 mark a rerun from a result as unsent        the same
- *   3 reset the results to PENDING                the kept message, or the mark, shows that it can still be rerun
- *   4 push, and delete the kept message or mark   it is sent; this step is one script
+ *   2 fail the chord of a lost part               the same
+ *   3 mark a rerun from a result as unsent        the same
+ *   4 reset the results to PENDING                the kept message, or the mark, shows that it can still be rerun
+ *   5 push, and delete the kept message or mark   it is sent; this step is one script
  */
 import { RedisReplyError } from '../../errors.ts';
-import { Marks } from '../../history/marks.ts';
 import { RerunLock } from '../../history/rerun-lock.ts';
 import type { RerunReply } from '../../history/scripts.ts';
 import { FailedResults } from './pending-result.ts';
@@ -59,8 +59,7 @@ async function prepareAndSend(
     const plan = await prepare();
     await ports.announceSend(taskId);
     if ('requeue' in plan) return (await plan.requeue()) ? plan : refuse(taskId, NOT_REQUEUED);
-    if (plan.detachedFrom !== undefined)
-      await new Marks(ports.redis, ports.historyKeys).set('detached', taskId, plan.detachedFrom);
+    await plan.failChord?.();
     const results = await FailedResults.read(await ports.backend(), [taskId, ...plan.following], plan.lostState);
     await plan.publish(async (message) => {
       const unsentSeconds = plan.source.kind === 'result' ? ports.config.celeriacFailedMaxAge : 0;

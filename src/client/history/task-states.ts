@@ -96,25 +96,17 @@ export class TaskStates {
   }
 
   /**
-   * Sends a failed task again, and notes that. No event shows it until a worker receives the message.
-   * @param send - sends the task, or throws
+   * Runs an operator's action that causes no event, and notes the state in which it leaves the task.
+   * @param act - throws or returns false if it has not changed the task
    */
-  async whileResending<T>(id: string, send: () => Promise<T>): Promise<T> {
+  async noteAction<T>(id: string, outcome: Pick<Finding, 'state' | 'note'>, act: () => Promise<T>): Promise<T> {
     const [basis, atMs] = [this.#basisOf(id), Date.now()];
-    const sent = await send();
-    if (basis === null) return sent;
-    const finding = {
-      id,
-      basis,
-      state: 'PENDING',
-      worker: null,
-      note: 'It was sent again.',
-      atMs,
-      foundAtMs: atMs,
-    } as const;
+    const done = await act();
+    if (basis === null || done === false) return done;
+    const finding = { id, basis, ...outcome, worker: null, atMs, foundAtMs: atMs };
     this.#findings.remember(finding);
     await this.#store([finding]).catch((error: unknown) => this.#warn(error));
-    return sent;
+    return done;
   }
 
   /** Makes this process one that stores its findings for all readers, until the signal aborts. */

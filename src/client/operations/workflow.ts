@@ -14,7 +14,7 @@ const MAX_MESSAGES = 100_000;
 const REPLY_SECONDS = 1;
 /** Maximum number of blocking tasks that the summary names. */
 const MAX_NAMED = 3;
-const DETACHED_NOTE = 'It was lost, and was sent again without its chord, which will never count it.';
+const LOST_PART_NOTE = 'It was lost with its worker, so its chord has counted it as failed.';
 
 export async function workflow(ports: OperationsPorts, id: string): Promise<Workflow> {
   if (typeof id !== 'string' || id === '') throw new TypeError('workflow() needs the id of a task');
@@ -33,16 +33,21 @@ export async function workflow(ports: OperationsPorts, id: string): Promise<Work
   const nodes = all.filter((node) => kept.has(node));
   const surveyed = await new Survey(ports, fleet, MAX_MESSAGES, queues).of(nodes.map((node) => node.id));
   const chords = chordsOf(graph);
-  const uncounted = nodes.filter((node) => isAwaited(graph, node)).map((node) => node.id);
-  const detached = await new Marks(ports.redis, new HistoryKeys(ports.settings.keys)).read('detached', uncounted);
-  const tasks = inOrder(nodes.map((node) => taskOf(node, surveyed, graph, chords, new Set(detached.keys()))));
+  const partIds = nodes.flatMap((node) => (node.groupId === null ? [] : node.id));
+  const marks = await new Marks(ports.redis, new HistoryKeys(ports.settings.keys)).read('lost-part', partIds);
+  // The ids of a part and of its chord can be used again.
+  const hasFailedChord = (partId: string, groupId: string): boolean =>
+    graph.nodes.get(partId)?.groupId === groupId &&
+    ![...graph.group(groupId).bodyIds].some((bodyId) => surveyed.get(bodyId)?.verdict?.state === 'SUCCESS');
+  const lost = new Set([...marks].flatMap(([partId, groupId]) => (hasFailedChord(partId, groupId) ? partId : [])));
+  const tasks = inOrder(nodes.map((node) => taskOf(node, surveyed, graph, chords, lost)));
   const unknowns = unknownsOf(tasks, chords, surveyed.get(id));
   if (!search.isComplete) {
     const text = `A queue has more than ${MAX_MESSAGES.toLocaleString('en-US')} messages, and was not searched to its end.`;
     unknowns.push({ text, setting: null });
   }
   const isTruncated = graph.isTruncated || nodes.length < all.length;
-  return { summary: summaryOf(tasks, chords), tasks, chords, unknowns, isTruncated };
+  return { summary: summaryOf(tasks, chords, lost), tasks, chords, unknowns, isTruncated };
 }
 
 function chordsOf(graph: WorkflowGraph): WorkflowChord[] {
@@ -60,7 +65,7 @@ function taskOf(
   surveyed: ReadonlyMap<string, Surveyed>,
   graph: WorkflowGraph,
   chords: readonly WorkflowChord[],
-  detached: ReadonlySet<string>,
+  lost: ReadonlySet<string>,
 ): WorkflowTask {
   const { id, groupId } = node;
   const { verdict, evidence } = surveyed.get(id) as Surveyed;
@@ -69,7 +74,7 @@ function taskOf(
   const after = [...node.after].filter((before) => surveyed.has(before));
   const state = verdict?.state ?? null;
   const isOutstanding = (before: string): boolean => {
-    if (detached.has(before)) return true;
+    if (lost.has(before)) return true;
     const other = surveyed.get(before)?.verdict;
     // A task without a stored result has still ended if its chord has counted it.
     return other == null ? !isCounted(graph, before) : other.state !== 'SUCCESS';
@@ -93,18 +98,13 @@ function taskOf(
     worker: verdict?.worker ?? null,
     queue: message?.queue || (recorded?.queue ?? null),
     exception: state === 'FAILURE' ? (recorded?.exception ?? stored.exception) : null,
-    note: detached.has(id) ? DETACHED_NOTE : (verdict?.note ?? null),
-    isBlocking: detached.has(id) || (!hasEnded && (isSent || !waits)),
+    note: lost.has(id) ? LOST_PART_NOTE : (verdict?.note ?? null),
+    isBlocking: lost.has(id) || (!hasEnded && (isSent || !waits)),
   };
 }
 
 function isCounted({ nodes, groups }: WorkflowGraph, id: string): boolean {
   return groups.get(nodes.get(id)?.groupId ?? '')?.counted.has(id) === true;
-}
-
-/** True if the task is a part of a chord that has yet to count it. */
-function isAwaited(graph: WorkflowGraph, { id, groupId }: Node): boolean {
-  return graph.groups.get(groupId ?? '')?.size != null && !isCounted(graph, id);
 }
 
 /** True if a task that follows this one has been sent. */
@@ -180,11 +180,19 @@ function namesOf(tasks: readonly WorkflowTask[]): string[] {
   return tasks.length > MAX_NAMED ? [...named, pluralize(tasks.length - MAX_NAMED, 'more task')] : named;
 }
 
-function summaryOf(tasks: readonly WorkflowTask[], chords: readonly WorkflowChord[]): string {
-  const named = namesOf(tasks.filter(({ isBlocking, state }) => isBlocking && state !== 'FAILURE'));
+function summaryOf(
+  tasks: readonly WorkflowTask[],
+  chords: readonly WorkflowChord[],
+  lost: ReadonlySet<string>,
+): string {
+  const hasFailed = ({ id, state }: WorkflowTask): boolean => state === 'FAILURE' || lost.has(id);
+  const named = namesOf(tasks.filter((task) => task.isBlocking && !hasFailed(task)));
   const unidentified = chords.reduce((sum, chord) => sum + chord.unidentified, 0);
   if (unidentified > 0) named.push(`${pluralize(unidentified, 'part')} that cannot be identified`);
-  const failed = tasks.filter(({ state }) => state === 'FAILURE');
+  // The chord has counted the lost run of a part, whatever has become of the task since.
+  const failed = tasks
+    .filter(hasFailed)
+    .map((task) => (lost.has(task.id) ? { ...task, state: 'LOST' as const, worker: null } : task));
   if (failed.length > 0) {
     // Those that were not sent have only inherited a failure.
     const causes = failed.filter(({ isSent }) => isSent);

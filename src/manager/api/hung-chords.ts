@@ -1,6 +1,6 @@
 /**
- * Finds the chords that cannot finish, because a part was lost with its worker. Rerunning that part from its stored
- * result does not help. A chord whose part is merely slow or waiting may still finish, and is not reported.
+ * Finds the chords that cannot finish, because a part was lost with its worker. Such a chord fails once the part is
+ * rerun or revoked. A chord whose part is merely slow or waiting may still finish, and is not reported.
  */
 import type { Celeriac } from '../../client/app.ts';
 import type { DepartedWorker } from '../../client/history/departed-workers.ts';
@@ -11,11 +11,9 @@ export interface HungChord {
 }
 
 export async function hungChords(app: Celeriac, workers: readonly DepartedWorker[]): Promise<HungChord[]> {
-  const tasks = workers.flatMap((worker) => worker.tasks);
-  const detached = await app.history.detachedParts(tasks.map(({ id }) => id));
-  const lost = new Map(
-    tasks.filter(({ id, state }) => state === 'LOST' || detached.has(id)).map(({ id, name }) => [id, name]),
-  );
+  const tasks = workers.flatMap((worker) => worker.tasks).filter(({ state }) => state === 'LOST');
+  const counted = await app.history.failedLostParts(tasks.map(({ id }) => id));
+  const lost = new Map(tasks.filter(({ id }) => !counted.has(id)).map(({ id, name }) => [id, name]));
   const backend = await app.backend();
   if (lost.size === 0 || !backend.isEnabled) return [];
   const [past, metas] = await Promise.all([app.history.past(), backend.fetchMany([...lost.keys()])]);
@@ -23,7 +21,7 @@ export async function hungChords(app: Celeriac, workers: readonly DepartedWorker
   for (const [at, [id, name]] of [...lost].entries()) {
     // A celeriac worker reports the group in its events. A Python worker stores it with the state STARTED.
     const meta = metas[at];
-    const groupId = detached.get(id) ?? past.task(id)?.groupId ?? (meta instanceof Error ? null : meta?.groupId);
+    const groupId = past.task(id)?.groupId ?? (meta instanceof Error ? null : meta?.groupId);
     if (groupId == null) continue;
     groups.set(groupId, { groupId, lostParts: [...(groups.get(groupId)?.lostParts ?? []), { id, name }] });
   }

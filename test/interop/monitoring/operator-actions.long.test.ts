@@ -1,5 +1,6 @@
 /** What the history says after an operator has revoked, rerun or sent a task for a Python worker. */
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import type { Warning } from '../../../src/manager/api/context.ts';
 import { closedGate } from '../../support/gate.ts';
 import { keyOf, startJobApi, type JobApi } from '../../support/job-api.ts';
 import { findPython, killLeftovers, python, startPythonWorker, type RunningWorker } from '../../support/processes.ts';
@@ -17,7 +18,7 @@ import { until } from '../../support/until.ts';
       { broker: url },
       {
         app: 'incidents_app',
-        args: ['-E', '-n', name, '-P', 'threads', '-c', '2'],
+        args: ['-E', '-n', name, '-P', 'threads', '-c', '4'],
         settings: { result_extended: true },
       },
     );
@@ -58,31 +59,45 @@ import { until } from '../../support/until.ts';
     await until('the time of the rerun', async () => ((await history.get(id))?.sentAtMs ?? 0) >= rerunAt, 30_000);
   }, 180_000);
 
-  test('a chord still hangs after its lost part has run again, and a task that was not due has not begun', async () => {
+  test('a chord fails when its lost part is rerun or revoked, and a task that was not due has not begun', async () => {
     const [{ history }, gate] = [api.app, closedGate()];
+    const hung = async (): Promise<unknown[]> => {
+      const { warnings } = (await api.ask(keyOf('root'), 'GET', '/cluster/warnings')).body as { warnings: Warning[] };
+      return warnings.flatMap(({ kind, subject }) => (kind === 'hung-chord' ? [subject] : [])).sort();
+    };
     await python(
       { broker: url },
       `from celery import chord
-parts = [echo.s(1).set(task_id='done'), app.signature('incidents.tracked', [${JSON.stringify(gate.path)}], task_id='lost')]
-chord(parts, echo.s()).apply_async()
+def gated(id): return app.signature('incidents.tracked', [${JSON.stringify(gate.path)}], task_id=id)
+chord([echo.s(1).set(task_id='done'), gated('lost')], echo.s()).apply_async()
+chord([gated('revoked'), echo.s(1).set(queue='last')], echo.s()).apply_async(task_id='body')
 echo.apply_async([1], task_id='scheduled', countdown=900)
 print('null')`,
     );
     await Promise.all([reaches('done', 'SUCCESS'), reaches('lost', 'STARTED'), reaches('scheduled', 'RECEIVED')]);
-    await until('the part to run', () => gate.hasBegun());
+    for (const id of ['lost', 'revoked']) {
+      await reaches(id, 'STARTED');
+      await until('the stored state', async () => (await api.app.asyncResult(id).state()) === 'STARTED');
+    }
     await worker.kill();
-    await Promise.all([start('second@python'), reaches('lost', 'LOST'), reaches('scheduled', 'PENDING')]);
+    await Promise.all([start('second@python'), reaches('scheduled', 'PENDING')]);
+    await Promise.all([reaches('lost', 'LOST'), reaches('revoked', 'LOST')]);
+    await until('the warnings', async () => (await hung()).length === 2);
     expect((await history.rerun('scheduled')).notes).toEqual([expect.stringMatching(/before it was due.*its ETA/u)]);
 
     gate.open();
-    await history.rerun('lost');
+    expect((await history.rerun('lost')).notes).toContainEqual(expect.stringMatching(/^Its chord .* fails\./u));
     await reaches('lost', 'SUCCESS');
-    const [{ body }, graph] = await Promise.all([
-      api.ask(keyOf('root'), 'GET', '/cluster/warnings'),
-      history.workflow('lost'),
-    ]);
-    expect(body['warnings']).toContainEqual(expect.objectContaining({ kind: 'hung-chord', subject: 'lost' }));
-    expect(graph.summary).toMatch(/has 1 of 2 parts, and is held up by incidents\.tracked\[lost\]/u);
-    expect(graph.tasks.find(({ id }) => id === 'lost')?.note).toContain('without its chord');
+    expect(await hung()).toEqual(['revoked']);
+    const graph = await history.workflow('lost');
+    expect(graph.summary).toBe('The workflow has failed at incidents.tracked[lost] (LOST).');
+    expect(graph.tasks.find(({ id }) => id === 'lost')?.note).toContain('counted it as failed');
+
+    await api.ask(keyOf('root'), 'POST', '/history/revoke', { ids: ['revoked'] });
+    await reaches('revoked', 'REVOKED');
+    expect([await hung(), await api.app.asyncResult('revoked').state()]).toEqual([[], 'REVOKED']);
+    // Python's last part fails the body.
+    await api.app.control.addConsumer('last');
+    await expect(api.app.asyncResult('body').get({ timeout: 90 })).rejects.toThrow(/revoked raised WorkerLostError/u);
   }, 180_000);
 });

@@ -358,6 +358,13 @@ print('null')`,
       403, 200, 404,
     ]);
     expect(await named()).toEqual([['main@node loses'], [['main@node', null]]]);
+
+    // The events of a celeriac worker name the body, so its caller gets the failure although no part is left.
+    await api.ask(keyOf('root'), 'POST', '/history/revoke', { ids: ['early-node'] });
+    await expect(app.asyncResult('dead-body').get({ timeout: 30 })).rejects.toThrow(
+      /early-node raised WorkerLostError/u,
+    );
+    await expectEverywhere('early-node', 'REVOKED');
   }, 240_000);
 
   test('a step that Python has marked as failed without running it cannot be rerun', async () => {

@@ -116,7 +116,7 @@ export const HISTORY_OPERATIONS = [
     id: 'revokeTasks',
     method: 'post',
     path: '/history/revoke',
-    summary: 'Revoke tasks that have not finished',
+    summary: 'Revoke tasks that have not finished, and tasks whose worker has died if they are named by id',
     input: TaskSelection.extend({ terminate: z.boolean().default(false).describe('Also terminate running tasks') }),
     output: documents.RevokeResult,
     async handle({ app, input: { terminate, ...selection } }) {
@@ -126,7 +126,8 @@ export const HISTORY_OPERATIONS = [
         (taskState) => OPEN_STATES.has(taskState) || taskState === 'UNKNOWN',
       );
       if (ids.length > 0) {
-        await app.control.revoke(ids, { terminate });
+        // A Python worker that hears of the revoke can overwrite the stored state, which names a lost task's chord.
+        await app.history.revokeLost(ids).finally(() => app.control.revoke(ids, { terminate }));
         const expiring = app.history.expireMessages(ids).catch((error: unknown) => {
           app.logger.warn('Cannot expire revoked messages, so a Python worker that starts later may run them', {
             error,

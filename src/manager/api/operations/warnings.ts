@@ -96,7 +96,14 @@ function lostWorkerWarnings(lost: readonly DepartedWorker[]): Warning[] {
 
 async function chordWarnings(app: Celeriac, lost: readonly DepartedWorker[]): Promise<Warning[]> {
   const hung = (subject: string | null, summary: string, ...counts: Counted[]): Warning =>
-    warning('loses', 'hung-chord', subject, summary, 'send the whole chord again, and consider acks_late', ...counts);
+    warning(
+      'loses',
+      'hung-chord',
+      subject,
+      summary,
+      'revoke what was lost, send the chord again, and consider acks_late',
+      ...counts,
+    );
   const idsOf = ({ lostParts }: HungChord): string[] => lostParts.map(({ id }) => id);
   const chords = await hungChords(app, lost);
   const warnings = chords.slice(0, MAX_CHORDS).map((chord) => {

@@ -1,0 +1,80 @@
+/**
+ * Fails the chord of a part that was lost with its worker. The chord's body was in the part's message, so no later run
+ * of the part can complete the chord. The part is counted as failed instead, as Celery does if a pool process dies.
+ *
+ * The last of the other parts then fails the body and calls its errbacks. If they have all finished, no message with
+ * the body is left, and its failure can be stored only if an event has named it.
+ */
+import { randomUUID } from 'node:crypto';
+import type { Backend } from '../../backend/backend.ts';
+import { ChordError } from '../../canvas/follow-ups/chord-error.ts';
+import { TaskRevokedError } from '../../errors.ts';
+import { HistoryKeys } from '../../history/keys.ts';
+import { Marks } from '../../history/marks.ts';
+import { exceptionRepr, toWireException, type WireException } from '../../protocol/exceptions.ts';
+import { FAILURE, REVOKED, SUCCESS } from '../../protocol/states.ts';
+import type { Past } from '../operations/past.ts';
+import type { OperationsPorts } from '../operations/ports.ts';
+import { storedState } from '../operations/stored-state.ts';
+
+const WORKER_LOST: WireException = {
+  exc_type: 'WorkerLostError',
+  exc_message: ['Its worker died while it ran.'],
+  exc_module: 'billiard.exceptions',
+};
+
+/** Returns the id of the chord that waits for this task to be counted, or null if there is none. */
+export async function chordAwaiting(ports: OperationsPorts, id: string): Promise<string | null> {
+  const [backend, stored, past] = await Promise.all([ports.backend(), storedState(ports, id), ports.past()]);
+  // A celeriac worker reports the group in its events. A Python worker stores it with the state STARTED.
+  const groupId = stored.groupId ?? past.task(id)?.groupId;
+  // A plain group has no size. Neither has a chord that has ended, or whose results `chord_unlock` polls.
+  if (groupId === undefined || !backend.isEnabled || (await backend.chords.size(groupId)) === null) return null;
+  return groupId;
+}
+
+/** Can be repeated, also after an interruption. */
+export async function failLostPart(ports: OperationsPorts, id: string, groupId: string): Promise<void> {
+  const [backend, token] = [await ports.backend(), randomUUID()];
+  if (await countAsFailed(backend, { groupId, taskId: id, result: WORKER_LOST }, token)) {
+    const { failure } = new ChordError(`Dependency ${id} raised ${exceptionRepr(WORKER_LOST)}`);
+    const bodyId = bodyIdOf(await ports.past(), groupId);
+    if (bodyId !== undefined) await backend.store({ taskId: bodyId, state: FAILURE, result: failure });
+    await backend.chords.end(groupId, token, 'failed');
+  }
+  await new Marks(ports.redis, new HistoryKeys(ports.settings.keys)).set('lost-part', id, groupId);
+}
+
+/** Ends a lost task as REVOKED, and fails its chord. Returns false if it has an outcome already, or is a job. */
+export async function revokeLost(ports: OperationsPorts, id: string): Promise<boolean> {
+  const [backend, { outcome, isJob, groupId, parentId }] = await Promise.all([ports.backend(), storedState(ports, id)]);
+  if (isJob || (outcome !== null && outcome !== REVOKED)) return false;
+  const chordId = await chordAwaiting(ports, id);
+  if (chordId !== null) await failLostPart(ports, id, chordId);
+  const result = toWireException(new TaskRevokedError('revoked'));
+  if (backend.isEnabled) await backend.store({ taskId: id, state: REVOKED, result, groupId, parentId });
+  return true;
+}
+
+/** Returns true if the caller has the chord's completion lock, and must end the chord. */
+async function countAsFailed(
+  { chords }: Backend,
+  part: { readonly groupId: string; readonly taskId: string; readonly result: unknown },
+  token: string,
+): Promise<boolean> {
+  const { groupId, taskId } = part;
+  // django-db takes a part's outcome from its result, which a rerun resets. So the chord cannot be left to the others.
+  if (chords.begin !== undefined) return chords.hold(groupId, token);
+  const parts = await chords.read(groupId);
+  const counted = parts.find((each) => each.taskId === taskId);
+  // The worker may have died just after it counted the part, which must not count twice. If the chord is full with a
+  // failure of this part, an earlier call was interrupted before it ended the chord.
+  if (counted !== undefined && (counted.state === SUCCESS || parts.length < ((await chords.size(groupId)) ?? Infinity)))
+    return false;
+  return (await chords.add({ ...part, groupIndex: null, state: FAILURE }, token)) === 'complete';
+}
+
+function bodyIdOf(past: Past, groupId: string): string | undefined {
+  for (const task of past.tasks()) if (task.groupId === groupId && task.bodyId !== undefined) return task.bodyId;
+  return undefined;
+}
