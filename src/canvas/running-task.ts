@@ -3,25 +3,30 @@
  * Counterpart: replace and add_to_chord of celery/app/task.py, 5.6.3.
  */
 import type { Backend } from '../backend/backend.ts';
+import type { Config } from '../config/config.ts';
 import { METADATA_HEADER, resumedIds, RESUMES_HEADER } from '../jobs/message.ts';
 import { PythonError } from '../protocol/exceptions.ts';
+import { REPLACED_KEYS_HEADER, replacedKeysAfter } from '../protocol/replaced-keys.ts';
 import type { ResultBase } from '../results/result-base.ts';
+import { annotated } from '../tasks/annotations.ts';
 import { runAsCurrent, type TaskCanvas, type TaskContext } from '../tasks/context/context.ts';
 import { replacedBy, replacedWith, type Ignore, type Replacement } from '../tasks/outcome/predicates.ts';
 import type { TaskRequest } from '../tasks/outcome/request.ts';
-import type { TaskHooks } from '../tasks/options/options.ts';
+import type { TaskRegistry } from '../tasks/registry.ts';
+import type { TaskDefinition } from '../tasks/task.ts';
+import { uniqueReader } from '../tasks/unique-key.ts';
 import type { CanvasApp } from './canvas-app.ts';
 import { Chain } from './chain.ts';
 import { Chord } from './chord.ts';
 import { Group } from './group.ts';
+import { withHeaders } from './headers.ts';
 import { pipe } from './pipe.ts';
 import { asSignature, Signature } from './signature.ts';
 import { isObjectNotArray, listOf } from '../util/values/objects.ts';
 
 export interface RunningTaskPorts {
-  readonly app: CanvasApp;
+  readonly app: CanvasApp & { readonly config: Config; readonly registry: TaskRegistry };
   readonly backend: () => Backend | Promise<Backend>;
-  readonly hooksOf: (taskName: string) => TaskHooks | undefined;
 }
 
 export function taskCanvas(ports: RunningTaskPorts): TaskCanvas {
@@ -31,13 +36,18 @@ export function taskCanvas(ports: RunningTaskPorts): TaskCanvas {
   };
 }
 
-async function replace(context: TaskContext, given: unknown, { app, hooksOf }: RunningTaskPorts): Promise<Ignore> {
+async function replace(context: TaskContext, given: unknown, { app }: RunningTaskPorts): Promise<Ignore> {
   const { request } = context;
+  const signature = asSignature(given, app);
+  const definition = app.registry.find(context.name);
+  const ownKey = definition && uniqueKeyOf(request, annotated(definition, app.config.taskAnnotations));
+  const keys = replacedKeysAfter(request.headers, ownKey ?? null);
   // `prepareReplacement` writes this task's id and callbacks into the signature. Give it a copy, because user code may
   // pass the same signature object to `replace()` in many tasks.
-  const replacement = prepareReplacement(request, asSignature(given, app).copy(), app);
+  const copy = keys.length === 0 ? signature.copy() : withHeaders(signature, { [REPLACED_KEYS_HEADER]: keys });
+  const replacement = prepareReplacement(request, copy, app);
   passOnResumedJobs(request, replacement);
-  await hooksOf(context.name)?.onReplace?.(context, replacement);
+  await definition?.hooks.onReplace?.(context, replacement);
   if (request.isEager) {
     const result = await runAsCurrent(context, () => replacement.runEagerly([], {}, {}));
     return replacedBy(await result.get());
@@ -47,6 +57,12 @@ async function replace(context: TaskContext, given: unknown, { app, hooksOf }: R
   const sent = runAsCurrent(context, () => describe(request.id, replacement, app));
   await runAsCurrent(context, () => replacement.dispatch([], {}, {}));
   return replacedWith(sent);
+}
+
+/** Returns the key of a task that has the `unique` option, or null. */
+function uniqueKeyOf({ args, kwargs }: TaskRequest, definition: TaskDefinition): string | null {
+  const key = definition.options.unique === undefined ? null : uniqueReader(definition)(args, kwargs);
+  return typeof key === 'string' ? key : null;
 }
 
 /** Describes a replacement for the worker, which decides what it inherits (worker/request/continuation.ts). */

@@ -26,7 +26,7 @@ export function localRuntime<App extends RuntimeApp>(app: App): TaskRuntime<App>
   const stores = (): boolean => app.config.taskStoreEagerResult;
   return {
     app,
-    canvas: taskCanvas({ app, backend: () => app.backend(), hooksOf: (name) => app.registry.find(name)?.hooks }),
+    canvas: taskCanvas({ app, backend: () => app.backend() }),
     loggerWith: (fields) => app.logger.child(fields),
     values: () => (stores() ? app.backend().then((backend) => backend.values) : values),
     assertStorable: (request, value) => assertStorable(app, request, value),

@@ -6,7 +6,8 @@ export type Origin =
   | 'retry'
   /**
    * The message is, belongs to or follows a replacement; Celery's headers do not say which. It continues a task only
-   * where a resource is still recorded under its id, and is an ordinary call otherwise.
+   * where a resource is still recorded under its id, or under a unique key that a replaced task had (replaced-keys.ts).
+   * It is an ordinary call otherwise.
    */
   | 'replacement'
   | 'resume'

@@ -41,6 +41,8 @@ export interface EnteringCall extends UniqueCall {
   readonly priority?: number | null;
   /** @defaultValue 'call' */
   readonly origin?: Origin;
+  /** True if the message says that it belongs to the replacement of a task with the same key. */
+  readonly isMarkedStep?: boolean;
   /** Id of the task that sent the message. */
   readonly parentId?: string | null;
   /** Id of the paused job that this call resumes or restarts. */
@@ -167,6 +169,7 @@ export const ENTER_UNIQUE = defineBatch<EnteringCall, EnterResult | Search>(
     ...callFields(call),
     queue: call.queue,
     origin: call.origin,
+    is_marked_step: call.isMarkedStep,
     predecessor: call.predecessor,
     parent: call.parentId,
     is_redelivered: call.isRedelivered,

@@ -82,6 +82,8 @@ const open = (note: string): void => gates.get(note)?.resolve(undefined);
 const started = (note: string): Promise<unknown> => until(`${note} to start`, () => runs.includes(note));
 const parked = (count: number): Promise<unknown> =>
   until(`${count} to be parked`, async () => (await app.broker.command('ZCARD', keys.parked('celery'))) === count);
+const keyIsFree = (task: string): Promise<unknown> =>
+  until('the key to be free', async () => (await app.broker.command('HEXISTS', keys.uniques, `${task}:${key}`)) === 0);
 const fails = (): never => {
   throw new Error('declined');
 };
@@ -180,10 +182,7 @@ describe.each(Object.entries(REPLACEMENTS))('a task that is replaced by %s', (_,
     await leaveBusyQueue();
     open('first');
     await started('last');
-    await until(
-      'the key to be free',
-      async () => (await app.broker.command('HEXISTS', keys.uniques, `${name}:${key}`)) === 0,
-    );
+    await keyIsFree(name);
     actions.set('later', () => 'own');
     await outcome(await send(name, 'later'));
     open('last');
@@ -198,6 +197,140 @@ describe.each(Object.entries(REPLACEMENTS))('a task that is replaced by %s', (_,
     await (mode === 'skip' ? outcome(second) : parked(1));
     open('first');
     expect([await outcome(first), await outcome(second)]).toEqual([result, mode === 'skip' ? 'duplicate' : 'second']);
+  });
+});
+
+const plain = (note: string) => call('plain', note);
+
+/** Returns a task that replaces itself in turn. */
+function replacedBy(signature: AnySignature): AnySignature {
+  actions.set('inner', (task) => task.replace(signature));
+  return plain('inner');
+}
+
+/** Canvases around a step that has the key of the task that they replace. */
+const AROUND_STEP: Record<string, (step: AnySignature) => AnySignature> = {
+  'the first step of a chain': (step) => chain(step, plain('a')),
+  'a middle step of a chain': (step) => chain(plain('a'), step, plain('b')),
+  'the last step of a chain': (step) => chain(plain('a'), step),
+  'a member of a group': (step) => group([plain('a'), step]),
+  'a member of a group that has headers': (step) => group([plain('a'), step]).set({ headers: { tenant: 7 } }),
+  'a part of a chord': (step) => chord([step, plain('a')], plain('b')),
+  'the body of a chord': (step) => chord([plain('a'), plain('b')], step),
+  'a step of a chain in a chord': (step) => chord([chain(plain('a'), step), plain('b')], plain('c')),
+  'a callback of a step': (step) => chain(plain('a').set({ link: step }), plain('b')),
+  'a step of a second replacement': (step) => chain(replacedBy(chain(plain('a'), step)), plain('b')),
+};
+
+describe.each(Object.entries(AROUND_STEP))('%s, with the key of the replaced task,', (_, around) => {
+  test('after: displaces no call that is still queued', async () => {
+    const name = 'after.done';
+    const first = await running(name, 'first', (task) => task.replace(around(call(name, 'step'))));
+    const newer = await sendToBusyQueue(name, 'newer');
+    open('first');
+    await Promise.all([first.get({ timeout: 60 }), started('step')]);
+    await leaveBusyQueue();
+    expect(await outcome(newer)).toBe('newer');
+  });
+
+  test.each([...MODES.map((mode) => `${mode}.done`), 'after.ordered'])(
+    '%s: waits for the holder, and gets the key next',
+    async (name) => {
+      close('before');
+      actions.set('first', (task) => task.replace(chain(plain('before'), around(call(name, 'step')))));
+      const first = await send(name, 'first');
+      await Promise.all([started('before'), keyIsFree(name)]);
+      await running(name, 'holder');
+      const newer = await send(name, 'newer');
+      const isSkipped = name === 'skip.done';
+      await (isSkipped ? outcome(newer) : parked(1));
+      close('step');
+      open('before');
+      await parked(isSkipped ? 1 : 2);
+      open('holder');
+      await started('step');
+      if (name.startsWith('after')) expect(runs).not.toContain('newer');
+      else expect(await outcome(newer)).toBe(isSkipped ? 'duplicate' : 'holder');
+      open('step');
+      await first.get({ timeout: 60 });
+      if (name.startsWith('after')) expect(await outcome(newer)).toBe('newer');
+    },
+  );
+});
+
+describe('a canvas that replaces a task', () => {
+  test.each(MODES)("%s until 'started': runs a step though a newer call has the key", async (mode) => {
+    const name = `${mode}.started`;
+    const first = await running(name, 'first', (task) => task.replace(chain(plain('a'), call(name, 'step'))));
+    const newer = await send(name, 'newer', { countdown: 3600 });
+    await parked(1);
+    open('first');
+    expect([await outcome(first), await newer.state()]).toEqual(['step', 'PENDING']);
+    await newer.revoke();
+  });
+
+  test.each(MODES)('%s: runs every step with that key', async (mode) => {
+    const name = `${mode}.done`;
+    const notes = ['a', 'b', 'c', 'd'];
+    const steps = group(notes.map((note) => call(name, note)));
+    actions.set('first', (task) => task.replace(chain(plain('before'), steps)));
+    expect(await outcome(await send(name, 'first'))).toEqual(notes);
+  });
+
+  test('displaces no newer call with the retry of a step', async () => {
+    const name = 'after.done';
+    actions.set('step', WITH_SAME_KEY.retry());
+    const first = await running(name, 'first', (task) => task.replace(chain(plain('a'), call(name, 'step'))));
+    const newer = await sendToBusyQueue(name, 'newer');
+    open('first');
+    expect(await outcome(first)).toBe('next');
+    await leaveBusyQueue();
+    expect(await outcome(newer)).toBe('newer');
+  });
+
+  test('lets the waiting call have the key if its step is revoked', async () => {
+    const name = 'after.done';
+    const step = call(name, 'step').set({ taskId: `step ${key}` });
+    close('before');
+    actions.set('first', (task) => task.replace(chain(plain('before'), step, plain('last'))));
+    await send(name, 'first');
+    await Promise.all([started('before'), keyIsFree(name)]);
+    await running(name, 'holder');
+    const newer = await send(name, 'newer');
+    open('before');
+    await parked(2);
+    await app.asyncResult(`step ${key}`).revoke();
+    await parked(1);
+    open('holder');
+    expect([await outcome(newer), runs]).toEqual(['newer', ['first', 'before', 'holder', 'newer']]);
+  });
+
+  test('sends a step with another key as an ordinary call', async () => {
+    const other = call('skip.done', 'other', `other ${key}`);
+    close('other');
+    await other.applyAsync();
+    actions.set('first', (task) => task.replace(chain(plain('a'), other)));
+    expect(await outcome(await send('skip.done', 'first'))).toBe('duplicate');
+  });
+
+  test('leaves the rest of the outer chain an ordinary call', async () => {
+    const name = 'skip.done';
+    close('before');
+    actions.set('first', (task) => task.replace(chain(plain('before'), plain('a'))));
+    const rest = await chain(call(name, 'first'), call(name, 'rest')).applyAsync();
+    await Promise.all([started('before'), keyIsFree(name)]);
+    await running(name, 'holder');
+    open('before');
+    expect(await outcome(rest)).toBe('duplicate');
+  });
+
+  test("does not change the caller's signatures", async () => {
+    const canvas = chain(plain('a'), group([chord([plain('b')], plain('c')), plain('d').set({ link: plain('e') })]));
+    const before = JSON.stringify(canvas);
+    actions.set('first', (task) => task.replace(canvas));
+    await (await send('after.done', 'first')).get({ timeout: 60 });
+    await started('e');
+    expect(JSON.stringify(canvas)).toBe(before);
   });
 });
 

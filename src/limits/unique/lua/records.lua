@@ -30,4 +30,12 @@ end
 -- The name cannot collide with a unique key: those begin with a task name, which never starts with a colon.
 local function run_name(id, key) return ':' .. id .. ':' .. key end
 
+-- Returns the record of the call that gets the key after `holder`, or nil. A waiting step goes before `next`, because
+-- it continues an older call, and steady calls would otherwise keep it waiting forever.
+local function successor_of(holder)
+  if not holder.step then return holder.next end
+  holder.step.next = holder.next
+  return holder.step
+end
+
 local function has_waiters(key) return redis.call('EXISTS', key_waiting_unique(prefix, key)) == 1 end

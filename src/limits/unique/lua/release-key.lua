@@ -15,7 +15,8 @@ local function held_by(call)
 end
 
 local function hand_over(name, holder)
-  if holder.next then save_holder(name, holder.next) else redis.call('HDEL', holders_key, name) end
+  local successor = successor_of(holder)
+  if successor then save_holder(name, successor) else redis.call('HDEL', holders_key, name) end
 end
 
 -- Returns the `last` record for a holder that gives up its key after running. `at` says which calls are its duplicates:

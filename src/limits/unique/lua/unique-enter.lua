@@ -28,7 +28,7 @@ local function add_waiter(call, seconds)
   local waiting_key = key_waiting_unique(prefix, call.key)
   save_waiter(call.key, call.field, {
     since = call.since, arrival = call.arrival, queue = call.queue, tag = call.tag, of = call.of,
-    continues = call.origin == 'replacement' and call.role == 'continuing' or nil,
+    continues = call.is_step or nil,
   })
   redis.call('EXPIRE', waiting_key, DAY)
   redis.call('SET', key_awaited_unique(prefix, call.tag), call.key, 'EX', DAY)
@@ -46,6 +46,14 @@ end
 local function reject(call, id, holder)
   if call.id == id or (holder and call.id == holder.id) then return { kind = 'copy' } end
   return { kind = 'duplicate', of = id }
+end
+
+-- Returns the holder record that a waiting call gets when the key is handed over to it.
+local function successor_from(call)
+  return {
+    id = call.id, tag = call.tag, queue = call.queue, since = call.since, arrival = call.arrival, expires = call.expires,
+    yields = call.is_step or nil,
+  }
 end
 
 -- Is the holder still there?
@@ -139,35 +147,49 @@ local function wait_as_next(call, holder, liveness, unparked)
     if order < 0 or (order == 0 and call.id < former.id) then return reject(call, former.id, holder) end
     has_woken = displace(former, call, holder, unparked)
   end
-  holder.next = {
-    id = call.id, tag = call.tag, queue = call.queue, since = call.since, arrival = call.arrival, expires = call.expires,
-  }
+  holder.next = successor_from(call)
   save_holder(call.key, holder)
   local reply = wait(call)
   reply.hasWoken, unparked[call.tag] = has_woken, reply
   return reply
 end
 
--- The decision
+-- Steps of a replacement
 
--- Returns true if the message belongs to the replacement of a task that has or had the key. Without this check, it
--- would be a duplicate of the task whose work it does.
-local function replaces_own_key(call, holder, last)
-  if holder and (holder.id == call.id or holder.id == call.parent) then return true end
+-- Returns true if the message belongs to the replacement of a task that has or had the key. It does that task's work,
+-- so it is neither a duplicate nor a newer call.
+local function is_step(call, holder, last, waiter)
+  if call.origin == 'rerun' then return false end
+  if call.is_marked_step then return true end
+  -- Earlier releases do not mark the steps. The ids still identify a first or last one.
+  if call.origin ~= 'replacement' then return false end
+  if waiter and waiter.continues then return true end
+  if holder and holder.tag ~= call.tag and (holder.id == call.id or holder.id == call.parent) then return true end
   return last and (last.id == call.id or (last.id == call.parent and call.since <= last.ended))
 end
 
+-- Lets a step wait for the key. One step at a time is recorded as the holder's successor.
+local function wait_as_step(call, holder)
+  if not holder.step then
+    holder.step = successor_from(call)
+    save_holder(call.key, holder)
+  end
+  return wait(call)
+end
+
+-- The decision
+
 local function role_of(call, holder, last, waiter)
   if holder and holder.tag == call.tag then return 'holder' end
-  local continues = call.origin == 'retry' or call.origin == 'resume'
+  local continues = call.is_step or call.origin == 'retry' or call.origin == 'resume'
   if call.until_started and not waiter and (continues or call.is_redelivered) then return 'keyless' end
   if call.origin == 'rerun' then return 'rerun' end
-  if continues or (waiter and waiter.continues) then return 'continuing' end
+  if continues then return 'continuing' end
   -- The task has run and released the key, but its worker died before the acknowledgment.
   if call.is_redelivered and last and last.id == call.id and (last.tag or call.tag) == call.tag then
     return 'continuing'
   end
-  return call.origin == 'replacement' and replaces_own_key(call, holder, last) and 'continuing' or 'new'
+  return 'new'
 end
 
 -- Returns the reply for a new call that is a duplicate of an earlier holder, and nil for any other.
@@ -183,6 +205,7 @@ end
 local function reply_for_holder(call, holder, unparked)
   local liveness, reply = check_holder(call, call.key, holder)
   if liveness == nil or liveness == 'gone' then return reply end
+  if call.is_step and not call.until_started then return wait_as_step(call, holder) end
   if call.role ~= 'new' then return wait(call) end
   if call.mode == 'after' then return wait_as_next(call, holder, liveness, unparked) end
   if liveness == 'ending' then return wait(call) end
@@ -194,11 +217,14 @@ end
 -- Returns the holder record for a call. `former` is the record that it takes over, if any.
 local function holder_from(call, former)
   local first = former or call
-  local is_repeated = call.origin == 'rerun' or call.origin == 'resume'
+  -- Such a call does older work than its send time says. A record that it inherits already has the right age.
+  local is_older_work = call.is_step or call.origin == 'rerun' or call.origin == 'resume'
+  local is_inherited = former and not former.list
   return {
     id = call.id, tag = call.tag, queue = call.queue, by = call.instance, expires = call.expires, ahead = call.ahead,
     since = first.since, arrival = first.list and call.arrival or first.arrival, next = first.next,
-    yields = first.yields or (is_repeated and not first.by) or nil,
+    step = first.step and first.step.tag ~= call.tag and first.step or nil,
+    yields = first.yields or (is_older_work and not is_inherited) or nil,
   }
 end
 
@@ -220,7 +246,8 @@ local function enter(call, unparked)
   local holder, last = load_holder(call.key), load_last(call.key)
   local waiter, field = load_waiter(call)
   recall(call, holder and holder.tag == call.tag and holder, waiter, last)
-  call.field, call.role = field, role_of(call, holder, last, waiter)
+  call.field, call.is_step = field, is_step(call, holder, last, waiter)
+  call.role = role_of(call, holder, last, waiter)
 
   if call.role == 'keyless' then
     -- In 'join' mode, duplicates still wait for the task's outcome, so point the record of its run to the new message.
@@ -238,7 +265,7 @@ local function enter(call, unparked)
     if reply then return reply end
     local is_own_task = call.role == 'continuing' and (holder.id == call.id or holder.id == call.predecessor)
     if is_own_task then break end
-    holder = holder.next
+    holder = successor_of(holder)
   end
   save_holder(call.key, holder_from(call, holder))
   if waiter then delete_waiter(call, field) end

@@ -20,11 +20,14 @@ local function remember_run(call, name, holder)
   if name == call.key then save_last(name, last, seconds) end
 end
 
-local function withdraw_as_next(call)
-  local holder = load_holder(call.key)
-  if not (holder and holder.next and holder.next.tag == call.tag) then return end
-  holder.next = nil
-  save_holder(call.key, holder)
+local function withdraw_as_successor(call)
+  local holder = load_holder(call.key) or {}
+  for _, field in ipairs({ 'step', 'next' }) do
+    if holder[field] and holder[field].tag == call.tag then
+      holder[field] = nil
+      save_holder(call.key, holder)
+    end
+  end
 end
 
 local function release(call)
@@ -34,8 +37,8 @@ local function release(call)
   if holder then
     if call.run then remember_run(call, name, holder) end
     hand_over(name, holder)
-  elseif waiter and call.mode == 'after' then
-    withdraw_as_next(call)
+  elseif waiter then
+    withdraw_as_successor(call)
   end
   -- `call.run` matters when the script is repeated after a lost reply: the first attempt has already released the key,
   -- so `holder` is nil, but the waiting calls have not been woken yet.

@@ -29,7 +29,7 @@ local function record_for(call, sent_at)
   for _, name in ipairs({ call.key, run_name(call.id, call.key) }) do
     local holder = find_holder(name)
     if holder and holder.id == call.id then
-      for _, field in ipairs({ 'since', 'arrival', 'yields', 'next', 'ahead' }) do record[field] = holder[field] end
+      for _, field in ipairs({ 'since', 'arrival', 'yields', 'next', 'step', 'ahead' }) do record[field] = holder[field] end
       record.kept = call.now + TRUSTED_SECONDS
       return name, record, holder
     end

@@ -25,7 +25,7 @@ export interface RuntimePorts {
 export function workerRuntime({ app, backend, events }: RuntimePorts): TaskRuntime<Celeriac> {
   return {
     app,
-    canvas: taskCanvas({ app, backend, hooksOf: (name) => app.registry.find(name)?.hooks }),
+    canvas: taskCanvas({ app, backend }),
     loggerWith: (fields) => app.logger.child(fields),
     updateState: async (request, taskId, state, meta) => {
       const record: ResultRecord = {

@@ -75,7 +75,7 @@ export function childRuntime({ app, logger, calls, runOf }: ChildRuntimePorts): 
   };
   return {
     app,
-    canvas: taskCanvas({ app, backend: () => app.backend(), hooksOf: (name) => app.registry.find(name)?.hooks }),
+    canvas: taskCanvas({ app, backend: () => app.backend() }),
     loggerWith: (fields) => logger.child(fields),
     values: () => values,
     jobKeys: jobKeys(app.config),

@@ -1,0 +1,61 @@
+/** A step that a Python worker sends still continues the unique task that its canvas has replaced. */
+import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { BrokerKeys } from '../../../src/broker/base/keys.ts';
+import type { AnySignature } from '../../../src/canvas/signature.ts';
+import { Celeriac, chain, chord, group, type TaskContext } from '../../../src/index.ts';
+import { startTestWorker, type TestWorker } from '../../../src/testing/index.ts';
+import { deferred } from '../../../src/util/async/deferred.ts';
+import { killLeftovers, startPythonWorker } from '../../support/processes.ts';
+import { keepingLogger } from '../../support/quiet-logger.ts';
+import { testRedis, type TestRedis } from '../../support/redis.ts';
+
+let server: TestRedis;
+let app: Celeriac;
+let worker: TestWorker;
+const actions = new Map<string, (task: TaskContext) => unknown>();
+
+beforeAll(async () => {
+  server = await testRedis();
+  const url = server.freshDb();
+  app = new Celeriac('unique', { brokerUrl: url, resultBackend: url });
+  app.configure({ logger: keepingLogger([]) });
+  app.task(
+    'import',
+    { bind: true, params: ['key', 'note'], unique: { by: 'key', onDuplicate: 'after' } },
+    (task: TaskContext, _key: string, note: string) => actions.get(note)?.(task) ?? note,
+  );
+  worker = await startTestWorker(app, { concurrency: 4 });
+  await startPythonWorker({ broker: url }, { args: ['-P', 'solo', '-Q', 'python'] });
+}, 120_000);
+afterAll(async () => {
+  await killLeftovers();
+  await worker.stop();
+  await app.close();
+  await server.stop();
+});
+
+const inPython = () => app.signature('tasks.echo', { args: [1], immutable: true }).set({ queue: 'python' });
+
+test.each<[string, (step: AnySignature) => AnySignature]>([
+  ['the next step of a chain', (step) => chain(inPython(), step)],
+  ['a member of a group', (step) => chain(inPython(), group([step, inPython()]))],
+  ['the body of a chord', (step) => chord([inPython(), inPython()], step)],
+])('%s displaces no newer call', async (key, around) => {
+  const call = (note: string) => app.signature('import', { args: [key, note], immutable: true });
+  const [started, gate] = [deferred<undefined>(), deferred<undefined>()];
+  actions.set('first', async (task) => {
+    started.resolve(undefined);
+    await gate.promise;
+    return task.replace(chain(around(call('step')), app.signature('tasks.echo').set({ queue: 'python' })));
+  });
+  const first = await call('first').applyAsync();
+  await started.promise;
+  // The newer call stays in a queue whose worker is busy, until the canvas has finished.
+  const queue = `busy ${key}`;
+  await app.broker.command('ZADD', new BrokerKeys().consumers(queue), 1e11, 'worker');
+  const newer = await call('newer').applyAsync({ queue });
+  gate.resolve(undefined);
+  expect([await first.get({ timeout: 60 })].flat()).toContain('step');
+  await app.control.addConsumer(queue, { reply: true, limit: 1, timeout: 60 });
+  expect(await newer.get({ timeout: 60 })).toBe('newer');
+});
