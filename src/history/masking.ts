@@ -150,6 +150,25 @@ export function maskFacts(facts: Pick<TaskFacts, (typeof TEXTS)[number]>, secret
   }
 }
 
+/**
+ * Masks items of the `repr` of positional arguments. A text that is no tuple or list is the sender's own, and is kept.
+ * @param isSecret - tells by an argument's index whether to mask it
+ */
+export function maskedPositions(args: string, isSecret: (index: number) => boolean): string {
+  if (!/^[([]/u.test(args)) return args;
+  let masked = args.charAt(0);
+  for (let start = 1, index = 0; ; index += 1) {
+    let end = endOfLiteral(args, start, { name: '', isInString: false });
+    // Only a comma or the last bracket ends an argument. A custom `repr` can have other brackets and line breaks.
+    while (end < args.length - 1 && args.charAt(end) !== ',')
+      end = endOfLiteral(args, end + 1, { name: '', isInString: false });
+    const [item, isLast] = [args.slice(start, end), args.charAt(end) !== ','];
+    masked += isSecret(index) && item.trim() !== '' ? `${item.startsWith(' ') ? ' ' : ''}'${STARS}'` : item;
+    if (isLast) return masked + args.slice(end);
+    [masked, start] = [`${masked},`, end + 1];
+  }
+}
+
 /** Reads `card[number]` as `card`, `number` and `card_number`. */
 function readingsOf(name: string): string[] {
   if (!BRACKET.test(name)) return [name];

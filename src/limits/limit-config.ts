@@ -93,7 +93,7 @@ export function splitLimitKey(limitKey: string): { name: string; key: string | n
 /** Returns a key of the limit with this name as reports show it, which is masked if it is a secret. */
 export type KeyMask = (name: string, key: string) => string;
 
-/** A limit by its name in reports, and optionally one of its keys, which may be masked. */
+/** A limit by its name in reports, and optionally one of its keys as reports show it. A secret itself matches nothing. */
 export interface LimitChoice {
   readonly name: string;
   readonly key?: string | undefined;
@@ -105,7 +105,7 @@ export function isPartOf(limitKey: string, { name, key, mask }: LimitChoice): bo
   const own = splitLimitKey(limitKey);
   if (decodeURIComponent(own.name) !== name) return false;
   const ownKey = own.key ?? '*';
-  return key === undefined || key === ownKey || key === mask(name, ownKey);
+  return key === undefined || key === mask(name, ownKey);
 }
 
 /** Returns the current config of a limit, or undefined if no limit has this name. */

@@ -92,13 +92,18 @@ function printSample({ total, sampled, isSample, names }: QueueSample): void {
 
 function revokeCommand(): Command {
   return new Command('revoke')
-    .description('Revoke waiting tasks, also for workers that start later.')
+    .description(
+      'Revoke waiting tasks, also for workers that start later. A lost task ends as REVOKED, and its chord fails.',
+    )
     .argument('<ids...>', 'ids of the tasks')
     .option('--queue <queue>', 'their queue, to shorten the search')
     .addHelpText('after', example('revoke 5f0c2d1e-8a37-4c1b-9f6e-2b7d4a90c3e8'))
     .action(async (ids: string[], { queue }: QueueFlag, command: Command) => {
       const { describeRevoke } = await import('../../client/operations/waiting-actions.ts');
-      print(describeRevoke(await withApp(command, ({ control }) => control.revokeWaiting(ids, { queue }))));
+      const report = await withApp(command, ({ control, history }) =>
+        history.whileRevoking(ids, () => control.revokeWaiting(ids, { queue })),
+      );
+      print(describeRevoke(report));
     });
 }
 

@@ -33,6 +33,7 @@ import { suggestionsOf, type SuggestionQuery, type Suggestions } from '../../his
 import type { RedisPort } from '../../redis/base/port.ts';
 import { TokenBucket } from '../../util/async/token-bucket.ts';
 import type { Past } from '../operations/past.ts';
+import { argumentMaskOf } from '../operations/secret-arguments.ts';
 import { WorkflowGraph } from '../operations/workflow-graph.ts';
 import type { Workflow } from '../operations/workflow-types.ts';
 import { departedWorkers, type DepartedWorker } from './departed-workers.ts';
@@ -303,15 +304,18 @@ export class TaskHistory {
   }
 
   /**
-   * Ends those of the tasks that were lost, which no worker would report as revoked, and fails their chords.
+   * Calls `revoke`, and then ends those of the tasks that were lost, which no worker would report, and fails their chords.
    * @internal
    */
-  async revokeLost(taskIds: readonly string[]): Promise<void> {
+  async whileRevoking<T>(taskIds: readonly string[], revoke: () => Promise<T>): Promise<T> {
+    const ports = this.#ports().operations();
+    const { revokeLost, storedGroupIds } = await import('../operations/on-demand.ts');
+    const groupIds = await storedGroupIds(ports, taskIds);
+    const revoked = await revoke();
     const past = await this.past();
-    for (const id of taskIds.filter((each) => past.task(each)?.state === 'LOST')) {
-      const { revokeLost } = await import('../operations/on-demand.ts');
-      await this.#sources().states.noteAction(id, GIVEN_UP, () => revokeLost(this.#ports().operations(), id));
-    }
+    for (const id of taskIds.filter((each) => past.task(each)?.state === 'LOST'))
+      await this.#sources().states.noteAction(id, GIVEN_UP, () => revokeLost(ports, id, groupIds.get(id) ?? null));
+    return revoked;
   }
 
   /**
@@ -362,7 +366,7 @@ export class TaskHistory {
   /** Returns a copy of the task, with its traceback or result from the result backend if no event had it. */
   async #completed(task: TaskRecord): Promise<PastTask> {
     const ports = this.#ports();
-    const copy = structuredClone(ports.config.celeriacHideArguments ? withoutArguments(task) : task);
+    const copy = structuredClone(this.#masker()(task));
     const isLacking =
       task.state === 'FAILURE' ? task.traceback === undefined : task.state === 'SUCCESS' && task.note !== undefined;
     if (!isLacking) return copy;
@@ -378,13 +382,24 @@ export class TaskHistory {
   async #select(matches: (task: TaskRecord) => boolean): Promise<TaskRecord[]> {
     const { states } = await this.#refresh();
     await states.checkAll();
-    const hides = this.#ports().config.celeriacHideArguments;
+    const masked = this.#masker();
     const selected: TaskRecord[] = [];
     for (const task of states) {
-      const shown = hides ? withoutArguments(task) : task;
+      const shown = masked(task);
       if (matches(shown)) selected.push(shown);
     }
     return selected;
+  }
+
+  /** Returns a function that hides what this app knows to be secret, and the recorded texts still have. */
+  #masker(): (task: TaskRecord) => TaskRecord {
+    const { config, tasks } = this.#ports().operations();
+    if (config.celeriacHideArguments) return withoutArguments;
+    const mask = argumentMaskOf(config, tasks);
+    return (task) => {
+      const args = task.args && mask(task.name, task.args);
+      return args === undefined || args === task.args ? task : { ...task, args };
+    };
   }
 
   /** Loads new events and failures from Redis. Concurrent refreshes run one after another. */

@@ -13,9 +13,10 @@ import { HistoryKeys } from '../../history/keys.ts';
 import { Marks } from '../../history/marks.ts';
 import { exceptionRepr, toWireException, type WireException } from '../../protocol/exceptions.ts';
 import { FAILURE, REVOKED, SUCCESS } from '../../protocol/states.ts';
+import { withTimeout } from '../../util/async/with-timeout.ts';
 import type { Past } from '../operations/past.ts';
 import type { OperationsPorts } from '../operations/ports.ts';
-import { storedState } from '../operations/stored-state.ts';
+import { storedState, storedStates } from '../operations/stored-state.ts';
 
 const WORKER_LOST: WireException = {
   exc_type: 'WorkerLostError',
@@ -23,34 +24,66 @@ const WORKER_LOST: WireException = {
   exc_module: 'billiard.exceptions',
 };
 
-/** Returns the id of the chord that waits for this task to be counted, or null if there is none. */
-export async function chordAwaiting(ports: OperationsPorts, id: string): Promise<string | null> {
-  const [backend, stored, past] = await Promise.all([ports.backend(), storedState(ports, id), ports.past()]);
-  // A celeriac worker reports the group in its events. A Python worker stores it with the state STARTED.
-  const groupId = stored.groupId ?? past.task(id)?.groupId;
+/** A revoke is urgent, so it waits at most this long for the result backend. */
+const MAX_READ_MS = 1000;
+
+export interface AwaitingChord {
+  readonly groupId: string;
+  /** Known only from the events of celeriac workers. */
+  readonly bodyId: string | undefined;
+}
+
+/**
+ * Returns the chord that waits for this task to be counted, or null if there is none.
+ * @param storedGroupId - from the state STARTED, which is the only source for a task of a Python worker
+ */
+export async function chordAwaiting(
+  ports: OperationsPorts,
+  id: string,
+  storedGroupId: string | null,
+): Promise<AwaitingChord | null> {
+  const [backend, past] = await Promise.all([ports.backend(), ports.past()]);
+  const groupId = storedGroupId ?? past.task(id)?.groupId;
   // A plain group has no size. Neither has a chord that has ended, or whose results `chord_unlock` polls.
   if (groupId === undefined || !backend.isEnabled || (await backend.chords.size(groupId)) === null) return null;
-  return groupId;
+  return { groupId, bodyId: bodyIdOf(past, groupId) };
 }
 
 /** Can be repeated, also after an interruption. */
-export async function failLostPart(ports: OperationsPorts, id: string, groupId: string): Promise<void> {
+export async function failLostPart(
+  ports: OperationsPorts,
+  id: string,
+  { groupId, bodyId }: AwaitingChord,
+): Promise<void> {
   const [backend, token] = [await ports.backend(), randomUUID()];
   if (await countAsFailed(backend, { groupId, taskId: id, result: WORKER_LOST }, token)) {
     const { failure } = new ChordError(`Dependency ${id} raised ${exceptionRepr(WORKER_LOST)}`);
-    const bodyId = bodyIdOf(await ports.past(), groupId);
     if (bodyId !== undefined) await backend.store({ taskId: bodyId, state: FAILURE, result: failure });
     await backend.chords.end(groupId, token, 'failed');
   }
   await new Marks(ports.redis, new HistoryKeys(ports.settings.keys)).set('lost-part', id, groupId);
 }
 
+/** Call this before a revoke, because Celery 5.6 then overwrites the stored states. Never rejects. */
+export async function storedGroupIds(
+  ports: OperationsPorts,
+  ids: readonly string[],
+): Promise<Map<string, string | null>> {
+  const groupIds = new Map<string, string | null>();
+  const reading = storedStates(ports, ids).then((states) => {
+    for (const [id, { groupId }] of states) groupIds.set(id, groupId);
+  });
+  await withTimeout(MAX_READ_MS, reading);
+  return groupIds;
+}
+
 /** Ends a lost task as REVOKED, and fails its chord. Returns false if it has an outcome already, or is a job. */
-export async function revokeLost(ports: OperationsPorts, id: string): Promise<boolean> {
-  const [backend, { outcome, isJob, groupId, parentId }] = await Promise.all([ports.backend(), storedState(ports, id)]);
-  if (isJob || (outcome !== null && outcome !== REVOKED)) return false;
-  const chordId = await chordAwaiting(ports, id);
-  if (chordId !== null) await failLostPart(ports, id, chordId);
+export async function revokeLost(ports: OperationsPorts, id: string, formerGroupId: string | null): Promise<boolean> {
+  const [backend, stored] = await Promise.all([ports.backend(), storedState(ports, id)]);
+  if (stored.isJob || (stored.outcome !== null && stored.outcome !== REVOKED)) return false;
+  const [groupId, parentId] = [stored.groupId ?? formerGroupId, stored.parentId];
+  const chord = await chordAwaiting(ports, id, groupId);
+  if (chord !== null) await failLostPart(ports, id, chord);
   const result = toWireException(new TaskRevokedError('revoked'));
   if (backend.isEnabled) await backend.store({ taskId: id, state: REVOKED, result, groupId, parentId });
   return true;

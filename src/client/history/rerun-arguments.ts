@@ -50,6 +50,18 @@ export function reprsOf(
   };
 }
 
+const STRING = /(['"])(?:\\.|(?!\1)[^\\])*\1?/gu;
+const WHOLE_FLOAT = /(?<![\w.])\d+\.0(?![\w.])/u;
+const FLOAT_NOTE = 'Its arguments are encoded again, so a whole float such as 1.0 arrives as the integer 1.';
+
+/** Returns the notes for a rerun whose arguments pass through JavaScript values, which have no whole floats. */
+export function encodingNotes(before: Readonly<Record<string, unknown>>, { args }: ArgumentChanges): string[] {
+  const kept = [args === undefined ? before['argsrepr'] : null, before['kwargsrepr']];
+  return kept.some((text) => typeof text === 'string' && WHOLE_FLOAT.test(text.replace(STRING, '')))
+    ? [FLOAT_NOTE]
+    : [];
+}
+
 type Arguments = Pick<TaskBody, 'args' | 'kwargs'>;
 
 export function withOverrides(original: Arguments, { args, kwargs }: ArgumentChanges): Arguments {

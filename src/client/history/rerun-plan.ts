@@ -24,7 +24,14 @@ import { textOrNull } from '../../util/values/text-or-null.ts';
 import type { LostRun } from './lost-run.ts';
 import { whyNeverRan, type NeverRanPorts } from './never-ran.ts';
 import { storedResult } from './ports.ts';
-import { isChanged, replaceArguments, reprsOf, withOverrides, type ArgumentChanges } from './rerun-arguments.ts';
+import {
+  encodingNotes,
+  isChanged,
+  replaceArguments,
+  reprsOf,
+  withOverrides,
+  type ArgumentChanges,
+} from './rerun-arguments.ts';
 import type { SourceQueues } from './source-queues.ts';
 
 export interface RerunPorts extends NeverRanPorts {
@@ -73,6 +80,8 @@ const JOB_REFUSAL = withCommand('it is a job, so restart it instead', 'celeriac 
 const CHORD_NOTE = "It is a part of a chord. If the chord has failed already, the chord's body will not run.";
 const LOST_NOTE = 'Its worker died while it ran, so it may have done some or all of its work already.';
 const LOST_PART_NOTE = 'Its chord cannot get its result, and fails. To run the body, send the whole chord again.';
+const UNKNOWN_BODY_NOTE =
+  "No event names the chord's body. If all other parts have finished, the body stays PENDING, and a caller that waits for it is not told. Revoke this task instead to make that caller raise.";
 const HELD_NOTE =
   'Its worker died, and may have begun its work. Its message is requeued now, as it would be later anyway.';
 const SCHEDULED_NOTE = 'Its worker died before it was due. Its message is requeued now, and still waits for its ETA.';
@@ -122,10 +131,10 @@ export async function planRerun(
   const isEarlier = message !== null || state === RETRY;
   const notes = [LOST_NOTE, ...(isEarlier ? [EARLIER_NOTE] : []), ...plan.notes];
   const { chordAwaiting, failLostPart } = await import('../operations/on-demand.ts');
-  const groupId = message === null ? await chordAwaiting(ports.operations(), taskId) : null;
-  if (groupId === null) return { ...plan, lostState: state, notes };
-  const failChord = (): Promise<void> => failLostPart(ports.operations(), taskId, groupId);
-  return { ...plan, lostState: state, notes: [...notes, LOST_PART_NOTE], failChord };
+  const chord = message === null ? await chordAwaiting(ports.operations(), taskId, stored?.groupId ?? null) : null;
+  if (chord === null) return { ...plan, lostState: state, notes };
+  notes.push(LOST_PART_NOTE, ...(chord.bodyId === undefined ? [UNKNOWN_BODY_NOTE] : []));
+  return { ...plan, lostState: state, notes, failChord: () => failLostPart(ports.operations(), taskId, chord) };
 }
 
 async function lostRun(ports: RerunPorts, taskId: string): Promise<LostRun | null> {
@@ -183,6 +192,7 @@ async function fromMessage(
   changes: ArgumentChanges,
 ): Promise<RerunPlan> {
   const body = await bodyOf(ports, envelope);
+  const notes = isChanged(changes) ? encodingNotes(envelope.headers, changes) : [];
   if (isChanged(changes)) {
     if (body === null)
       refuse(taskId, 'its arguments cannot be changed, since its message is of protocol 1 or cannot be read here');
@@ -195,7 +205,7 @@ async function fromMessage(
   return {
     taskName,
     source,
-    notes: isChordPart ? [CHORD_NOTE] : [],
+    notes: isChordPart ? [CHORD_NOTE, ...notes] : notes,
     following: following.map(({ id }) => id),
     publish: (push) => push(rerunMessage(ports, envelope, queues, source)),
   };
@@ -255,6 +265,7 @@ async function fromResult(
   const recorded = await ports.recorded(taskId);
   const known = failure ?? recorded;
   const queue = failure?.queue ?? (await sourceQueue(ports, taskId, routingKey, known?.queue));
+  const reprs = { argsrepr: known?.args, kwargsrepr: known?.kwargs };
   const options = {
     taskId,
     // These keep the task in its workflow. Without the chord's body, a worker does not count it as a part.
@@ -262,7 +273,7 @@ async function fromResult(
     ...(parentId !== null && { parentId }),
     ...(recorded?.rootId !== undefined && { rootId: recorded.rootId }),
     ...withOverrides({ args, kwargs }, changes),
-    ...reprsOf(ports.config, { args, kwargs }, { argsrepr: known?.args, kwargsrepr: known?.kwargs }, changes),
+    ...reprsOf(ports.config, { args, kwargs }, reprs, changes),
     ...(queue === undefined ? {} : { queue }),
   };
   const source = { kind: 'result', failedAtMs: failure?.failedAtMs } as const;
@@ -275,7 +286,7 @@ async function fromResult(
       await push(rerunMessage(ports, envelope, queues, source));
       return true;
     });
-  return { taskName, source, notes: [RESULT_NOTE], following: [], publish };
+  return { taskName, source, notes: [RESULT_NOTE, ...encodingNotes(reprs, changes)], following: [], publish };
 }
 
 /**

@@ -9,6 +9,7 @@ import { HistoryKeys } from '../../history/keys.ts';
 import { Marks } from '../../history/marks.ts';
 import { Fleet } from './fleet.ts';
 import type { OperationsPorts } from './ports.ts';
+import { argumentMaskOf } from './secret-arguments.ts';
 import { REPLY_TIMEOUT } from './waiting-list.ts';
 import { describeWaiting } from './waiting-task.ts';
 import { queryTasks } from './worker-reports.ts';
@@ -113,7 +114,7 @@ export async function startWaiting(
   let refusal: string | undefined;
   for await (const hits of search(ports, [id], queue, ['held', 'parked', 'limited'])) {
     for (const { message } of hits) {
-      const task = describeWaiting(message, config);
+      const task = describeWaiting(message, config, argumentMaskOf(config, ports.tasks));
       if (message.place !== 'parked' || !task.canStart) {
         refusal = whyNotStartable(message, task.state === 'scheduled');
         continue;

@@ -16,6 +16,7 @@ import { Fleet } from './fleet.ts';
 import { openRunOf } from './open-run.ts';
 import type { Past } from './past.ts';
 import type { OperationsPorts } from './ports.ts';
+import { argumentMaskOf } from './secret-arguments.ts';
 import { keyMaskOf } from './secret-keys.ts';
 import { WAITING_STATES } from './task-places.ts';
 import { describeWaiting, isEarly, type WaitingState, type WaitingTask } from './waiting-task.ts';
@@ -112,7 +113,7 @@ export async function listWaiting(ports: OperationsPorts, query: WaitingQuery = 
     containing: literalsOf(query),
     cursor: query.cursor,
   });
-  const matches = matcherOf(query);
+  const [matches, mask] = [matcherOf(query), argumentMaskOf(config, ports.tasks)];
   const deadline = performance.now() + timeout * 1000;
   // One task more than the limit is collected, to know whether there is another page.
   const found: (Browsed & { task: WaitingTask })[] = [];
@@ -120,7 +121,7 @@ export async function listWaiting(ports: OperationsPorts, query: WaitingQuery = 
   for await (const batch of batches) {
     for (const hit of batch.hits) {
       const { message } = hit;
-      const task = describeWaiting(message, config);
+      const task = describeWaiting(message, config, mask);
       if (!matches(task, message.taskName)) continue;
       if (message.place === 'held') holders ??= await askHolders(ports, fleet);
       const located = message.place === 'held' ? await holders?.locate(task, message) : task;

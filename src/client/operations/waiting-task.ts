@@ -7,6 +7,7 @@ import { MAX_TEXT_LENGTH } from '../../history/changes.ts';
 import { maskedText } from '../../history/masking.ts';
 import { parseIso8601 } from '../../protocol/values/iso8601.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
+import type { ArgumentMask } from './secret-arguments.ts';
 import type { WAITING_STATES } from './task-places.ts';
 
 export type WaitingState = (typeof WAITING_STATES)[number];
@@ -54,7 +55,7 @@ function etaMsOf({ envelope }: Browsed['message']): number | null {
 /** True if the message's ETA has not come yet. */
 export const isEarly = (message: Browsed['message']): boolean => (etaMsOf(message) ?? 0) > Date.now();
 
-export function describeWaiting(message: Browsed['message'], config: Config): WaitingTask {
+export function describeWaiting(message: Browsed['message'], config: Config, mask: ArgumentMask): WaitingTask {
   const { headers, properties } = message.envelope;
   const reprs = config.celeriacHideArguments ? [] : [headers['argsrepr'], headers['kwargsrepr']].map(textOrNull);
   const [args = null, kwargs = null] = reprs.map(
@@ -74,7 +75,7 @@ export function describeWaiting(message: Browsed['message'], config: Config): Wa
     name: textOrNull(headers['shadow']) ?? message.taskName,
     queue: message.queue,
     state: states[message.place],
-    args,
+    args: args && mask(message.taskName, args),
     kwargs,
     isTruncated: reprs.some((text) => text !== null && (text.length > MAX_TEXT_LENGTH || CUT.test(text))),
     // A debounced task with `maxWait` is due before the ETA in its message.

@@ -167,8 +167,13 @@ function unknownsOf(
         'Whether this task is a part of a chord is not known. A Python worker shows that only in a stored state, which ' +
           'a running task has with task_track_started.',
       );
-  } else if (tasks.some(({ name }) => name === null))
+  } else if (tasks.some(({ name, isSent }) => name === null && isSent))
     add('result_extended', 'The name of a finished task is known only from its events, or with result_extended.');
+  if (tasks.some(({ name, isSent }) => name === null && !isSent))
+    unknowns.push({
+      text: 'A task that was not sent has its name only in the messages of the tasks before it, and none is left in Redis.',
+      setting: null,
+    });
   return unknowns;
 }
 

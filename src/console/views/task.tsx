@@ -9,7 +9,7 @@ import { Unknowns } from '../parts/coverage.tsx';
 import { QueueLink } from '../parts/queue-parts.tsx';
 import { SendTask } from '../parts/send-task.tsx';
 import { Sentence } from '../parts/sentence.tsx';
-import { isRevocable, Rerun, RerunMany, Revoke, RevokeWaiting, StartNow } from '../parts/task-actions.tsx';
+import { isRevocable, Rerun, RerunMany, Revoke, RevokeLost, RevokeWaiting, StartNow } from '../parts/task-actions.tsx';
 import { TaskLink } from '../parts/task-link.tsx';
 import { link, type Route } from '../route.ts';
 import { useSteady } from '../steady.ts';
@@ -90,6 +90,7 @@ function Actions(props: { id: string; name: string; state: string; queue: string
       <>
         <Rerun task={task} on={name} />
         <SendTask name={task.name ?? ''} queue={queue ?? ''} lost={task} />
+        <RevokeLost id={id} on={name} />
       </>
     );
   if (!isRevocable(state)) return null;

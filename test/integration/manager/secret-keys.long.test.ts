@@ -1,8 +1,9 @@
-/** The key of a limit or a unique task is masked if it is read from a secret argument, and can still be linked to. */
+/** An argument with a secret name is masked, also as the key of a limit or a unique task, which can still be linked to. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import type { Celeriac } from '../../../src/index.ts';
 import { startTestWorker } from '../../../src/testing/index.ts';
 import { deferred } from '../../../src/util/async/deferred.ts';
+import { envelope } from '../../support/channel.ts';
 import { keyOf, startJobApi } from '../../support/job-api.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
@@ -16,7 +17,7 @@ afterAll(() => server.stop());
 
 test('secret keys are masked in the limits and in why, and a masked key selects its tasks', async () => {
   const gate = deferred<null>();
-  const api = await startJobApi(server.freshDb(), {}, (app: Celeriac) => {
+  const api = await startJobApi(server.freshDb(), { workerSendTaskEvents: true }, (app: Celeriac) => {
     const run = (_key: string): Promise<null> => gate.promise;
     app.task('call', { params: ['apiKey'], limits: { by: 'apiKey', concurrency: 1 } }, run);
     app.task('sync', { params: ['token'], unique: { by: 'token', onDuplicate: 'after' } }, run);
@@ -42,7 +43,22 @@ test('secret keys are masked in the limits and in why, and a masked key selects 
     expect(text).not.toContain('hunter2');
     const [key] = /\*{8}[\da-f]{8}/u.exec(text) ?? [];
     expect((await ask(`/cluster/limits/call/holders?key=${key}`)).body['holders']).toMatchObject([{ id: 'call-1' }]);
-    expect((await ask(`/waiting?limit_name=call&limit_key=${key}`)).body['tasks']).toMatchObject([{ id: 'call-2' }]);
+    expect((await ask(`/waiting?limit_name=call&limit_key=${key}`)).body['tasks']).toMatchObject([
+      { id: 'call-2', args: "('********',)" },
+    ]);
+    for (const query of ['limit_name=call&limit_key=hunter2', 'search=hunter2'])
+      expect((await ask(`/waiting?${query}`)).body['tasks']).toEqual([]);
+    expect((await ask('/cluster/limits/call/holders?key=hunter2')).body['holders']).toEqual([]);
+
+    await until('the events', async () => (await api.app.history.list({ state: 'STARTED' })).total === 3);
+    const [list, page] = [await ask('/history/tasks'), await ask('/history/tasks/call-1')];
+    expect(page.body['task']).toMatchObject({ args: "('********',)" });
+    expect([list.text.includes('hunter2'), list.text.includes('acme')]).toEqual([false, true]);
+    expect((await ask('/history/tasks?search=hunter2')).body['total']).toBe(0);
+
+    const message = envelope({ headers: { task: 'call', id: 'dead', argsrepr: "('hunter2',)", kwargsrepr: '{}' } });
+    await api.app.broker.command('XADD', 'celeriac:quarantine', '*', 'queue', 'q', 'reason', 'no', 'message', message);
+    expect((await ask('/dead-letters')).text).toContain("('********',) {}");
   } finally {
     gate.resolve(null);
     await worker.stop();

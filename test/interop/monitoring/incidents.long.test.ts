@@ -336,6 +336,12 @@ const sendPhotos = (count: number): Promise<unknown> =>
     expect([...(await Promise.all([rerun(), rerun()])).toSorted((a, b) => a - b), await rerun()]).toEqual([0, 1, 0]);
     await app.control.addConsumer('films', { destination: ['python@shop-2'], reply: true });
     for (const id of ids.slice(0, 2)) expect(await app.asyncResult(id).get()).toEqual(video);
+
+    await operator.open(`tasks/${part}`);
+    await operator.act('Revoke: videos.encode', '1 task revoked.', (dialog) =>
+      operator.sees('its chord fails', dialog),
+    );
+    await reach('REVOKED', [part]);
   });
 
   test("a periodic task did not run: the entry is overdue, and no beat is running until Python's starts", async () => {

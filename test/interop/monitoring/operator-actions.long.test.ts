@@ -59,6 +59,14 @@ import { until } from '../../support/until.ts';
     await until('the time of the rerun', async () => ((await history.get(id))?.sentAtMs ?? 0) >= rerunAt, 30_000);
   }, 180_000);
 
+  test('a rerun from a result warns that a whole float does not survive', async () => {
+    const sends = `[app.send_task('tasks.fail', [value]).id for value in (1.0, 1.05, 'it is 1.0')]`;
+    const ids = (await python({ broker: url }, `print(json.dumps(${sends}))`)) as string[];
+    await Promise.all(ids.map((id) => reaches(id, 'FAILURE')));
+    const { sent } = await api.app.history.rerunAll(ids, { dryRun: true });
+    expect(sent.map(({ notes }) => notes.join(' ').includes('whole float'))).toEqual([true, false, false]);
+  }, 180_000);
+
   test('a chord fails when its lost part is rerun or revoked, and a task that was not due has not begun', async () => {
     const [{ history }, gate] = [api.app, closedGate()];
     const hung = async (): Promise<unknown[]> => {

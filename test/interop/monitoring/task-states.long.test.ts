@@ -243,6 +243,7 @@ print('null')`,
     expect(await get('/tasks/blind-body/why')).toMatchObject({ place: 'ended', task_state: 'FAILURE', exception });
     const failed = await workflow('blind-body');
     expect(failed.summary).toMatch(/^The workflow has failed at \S*blind-fails\S* \(FAILURE on \S+\)\.$/u);
+    expect(failed.unknowns.map(({ setting }) => setting)).toEqual([null]);
     expect(failed.states).toEqual({
       'blind-fails': 'FAILURE!',
       'blind-runs': 'SUCCESS',
@@ -360,7 +361,7 @@ print('null')`,
     expect(await named()).toEqual([['main@node loses'], [['main@node', null]]]);
 
     // The events of a celeriac worker name the body, so its caller gets the failure although no part is left.
-    await api.ask(keyOf('root'), 'POST', '/history/revoke', { ids: ['early-node'] });
+    await celeriac('queues', 'revoke', 'early-node');
     await expect(app.asyncResult('dead-body').get({ timeout: 30 })).rejects.toThrow(
       /early-node raised WorkerLostError/u,
     );

@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import fc from 'fast-check';
-import { maskedText } from '../../../src/history/masking.ts';
+import { maskedPositions, maskedText } from '../../../src/history/masking.ts';
 import { pyRepr } from '../../../src/protocol/values/python-repr.ts';
 
 const NOTATIONS = [
@@ -130,4 +130,17 @@ test.each([
   const before = process.cpuUsage();
   maskedText(piece.repeat(30_000), Infinity, []);
   expect(process.cpuUsage(before).user).toBeLessThan(5_000_000);
+});
+
+test.each([
+  ["(1, 'a, b', 3)", "(1, '********', 3)"],
+  ["['x', 'it\\'s', {'a': (1, 2)}]", "['x', '********', {'a': (1, 2)}]"],
+  ["({'a': [1, 2]}, {'b': 'c', 'd': 4})", "({'a': [1, 2]}, '********')"],
+  ["(1, 'trunc...", "(1, '********'"],
+  ['(<Row 1)>, <Key a]b\nc>, 3)', "(<Row 1)>, '********', 3)"],
+  ['(1,)', '(1,)'],
+  ['()', '()'],
+  ['hidden, by the sender', 'hidden, by the sender'],
+])('with a secret second parameter, %j is shown as %j', (args, masked) => {
+  expect(maskedPositions(args, (index) => index === 1)).toBe(masked);
 });

@@ -2,6 +2,7 @@
 import { z } from 'zod';
 import type { DeadLetter } from '../../../broker/admin/dead-letters.ts';
 import { readMessage } from '../../../broker/places/place.ts';
+import { argumentMaskOf, type ArgumentMask } from '../../../client/operations/secret-arguments.ts';
 import type { Config } from '../../../config/config.ts';
 import { maskedText } from '../../../history/masking.ts';
 import * as documents from '../documents.ts';
@@ -27,10 +28,11 @@ export const DEAD_LETTER_OPERATIONS = [
     output: documents.DeadLetterList,
     async handle({ app, input }) {
       const letters: z.output<typeof documents.Letter>[] = [];
+      const mask = argumentMaskOf(app.config, app.registry);
       // Iterate instead of loading the whole page, and keep only a short preview of each message. A message may be a
       // dead letter precisely because it is huge, so a page of full messages could exhaust the memory.
       for await (const letter of app.deadLetters.each({ ...input, limit: input.limit + 1 }))
-        letters.push(documentOf(letter, app.config));
+        letters.push(documentOf(letter, app.config, mask));
       const page = letters.slice(0, input.limit);
       return { dead_letters: page, next_cursor: letters.length > input.limit ? (page.at(-1)?.id ?? null) : null };
     },
@@ -72,6 +74,7 @@ export const DEAD_LETTER_OPERATIONS = [
 function documentOf(
   { id, time, queue, reason, taskName, taskId, message }: DeadLetter,
   config: Config,
+  mask: ArgumentMask,
 ): z.output<typeof documents.Letter> {
   return {
     ...{
@@ -85,7 +88,7 @@ function documentOf(
     size: message.length,
     message: config.celeriacHideArguments
       ? null
-      : maskedText(previewOf(message.toString()), MAX_PREVIEW_LENGTH, config.celeriacSecretNames),
+      : maskedText(previewOf(message.toString(), mask), MAX_PREVIEW_LENGTH, config.celeriacSecretNames),
   };
 }
 
@@ -93,8 +96,10 @@ function documentOf(
  * Returns a preview of a message: its `argsrepr` and `kwargsrepr` headers, or else the start of the raw message. The
  * body is never included, because secrets in base64 cannot be masked.
  */
-function previewOf(raw: string): string {
-  const { argsrepr, kwargsrepr } = readMessage(raw)?.envelope.headers ?? {};
-  if (typeof argsrepr === 'string' && typeof kwargsrepr === 'string') return `${argsrepr} ${kwargsrepr}`;
+function previewOf(raw: string, mask: ArgumentMask): string {
+  const message = readMessage(raw);
+  const { argsrepr, kwargsrepr } = message?.envelope.headers ?? {};
+  if (typeof argsrepr === 'string' && typeof kwargsrepr === 'string')
+    return `${mask(message?.taskName, argsrepr)} ${kwargsrepr}`;
   return raw.replace(/("body":\s*")[^"]*/u, '$1...').slice(0, 2 * MAX_PREVIEW_LENGTH);
 }

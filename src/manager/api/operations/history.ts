@@ -126,8 +126,7 @@ export const HISTORY_OPERATIONS = [
         (taskState) => OPEN_STATES.has(taskState) || taskState === 'UNKNOWN',
       );
       if (ids.length > 0) {
-        // A Python worker that hears of the revoke can overwrite the stored state, which names a lost task's chord.
-        await app.history.revokeLost(ids).finally(() => app.control.revoke(ids, { terminate }));
+        await app.history.whileRevoking(ids, () => app.control.revoke(ids, { terminate }));
         const expiring = app.history.expireMessages(ids).catch((error: unknown) => {
           app.logger.warn('Cannot expire revoked messages, so a Python worker that starts later may run them', {
             error,
