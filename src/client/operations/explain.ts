@@ -98,11 +98,13 @@ function reason({ waitsFor, consumers }: Facts): string {
         ? ', and no responding worker consumes this queue'
         : `, and waits for ${describeNeeded(waitsFor.needs)}: it is not registered on ${consumers?.join(', ') ?? ''}`;
     case 'slot':
+      if (waitsFor.isUnconfirmed === true)
+        return consumers === null ? ', and has not started yet' : `, and waits to be taken by ${consumers.join(', ')}`;
       return `, and waits for a free slot${consumers === null ? '' : ` on ${consumers.join(', ')}`}`;
     case 'time':
       return waitsFor.until > new Date()
         ? `, and waits until ${waitsFor.until.toISOString()}`
-        : `, has been due since ${waitsFor.until.toISOString()}, and waits for a free slot`;
+        : `, has been due since ${waitsFor.until.toISOString()}, and has not started yet`;
     case 'queue-resume':
       return ', and the queue is paused';
     case 'turn':
@@ -182,7 +184,9 @@ function advice(facts: Facts): string | null {
     case 'limit':
       return limitAdvice(waitsFor, facts.taskName);
     case 'slot':
-      return 'Wait, or add workers or slots. A rate_limit of the task can also hold it back';
+      return waitsFor.isUnconfirmed === true
+        ? 'The reason is not reported. Usually all slots are busy, or a rate_limit applies. Wait, or add workers or slots'
+        : 'Wait, or add workers or slots';
     case 'unique':
       return waitsFor.holder === null ? null : whyAdvice(waitsFor.holder);
     case 'task':
@@ -193,6 +197,8 @@ function advice(facts: Facts): string | null {
         : whyAdvice(waitsFor.missing[0].taskId);
     default:
   }
+  if (worker?.isAlive === null && (place === 'reserved' || place === 'running'))
+    return 'Check that worker. It is too busy to reply, has lost its connection, or has died';
   if (deadLetter !== null) return `Remove the cause, then: celeriac dead-letter requeue ${deadLetter.id}`;
   if (resumedAs !== null) return whyAdvice(resumedAs);
   // A rerun of a kept message leaves no mark, so the result may also have been ignored, or have expired.

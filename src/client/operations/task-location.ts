@@ -23,6 +23,11 @@ export type WaitsFor =
   | {
       /** The task is waiting for a free worker slot, behind the tasks ahead of it. */
       readonly kind: 'slot';
+      /**
+       * Set if no other reason was found, but the workers have not confirmed that they are full. Python workers do not
+       * report that, so a `rate_limit` may be the reason too.
+       */
+      readonly isUnconfirmed?: true;
     }
   | {
       /** The task is waiting for its ETA, its next retry or the end of its debounce period. */

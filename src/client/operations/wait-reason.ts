@@ -41,7 +41,7 @@ export async function waitReason(
     }
     case 'limited': {
       const position = await waitPositionOf(redis, settings.keys, message.queue, message.field);
-      if (position === null) return { place: 'limited', waitsFor: { kind: 'slot' } };
+      if (position === null) return { place: 'limited', waitsFor: slotOrToken(message.taskName, await ask()) };
       const shown = { ...position, key: position.key === null ? null : mask(position.name, position.key) };
       return { place: 'limited', ahead: position.ahead, waitsFor: await inWaitList(shown, message.taskName, ask) };
     }
@@ -49,7 +49,7 @@ export async function waitReason(
 }
 
 /** The reason of a task that waits for its `rateLimit`. */
-export function waitsForToken(taskName: string | null): WaitsFor {
+function waitsForToken(taskName: string | null): WaitsFor {
   const unlimited = { key: null, concurrency: null, rate: null, running: 0, reserved: 0, holders: [] };
   return { kind: 'limit', reason: 'token', name: `rateLimit/${taskName ?? ''}`, ...unlimited };
 }
@@ -70,7 +70,9 @@ async function inWaitList(
   return slotOrToken(taskName, obstacles);
 }
 
-function slotOrToken(taskName: string | null, obstacles: readonly (Obstacle | null)[]): WaitsFor {
-  const isThrottled = obstacles.includes('token') && obstacles.every((each) => each === 'token' || each === 'slot');
-  return isThrottled ? waitsForToken(taskName) : { kind: 'slot' };
+/** Returns the reason that the workers give. It is confirmed only if each of them names an obstacle. */
+export function slotOrToken(taskName: string | null, obstacles: readonly (Obstacle | null)[]): WaitsFor {
+  const isConfirmed = obstacles.length > 0 && obstacles.every((each) => each === 'token' || each === 'slot');
+  if (!isConfirmed) return { kind: 'slot', isUnconfirmed: true };
+  return obstacles.includes('token') ? waitsForToken(taskName) : { kind: 'slot' };
 }

@@ -28,7 +28,7 @@ import { storedState, type StoredState } from './stored-state.ts';
 import { CONFIRM_AFTER_MS } from './survey.ts';
 import { deriveState, nearestMessage, type Evidence, type Verdict } from './task-state.ts';
 import type { Facts, WaitsFor, Whereabouts, WhyOptions } from './task-location.ts';
-import { waitReason, waitsForToken, type Waiting } from './wait-reason.ts';
+import { slotOrToken, waitReason, type Waiting } from './wait-reason.ts';
 
 type Located = Pick<Facts, 'place'> & Partial<Facts>;
 
@@ -233,7 +233,7 @@ function fromReport({ report, message, stored }: Evidence, verdict: Verdict | nu
   if (place === 'running' && verdict?.state !== 'STARTED') return null;
   const until = message === undefined ? null : timeIn(message, 'eta');
   let waitsFor: WaitsFor | null = null;
-  if (place === 'reserved') waitsFor = report.awaitsToken ? waitsForToken(report.taskName) : { kind: 'slot' };
+  if (place === 'reserved') waitsFor = slotOrToken(report.taskName, [report.obstacle]);
   else if (place === 'scheduled' && until !== null) waitsFor = { kind: 'time', until };
   const willBeDiscarded = place === 'running' ? null : discardReason(message, stored.state === REVOKED);
   return { place, waitsFor, willBeDiscarded, worker: { name: node, isAlive: true } };

@@ -6,6 +6,7 @@ import type { Follower } from '../../protocol/followers.ts';
 import { idString } from '../../protocol/typed-ids.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
+import type { Obstacle } from '../control/obstacles.ts';
 import type { Fleet } from './fleet.ts';
 import type { Relation } from './followers.ts';
 
@@ -14,8 +15,8 @@ export interface WorkerReport {
   readonly taskName: string | null;
   readonly node: string;
   readonly place: 'running' | 'reserved' | 'scheduled';
-  /** True if the task waits in the worker for its `rateLimit`. Only celeriac workers report this. */
-  readonly awaitsToken: boolean;
+  /** What keeps a reserved task from starting. Null if the worker does not say, as Python's do not. */
+  readonly obstacle: Obstacle | null;
   readonly groupId: string | null;
   /**
    * Set if the requested task runs after this one: as the body of its chord (`chord`), or in its chain, callbacks or
@@ -35,6 +36,11 @@ const PLACES: ReadonlyMap<unknown, WorkerReport['place']> = new Map([
   ['active', 'running'],
   ['reserved', 'reserved'],
   ['scheduled', 'scheduled'],
+] as const);
+
+const OBSTACLE_BY_AWAITS_TOKEN: ReadonlyMap<unknown, Obstacle> = new Map([
+  [true, 'token'],
+  [false, 'slot'],
 ] as const);
 
 /**
@@ -74,8 +80,8 @@ function reportsIn(replies: ReadonlyMap<string, unknown>): WorkerReports {
       const relation = info['relation'] === 'chord' || info['relation'] === 'task' ? info['relation'] : null;
       const [taskName, groupId] = [textOrNull(info['type']), textOrNull(info['group'])];
       const followers = Array.isArray(info['followers']) ? info['followers'].flatMap(followerIn) : [];
-      const awaitsToken = info['awaits_token'] === true;
-      return [{ taskId, taskName, node, place, awaitsToken, groupId, relation, followers } satisfies WorkerReport];
+      const obstacle = OBSTACLE_BY_AWAITS_TOKEN.get(info['awaits_token']) ?? null;
+      return [{ taskId, taskName, node, place, obstacle, groupId, relation, followers } satisfies WorkerReport];
     }),
   );
   return { all, replied: new Set(valid.map(([node]) => node)) };

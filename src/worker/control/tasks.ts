@@ -69,7 +69,7 @@ export function taskCommands(ports: TaskCommandPorts): CommandTable {
       if (isTruthy(isForWhy)) {
         const id = String([...wanted][0]);
         return new Map([
-          ...related(id, 'reserved', [...state.starting, ...state.reserved]),
+          ...related(id, 'reserved', [...state.starting, ...state.reserved], { awaits_token: false }),
           ...related(id, 'reserved', rateLimits.waiting(), { awaits_token: true }),
           ...related(id, 'active', state.active),
         ]);

@@ -463,10 +463,11 @@ test('why does not take the lease of a worker for a sign of life', async () => {
   const { id } = await send('change', 'first');
   await untilStarts(1);
   proxy.refuse(true);
-  const { worker, summary } = await client.why(id, { timeout: 0.2 });
+  const { worker, summary, advice } = await client.why(id, { timeout: 0.2 });
   proxy.refuse(false);
   expect(worker).toEqual({ name: 'w0@h', isAlive: null });
   expect(summary).toContain('was started by worker w0@h, which does not reply');
+  expect(advice).toMatch(/^Check that worker/u);
 });
 
 describe('waiting does not count as running', () => {

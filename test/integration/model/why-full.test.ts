@@ -66,4 +66,10 @@ test('a task whose limit has room waits for a slot', async () => {
   await world.do({ do: 'send', label: 'third', kind: 1, key: 'a', queue: 'celery', timing: 'now', inChord: false });
   await until('it to leave its list', async () => (await world.see('third')).why.place !== 'queued');
   await until('it to wait for a slot', async () => (await world.see('third')).why.waitsFor?.kind === 'slot');
+  expect((await world.see('third')).why.waitsFor).toEqual({ kind: 'slot' });
+});
+
+test('a prefetched task waits for a slot, which its worker confirms', async () => {
+  await send('fourth', 0, 'reserved');
+  expect((await world.see('fourth')).why).toMatchObject({ advice: 'Wait, or add workers or slots' });
 });

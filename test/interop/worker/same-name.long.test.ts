@@ -17,6 +17,7 @@ let app: Celeriac;
 let worker: { stop(): Promise<unknown> };
 let running: string;
 let queued: string;
+let prefetched: string;
 
 async function startPython(url: string): Promise<void> {
   const options = ['-n', NAME, '-l', 'info', '-P', 'threads', '-c', '1', '--prefetch-multiplier', '1'];
@@ -61,7 +62,7 @@ test('the tasks of the busy Python worker wait for it, and the worker warns once
   running = (await app.sendTask('py.only', { args: [300], queue: 'python' })).id;
   await until('the task runs', async () => (await app.why(running, { timeout: 5 })).place === 'running');
   // This fills the Python worker's prefetch, so the next messages stay in their queues.
-  await app.sendTask('py.only', { queue: 'python' });
+  prefetched = (await app.sendTask('py.only', { queue: 'python' })).id;
   await until('it is prefetched', async () => (await app.broker.command('LLEN', 'python')) === 0);
   queued = (await app.sendTask('py.only', { queue: 'python' })).id;
   const shared = await app.sendTask('py.only');
@@ -73,7 +74,17 @@ test('the tasks of the busy Python worker wait for it, and the worker warns once
 
 test('why and doctor count the replies of both, and doctor names the clash', async () => {
   expect(await app.why(running, { timeout: 5 })).toMatchObject({ place: 'running', worker: { name: NAME } });
-  expect(await app.why(queued, { timeout: 5 })).toMatchObject({ consumers: [NAME], waitsFor: { kind: 'slot' } });
+  // A Python worker does not say what keeps it from taking a message.
+  expect(await app.why(queued, { timeout: 5 })).toMatchObject({
+    consumers: [NAME],
+    waitsFor: { kind: 'slot', isUnconfirmed: true },
+    summary: expect.stringContaining(`and waits to be taken by ${NAME}.`),
+  });
+  expect(await app.why(prefetched, { timeout: 5 })).toMatchObject({
+    place: 'reserved',
+    waitsFor: { kind: 'slot', isUnconfirmed: true },
+    summary: expect.stringContaining('and has not started yet.'),
+  });
   const texts = (await examine(app, 2)).map(({ text }) => text);
   expect(texts.filter((text) => text.includes('-Q'))).toEqual([]);
   expect(texts).toContainEqual(expect.stringContaining(`Several workers are named ${NAME}`));
