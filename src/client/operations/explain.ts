@@ -179,7 +179,7 @@ function advice(facts: Facts): string | null {
       return `Resume it: celeriac jobs resume ${taskId}`;
     case 'recovery':
       return worker?.isAlive === false
-        ? 'A running worker recovers it: within seconds from a celeriac worker, after the visibility timeout from a Python worker. If none runs: celeriac recover'
+        ? `A running worker recovers it: within seconds from a celeriac worker, after the visibility timeout from a Python worker. To requeue it now: celeriac tasks rerun ${taskId}`
         : `Check ${worker === null ? 'the Python workers. If one' : 'that worker. If it'} is dead, another worker restores the message after the visibility timeout`;
     case 'limit':
       return limitAdvice(waitsFor, facts.taskName);
