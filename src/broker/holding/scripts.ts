@@ -258,6 +258,15 @@ export const READ_WAIT_LISTS = defineScript({
   reply: reply.record({ hasMore: reply.flag, fields: reply.list(reply.text) }),
 });
 
+export const DROP_WAIT_LISTS = defineScript({
+  file: 'broker/holding/lua/drop-wait-lists.lua',
+  call: (keys: BrokerKeys, queue: string) => ({
+    keys: [keys.waiting(queue), keys.waitLists(queue)],
+    args: [keys.own, keys.escapeQueue(queue)],
+  }),
+  reply: reply.flag,
+});
+
 export const COUNT_OTHER_CONSUMERS = defineScript({
   file: 'broker/holding/lua/count-other-consumers.lua',
   call: (keys: BrokerKeys, queue: string, instance: string) => ({ keys: [keys.consumers(queue)], args: [instance] }),

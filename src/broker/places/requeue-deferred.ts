@@ -7,7 +7,7 @@ import type { RedisPort } from '../../redis/base/port.ts';
 import { repeatable } from '../base/once.ts';
 import { EntryReader, unmarked } from '../holding/entries.ts';
 import { readWaitLists } from '../holding/wait-list-reader.ts';
-import { REQUEUE } from '../holding/scripts.ts';
+import { DROP_WAIT_LISTS, REQUEUE } from '../holding/scripts.ts';
 import { Bindings } from '../routing/bindings.ts';
 import { deferredKey, type PlaceSettings } from './place.ts';
 import type { Origin } from './scripts.ts';
@@ -52,7 +52,9 @@ export async function requeueDeferred(
   if (place === 'limited') for await (const fields of readWaitLists(redis, keys, queue, 'last')) await requeue(fields);
   for (;;) {
     const fields = (await redis.command('ZREVRANGE', owner, 0, CHUNK - 1)) as string[];
-    if (fields.length === 0) return returned;
+    if (fields.length === 0) break;
     await requeue(fields);
   }
+  for (let hasMore = place === 'limited'; hasMore;) hasMore = await DROP_WAIT_LISTS.run(redis, keys, queue);
+  return returned;
 }

@@ -1,4 +1,7 @@
 /** The order of `keepOrder` tasks on several workers, with races forced by a proxy, and with tasks that continue. */
+import { execFile } from 'node:child_process';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { TAKE } from '../../../src/broker/fetching/scripts.ts';
 import { PARK } from '../../../src/broker/holding/scripts.ts';
@@ -14,6 +17,7 @@ import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 import { testWorker } from '../../support/worker.ts';
 
+const CLI = join(import.meta.dirname, '..', '..', '..', 'dist', 'cli', 'main.js');
 const limits = { name: 'docs', concurrency: 1, by: 'doc', keepOrder: true };
 let server: TestRedis;
 let url: string;
@@ -455,6 +459,22 @@ test('why and inspect limits do not count calls that a debounce has replaced', a
   expect(await client.why(last.id)).toMatchObject({ ahead: 1, advice: `Look at that task: celeriac why ${first.id}` });
   const reply = await client.control.inspect({ destination: ['w0@h'], timeout: 10 }).request('limits');
   expect(reply).toMatchObject({ 'w0@h': { docs: { waiting: { d: 2 } } } });
+});
+
+test('tasks that `celeriac recover` has requeued are counted once when they wait again', async () => {
+  const first = await start();
+  await send('retries', 'holder');
+  const { id } = await send('change', 'one');
+  await send('change', 'two');
+  await untilWaiting(2);
+  await first.stop();
+  await promisify(execFile)(process.execPath, [CLI, '-b', url, 'recover']);
+  expect(await waitingCount()).toBe(0);
+  await start();
+  await untilWaiting(2);
+  const reply = await client.control.inspect({ destination: ['w1@h'], timeout: 10 }).request('limits');
+  expect(reply).toMatchObject({ 'w1@h': { docs: { waiting: { d: 2 } } } });
+  expect(await client.why(id, { timeout: 10 })).toMatchObject({ ahead: 0 });
 });
 
 test('why does not take the lease of a worker for a sign of life', async () => {
