@@ -89,6 +89,10 @@ const WaitsFor = z.discriminatedUnion('kind', [
       .enum(['python', 'other'])
       .optional()
       .describe('With consumer: the queue has workers, but the task needs a Python worker, or any other that has it'),
+    is_unconfirmed: z
+      .literal(true)
+      .optional()
+      .describe('With slot: no other reason was found, but the workers have not confirmed that they are full'),
   }),
   z.object({ kind: z.literal('time'), until: z.string() }),
   z.object({ kind: z.literal('turn'), key: nullableString }),

@@ -206,7 +206,10 @@ test('a task that a dead worker holds', async () => {
     place: 'reserved',
     waitsFor: { kind: 'recovery' },
     summary: expect.stringContaining('which is dead'),
+    advice: expect.stringContaining(`celeriac tasks rerun ${id}`),
   });
+  await client.history.rerun(id);
+  expect(await client.why(id)).toMatchObject({ place: 'queued' });
   await client.close();
 });
 
