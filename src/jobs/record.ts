@@ -148,6 +148,11 @@ export const FIELD = {
    */
   isSent: 'sent',
   /**
+   * Id of the earlier job that a Python manager sent this one to resume. A worker sets it before it takes over that
+   * job's work, and stores this job's message only afterwards.
+   */
+  resumes: 'resumes',
+  /**
    * Set on a job that resumes an earlier one: when it began to wait for that earlier job to stop, in Unix milliseconds.
    */
   waitsSince: 'waits_since',
@@ -158,6 +163,8 @@ export const FIELD = {
    * leave this field set.
    */
   isUnpaused: 'unpaused',
+  /** '1' from just before a run's SUCCESS is stored until the job has finished. */
+  isSucceeding: 'succeeding',
   /** '1' once the job has finished. After that, the stored message is needed only for a restart. */
   hasEnded: 'ended',
   /**
@@ -182,9 +189,11 @@ export interface JobRecord {
   readonly etaMs: number | null;
   readonly startedAt: string | null;
   readonly isSent: boolean;
+  readonly resumes: string | null;
   readonly waitsSinceMs: number | null;
   readonly revokedAtMs: number | null;
   readonly isUnpaused: boolean;
+  readonly isSucceeding: boolean;
   readonly hasEnded: boolean;
   readonly endedAs: JobStatus | null;
   readonly endedAt: string | null;
@@ -203,9 +212,11 @@ export const RECORD_FIELDS = [
   FIELD.eta,
   FIELD.startedAt,
   FIELD.isSent,
+  FIELD.resumes,
   FIELD.waitsSince,
   FIELD.revokedAt,
   FIELD.isUnpaused,
+  FIELD.isSucceeding,
   FIELD.hasEnded,
   FIELD.endedAs,
   FIELD.endedAt,
@@ -231,9 +242,11 @@ export function readRecord(values: readonly unknown[]): JobRecord | null {
     etaMs: numberOrNull(of(FIELD.eta)),
     startedAt: of(FIELD.startedAt),
     isSent: of(FIELD.isSent) !== '0',
+    resumes: of(FIELD.resumes),
     waitsSinceMs: numberOrNull(of(FIELD.waitsSince)),
     revokedAtMs: numberOrNull(of(FIELD.revokedAt)),
     isUnpaused: of(FIELD.isUnpaused) === '1',
+    isSucceeding: of(FIELD.isSucceeding) === '1',
     hasEnded: of(FIELD.hasEnded) === '1',
     endedAs: readStatus(of(FIELD.endedAs)),
     endedAt: of(FIELD.endedAt),

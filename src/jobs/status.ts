@@ -13,8 +13,8 @@
  *                                  Treated as STARTED once a celeriac worker has started the job, because tasks that
  *                                  ignore results store no state
  *   RETRY                          paused while the pause flag is set; otherwise running
- *   STARTED, PROGRESS, any other   running. If the worker died: paused or pending if the message is requeued, failed
- *                                  if the message was acknowledged early
+ *   STARTED, PROGRESS, any other   running, unless it has stopped for a pause. If the worker died: paused or pending
+ *                                  if the message is requeued, failed if the message was acknowledged early
  *   nothing stored at all          no such job (null)
  */
 import { FAILURE, PENDING, RECEIVED, REJECTED, RETRY, REVOKED, SUCCESS, IGNORED } from '../protocol/states.ts';
@@ -106,7 +106,9 @@ export function statusOf(facts: JobFacts, nowMs: number): JobStatus | null {
       if (isResumed) return 'resumed';
       return isPaused ? 'paused' : 'running';
     default:
-      return isResumed ? 'resumed' : startedStatus(facts, isPaused);
+      if (isResumed) return 'resumed';
+      // A worker that has lost its lease can still store progress, after another worker has paused the job.
+      return facts.isShelved && metaStatus === 'paused' ? 'paused' : startedStatus(facts, isPaused);
   }
 }
 

@@ -238,7 +238,7 @@ export class JobStore {
     await this.redis.pipeline([
       ['DEL', keys.pause(id)],
       ['HSET', keys.record(id), FIELD.hasEnded, '1', FIELD.endedAs, end.status, FIELD.endedAt, end.completedAt],
-      ['HDEL', keys.record(id), FIELD.shelvedAt, FIELD.instance, FIELD.worker, FIELD.acksLate],
+      ['HDEL', keys.record(id), FIELD.shelvedAt, FIELD.instance, FIELD.worker, FIELD.acksLate, FIELD.isSucceeding],
       ['EXPIRE', keys.record(id), keys.settings.metaSeconds],
       ['EXPIRE', keys.meta(id), keys.settings.metaSeconds],
       ['EXPIRE', keys.checkpoint(id), keys.settings.checkpointSeconds],

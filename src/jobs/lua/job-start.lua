@@ -8,6 +8,7 @@
 if redis.call('HEXISTS', KEYS[1], 'resumed_as') == 1 then return 'copy' end
 if is_cancelled(KEYS[2]) then return 'cancelled' end
 redis.call('HSET', KEYS[1], unpack(ARGV, 2))
-redis.call('HDEL', KEYS[1], 'waits_since', 'ended', 'ended_as', 'ended_at', 'unpaused', 'restarted_as', 'restart_sent')
+redis.call('HDEL', KEYS[1], 'waits_since', 'succeeding', 'ended', 'ended_as', 'ended_at', 'unpaused', 'restarted_as',
+  'restart_sent')
 redis.call('EXPIRE', KEYS[1], ARGV[1])
 return 'started'

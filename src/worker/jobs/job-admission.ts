@@ -24,6 +24,7 @@ import type { Request } from '../request/request.ts';
 import { checkEarlierSuccess } from '../canvas/dedup.ts';
 import type { FollowUps } from '../canvas/follow-ups.ts';
 import { completeWithOutcome } from './job-already-done.ts';
+import { closeIfFailed, closeSucceededJob } from './job-closing.ts';
 import type { JobSuccession } from './job-succession.ts';
 import { jobStopMessage } from './job-log-messages.ts';
 
@@ -128,17 +129,9 @@ export class JobAdmission {
       request.isRevoked = true;
       return 'passes';
     }
-    // This redelivered job has already ended once: its worker may have died between the success and the ack. If the
-    // stored result confirms the success, do not run the job again.
-    if (request.deliveryInfo.redelivered && stored.record?.hasEnded === true) {
-      const earlier = await checkEarlierSuccess(request, this.#ports);
-      if (earlier === 'settled') return 'over';
-      if (earlier === 'again') {
-        await request.delivery.requeue();
-        return 'away';
-      }
-    }
     const decision = await succession.of(request, stored);
+    const repeated = await this.#settleRepeated(request, stored, decision.kind === 'starts' ? decision.continues : []);
+    if (repeated !== null) return repeated;
     if (decision.kind === 'ended') {
       await completeWithOutcome(request, decision, this.#ports);
       return 'over';
@@ -152,6 +145,25 @@ export class JobAdmission {
     // A job that is resumed while it stops for a pause is requeued under its own id, after it has given up its unique key.
     else if (request.deliveryInfo.redelivered && stored.record?.startedAt != null) request.continues = [];
     return 'passes';
+  }
+
+  /**
+   * Handles a job whose worker died between its success and the ack: does whatever that worker left undone, instead of
+   * running or pausing the job. Returns null for any other job. A resumed job must have inherited its follow-up tasks.
+   */
+  async #settleRepeated(request: Request, stored: StoredJob, continues: readonly string[]): Promise<Verdict | null> {
+    const { record } = stored;
+    // A stored SUCCESS alone proves nothing, because an earlier call may have had the same id.
+    if (!request.deliveryInfo.redelivered || record === null || !(record.isSucceeding || record.hasEnded)) return null;
+    const earlier = await checkEarlierSuccess(request, this.#ports);
+    if (earlier === 'none') return null;
+    if (earlier === 'again') {
+      await request.delivery.requeue();
+      return 'away';
+    }
+    if (!record.hasEnded)
+      await closeSucceededJob({ id: request.id, continues, startedAt: record.startedAt }, this.#ports);
+    return 'over';
   }
 
   /**
@@ -201,8 +213,11 @@ export class JobAdmission {
   async #drop(request: Request, reason: 'cancelled' | 'copy'): Promise<'over'> {
     const { id, headers, body, delivery, deliveryInfo, logFields } = request;
     if (reason === 'cancelled') await this.#ports.cancel(id, recordOf(headers, body, deliveryInfo));
-    // With `keepOrder`, the job that resumes this one inherits its permit, and may not have arrived yet.
-    else if (delivery.permit !== null) request.isResumed = (await currentJob(this.#ports.store, id)) !== null;
+    else {
+      await closeIfFailed(request, this.#ports);
+      // With `keepOrder`, the job that resumes this one inherits its permit, and may not have arrived yet.
+      if (delivery.permit !== null) request.isResumed = (await currentJob(this.#ports.store, id)) !== null;
+    }
     this.#ports.logger.info(jobStopMessage(reason, request), logFields);
     return 'over';
   }

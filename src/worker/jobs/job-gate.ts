@@ -11,14 +11,7 @@ import { brokerSettings } from '../../broker/base/settings.ts';
 import { TaskRevokedError } from '../../errors.ts';
 import { toWireException } from '../../protocol/exceptions.ts';
 import type { ResultRecord, TaskMeta } from '../../protocol/result-meta.ts';
-import {
-  CANCELLED,
-  closeJob,
-  finishIdleJob,
-  STATUS_OF_STATE,
-  type JobEnding,
-  type IdleJobPorts,
-} from '../../jobs/ending.ts';
+import { CANCELLED, finishIdleJob, STATUS_OF_STATE, type IdleJobPorts } from '../../jobs/ending.ts';
 import { currentJob, type CurrentJob } from '../../jobs/current-job.ts';
 import { checkpointFromKwargs, isJobMessage } from '../../jobs/message.ts';
 import { Members } from '../../jobs/members.ts';
@@ -32,6 +25,7 @@ import { REVOKED } from '../../protocol/states.ts';
 import { isOutage } from '../../redis/base/classify-error.ts';
 import { JobAdmission, type JobAdmissionPorts } from './job-admission.ts';
 import { completeWithOutcome } from './job-already-done.ts';
+import { closeIfFailed, closeStartedJob, type StartedJob } from './job-closing.ts';
 import { writeJobStatus } from '../../jobs/status-writer.ts';
 import { jobStopMessage } from './job-log-messages.ts';
 import { decideRevoked } from './job-revoked.ts';
@@ -49,11 +43,7 @@ export interface JobGatePorts extends Omit<JobAdmissionPorts, 'start' | 'shelve'
   readonly recall: (id: string, atMs: number) => void;
 }
 
-interface RunningJob {
-  readonly id: string;
-  /** IDs of the earlier jobs that this job resumes. They receive the same outcome. */
-  readonly continues: readonly string[];
-  readonly startedAt: string;
+interface RunningJob extends StartedJob {
   readonly acksLate: boolean;
 }
 
@@ -166,11 +156,22 @@ export class JobGate {
   }
 
   /**
+   * Called before a run's SUCCESS is stored. If this process dies before the job has ended, the worker that receives
+   * the message again ends it. Never rejects, because storing the result matters more.
+   */
+  async succeeding(id: string): Promise<void> {
+    const { store, logger } = this.#ports;
+    await store.setRecord(id, { isSucceeding: '1' }).catch((error: unknown) => {
+      logger.debug(`Job ${id}: the end of its run could not be recorded`, { error });
+    });
+  }
+
+  /**
    * Called after a run's outcome is stored. Records the final status under the job's ID and the IDs of all jobs that it
    * resumed.
    */
   async ended(delivery: Delivery, record: ResultRecord): Promise<void> {
-    const { store, backend, logger } = this.#ports;
+    const { store } = this.#ports;
     const running = this.#running.get(delivery);
     if (running === undefined) return;
     const { id } = running;
@@ -183,16 +184,7 @@ export class JobGate {
       return;
     }
     this.#running.delete(delivery);
-    const ending: JobEnding = { status, startedAt: running.startedAt, completedAt: nowIso() };
-    for (const old of running.continues) {
-      try {
-        await backend.store({ ...record, taskId: old });
-        await closeJob(store, old, ending);
-      } catch (error) {
-        logger.error(`Job ${id}: its outcome could not be stored for ${old}, which it continues`, { error });
-      }
-    }
-    await closeJob(store, id, ending).catch((error: unknown) => this.#report(id, error));
+    await closeStartedJob(running, status, record, this.#ports);
   }
 
   /** Completes a duplicate job with the outcome of the job that had the same unique key. */
@@ -246,6 +238,7 @@ export class JobGate {
       if (decision.kind === 'paused' || decision.kind === 'copy') {
         const shelving = await this.shelve(request, null);
         if (shelving === 'runs on') return await this.mayDiscard(request, reason);
+        if (shelving === 'copy') await closeIfFailed(request, this.#ports);
         logger.info(jobStopMessage(shelving, request), request.logFields);
         await delivery.ack();
         return false;

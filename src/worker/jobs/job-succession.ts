@@ -9,7 +9,8 @@
  * - Finished: the new job copies its outcome without running. A job that failed before the resume is continued instead.
  * - Already resumed: the new job continues the job that resumed it.
  *
- * A message that references another job but has no checkpoint is an independent job, unless the other job is paused.
+ * A message that references another job but has no checkpoint is an independent job, unless the other job is paused
+ * before the new one has started.
  */
 import type { Backend } from '../../backend/backend.ts';
 import {
@@ -22,7 +23,7 @@ import {
 } from '../../jobs/continuation.ts';
 import { factsOf } from '../../jobs/facts.ts';
 import type { Members } from '../../jobs/members.ts';
-import { RESUMES_HEADER } from '../../jobs/message.ts';
+import { resumedIds, RESUMES_HEADER } from '../../jobs/message.ts';
 import { mergeMeta } from '../../jobs/meta.ts';
 import { FINAL_STATUSES, isLost, statusOf, type JobStatus } from '../../jobs/status.ts';
 import type { JobStore, StoredJob } from '../../jobs/store.ts';
@@ -36,7 +37,7 @@ import {
 import type { Logger } from '../../log.ts';
 import { readWireException } from '../../protocol/exceptions.ts';
 import type { TaskMeta } from '../../protocol/result-meta.ts';
-import { FAILURE } from '../../protocol/states.ts';
+import { FAILURE, PENDING, REVOKED } from '../../protocol/states.ts';
 import type { Request } from '../request/request.ts';
 
 export type Succession =
@@ -92,8 +93,9 @@ export class JobSuccession {
     if (named === null) return INDEPENDENT;
     const old = await this.#latest(named.id, id, owner, (other) => copiesMetadata(other, headers, kwargs));
     if (old === null) return INDEPENDENT;
-    if (old.stored.record?.resumedAs === id) return this.#takeOver(request, old);
-    return named.isResume || old.status === 'paused' ? this.#resume(request, own, old) : INDEPENDENT;
+    if (old.stored.record?.resumedAs === id) return this.#takeOverAgain(request, old);
+    const isResume = named.isResume || (old.status === 'paused' && own.record?.startedAt == null);
+    return isResume ? this.#resume(request, own, old) : INDEPENDENT;
   }
 
   /**
@@ -148,6 +150,7 @@ export class JobSuccession {
   async #resume(request: Request, own: StoredJob, old: OldJob): Promise<Succession> {
     const { stored, status, task } = old;
     const waitsSinceMs = own.record?.waitsSinceMs ?? null;
+    if (own.record?.resumes == null) await this.#ports.store.setRecord(request.id, { resumes: stored.id });
     switch (status) {
       case 'completed':
       case 'cancelled':
@@ -164,13 +167,12 @@ export class JobSuccession {
         return { kind: 'ended', outcome: task as TaskMeta, continues: takeover.continues };
       }
       default: {
-        // The job to be resumed is neither running nor finished. If no worker has received its message yet, wait for
+        // The job to be resumed is neither running nor finished. If no worker has stored its message yet, wait for
         // that (up to MAX_UNSEEN_MS). The new job inherits the old one's follow-up tasks and missing arguments, and
         // only that message contains them.
         const isUnseen =
           stored.record?.shelvedAt == null && (await this.#ports.store.messageIfValid(stored.id)) === null;
-        const hasState = !(task instanceof Error) && task.status !== 'PENDING';
-        if (isUnseen && !hasState && Date.now() - (waitsSinceMs ?? Date.now()) < MAX_UNSEEN_MS) {
+        if (isUnseen && mayStillArrive(old) && Date.now() - (waitsSinceMs ?? Date.now()) < MAX_UNSEEN_MS) {
           return this.#wait(request, stored, waitsSinceMs);
         }
         return this.#takeOver(request, old);
@@ -217,6 +219,16 @@ export class JobSuccession {
     return { kind: 'starts', continues };
   }
 
+  /**
+   * Repeats the takeover for a message that is delivered again. The old job may have received this job's outcome since,
+   * so only this job's stored message shows whether it had finished by itself.
+   */
+  async #takeOverAgain(request: Request, old: OldJob): Promise<Succession> {
+    const message = await this.#ports.store.messageIfValid(request.id);
+    const isContinued = resumedIds(message?.headers ?? {}).includes(old.stored.id);
+    return this.#takeOver(request, { ...old, hasEnded: old.hasEnded && !isContinued });
+  }
+
   async #resumeSkipped({ id }: Request, skipped: readonly StoredJob[]): Promise<readonly string[]> {
     const continued: string[] = [];
     for (const stored of skipped) {
@@ -248,6 +260,15 @@ export class JobSuccession {
     const { args, kwargs } = request.body;
     request.replaceArguments({ args, kwargs: withCheckpoint(kwargs, saved, request.type.definition.parameters) });
   }
+}
+
+/**
+ * Returns true if a worker may still store the old job's message. A task state normally shows that a Python worker has
+ * consumed it. But a revoke stores REVOKED wherever the message is, also while a celeriac worker is filling it in.
+ */
+function mayStillArrive({ task, stored }: OldJob): boolean {
+  if (task instanceof Error || task.status === PENDING) return true;
+  return task.status === REVOKED && stored.record?.resumes != null;
 }
 
 /**

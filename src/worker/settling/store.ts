@@ -78,6 +78,7 @@ async function storeJob(
   isStored: boolean,
   ports: SettlementPorts,
 ): Promise<void> {
+  if (isStored && record.state === 'SUCCESS') await ports.jobs?.succeeding(request.id);
   if (isStored) await storeRecord(request, record, ports);
   await ports.jobs?.ended(request.delivery, record);
 }

@@ -7,6 +7,8 @@ import { randomUUID } from 'node:crypto';
 import { rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { inspect } from 'node:util';
+import { Celeriac } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
 import { killLeftovers, python, startWorker, type RunningWorker } from '../../support/processes.ts';
@@ -37,10 +39,34 @@ app.task('fleet.rows', { bind: true }, async (task, name, count) => {
 let redis: TestRedis;
 let url: string;
 let port: RedisPort;
+/** Every worker that was started, including the killed ones. */
 const workers: RunningWorker[] = [];
 
 const startOne = (...pool: readonly string[]): Promise<RunningWorker> =>
   startWorker({ broker: url }, { app: module, args: ['-c', '60', ...pool, '-n', `fleet-${randomUUID()}@%h`] });
+
+/** Describes the jobs that have had these ids: their keys in Redis, the answer of `why`, and the workers' log lines. */
+async function explain(jobs: readonly (readonly string[])[]): Promise<string> {
+  const client = new Celeriac('fleet', { brokerUrl: url, resultBackend: url });
+  const stateOf = async (id: string): Promise<object> => ({
+    id,
+    result: await port.command('GET', `celery-task-meta-${id}`),
+    record: await port.command('HGETALL', `celeriac:job:${id}`),
+    meta: await port.command('MGET', `job:meta:${id}`, `job_meta:${id}`),
+    pauseFlag: await port.command('GET', `job:pause:${id}`),
+    checkpoint: await port.command('GET', `checkpoint:${id}`),
+    why: await client.why(id).catch(String),
+  });
+  const lines = workers.flatMap((worker) => worker.output().replaceAll(/$/gm, ` (${worker.pid})`).split('\n')).sort();
+  const reports = await Promise.all(
+    jobs.map(async (ids) => [
+      inspect(await Promise.all(ids.map(stateOf)), { depth: 3, breakLength: 200 }),
+      ...lines.filter((line) => ids.some((id) => line.includes(id))),
+    ]),
+  );
+  await client.close();
+  return reports.flat().join('\n');
+}
 
 beforeAll(async () => {
   await writeFile(module, SOURCE);
@@ -68,7 +94,7 @@ test(`${JOBS} jobs are paused and resumed while workers die: every item is done,
   // One of the two, then the other: in the midst of all.
   for (const [index, job] of [JOBS / 4, JOBS / 2].entries()) {
     await until(`job ${job} to be under way`, async () => (await doneBy(job)).length > 2, 60_000);
-    const [worker] = workers.splice(0, 1) as [RunningWorker];
+    const worker = workers[index] as RunningWorker;
     killed.add(String(worker.pid));
     await worker.kill();
     workers.push(await startOne());
@@ -88,6 +114,9 @@ test(`${JOBS} jobs are paused and resumed while workers die: every item is done,
       const results = await Promise.all(before.map(resultOf));
       open = before.filter((_id, i) => results[i] === null);
       return open.length < before.length;
+    }).catch(async (error: unknown) => {
+      const stuck = jobs.filter((job) => job.some((id) => before.includes(id)));
+      throw new Error(`${String(error)}\n${await explain(stuck.slice(0, 5))}`);
     });
   }
   const all = Array.from({ length: ITEMS }, (_, i) => String(i));

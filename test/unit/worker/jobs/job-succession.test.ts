@@ -101,6 +101,18 @@ test.each<[string, Known, unknown, string[]]>([
     ['asked old'],
   ],
   ['has not been seen by any worker', { meta: {} }, { kind: 'waits', forId: 'old' }, ['asked old']],
+  [
+    'is revoked while a worker fills in its message',
+    { meta: { paused: true }, record: { resumes: 'older' }, state: 'REVOKED' },
+    { kind: 'waits', forId: 'old' },
+    ['asked old'],
+  ],
+  [
+    'was revoked on a Python worker',
+    { meta: { paused: true }, state: 'REVOKED' },
+    { kind: 'starts', continues: ['old'] },
+    ['claimed old'],
+  ],
   ['has succeeded', { state: 'SUCCESS', result: 7 }, { kind: 'ended', outcome: { status: 'SUCCESS', result: 7 } }, []],
   [
     'died with its worker',
@@ -143,4 +155,13 @@ test('a claim that was made before a worker died is taken up again', async () =>
   expect(await succession.of(request, NOTHING)).toEqual({ kind: 'starts', continues: ['old'] });
   expect(done).toEqual([]);
   expect(request.body.embed.chain).toEqual([{ task: 'after' }]);
+});
+
+test('a job that only mentions another stays independent once it has started, though the other is paused', async () => {
+  const { succession, done } = successionOf({ old: HELD });
+  const { request } = makeRequest({ message: { id: 'next', kwargs: { original_job_id: 'old' } } });
+  const started = { ...NOTHING, record: { startedAt: 'before' } as JobRecord };
+  expect(await succession.of(request, started)).toEqual({ kind: 'starts', continues: [] });
+  expect(done).toEqual([]);
+  expect(await succession.of(request, NOTHING)).toEqual({ kind: 'starts', continues: ['old'] });
 });
