@@ -7,6 +7,7 @@ import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { ACK } from '../../../src/broker/holding/scripts.ts';
 import { Celeriac } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
@@ -17,6 +18,7 @@ import {
   startWorker,
   type RunningWorker,
 } from '../../support/processes.ts';
+import { calls, Proxy } from '../../support/proxy.ts';
 import { freePort, startServer, type TestServer } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
@@ -80,6 +82,15 @@ async function send(prefix: string, count: number): Promise<string[]> {
 
 const hasTaken = (worker: RunningWorker, id: string): boolean => worker.output().includes(`[${id}] received`);
 
+/** Describes those of the tasks that have not run exactly once. */
+function notRunOnce(ids: readonly string[], worker: RunningWorker): object[] {
+  const counts = runs();
+  const lines = worker.output().split('\n');
+  return ids
+    .filter((id) => counts.get(id) !== 1)
+    .map((id) => ({ id, runs: counts.get(id) ?? 0, log: lines.filter((line) => line.includes(`[${id}]`)) }));
+}
+
 (findPython() === undefined ? test.skip : test)(
   'both go on, and nothing is left behind',
   async () => {
@@ -104,10 +115,10 @@ const hasTaken = (worker: RunningWorker, id: string): boolean => worker.output()
     );
     const own = ids.filter((id) => hasTaken(node, id) && !hasTaken(python, id));
     expect(own.length).toBeGreaterThan(TASKS / 10);
-    // A task that was acknowledged early is no longer held, but may not have run yet.
-    expect(await Promise.all(own.map((id) => client.asyncResult(id).get({ timeout: 60 })))).toEqual(own);
-    const counts = runs();
-    expect(own.filter((id) => counts.get(id) !== 1)).toEqual([]);
+    // A task that was acknowledged early is no longer held, but may not have run yet: see the next test.
+    const results = await Promise.all(own.map((id) => client.asyncResult(id).get({ timeout: 60 }).catch(String)));
+    expect(notRunOnce(own, node)).toEqual([]);
+    expect(results).toEqual(own);
     const leftovers = (await redis.command('KEYS', 'celeriac:*')) as string[];
     expect(leftovers.filter((key) => /^celeriac:(held|inbox|aside|parked|waiting)/.test(key))).toEqual([]);
 
@@ -124,3 +135,24 @@ const hasTaken = (worker: RunningWorker, id: string): boolean => worker.output()
   },
   180_000,
 );
+
+test('a task whose early ack is unanswered is in no place, and runs once after Redis has restarted', async () => {
+  const id = 'early.';
+  await client.sendTask('tasks.mark', { args: [marks, id], taskId: id });
+  const proxy = await Proxy.start(server.url);
+  try {
+    const unanswered = proxy.hold('reply', (command) => calls(ACK)(command) || command[1] === ACK.lua);
+    const node = await startWorker({ broker: proxy.url }, { settings, awaitReady: false });
+    await unanswered;
+    expect(await redis.command('EXISTS', 'unacked', 'unacked_index', 'celery')).toBe(0);
+    expect(runs().size).toBe(0);
+    await server.kill();
+    server = await start();
+    expect(await client.asyncResult(id).get({ timeout: 60 })).toBe(id);
+    expect(await node.stop()).toBe(0);
+    expect(notRunOnce([id], node)).toEqual([]);
+    expect(await redis.command('EXISTS', 'unacked', 'unacked_index', 'celery')).toBe(0);
+  } finally {
+    await proxy.close();
+  }
+});
