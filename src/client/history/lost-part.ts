@@ -46,6 +46,9 @@ export async function chordAwaiting(
   const groupId = storedGroupId ?? past.task(id)?.groupId;
   // A plain group has no size. Neither has a chord that has ended, or whose results `chord_unlock` polls.
   if (groupId === undefined || !backend.isEnabled || (await backend.chords.size(groupId)) === null) return null;
+  // The worker may have died just after it counted the part's result.
+  const parts = await backend.chords.read(groupId);
+  if (parts.some(({ taskId, state }) => taskId === id && state === SUCCESS)) return null;
   return { groupId, bodyId: bodyIdOf(past, groupId) };
 }
 
@@ -99,11 +102,9 @@ async function countAsFailed(
   // django-db takes a part's outcome from its result, which a rerun resets. So the chord cannot be left to the others.
   if (chords.begin !== undefined) return chords.hold(groupId, token);
   const parts = await chords.read(groupId);
-  const counted = parts.find((each) => each.taskId === taskId);
-  // The worker may have died just after it counted the part, which must not count twice. If the chord is full with a
-  // failure of this part, an earlier call was interrupted before it ended the chord.
-  if (counted !== undefined && (counted.state === SUCCESS || parts.length < ((await chords.size(groupId)) ?? Infinity)))
-    return false;
+  // A part must not count twice. But if the chord is full, an earlier call was interrupted before it ended the chord.
+  const isCounted = parts.some((each) => each.taskId === taskId);
+  if (isCounted && parts.length < ((await chords.size(groupId)) ?? Infinity)) return false;
   return (await chords.add({ ...part, groupIndex: null, state: FAILURE }, token)) === 'complete';
 }
 

@@ -5,6 +5,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ChordPart } from '../../../src/backend/chords.ts';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
+import { failLostPart } from '../../../src/client/history/lost-part.ts';
 import { storeFailure } from '../../../src/history/failures.ts';
 import { HistoryKeys } from '../../../src/history/keys.ts';
 import { SEND_RERUN } from '../../../src/history/scripts.ts';
@@ -100,6 +101,15 @@ export function djangoChords(site: () => Site): void {
     const count = `from django_celery_results.models import ChordCounter
 print(ChordCounter.objects.get(group_id='${first.groupId}').count)`;
     expect(await site().python(count)).toBe(2);
+  });
+
+  test('a chord ends at once if a lost part is given up', async () => {
+    const app = site().app();
+    const [backend, bodyId] = [await app.backend(), randomUUID()];
+    const [{ taskId, groupId }] = (await endedParts(backend, 2)) as [ChordPart, ChordPart];
+    await backend.forget(taskId);
+    await failLostPart(app.history.watchPorts(new AbortController().signal).operations, taskId, { groupId, bodyId });
+    expect([await backend.chords.size(groupId), (await backend.fetch(bodyId)).status]).toEqual([null, 'FAILURE']);
   });
 
   test('a counter that is too low waits for the parts that have not ended', async () => {

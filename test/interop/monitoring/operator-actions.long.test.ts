@@ -73,37 +73,40 @@ import { until } from '../../support/until.ts';
       const { warnings } = (await api.ask(keyOf('root'), 'GET', '/cluster/warnings')).body as { warnings: Warning[] };
       return warnings.flatMap(({ kind, subject }) => (kind === 'hung-chord' ? [subject] : [])).sort();
     };
-    await python(
+    // The caller of the third chord has the only trace of its body.
+    const caller = python(
       { broker: url },
       `from celery import chord
 def gated(id): return app.signature('incidents.tracked', [${JSON.stringify(gate.path)}], task_id=id)
 chord([echo.s(1).set(task_id='done'), gated('lost')], echo.s()).apply_async()
 chord([gated('revoked'), echo.s(1).set(queue='last')], echo.s()).apply_async(task_id='body')
 echo.apply_async([1], task_id='scheduled', countdown=900)
-print('null')`,
+try: chord([gated('only')], echo.s()).apply_async().get(timeout=150)
+except Exception as error: print(json.dumps(type(error).__name__))`,
     );
     await Promise.all([reaches('done', 'SUCCESS'), reaches('lost', 'STARTED'), reaches('scheduled', 'RECEIVED')]);
-    for (const id of ['lost', 'revoked']) {
+    for (const id of ['lost', 'revoked', 'only']) {
       await reaches(id, 'STARTED');
       await until('the stored state', async () => (await api.app.asyncResult(id).state()) === 'STARTED');
     }
     await worker.kill();
     await Promise.all([start('second@python'), reaches('scheduled', 'PENDING')]);
-    await Promise.all([reaches('lost', 'LOST'), reaches('revoked', 'LOST')]);
-    await until('the warnings', async () => (await hung()).length === 2);
+    await Promise.all([reaches('lost', 'LOST'), reaches('revoked', 'LOST'), reaches('only', 'LOST')]);
+    await until('the warnings', async () => (await hung()).length === 3);
     expect((await history.rerun('scheduled')).notes).toEqual([expect.stringMatching(/before it was due.*its ETA/u)]);
 
     gate.open();
     expect((await history.rerun('lost')).notes).toContainEqual(expect.stringMatching(/^Its chord .* fails\./u));
     await reaches('lost', 'SUCCESS');
-    expect(await hung()).toEqual(['revoked']);
+    expect(await hung()).toEqual(['only', 'revoked']);
     const graph = await history.workflow('lost');
     expect(graph.summary).toBe('The workflow has failed at incidents.tracked[lost] (LOST).');
     expect(graph.tasks.find(({ id }) => id === 'lost')?.note).toContain('counted it as failed');
 
-    await api.ask(keyOf('root'), 'POST', '/history/revoke', { ids: ['revoked'] });
+    await api.ask(keyOf('root'), 'POST', '/history/revoke', { ids: ['revoked', 'only'] });
     await reaches('revoked', 'REVOKED');
     expect([await hung(), await api.app.asyncResult('revoked').state()]).toEqual([[], 'REVOKED']);
+    expect(await caller).toBe('TaskRevokedError');
     // Python's last part fails the body.
     await api.app.control.addConsumer('last');
     await expect(api.app.asyncResult('body').get({ timeout: 90 })).rejects.toThrow(/revoked raised WorkerLostError/u);
