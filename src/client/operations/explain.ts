@@ -1,6 +1,6 @@
 /** Turns the facts that `app.why()` collected into two sentences: where the task is, and what the user can do. */
 import type { SearchProgress } from '../../broker/places/search.ts';
-import { isRevokeNote } from '../../history/revoke-notes.ts';
+import { isRevokeNote, PURGED_NOTE } from '../../history/revoke-notes.ts';
 import { FAILURE, PENDING } from '../../protocol/states.ts';
 import { cutText } from '../../util/values/cut-text.ts';
 import { describeNeeded } from './needed-worker.ts';
@@ -76,7 +76,8 @@ function health(worker: Facts['worker']): string {
   return worker?.isAlive === false ? ', which is dead' : ', which does not reply';
 }
 
-function notFound({ worker, state, taskState, gaveUp }: Facts): string {
+function notFound({ worker, state, taskState, note, gaveUp }: Facts): string {
+  if (note === PURGED_NOTE) return 'was purged from its queue';
   if (gaveUp.length > 0) return `was not found before the search gave up ${gaveUp.map(describeProgress).join(' and ')}`;
   if (worker !== null && taskState === 'LOST') return `was lost: worker ${worker.name} died while it ran the task`;
   if (worker !== null)
@@ -206,10 +207,10 @@ function advice(facts: Facts): string | null {
     return `See the error: celeriac tasks show ${taskId}. If a rerun was interrupted, repeat it: celeriac tasks rerun ${taskId}`;
   if (place === 'ended' && taskState === FAILURE)
     return `See the error: celeriac ${state === FAILURE ? 'result' : 'tasks show'} ${taskId}`;
-  if (place !== 'unknown') return null;
+  if (place !== 'unknown' || facts.note === PURGED_NOTE) return null;
   if (gaveUp.length > 0) return 'Search further with a higher --max-messages';
   if (taskState === 'LOST')
-    return 'The task is lost: send it again. With acks_late, a task survives the death of its worker';
+    return `The task is lost: send it again (celeriac tasks rerun ${taskId}) or give it up (celeriac queues revoke ${taskId}). Either fails a chord that waits for it. With acks_late, a task survives the death of its worker`;
   if (taskState !== null) return 'How it ended is not known. Check whether it did its work before you send it again';
   return 'Check the id and the URL of Redis. The task may be purged or lost, or its result may be ignored or expired';
 }

@@ -47,7 +47,14 @@ test('a purged task is known as such, with or without events, until it is sent a
   await app.control.purge({ queues: ['mails'] });
   const [purgedBy, note] = [Date.now() + 1, 'Its queue was purged.'];
   for (const id of ['t', 'unrecorded'])
-    expect(await app.why(id)).toMatchObject({ place: 'unknown', state: 'PENDING', taskState: 'REVOKED', note });
+    expect(await app.why(id)).toMatchObject({
+      place: 'unknown',
+      state: 'PENDING',
+      taskState: 'REVOKED',
+      note,
+      summary: `Task ${id} was purged from its queue.`,
+      advice: null,
+    });
   await until('the history to check it', async () => (await app.history.get('t'))?.state !== 'PENDING');
   const task = await app.history.get('t');
   expect(task).toMatchObject({ state: 'REVOKED', note });

@@ -275,6 +275,7 @@ print('null')`,
       LANGUAGES.map(async (language) => {
         const why = await expectEverywhere(`early-${language}`, 'LOST');
         expect(why).toMatchObject({ place: 'unknown', worker: { name: `main@${language}`, is_alive: false } });
+        expect(why.advice).toContain(`queues revoke early-${language}`);
       }),
     );
     await Promise.all([listed('late-node', 'SUCCESS'), listed('lost-job', 'FAILURE')]);
