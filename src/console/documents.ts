@@ -22,4 +22,5 @@ export type Limit = Api<'Limit'>;
 export type Worker = Api<'Worker'>;
 export type Job = Api<'JobDocument'>;
 export type DeadLetter = Api<'Letter'>;
+export type Setting = Api<'SettingReference'>['settings'][number];
 export type Schedule = Api<'ScheduleList'>['schedules'][number];

@@ -7,6 +7,7 @@ import { useEffect, useRef } from 'preact/hooks';
 import { hasKey, outage, setKey, useApi, type ApiError } from './api.ts';
 import type { Me } from './documents.ts';
 import { Caller, Notices, ConfirmDialog } from './parts/action.tsx';
+import { SettingLink } from './parts/sentence.tsx';
 import { link, route, type Route } from './route.ts';
 import { DeadLetters } from './views/dead-letters.tsx';
 import { Errors } from './views/errors.tsx';
@@ -17,6 +18,8 @@ import { QueueView } from './views/queue.tsx';
 import { Queues } from './views/queues.tsx';
 import { Running } from './views/running.tsx';
 import { Schedules } from './views/schedules.tsx';
+import { Selection } from './views/selection.tsx';
+import { SettingView } from './views/setting.tsx';
 import { Statistics } from './views/statistics.tsx';
 import { TaskView } from './views/task.tsx';
 import { Tasks } from './views/tasks.tsx';
@@ -33,9 +36,12 @@ interface View {
 }
 
 const JOBS: View = { name: 'jobs', title: 'Jobs', list: Jobs, item: JobView };
+/** It shows nothing of the app, so it needs no login. */
+const SETTING: View = { name: 'settings', title: 'Setting', list: SettingView };
 const VIEWS: readonly View[] = [
   { name: '', title: 'Overview', list: Overview },
   { name: 'tasks', title: 'Tasks', list: Tasks, item: TaskView },
+  { name: 'selection', title: 'Counted tasks', list: Selection, under: 'tasks' },
   { name: 'waiting', title: 'Waiting', list: Waiting },
   { name: 'errors', title: 'Errors', list: Errors },
   { name: 'statistics', title: 'Statistics', list: Statistics },
@@ -58,7 +64,7 @@ function Console() {
   const currentOutage = outage.use();
   const currentRoute = route.use();
   const views = me === undefined ? [] : me.role === 'user' ? [JOBS] : VIEWS;
-  const view = views.find(({ name }) => name === currentRoute.view) ?? views[0];
+  const view = [...views, SETTING].find(({ name }) => name === currentRoute.view) ?? views[0];
   const isItem = view?.name === currentRoute.view && currentRoute.id !== '';
   const ViewComponent = (isItem ? view.item : undefined) ?? view?.list;
   useAnnouncement(view?.title ?? 'Log in', currentRoute);
@@ -85,7 +91,9 @@ function Console() {
       </header>
       <main>
         <div role="alert">{currentOutage !== null && <p class="hint bad">{OUTAGES[currentOutage]}</p>}</div>
-        {me !== undefined && ViewComponent !== undefined ? (
+        {view === SETTING ? (
+          <SettingView key={currentRoute.id} {...currentRoute} />
+        ) : me !== undefined && ViewComponent !== undefined ? (
           <Caller.Provider value={me}>
             <ViewComponent key={currentRoute.id} {...currentRoute} />
           </Caller.Provider>
@@ -133,8 +141,8 @@ function Login({ authError }: { authError: ApiError }) {
         Log in
       </button>
       <p class="quiet">
-        Keys are in the setting <code>celeriac_manager_api_keys</code>. The browser forgets yours when you close this
-        tab.
+        Keys are in the setting <SettingLink name="celeriac_manager_api_keys" />. The browser forgets yours when you
+        close this tab.
       </p>
     </form>
   );

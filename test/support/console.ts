@@ -21,6 +21,19 @@ const CLIPPED = `[...document.querySelectorAll('header *, main *')]
   .filter((each) => each.getBoundingClientRect().right > innerWidth + 1 || each.scrollWidth > each.clientWidth + 1)
   .map((each) => each.outerHTML.slice(0, 150))`;
 
+/**
+ * Lists the texts outside of links that count tasks or name a setting. The heading of a card counts the list below it,
+ * parts that cannot be identified have no list, and the page of a setting describes it.
+ */
+const UNLINKED_TEXTS = String.raw`(() => {
+  const copy = document.querySelector('main').cloneNode(true);
+  for (const each of copy.querySelectorAll('a, .card h2, .canvas, .chart, pre, code, option')) each.replaceWith('|');
+  const counts = /\b[1-9][\d,]* (?:more |running )?(?:task|message|part|ahead|refused)(?!s? (?:that )?cannot be|s? deleted)/;
+  const settings = /\b(?:task|worker|result|celeriac)_[a-z_]+/;
+  const pattern = new RegExp(counts.source + (location.hash.startsWith('#/settings/') ? '' : '|' + settings.source), 'g');
+  return copy.textContent.match(pattern) ?? [];
+})()`;
+
 export class Operator {
   /** Script errors, injected scripts, and requests to other addresses. */
   readonly troubles: string[] = [];
@@ -131,6 +144,12 @@ export class Operator {
       expect(await page.evaluate('document.documentElement.scrollWidth')).toBeLessThanOrEqual(width);
       if (look === 'phone') expect(await page.evaluate(CLIPPED)).toEqual([]);
     }
+    // The names of settings become links once their reference is loaded.
+    let unlinked: string[] = [];
+    await until('all links', async () => (unlinked = await page.evaluate(UNLINKED_TEXTS)).length === 0, 20_000).catch(
+      () => undefined,
+    );
+    expect(unlinked).toEqual([]);
     expect(await page.locator('main').innerText()).not.toMatch(
       /\bceler(?:y|iac) (?:worker|beat|why|recover|control|queues)\b/u,
     );

@@ -3,7 +3,10 @@ import { createContext, type ComponentChildren } from 'preact';
 import { useContext, useLayoutEffect, useReducer, useRef, useState } from 'preact/hooks';
 import type { Resource } from '../api.ts';
 import type { ActionResult, Me } from '../documents.ts';
+import { count, pluralize } from '../format.ts';
 import { Store } from '../store.ts';
+import { linkToTasks } from './count.tsx';
+import { Advice, Sentence, type Phrase } from './sentence.tsx';
 
 export const Caller = createContext<Me>({ user: '', role: 'viewer' });
 
@@ -15,11 +18,14 @@ const CountChecks = createContext<(change: number) => void>(() => undefined);
 
 interface Notice {
   readonly isError: boolean;
-  readonly lines: readonly string[];
+  readonly outcome: Outcome;
 }
 
+/** The result of an action, with the links of the numbers in its message. */
+export type Outcome = ActionResult & { readonly links?: readonly Phrase[] };
+
 interface Confirmation {
-  readonly title: string;
+  readonly title: ComponentChildren;
   readonly text: ComponentChildren;
   readonly verb: string;
   readonly isDangerous: boolean;
@@ -36,13 +42,19 @@ const MAX_REFUSALS_SHOWN = 3;
 const notice = new Store<Notice | null>(null);
 const confirmation = new Store<Confirmation | null>(null);
 
-addEventListener('hashchange', () => notice.value?.isError && notice.set(null));
+addEventListener('hashchange', () => {
+  if (notice.value?.isError) notice.set(null);
+  // A link in the dialog or the browser's Back button has left the page that the question was about.
+  confirmation.set(null);
+});
 
 interface ActionProps {
   readonly label: string;
   /** Name of the action's target, such as a queue. Used in the dialog title and the button's `aria-label`. */
   readonly on: string;
-  readonly run: (values: Values) => Promise<ActionResult>;
+  /** The address of the tasks that `on` names or counts. The dialog's title links to it. */
+  readonly href?: string | undefined;
+  readonly run: (values: Values) => Promise<Outcome>;
   /** Text of the confirmation dialog. Set it for actions that cannot be undone. */
   readonly asks?: ComponentChildren;
   readonly isDangerous?: boolean;
@@ -55,7 +67,8 @@ interface ActionProps {
 }
 
 /** Renders a button that runs an action, or nothing if the current user's role does not allow the action. */
-export function Action({ label, on, run, asks, isDangerous = false, isForUsers = false, children }: ActionProps) {
+export function Action(props: ActionProps) {
+  const { label, on, href, run, asks, isDangerous = false, isForUsers = false, children } = props;
   const { role } = useContext(Caller);
   const onSuccess = useContext(OnSuccess);
   const [isBusy, setBusy] = useState(false);
@@ -64,8 +77,8 @@ export function Action({ label, on, run, asks, isDangerous = false, isForUsers =
   const perform = async (values: Values): Promise<void> => {
     setBusy(true);
     try {
-      const result = await run(values);
-      show({ isError: (result.refused?.length ?? 0) > 0, lines: [result.message, ...detailsOf(result)] });
+      const outcome = await run(values);
+      show({ isError: (outcome.refused?.length ?? 0) > 0, outcome });
       onSuccess?.();
     } finally {
       setBusy(false);
@@ -73,10 +86,14 @@ export function Action({ label, on, run, asks, isDangerous = false, isForUsers =
   };
   const click = (): void => {
     if (isBusy) return;
-    if (asks === undefined) perform({}).catch((error: unknown) => show({ isError: true, lines: [messageOf(error)] }));
+    if (asks === undefined) perform({}).catch(showError);
     else
       confirmation.set({
-        title: `${label}: ${on}`,
+        title: (
+          <>
+            {label}: {href === undefined ? on : <a href={href}>{on}</a>}
+          </>
+        ),
         text: asks,
         verb: label,
         isDangerous,
@@ -97,38 +114,49 @@ export function Action({ label, on, run, asks, isDangerous = false, isForUsers =
 }
 
 const messageOf = (error: unknown): string => (error as Error).message;
+const showError = (error: unknown): void => show({ isError: true, outcome: { message: messageOf(error) } });
+
+/** Links the number with which the message of a result begins, such as "3 tasks" in "3 tasks revoked". */
+export function linked(result: Outcome, href: string): Outcome {
+  const text = /^[\d,]+ \w+/u.exec(result.message)?.[0];
+  return text === undefined ? result : { ...result, links: [{ text, href }, ...(result.links ?? [])] };
+}
 
 /** Returns the distinct notes of an action's result, and the first few reasons for refusals. */
-export function detailsOf({ sent = [], refused = [] }: ActionResult): string[] {
-  const more = refused.length - MAX_REFUSALS_SHOWN;
+export function detailsOf({ sent = [], refused = [] }: ActionResult): ComponentChildren[] {
+  const reasons = refused.slice(0, MAX_REFUSALS_SHOWN).map(({ reason }) => reason);
+  const details = [...new Set(sent.flatMap(({ notes }) => notes)), ...reasons].map((text) => <Advice>{text}</Advice>);
+  const further = refused.slice(MAX_REFUSALS_SHOWN).map(({ id }) => id);
+  if (further.length === 0) return details;
+  const total = count(further.length);
   return [
-    ...new Set(sent.flatMap(({ notes }) => notes)),
-    ...refused.slice(0, MAX_REFUSALS_SHOWN).map(({ reason }) => reason),
-    ...(more > 0 ? [`Further refusals: ${more}.`] : []),
+    ...details,
+    <>Further refusals: {further.includes('') ? total : <a href={linkToTasks(further)}>{total}</a>}.</>,
   ];
 }
 
 /**
  * Runs an action for each item, for routes that take only one. A failure does not stop the others. For a single item,
  * the result is that of `run`.
- * @param describe - returns the notice for the number of items that succeeded.
+ * @param summary - the words of the notice, and the address of the items that succeeded
  */
 export async function forEach<Item>(
   items: readonly Item[],
   run: (item: Item) => Promise<ActionResult>,
-  describe: (succeeded: number) => string,
-): Promise<ActionResult> {
+  { noun, done, linkTo }: { noun: string; done: string; linkTo: (succeeded: readonly Item[]) => string },
+): Promise<Outcome> {
   const [first, second] = items;
   if (first !== undefined && second === undefined) return run(first);
-  const refused = [];
+  const [succeeded, refused] = [[] as Item[], [] as { id: string; reason: string }[]];
   for (const item of items) {
     try {
       await run(item);
+      succeeded.push(item);
     } catch (error) {
       refused.push({ id: '', reason: messageOf(error) });
     }
   }
-  return { message: describe(items.length - refused.length), refused };
+  return linked({ message: `${pluralize(succeeded.length, noun)} ${done}.`, refused }, linkTo(succeeded));
 }
 
 /** A consequence that the user should know before confirming. */
@@ -150,7 +178,11 @@ export function Check({ of: requests, children }: { of: readonly Resource<unknow
   return (
     <div class="stack" aria-live="polite">
       {isRunning ? <p class="quiet loading">Checking…</p> : children}
-      {failure && <Warning>The consequences could not be checked: {failure.message}</Warning>}
+      {failure && (
+        <Warning>
+          The consequences could not be checked: <Advice>{failure.message}</Advice>
+        </Warning>
+      )}
     </div>
   );
 }
@@ -161,7 +193,7 @@ export function Check({ of: requests, children }: { of: readonly Resource<unknow
  */
 function show(activeNotice: Notice): void {
   notice.set(activeNotice);
-  if (activeNotice.isError || activeNotice.lines.length > 1) return;
+  if (activeNotice.isError || detailsOf(activeNotice.outcome).length > 0) return;
   setTimeout(() => {
     if (notice.value === activeNotice) notice.set(null);
   }, NOTICE_MS);
@@ -169,13 +201,17 @@ function show(activeNotice: Notice): void {
 
 export function Notices() {
   const activeNotice = notice.use();
+  const Message = activeNotice?.isError ? Advice : Sentence;
   return (
     <div role="status" class="notices">
       {activeNotice !== null && (
         <div class={`notice ${activeNotice.isError ? 'bad' : 'good'}`}>
           <div>
-            {activeNotice.lines.map((text) => (
-              <p>{text}</p>
+            <p>
+              <Message links={activeNotice.outcome.links}>{activeNotice.outcome.message}</Message>
+            </p>
+            {detailsOf(activeNotice.outcome).map((detail) => (
+              <p>{detail}</p>
             ))}
           </div>
           <button onClick={() => notice.set(null)}>Close</button>
@@ -196,7 +232,11 @@ function Dialog({ pending }: { pending: Confirmation }) {
   const [failure, setFailure] = useState('');
   const [checks, countChecks] = useReducer((sum: number, change: number) => sum + change, 0);
   const mustWait = isBusy || checks > 0;
-  useLayoutEffect(() => dialog.current?.showModal(), [pending]);
+  useLayoutEffect(() => {
+    dialog.current?.showModal();
+    // The browser would focus a link in the title or the text.
+    dialog.current?.querySelector<HTMLElement>('input, select, button')?.focus();
+  }, [pending]);
   const submit = (event: SubmitEvent): void => {
     event.preventDefault();
     if (mustWait) return;
@@ -205,7 +245,7 @@ function Dialog({ pending }: { pending: Confirmation }) {
       () => dialog.current?.close(),
       (error: unknown) => {
         setBusy(false);
-        if (dialog.current === null) show({ isError: true, lines: [messageOf(error)] });
+        if (dialog.current === null) showError(error);
         else setFailure(messageOf(error));
       },
     );
@@ -222,7 +262,7 @@ function Dialog({ pending }: { pending: Confirmation }) {
         <p id="question-text">{pending.text}</p>
         <CountChecks.Provider value={countChecks}>{pending.fields}</CountChecks.Provider>
         <p role="alert" class="bad">
-          {failure}
+          {failure !== '' && <Advice>{failure}</Advice>}
         </p>
         <div class="actions">
           <button type="button" onClick={() => dialog.current?.close()}>

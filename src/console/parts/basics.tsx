@@ -3,7 +3,9 @@ import type { ComponentChildren } from 'preact';
 import { useRef } from 'preact/hooks';
 import type { Resource } from '../api.ts';
 import { absolute, relative } from '../format.ts';
+import { link } from '../route.ts';
 import { useSteady, useWouldShift } from '../steady.ts';
+import { Advice } from './sentence.tsx';
 
 export function Page({
   title,
@@ -60,7 +62,12 @@ export function Loaded<T>({
   const placeholder = useRef<HTMLParagraphElement>(null);
   const wouldShift = useWouldShift(placeholder);
   if (data !== undefined && !wouldShift) return <>{children(data)}</>;
-  if (error !== undefined) return <Empty>{error.message}</Empty>;
+  if (error !== undefined)
+    return (
+      <Empty>
+        <Advice>{error.message}</Advice>
+      </Empty>
+    );
   return (
     <p ref={placeholder} class="empty loading">
       {data === undefined ? 'Loading…' : 'This appears when the pointer leaves the rows below.'}
@@ -117,8 +124,14 @@ export function DetailList({ items }: { items: Readonly<Record<string, Component
 
 export const Code = ({ children }: { children: string }) => <pre>{children}</pre>;
 
-/** Renders a value that is not known. `why` says what is missing. */
-export function Unknown({ why }: { why?: string }) {
+/** Renders a value that is not known. `why` says what is missing. With `setting`, it links to what provides it. */
+export function Unknown({ why, setting }: { why?: string; setting?: string }) {
+  if (setting !== undefined)
+    return (
+      <a class="quiet" title={why} href={link('settings', setting)}>
+        unknown
+      </a>
+    );
   return (
     <span class="quiet" title={why}>
       unknown

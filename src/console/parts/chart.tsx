@@ -1,5 +1,8 @@
-/** Time series chart. Unknown values leave a gap. */
-import { useLayoutEffect, useRef } from 'preact/hooks';
+/**
+ * Time series chart. Unknown values leave a gap. A link covers the plot, and leads to the tasks of the point that the
+ * pointer or the arrow keys have picked.
+ */
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import uPlot from 'uplot';
 
 export interface Series {
@@ -7,6 +10,14 @@ export interface Series {
   /** Name of a color defined in style.css, such as `good` or `warn`. */
   readonly tone: string;
   readonly values: readonly (number | null)[];
+  /** Returns the address of the tasks of a point. The interval is in ISO 8601, and includes both ends. */
+  readonly linkTo: (interval: { since: string; until: string }, value: number | null) => string;
+}
+
+/** A point is identified by its time, because its index changes as the period moves on. */
+interface Point {
+  readonly time: number;
+  readonly line: number;
 }
 
 interface ChartProps {
@@ -14,6 +25,8 @@ interface ChartProps {
   readonly summary: string;
   /** Timestamps of the data points, in Unix seconds. */
   readonly times: readonly number[];
+  /** Seconds that each point covers. */
+  readonly step: number;
   readonly series: readonly Series[];
   /** For a label of the axis, it also gets the largest one. */
   readonly format: (value: number, largest?: number) => string;
@@ -21,15 +34,19 @@ interface ChartProps {
 }
 
 const HEIGHT = 170;
+/** Points can be closer together than a pointer is precise, so it picks among all within this many pixels. */
+const REACH = 4;
 const FONT = '11px Inter, system-ui, sans-serif';
 const DAY = { month: 'short', day: 'numeric' } as const;
 const TIME = { hour: '2-digit', minute: '2-digit', hourCycle: 'h23' } as const;
 const INTEGER_STEPS = [0, 1, 2, 3, 4, 5, 6, 7].flatMap((power) => [1, 2, 5].map((digit) => digit * 10 ** power));
 
 export function Chart(props: ChartProps) {
+  const { summary, times, step, series, format } = props;
+  const [picked, pick] = useState<Point | null>(null);
   const frame = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot>(null);
-  const data = [props.times, ...props.series.map(({ values }) => values)] as uPlot.AlignedData;
+  const data = [times, ...series.map(({ values }) => values)] as uPlot.AlignedData;
 
   useLayoutEffect(() => {
     const element = frame.current;
@@ -45,9 +62,95 @@ export function Chart(props: ChartProps) {
       chart.destroy();
     };
   }, []);
-  useLayoutEffect(() => plot.current?.setData(data));
 
-  return <div ref={frame} class="chart" role="img" aria-label={props.summary} />;
+  const point = picked !== null && times.includes(picked.time) ? picked : latestPoint(props);
+  const [index, line] = [times.indexOf(point.time), series[point.line]];
+  const value = line?.values[index] ?? null;
+  useLayoutEffect(() => {
+    const chart = plot.current;
+    chart?.setData(data);
+    chart?.setCursor({ left: picked === null ? -10 : chart.valToPos(point.time, 'x'), top: picked === null ? -10 : 0 });
+  });
+
+  const follow = ({ clientX, clientY }: PointerEvent): void => {
+    if (plot.current !== null) pick(nearestPoint(plot.current, clientX, clientY));
+  };
+  const move = (event: KeyboardEvent): void => {
+    const moves: Readonly<Record<string, readonly [right: number, down: number]>> = {
+      ArrowLeft: [-1, 0],
+      ArrowRight: [1, 0],
+      ArrowUp: [0, -1],
+      ArrowDown: [0, 1],
+      Home: [-Infinity, 0],
+      End: [Infinity, 0],
+    };
+    const [right, down = 0] = moves[event.key] ?? [];
+    // With Alt, the arrow keys are the browser's Back and Forward.
+    if (right === undefined || event.altKey || event.metaKey) return;
+    event.preventDefault();
+    const time = times[Math.max(0, Math.min(times.length - 1, index + right))] ?? point.time;
+    pick({ time, line: (point.line + down + series.length) % series.length });
+  };
+  const iso = (ms: number): string => new Date(ms).toISOString();
+  const interval = { since: iso(point.time * 1000), until: iso((point.time + step) * 1000 - 1) };
+  const label = `${line?.label} at ${timeFormat(times)(point.time)}: ${value === null ? 'unknown' : format(value)}`;
+  return (
+    <div class="plot">
+      <div ref={frame} class="chart" role="img" aria-label={summary} />
+      <a
+        href={line?.linkTo(interval, value) ?? ''}
+        aria-label={`Open the tasks of the point ${label}. The arrow keys pick another point`}
+        onPointerDown={follow}
+        onPointerMove={follow}
+        onPointerLeave={({ pointerType }) => pointerType !== 'touch' && pick(null)}
+        onKeyDown={move}
+        onFocus={() => pick((current) => current ?? point)}
+        onBlur={() => pick(null)}
+      />
+      <p class="quiet" aria-live="polite">
+        {picked === null ? 'Each point opens its tasks.' : `Open ${label}`}
+      </p>
+    </div>
+  );
+}
+
+/** Returns the last point that is above zero, which is where the keyboard starts. */
+function latestPoint({ times, series }: ChartProps): Point {
+  const index = times.findLastIndex((_time, at) => series.some(({ values }) => values[at]));
+  return {
+    time: times.at(index) ?? 0,
+    line: Math.max(
+      0,
+      series.findIndex(({ values }) => values.at(index)),
+    ),
+  };
+}
+
+/** Among the points in the pointer's reach, prefers those above zero, because only they have tasks. */
+function nearestPoint(chart: uPlot, clientX: number, clientY: number): Point {
+  const { left, top } = chart.over.getBoundingClientRect();
+  const [x, y] = [clientX - left, clientY - top];
+  const [times, ...lines] = chart.data;
+  let nearest = { time: 0, line: 0, distance: Infinity };
+  for (let at = chart.posToIdx(x - REACH); at <= chart.posToIdx(x + REACH); at += 1) {
+    const time = times[at] ?? 0;
+    for (const [line, values] of lines.entries()) {
+      if (chart.series[line + 1]?.show === false) continue;
+      const value = values[at];
+      const height = value ? Math.abs(chart.valToPos(value, 'y') - y) : 2 * HEIGHT;
+      const distance = Math.abs(chart.valToPos(time, 'x') - x) + height;
+      if (distance < nearest.distance) nearest = { time, line, distance };
+    }
+  }
+  return nearest;
+}
+
+const spansDays = (times: readonly number[]): boolean => (times.at(-1) ?? 0) - (times[0] ?? 0) > 2 * 86_400;
+
+function timeFormat(times: readonly number[]): (seconds: number) => string {
+  const options = { ...(spansDays(times) && DAY), ...TIME };
+  return (seconds) =>
+    new Date(seconds * 1000).toLocaleString([], { ...options, ...(seconds % 60 !== 0 && { second: '2-digit' }) });
 }
 
 function optionsOf({ times, series, format, isWhole = false }: ChartProps, element: HTMLElement): uPlot.Options {
@@ -56,9 +159,7 @@ function optionsOf({ times, series, format, isWhole = false }: ChartProps, eleme
     (): string =>
       getComputedStyle(element).getPropertyValue(`--${name}`).trim() + alpha;
   const axis = { stroke: color('quiet'), font: FONT, ticks: { show: false } };
-  const spansDays = (times.at(-1) ?? 0) - (times[0] ?? 0) > 2 * 86_400;
-  const formatTime = (seconds: number): string =>
-    new Date(seconds * 1000).toLocaleString([], { ...(spansDays && DAY), ...TIME });
+  const formatTime = timeFormat(times);
   return {
     width: element.clientWidth,
     height: HEIGHT,
@@ -68,7 +169,7 @@ function optionsOf({ times, series, format, isWhole = false }: ChartProps, eleme
       {
         ...axis,
         size: 26,
-        space: spansDays ? 110 : 70,
+        space: spansDays(times) ? 110 : 70,
         grid: { show: false },
         values: (_plot, ticks) => ticks.map(formatTime),
       },

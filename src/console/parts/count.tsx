@@ -3,17 +3,29 @@
  * can say so.
  */
 import type { ComponentChildren } from 'preact';
-import { count } from '../format.ts';
-import { route } from '../route.ts';
+import { count, pluralize } from '../format.ts';
+import { link, route } from '../route.ts';
 import { Steady } from './basics.tsx';
 
 /** Adds to the address of a list how many items it should have. */
 export const counting = (href: string, value: number): string =>
-  `${href}${href.includes('?') ? '&' : '?'}counted=${value}`;
+  /[?&]counted=/u.test(href) ? href : `${href}${href.includes('?') ? '&' : '?'}counted=${value}`;
 
-/** Renders a count that links to the things that it counts. Zero is not a link. */
-export function Count({ of: value, href }: { of: number; href: string }) {
-  return value === 0 ? <span class="quiet">0</span> : <a href={counting(href, value)}>{count(value)}</a>;
+/**
+ * Returns the address of the tasks with these ids.
+ * @param counted - the number that the link shows, if the ids of some tasks are not known
+ */
+export function linkToTasks(ids: readonly string[], counted = ids.length): string {
+  const [only] = ids;
+  if (only !== undefined && ids.length === 1 && counted === 1) return link('tasks', only);
+  const href = link('selection', { ids: JSON.stringify(ids) });
+  return counted === ids.length ? href : counting(href, counted);
+}
+
+/** Renders a count that links to the things that it counts, with its noun if it is in a sentence. Zero is not a link. */
+export function Count({ of: value, noun, href }: { of: number; noun?: string; href: string }) {
+  const text = noun === undefined ? count(value) : pluralize(value, noun);
+  return value === 0 ? <span class="quiet">{text}</span> : <a href={counting(href, value)}>{text}</a>;
 }
 
 /** A headline number. With `href`, it links to the things that it counts. */

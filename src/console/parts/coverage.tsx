@@ -1,10 +1,12 @@
 /** Says what a list or chart does not cover, so that missing data is not mistaken for no activity. */
 import { post } from '../api.ts';
-import type { Coverage } from '../documents.ts';
-import { absolute, duration, secondsSince } from '../format.ts';
-import { Action } from './action.tsx';
+import type { ActionResult, Coverage } from '../documents.ts';
+import { absolute, duration, pluralize, secondsSince } from '../format.ts';
+import { link, type Route } from '../route.ts';
+import { Action, linked } from './action.tsx';
 import { Steady } from './basics.tsx';
-import { Sentence } from './sentence.tsx';
+import { counting } from './count.tsx';
+import { Advice, type Phrase } from './sentence.tsx';
 
 const GAPS = {
   'no-recorder': 'no manager was running',
@@ -13,14 +15,15 @@ const GAPS = {
 };
 const MAX_GAPS_SHOWN = 3;
 
-export function CoverageNotes({ of: { missing, gaps } }: { of: Coverage }) {
+/** @param props.filter - selects the tasks that the list or chart is about */
+export function CoverageNotes({ of: { missing, gaps }, filter = {} }: { of: Coverage; filter?: Route['params'] }) {
   return (
     <Steady>
       {missing.length + gaps.length > 0 && (
         <ul class="hint notes" aria-label="What is missing">
-          {missing.map(({ what, text }) => (
+          {missing.map((item) => (
             <li>
-              <Sentence>{text}</Sentence> {what === 'events' && <EnableEvents />}
+              <Advice links={phrasesOf(item, filter)}>{item.text}</Advice> {item.what === 'events' && <EnableEvents />}
             </li>
           ))}
           {gaps.slice(-MAX_GAPS_SHOWN).map(({ from, to, reason }) => (
@@ -35,6 +38,15 @@ export function CoverageNotes({ of: { missing, gaps } }: { of: Coverage }) {
   );
 }
 
+/** Links the number of tasks of which something is not known. */
+function phrasesOf({ what, count }: Coverage['missing'][number], filter: Route['params']): Phrase[] {
+  if (count === null) return [];
+  const text = pluralize(count, 'task');
+  if (what === 'rare-names') return [{ text, href: link('tasks', { ...filter, among: 'rare-names' }) }];
+  const changes = { lacks: what, ...(what === 'wait' ? { step: 'STARTED' } : { [what]: undefined }) };
+  return [{ text, href: counting(link('tasks', { ...filter, ...changes }), count) }];
+}
+
 /** Returns a sentence on how far back a list reaches. */
 export const reachOf = (since: string | null): string =>
   since === null
@@ -47,24 +59,30 @@ export function EnableEvents({ worker }: { worker?: string }) {
     <Action
       label="Turn on events"
       on={worker ?? 'all workers'}
-      run={() => post('cluster/enable-events', worker === undefined ? {} : { workers: [worker] })}
+      run={async () =>
+        linked(
+          await post<ActionResult>('cluster/enable-events', worker === undefined ? {} : { workers: [worker] }),
+          link('workers'),
+        )
+      }
     />
   );
 }
 
 /** Lists what the manager could not find out, each with the setting that provides it. */
-export function Unknowns({ items }: { items: readonly { text: string; setting: string | null }[] }) {
+export function Unknowns(props: {
+  items: readonly { text: string; setting: string | null }[];
+  links?: readonly Phrase[];
+}) {
+  const { items, links } = props;
   if (items.length === 0) return null;
   return (
     <ul class="prose notes quiet" aria-label="What is unknown">
       {items.map(({ text, setting }) => (
         <li>
-          {text}{' '}
-          {setting !== null && !text.includes(setting) && (
-            <>
-              The setting <code>{setting}</code> provides it.
-            </>
-          )}
+          <Advice links={links}>
+            {setting === null || text.includes(setting) ? text : `${text} The setting ${setting} provides it.`}
+          </Advice>
         </li>
       ))}
     </ul>

@@ -18,7 +18,12 @@ export function SelectFilter(props: {
   return (
     <label class={all === options ? undefined : 'roomy'}>
       {label}
-      <select value={value} onChange={({ currentTarget }) => setParams({ [name]: currentTarget.value })}>
+      <select
+        value={value}
+        onChange={({ currentTarget }) =>
+          setParams({ [name]: currentTarget.value, ...(name === 'since' && { until: undefined }) })
+        }
+      >
         {all.map(([each, text]) => (
           <option value={each}>{text}</option>
         ))}
@@ -27,8 +32,10 @@ export function SelectFilter(props: {
   );
 }
 
+const isTime = (value: string): boolean => /^\d{4}-.*Z$/u.test(value);
+
 /** A link can give a time where the options are ages. */
-const labelOf = (value: string): string => (/^\d{4}-.*Z$/u.test(value) ? `since ${absolute(value)}` : value);
+const labelOf = (value: string): string => (isTime(value) ? `since ${absolute(value)}` : value);
 
 /** Renders a text filter. It is applied on Enter, when a suggestion is picked, or when the input loses focus. */
 export function TextFilter(props: {
@@ -78,6 +85,17 @@ export function LinkedFilter({ names, children }: { names: readonly string[]; ch
       {children}{' '}
       <button onClick={() => setParams(Object.fromEntries(names.map((name) => [name, undefined])))}>Show all</button>
     </p>
+  );
+}
+
+/** Shows the interval that a point of a chart has set. */
+export function IntervalFilter({ params: { since, until } }: Pick<Route, 'params'>) {
+  if (until === undefined) return null;
+  const from = since !== undefined && isTime(since) ? `from ${absolute(since)} ` : '';
+  return (
+    <LinkedFilter names={['since', 'until']}>
+      Only {from}until {isTime(until) ? absolute(until) : `${until} ago`}.
+    </LinkedFilter>
   );
 }
 

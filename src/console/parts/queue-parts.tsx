@@ -1,11 +1,12 @@
 /** Links, figures and buttons of queues, which several views show. */
 import { path, post, useApi } from '../api.ts';
 import type { ActionResult, Api, Queue, QueueTrend, WaitingTask } from '../documents.ts';
-import { duration, pluralize, rate } from '../format.ts';
+import { duration, rate } from '../format.ts';
 import { link } from '../route.ts';
 import { Action, Check, forEach, Warning } from './action.tsx';
 import { State, Unknown } from './basics.tsx';
 import { Count } from './count.tsx';
+import { Sparkline } from './sparkline.tsx';
 
 export const waitingIn = ({ queued, limited }: Queue): number => queued + limited;
 
@@ -28,6 +29,15 @@ export function WaitingCount({ queue, state }: { queue: Queue; state: WaitingSta
 export const rateLink = (queue: string, direction: 'in' | 'out'): string =>
   direction === 'in' ? waitingLink(queue, 'due') : link('tasks', { step: 'STARTED', queue, since: '5m' });
 
+/** A queue's depth over time. It links to the queue's page, whose chart links each point. */
+export function DepthSparkline({ name, trend }: { name: string; trend: QueueTrend | undefined }) {
+  return (
+    <a href={link('queues', name)}>
+      <Sparkline values={trend?.series.depth ?? []} label={`Depth of ${name}`} />
+    </a>
+  );
+}
+
 export function QueueLink({ name, isPaused = false }: { name: string; isPaused?: boolean }) {
   return (
     <>
@@ -41,9 +51,16 @@ export function TimeUntilEmpty({ queue, trend }: { queue: Queue | undefined; tre
   const { seconds_until_empty: seconds = null, growth = null } = trend ?? {};
   if (queue === undefined ? seconds === 0 : waitingIn(queue) === 0) return <span class="quiet">is empty</span>;
   if (seconds === 0) return <Unknown why="The queue was empty at the last sample" />;
-  if (seconds !== null) return <>{duration(seconds)}</>;
+  const href = waitingLink(queue?.name ?? trend?.name, 'due');
+  if (seconds !== null) return <a href={href}>{duration(seconds)}</a>;
   if (growth === null) return <Unknown why="The manager has too few samples of this queue" />;
-  return growth > 0 ? <span class="bad">grows by {rate(growth)}</span> : <span class="warn">does not shrink</span>;
+  return growth > 0 ? (
+    <a class="bad" href={href}>
+      grows by {rate(growth)}
+    </a>
+  ) : (
+    <span class="warn">does not shrink</span>
+  );
 }
 
 export function Rate({ trend, of: direction }: { trend: QueueTrend | undefined; of: 'in' | 'out' }) {
@@ -58,14 +75,13 @@ export function Rate({ trend, of: direction }: { trend: QueueTrend | undefined; 
 
 export function QueueActions({ queues, on }: { queues: readonly Queue[]; on: string }) {
   const run = (verb: string, chosen: readonly Queue[]) => (): Promise<ActionResult> =>
-    forEach(
-      chosen,
-      ({ name }) => post(path`cluster/queues/${name}/${verb}`),
-      (succeeded) => `${pluralize(succeeded, 'queue')} ${verb}d.`,
-    );
+    forEach(chosen, ({ name }) => post(path`cluster/queues/${name}/${verb}`), {
+      noun: 'queue',
+      done: `${verb}d`,
+      linkTo: () => link('queues'),
+    });
   const paused = queues.filter(({ paused_since }) => paused_since !== null);
   const active = queues.filter(({ paused_since }) => paused_since === null);
-  const messages = queues.reduce((sum, queue) => sum + waitingIn(queue), 0);
   return (
     <>
       {active.length > 0 && (
@@ -83,7 +99,18 @@ export function QueueActions({ queues, on }: { queues: readonly Queue[]; on: str
         label="Purge"
         on={on}
         isDangerous
-        asks={`This deletes the messages that are queued or limited, now ${pluralize(messages, 'message')}. It cannot be undone.`}
+        asks={
+          <>
+            This deletes the messages that are queued or limited, now{' '}
+            {queues.map((queue, at) => (
+              <>
+                {at > 0 && ', '}
+                <Count of={waitingIn(queue)} noun="message" href={waitingLink(queue.name, 'due')} /> in {queue.name}
+              </>
+            ))}
+            . It cannot be undone.
+          </>
+        }
         run={run('purge', queues)}
       />
     </>

@@ -92,7 +92,7 @@ function Fields(props: { initialName: string; initialQueue: string; lost: Argume
         <input name="countdown" type="number" min={0} step="any" />
       </label>
       <Check of={[taskList, queueList]}>
-        {name !== '' && names?.some((known) => known.startsWith(name.trim())) === false && (
+        {name !== '' && names?.includes(name.trim()) === false && (
           <Warning>No responding worker has a task of this name.</Warning>
         )}
         {queue !== '' && isConsumed === false && <Warning>No responding worker consumes this queue.</Warning>}

@@ -1,21 +1,79 @@
-/** Renders a sentence from the API for reading: times are local, and ids are short. */
+/**
+ * Renders a sentence from the API for reading: times are local, ids are short, and numbers link to what they count.
+ * Sentences contain users' text, so they have no markup. Their links come from the data that accompanies them.
+ */
+import type { ComponentChildren } from 'preact';
 import { absolute, shortId } from '../format.ts';
+import { link } from '../route.ts';
+import { useSettings } from '../settings.ts';
 
-const TIME_OR_ID = /(\d{4}-\d\d-\d\dT[\d:.]+Z)|([\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12})/u;
+/** A part of a sentence that becomes a link. It begins with a number. Zero is never a link. */
+export interface Phrase {
+  readonly text: string;
+  readonly href: string;
+  /** The words before it, if the text alone is ambiguous. */
+  readonly after?: string;
+}
 
-export function Sentence({ children: text }: { children: string }) {
-  // `split` returns plain text and the two groups in turn.
-  const parts: (string | undefined)[] = (/[.?!]$/u.test(text) ? text : `${text}.`).split(TIME_OR_ID);
+interface SentenceProps {
+  readonly children: string;
+  /** In the order of the sentence. One that the sentence lacks is ignored. */
+  readonly links?: readonly Phrase[] | undefined;
+  /** Renders a word or a quoted text. */
+  readonly word?: (text: string) => ComponentChildren;
+}
+
+const TIME = /^\d{4}-\d\d-\d\dT[\d:.]+Z$/u;
+const TOKEN = /(\d{4}-\d\d-\d\dT[\d:.]+Z|[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12})/u;
+const WORD = /("[^"]*"|\w[\w-]*)/u;
+
+export function Sentence({ children: sentence, links = [], word }: SentenceProps) {
+  const words = (text: string): ComponentChildren => (word ? mapMatches(text, WORD, word) : text);
+  const plain = (text: string): ComponentChildren => mapMatches(text, TOKEN, timeOrId, words);
+  const parts: ComponentChildren[] = [];
+  let rest = /[.?!]$/u.test(sentence) ? sentence : `${sentence}.`;
+  for (const phrase of links) {
+    const found = phrase.text.startsWith('0') ? null : patternOf(phrase).exec(rest);
+    if (found === null) continue;
+    parts.push(plain(rest.slice(0, found.index)), <a href={phrase.href}>{found[0]}</a>);
+    rest = rest.slice(found.index + found[0].length);
+  }
+  return <>{[...parts, plain(rest)]}</>;
+}
+
+/** A sentence that may advise a setting. Each name of a setting links to its description, unless it is in quotes. */
+export function Advice(props: Omit<SentenceProps, 'word'>) {
+  const settings = useSettings().data;
+  const word = (text: string): ComponentChildren => {
+    const setting = settings?.find(({ spellings }) => spellings.includes(text));
+    return setting === undefined ? text : <SettingLink name={setting.name}>{text}</SettingLink>;
+  };
+  return <Sentence {...props} word={word} />;
+}
+
+export function SettingLink({ name, children = name }: { name: string; children?: string }) {
   return (
-    <>
-      {parts.map((part, at) => {
-        if (part === undefined || at % 3 === 0) return part;
-        return at % 3 === 1 ? (
-          <time dateTime={part}>{absolute(part)}</time>
-        ) : (
-          <code title={part}>{shortId(part)}…</code>
-        );
-      })}
-    </>
+    <a class="setting" href={link('settings', name)}>
+      {children}
+    </a>
   );
 }
+
+/** Matches whole words only. The API writes some numbers with thousands separators, and some without. */
+function patternOf({ text, after = '' }: Phrase): RegExp {
+  const escaped = (literal: string): string => literal.replace(/[$()*+.?[\\\]^{|}]/gu, '\\$&');
+  return new RegExp(`(?<=${escaped(after)})(?<![\\w.,-])${escaped(text).replaceAll(',', ',?')}(?![\\w-])`, 'u');
+}
+
+/** @param pattern - has one group, so that `split` returns other text and matches in turn */
+function mapMatches(
+  text: string,
+  pattern: RegExp,
+  match: (text: string) => ComponentChildren,
+  other = (part: string): ComponentChildren => part,
+): ComponentChildren {
+  return text.split(pattern).map((part, at) => (at % 2 === 1 ? match(part) : other(part)));
+}
+
+const timeOrId = (text: string): ComponentChildren =>
+  TIME.test(text) ? <time dateTime={text}>{absolute(text)}</time> : <code title={text}>{shortId(text)}…</code>;

@@ -67,6 +67,11 @@ export function Table<Row>(props: TableProps<Row>) {
   const selected = rows.filter((row) => selectedKeys.has(keyOf(row)));
   const toggle = (row: Row): void =>
     select(new Set((selected.includes(row) ? selected.filter((each) => each !== row) : [...selected, row]).map(keyOf)));
+  const changeSort = (next: Sort): void => {
+    setSort(next);
+    // A selected row could move to a page that is not shown, and would then hold the list still for no visible reason.
+    if (all.length > rows.length) select(new Set());
+  };
   const isAllSelected = selected.length === rows.length;
   return (
     <>
@@ -91,7 +96,7 @@ export function Table<Row>(props: TableProps<Row>) {
                 <Heading
                   column={column}
                   sort={sorting?.current ?? sort}
-                  onSort={sorting?.change ?? (column.sortBy && setSort)}
+                  onSort={sorting?.change ?? (column.sortBy && changeSort)}
                 />
               ))}
             </tr>

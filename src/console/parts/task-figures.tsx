@@ -14,19 +14,19 @@ const NOTABLE_FACTOR = 1.25;
 export function figureColumns(by: 'name' | 'queue', since: string | undefined) {
   const tasksOf = ({ name }: TaskFigures, more: Route['params'] = {}): string =>
     link('tasks', { [by]: name, step: 'FINISHED', since, ...more });
+  // A percentile is accurate to 5%, so the link starts a little lower to include the task that it stands for.
+  const slowerThan = (row: TaskFigures, seconds: number): string =>
+    tasksOf(row, { step: 'SUCCESS', min_runtime: String(Number((seconds * 0.94).toPrecision(3))) });
   const percentile = (field: 'p50' | 'p95'): Column<TaskFigures> => ({
     title: field,
     kind: 'number',
     cell(row) {
       const seconds = row[field];
       if (row.succeeded === 0) return <span class="quiet">–</span>;
-      // A percentile is accurate to 5%, so the link starts a little lower to include the task that it stands for.
       return seconds === null ? (
         <Unknown why="No event reported a run time" />
       ) : (
-        <a href={tasksOf(row, { step: 'SUCCESS', min_runtime: String(Number((seconds * 0.94).toPrecision(3))) })}>
-          {duration(seconds)}
-        </a>
+        <a href={slowerThan(row, seconds)}>{duration(seconds)}</a>
       );
     },
   });
@@ -59,22 +59,26 @@ export function figureColumns(by: 'name' | 'queue', since: string | undefined) {
       kind: 'number',
       cell: (row) =>
         row.wait === null ? (
-          <Unknown why="No event says when these tasks were sent" />
+          <Unknown why="No event says when these tasks were sent" setting="task_send_sent_event" />
         ) : (
           <a href={tasksOf(row, { step: 'STARTED' })}>{duration(row.wait)}</a>
         ),
     },
     p50: percentile('p50'),
     p95: percentile('p95'),
-    trend: { title: 'Trend of p95', kind: 'number', cell: (row) => <Trend row={row} /> },
+    trend: {
+      title: 'Trend of p95',
+      kind: 'number',
+      cell: (row) => <Trend row={row} href={slowerThan(row, row.p95 ?? 0)} />,
+    },
   } satisfies Record<string, Column<TaskFigures>>;
 }
 
-function Trend({ row: { name, p95, previous, series } }: { row: TaskFigures }) {
+function Trend({ row: { name, p95, previous, series }, href }: { row: TaskFigures; href: string }) {
   const factor = p95 !== null && previous?.p95 ? p95 / previous.p95 : null;
   const times = (value: number): string => `${Number(value.toPrecision(2))}×`;
   return (
-    <span class="trend">
+    <a class="trend" href={href}>
       <span title={factor === null ? undefined : `p95 was ${duration(previous?.p95 ?? null)} in the period before`}>
         {factor === null ? (
           <span class="quiet">no earlier runs</span>
@@ -87,6 +91,6 @@ function Trend({ row: { name, p95, previous, series } }: { row: TaskFigures }) {
         )}
       </span>
       <Sparkline values={series.p95} label={`p95 of ${name} over time`} />
-    </span>
+    </a>
   );
 }

@@ -3,41 +3,52 @@ import { useState } from 'preact/hooks';
 import { query, useApi } from '../api.ts';
 import type { Api, WaitingTask } from '../documents.ts';
 import { count, pluralize } from '../format.ts';
-import type { Route } from '../route.ts';
+import { link, type Route } from '../route.ts';
 import { Card, Loaded, RelativeTime, State, Unknown } from './basics.tsx';
 import { Shortfall } from './count.tsx';
 import { QueueLink } from './queue-parts.tsx';
 import { Table } from './table.tsx';
 import { RevokeWaiting, StartNow } from './task-actions.tsx';
 import { argumentsOf, labelOfTask, TaskLink } from './task-link.tsx';
+import { linkToAhead } from './task-phrases.ts';
 
 /** A search reads whole queues, so it is repeated less often than a plain page. */
 const PAGE_EVERY_MS = 5000;
 const SEARCH_EVERY_MS = 60_000;
 
-export function WaitingTasks({ filter, title }: { filter: Route['params']; title: string }) {
+/** @param props.first - if given, the list ends after this many tasks */
+export function WaitingTasks({
+  filter,
+  title,
+  first = Infinity,
+}: {
+  filter: Route['params'];
+  title: string;
+  first?: number;
+}) {
   return (
     <Card title={title}>
-      <Pages key={query(filter)} filter={filter} />
+      <Pages key={`${query(filter)} ${first}`} filter={filter} first={first} />
     </Card>
   );
 }
 
-function Pages({ filter }: { filter: Route['params'] }) {
+function Pages({ filter, first }: { filter: Route['params']; first: number }) {
   // Each cursor comes with the number of tasks before it.
   const [cursors, setCursors] = useState<readonly { cursor: string; before: number }[]>([]);
   const { cursor, before = 0 } = cursors.at(-1) ?? {};
-  const isSearch = Boolean(filter['search']) || Boolean(filter['name']);
+  const isSearch = ['search', 'name', 'problem'].some((field) => filter[field]);
   const page = useApi<Api<'WaitingTaskList'>>(
-    `waiting${query({ ...filter, cursor, limit: '50' })}`,
+    `waiting${query({ ...filter, cursor, limit: String(Math.min(50, first - before)) })}`,
     isSearch ? SEARCH_EVERY_MS : PAGE_EVERY_MS,
   );
+  const next = page.data !== undefined && before + page.data.tasks.length < first ? page.data.next_cursor : null;
   return (
     <Loaded from={page}>
-      {({ tasks, next_cursor: next, scanned, stopped_early, silent_workers }) => (
+      {({ tasks, scanned, stopped_early, silent_workers }) => (
         <>
           <Shortfall listed={next === null ? before + tasks.length : null}>
-            The others have moved on since, or the count was an estimate or included messages that cannot be read.
+            The others have moved on since, or the count was an estimate.
           </Shortfall>
           <WaitingTable
             tasks={tasks}
@@ -56,7 +67,13 @@ function Pages({ filter }: { filter: Route['params'] }) {
           {(cursors.length > 0 || next !== null) && (
             <div class="pager actions">
               {stopped_early && (
-                <span class="warn">The search stopped early, after {pluralize(scanned, 'message')}.</span>
+                <span class="warn">
+                  The search stopped early, after{' '}
+                  <a href={link('waiting', { queue: filter['queue'], state: filter['state'] })}>
+                    {pluralize(scanned, 'message')}
+                  </a>
+                  .
+                </span>
               )}
               {cursors.length > 0 && <button onClick={() => setCursors(cursors.slice(0, -1))}>Previous page</button>}
               {next !== null && (
@@ -119,7 +136,7 @@ function WaitingTable({ tasks, empty }: { tasks: readonly WaitingTask[]; empty: 
 }
 
 function WaitsFor({
-  task: { state, eta, ahead, worker, is_in_worker, is_worker_lost, is_revoked },
+  task: { state, queue, eta, ahead, worker, is_in_worker, is_worker_lost, is_revoked },
 }: {
   task: WaitingTask;
 }) {
@@ -137,7 +154,8 @@ function WaitsFor({
   // The list knows only where a message is. The task's page asks the workers whether it lacks a slot or a token.
   if (state === 'limited') return <>a limit or its turn</>;
   if (state === 'reserved') return <>{worker ?? 'its worker'} to start it</>;
-  if (state === 'queued') return <>{ahead === 0 || ahead === null ? 'a worker' : `${count(ahead)} ahead of it`}</>;
+  if (state === 'queued')
+    return ahead ? <a href={linkToAhead(ahead, { queue, state })}>{count(ahead)} ahead of it</a> : <>a worker</>;
   return (
     <>
       its time, <RelativeTime time={eta} />

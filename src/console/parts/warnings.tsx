@@ -4,8 +4,9 @@ import { useApi } from '../api.ts';
 import type { Api } from '../documents.ts';
 import { link } from '../route.ts';
 import { Card, Steady } from './basics.tsx';
+import { counting, linkToTasks } from './count.tsx';
 import { EnableEvents } from './coverage.tsx';
-import { Sentence } from './sentence.tsx';
+import { Advice, Sentence, type Phrase } from './sentence.tsx';
 
 type Finding = Api<'WarningList'>['warnings'][number];
 
@@ -49,13 +50,20 @@ export function Warnings() {
 }
 
 function Row({ finding }: { finding: Finding }) {
-  const { cost, summary } = finding;
+  const { cost, kind, summary, counts } = finding;
+  // The other kinds name queues, workers and schedules, and have a remedy instead of advice.
+  const Text = kind === 'other' || kind === 'visibility-timeout' ? Advice : Sentence;
   return (
     <li>
-      <span class={`state ${cost === 'loses' ? 'bad' : 'warn'}`}>{COSTS[cost]}</span> <Sentence>{summary}</Sentence>{' '}
-      {remedyOf(finding)}
+      <span class={`state ${cost === 'loses' ? 'bad' : 'warn'}`}>{COSTS[cost]}</span>{' '}
+      <Text links={counts?.map(phraseOf)}>{summary}</Text> {remedyOf(finding)}
     </li>
   );
+}
+
+function phraseOf({ text, count, list, filter, ids }: Api<'Counted'>): Phrase {
+  if (ids !== undefined) return { text, href: linkToTasks(ids) };
+  return { text, href: filter === undefined ? link(list) : counting(link(list, filter), count) };
 }
 
 function remedyOf({ kind, subject }: Finding): ComponentChildren {

@@ -8,7 +8,11 @@ export function WorkerLink({ worker: { name, processes } }: { worker: Worker }) 
   return (
     <>
       <a href={link('tasks', { worker: name })}>{name}</a>{' '}
-      {processes.length > 1 && <span class="warn line">{processes.length} workers have this name</span>}
+      {processes.length > 1 && (
+        <a class="warn line" href={link('workers')}>
+          {processes.length} workers have this name
+        </a>
+      )}
     </>
   );
 }

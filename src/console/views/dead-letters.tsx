@@ -1,10 +1,11 @@
 import { post, query, useApi } from '../api.ts';
-import type { Api, DeadLetter } from '../documents.ts';
+import type { ActionResult, Api, DeadLetter } from '../documents.ts';
 import { count, pluralize, shortId } from '../format.ts';
-import { Action } from '../parts/action.tsx';
+import { Action, linked } from '../parts/action.tsx';
 import { Loaded, Page, RelativeTime } from '../parts/basics.tsx';
-import { Shortfall } from '../parts/count.tsx';
+import { linkToTasks, Shortfall } from '../parts/count.tsx';
 import { Pager, TextFilter, useSuggestions } from '../parts/filters.tsx';
+import { Advice } from '../parts/sentence.tsx';
 import { Table } from '../parts/table.tsx';
 import { link, type Route } from '../route.ts';
 
@@ -68,7 +69,9 @@ function LetterTable({ letters }: { letters: readonly DeadLetter[] }) {
           kind: 'wide',
           cell: ({ reason, message, size }) => (
             <div class="lines">
-              <span class="bad">{reason}</span>
+              <span class="bad">
+                <Advice>{reason}</Advice>
+              </span>
               <details>
                 <summary>Message of {count(size)} bytes</summary>
                 <code>{message ?? 'The arguments are hidden.'}</code>
@@ -89,19 +92,25 @@ function LetterTable({ letters }: { letters: readonly DeadLetter[] }) {
 
 function LetterActions({ letters, on }: { letters: readonly DeadLetter[]; on: string }) {
   const ids = letters.map(({ id }) => id);
+  const taskIds = letters.flatMap(({ task_id }) => task_id ?? []);
+  // An unreadable message is no task, and only this list has it.
+  const href = taskIds.length === 0 ? link('dead-letters') : linkToTasks(taskIds, ids.length);
+  const titleHref = ids.length > 1 ? href : undefined;
   return (
     <>
       <Action
         label="Send again"
         on={on}
+        href={titleHref}
         asks="Correct the cause first. A message that still cannot run comes back here."
-        run={() => post('dead-letters/requeue', { ids })}
+        run={async () => linked(await post<ActionResult>('dead-letters/requeue', { ids }), href)}
       />
       <Action
         label="Discard"
         on={on}
         isDangerous
-        asks={`This deletes ${pluralize(ids.length, 'message')}. It cannot be undone.`}
+        href={titleHref}
+        asks="A discarded message is deleted. This cannot be undone."
         run={() => post('dead-letters/discard', { ids })}
       />
     </>

@@ -1,9 +1,10 @@
 /** Shows the workers that are gone, and what became of their tasks. */
 import { path, post } from '../api.ts';
 import type { DepartedWorker } from '../documents.ts';
-import { absolute, pluralize } from '../format.ts';
+import { absolute, count, pluralize } from '../format.ts';
 import { Action } from '../parts/action.tsx';
 import { Card, RelativeTime, State } from '../parts/basics.tsx';
+import { Count, linkToTasks } from '../parts/count.tsx';
 import { Unknowns } from '../parts/coverage.tsx';
 import { Table } from '../parts/table.tsx';
 import { TaskLink } from '../parts/task-link.tsx';
@@ -21,6 +22,13 @@ export const needsAttention = ({ status, tasks }: DepartedWorker): boolean =>
 
 export function DepartedWorkerCard({ worker }: { worker: DepartedWorker }) {
   const { id, name, status, since, is_back, active, tasks, unknowns } = worker;
+  const running = tasks.filter(({ was_running }) => was_running).map((task) => task.id);
+  const reported = linkToTasks(running, active ?? 0);
+  const links = [
+    { after: 'first ', text: count(tasks.length), href: linkToTasks(tasks.map((task) => task.id)) },
+    { text: pluralize(active ?? 0, 'running task'), href: reported },
+    { after: 'events name ', text: count(running.length), href: linkToTasks(running) },
+  ];
   const aside = (
     <>
       <State of={status} />
@@ -36,8 +44,12 @@ export function DepartedWorkerCard({ worker }: { worker: DepartedWorker }) {
     <Card title={name} aside={aside}>
       <p class="prose">
         {EXPLANATIONS[status]} It was last seen <RelativeTime time={since} />, at {absolute(since)}
-        {active !== null && active > tasks.length && `, and reported ${pluralize(active, 'running task')}`}.{' '}
-        {is_back && 'Another worker with this name is running.'}
+        {active !== null && active > tasks.length && (
+          <>
+            , and reported <Count of={active} noun="running task" href={reported} />
+          </>
+        )}
+        . {is_back && 'Another worker with this name is running.'}
       </p>
       <Table
         label={`Tasks of ${name}`}
@@ -60,7 +72,7 @@ export function DepartedWorkerCard({ worker }: { worker: DepartedWorker }) {
           },
         ]}
       />
-      <Unknowns items={unknowns} />
+      <Unknowns items={unknowns} links={links} />
     </Card>
   );
 }

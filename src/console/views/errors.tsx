@@ -4,12 +4,12 @@ import { count, pluralize } from '../format.ts';
 import { Card, Loaded, Page } from '../parts/basics.tsx';
 import { CoverageNotes, reachOf } from '../parts/coverage.tsx';
 import { ErrorGroups } from '../parts/error-groups.tsx';
-import { HistoryFilters, TextFilter } from '../parts/filters.tsx';
+import { HistoryFilters, IntervalFilter, TextFilter } from '../parts/filters.tsx';
 import { link, type Route } from '../route.ts';
 
 export function Errors({ params }: Route) {
-  const { search, name, queue, worker, since } = params;
-  const filter = { search, name, queue, worker, since };
+  const { search, name, queue, worker, since, until } = params;
+  const filter = { search, name, queue, worker, since, until };
   const list = useApi<Api<'ErrorGroupList'>>(`history/error-groups${query(filter)}`, 5000);
   return (
     <Page title="Errors">
@@ -17,10 +17,11 @@ export function Errors({ params }: Route) {
         <TextFilter name="search" label="Search" value={search} hint="id, argument or error" />
         <HistoryFilters params={params} />
       </div>
+      <IntervalFilter params={params} />
       <Loaded from={list}>
         {({ groups, total, coverage }) => (
           <>
-            <CoverageNotes of={coverage} />
+            <CoverageNotes of={coverage} filter={{ ...filter, state: 'FAILURE' }} />
             <Card
               title={pluralize(total, 'distinct error')}
               aside={<a href={link('tasks', { ...filter, state: 'FAILURE' })}>All failed tasks</a>}

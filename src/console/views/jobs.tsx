@@ -4,6 +4,7 @@ import { absolute, formatValue, pluralize, shortId } from '../format.ts';
 import { Action, forEach } from '../parts/action.tsx';
 import { Card, Code, Empty, DetailList, Loaded, Page, State, RelativeTime } from '../parts/basics.tsx';
 import { optionsOf, Pager, SelectFilter, TextFilter } from '../parts/filters.tsx';
+import { SettingLink } from '../parts/sentence.tsx';
 import { Table } from '../parts/table.tsx';
 import { link, route, type Route } from '../route.ts';
 
@@ -31,8 +32,8 @@ export function Jobs({ params: { status, task_name, cursor } }: Route) {
                 keyOf={({ job_id }) => job_id}
                 empty={
                   <>
-                    No jobs found. Give a task the option <code>job: true</code>, or create a job with{' '}
-                    <a href="docs">the API</a>.
+                    No jobs found. Give a task the option <SettingLink name="job">job: true</SettingLink>, or create a
+                    job with <a href="docs">the API</a>.
                   </>
                 }
                 selection={{
@@ -168,7 +169,7 @@ function JobActions({ jobs, on }: { jobs: readonly Job[]; on: string }) {
         if (next !== undefined && route.value.id === id) location.hash = link('jobs', next);
         return { message };
       },
-      (succeeded) => `${pluralize(succeeded, 'job')} ${done}.`,
+      { noun: 'job', done, linkTo: () => link('jobs') },
     );
   return (
     <>

@@ -3,6 +3,7 @@ import type { ActionResult, Api, Limit } from '../documents.ts';
 import { Action, type Values } from '../parts/action.tsx';
 import { Card, Empty, Loaded } from '../parts/basics.tsx';
 import { Count } from '../parts/count.tsx';
+import { SettingLink } from '../parts/sentence.tsx';
 import { Table, type Column } from '../parts/table.tsx';
 import { link } from '../route.ts';
 import { useSteady } from '../steady.ts';
@@ -18,7 +19,8 @@ function LimitCards({ limits, is_truncated: isTruncated }: Api<'LimitList'>) {
     return (
       <Card title="Limits">
         <Empty>
-          No running worker has a limit. The task option <code>limits</code> sets one across all celeriac workers.
+          No running worker has a limit. The task option <SettingLink name="limits" /> sets one across all celeriac
+          workers.
         </Empty>
       </Card>
     );

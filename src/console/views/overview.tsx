@@ -2,13 +2,12 @@ import { query, useApi } from '../api.ts';
 import type { Api, Counts, Queue, Worker } from '../documents.ts';
 import { count, pluralize, duration } from '../format.ts';
 import { Card, Loaded, Page, RelativeTime, State } from '../parts/basics.tsx';
-import { Count, CountFigure } from '../parts/count.tsx';
-import { Chart } from '../parts/chart.tsx';
+import { Count, CountFigure, counting } from '../parts/count.tsx';
+import { Chart, type Series } from '../parts/chart.tsx';
 import { CoverageNotes } from '../parts/coverage.tsx';
 import { ErrorGroups } from '../parts/error-groups.tsx';
 import { SelectFilter } from '../parts/filters.tsx';
-import { QueueLink, TimeUntilEmpty, waitingIn, waitingLink } from '../parts/queue-parts.tsx';
-import { Sparkline } from '../parts/sparkline.tsx';
+import { DepthSparkline, QueueLink, TimeUntilEmpty, waitingIn, waitingLink } from '../parts/queue-parts.tsx';
 import { Table } from '../parts/table.tsx';
 import { figureColumns } from '../parts/task-figures.tsx';
 import { Warnings } from '../parts/warnings.tsx';
@@ -76,7 +75,7 @@ function All({ what, total = 0, href }: { what: string; total: number | undefine
     <>
       {total > ROWS_SHOWN && (
         <span class="quiet">
-          {ROWS_SHOWN} of {count(total)}
+          {ROWS_SHOWN} of <a href={href}>{count(total)}</a>
         </span>
       )}
       <a href={href}>All {what}</a>
@@ -139,6 +138,14 @@ function Throughput({ counts }: { counts: Counts }) {
     const seconds = column(name).findLast((value) => value !== null);
     return seconds === undefined ? 'unknown' : duration(seconds);
   };
+  const runs =
+    (step: string): Series['linkTo'] =>
+    (interval) =>
+      link('tasks', { step, ...interval });
+  const counted =
+    (step: string): Series['linkTo'] =>
+    (interval, value) =>
+      counting(link('tasks', { step, ...interval }), value ?? 0);
   const times = counts.minutes.map(({ time }) => Date.parse(time) / 1000);
   return (
     <>
@@ -147,12 +154,13 @@ function Throughput({ counts }: { counts: Counts }) {
           <Chart
             summary={`${pluralize(totalOf(counts, 'succeeded'), 'task')} succeeded, ${count(totalOf(counts, 'failed'))} failed, ${count(totalOf(counts, 'retried'))} were retried`}
             times={times}
+            step={60}
             format={count}
             isWhole
             series={[
-              { label: 'succeeded', tone: 'good', values: column('succeeded') },
-              { label: 'retried', tone: 'warn', values: column('retried') },
-              { label: 'failed', tone: 'bad', values: column('failed') },
+              { label: 'succeeded', tone: 'good', values: column('succeeded'), linkTo: counted('SUCCESS') },
+              { label: 'retried', tone: 'warn', values: column('retried'), linkTo: counted('RETRY') },
+              { label: 'failed', tone: 'bad', values: column('failed'), linkTo: counted('FAILURE') },
             ]}
           />
         </Card>
@@ -160,15 +168,16 @@ function Throughput({ counts }: { counts: Counts }) {
           <Chart
             summary={`Latest wait ${latest('wait')}, latest run time ${latest('runtime')}`}
             times={times}
+            step={60}
             format={duration}
             series={[
-              { label: 'wait', tone: 'warn', values: column('wait') },
-              { label: 'run', tone: 'busy', values: column('runtime') },
+              { label: 'wait', tone: 'warn', values: column('wait'), linkTo: runs('STARTED') },
+              { label: 'run', tone: 'busy', values: column('runtime'), linkTo: runs('SUCCESS') },
             ]}
           />
         </Card>
       </div>
-      <CoverageNotes of={counts.coverage} />
+      <CoverageNotes of={counts.coverage} filter={{ since: counts.minutes[0]?.time }} />
     </>
   );
 }
@@ -224,7 +233,7 @@ function QueueDepths({ queues, period }: { queues: readonly Queue[]; period: str
         },
         {
           title: 'Trend',
-          cell: (queue) => <Sparkline values={trendOf(queue)?.series.depth ?? []} label={`Depth of ${queue.name}`} />,
+          cell: (queue) => <DepthSparkline name={queue.name} trend={trendOf(queue)} />,
         },
         {
           title: 'Until empty',

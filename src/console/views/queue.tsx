@@ -3,7 +3,7 @@ import type { Api, QueueTrend } from '../documents.ts';
 import { count, percent, rate } from '../format.ts';
 import { Card, DetailList, Empty, Loaded, Page, RelativeTime } from '../parts/basics.tsx';
 import { Count, CountFigure, Figure } from '../parts/count.tsx';
-import { Chart } from '../parts/chart.tsx';
+import { Chart, type Series } from '../parts/chart.tsx';
 import { CoverageNotes } from '../parts/coverage.tsx';
 import { SelectFilter } from '../parts/filters.tsx';
 import {
@@ -97,29 +97,51 @@ export function QueueView({ id: name, params }: Route) {
   );
 }
 
-function Charts({ trend: { series, rates }, start, step }: { trend: QueueTrend; start: number; step: number }) {
+function Charts({
+  trend: { name: queue, series, rates },
+  start,
+  step,
+}: {
+  trend: QueueTrend;
+  start: number;
+  step: number;
+}) {
   const times = series.depth.map((_depth, at) => start + at * step);
   const depths = series.depth.filter((depth) => depth !== null);
+  const [first, last] = [depths[0], depths.at(-1)];
+  // The last point is the present one. Redis no longer has the messages of an earlier one.
+  const waiting: Series['linkTo'] = ({ since, until }) =>
+    link('waiting', { queue, state: 'due', at: Date.parse(until) < Date.now() ? since : undefined });
+  const runs =
+    (state: string): Series['linkTo'] =>
+    (interval) =>
+      link('tasks', { step: state, queue, ...interval });
   const latest = (value: number | null): string => (value === null ? 'unknown' : rate(value));
   return (
     <div class="columns">
       <Card title="Waiting tasks over time">
         <Chart
-          summary={`The depth went from ${count(depths[0] ?? 0)} to ${count(depths.at(-1) ?? 0)}`}
+          summary={
+            first === undefined || last === undefined
+              ? 'The depth is unknown'
+              : `The depth went from ${count(first)} to ${count(last)}`
+          }
           times={times}
+          step={step}
           format={count}
           isWhole
-          series={[{ label: 'waiting', tone: 'warn', values: series.depth }]}
+          series={[{ label: 'waiting', tone: 'warn', values: series.depth, linkTo: waiting }]}
         />
       </Card>
       <Card title="Rates in and out">
         <Chart
           summary={`In ${latest(rates.in)}, out ${latest(rates.out)}`}
           times={times}
+          step={step}
           format={rate}
           series={[
-            { label: 'in', tone: 'busy', values: series.in },
-            { label: 'out', tone: 'good', values: series.out },
+            { label: 'in', tone: 'busy', values: series.in, linkTo: runs('PENDING') },
+            { label: 'out', tone: 'good', values: series.out, linkTo: runs('STARTED') },
           ]}
         />
       </Card>
@@ -130,13 +152,15 @@ function Charts({ trend: { series, rates }, start, step }: { trend: QueueTrend; 
 function Composition({ queue }: { queue: string }) {
   const sample = useApi<Api<'QueueSample'>>(path`cluster/queues/${queue}/sample`, 5000);
   const { is_sample: isSample = false, sampled = 0, total = 0 } = sample.data ?? {};
+  const linkTo = (name: string | null): string =>
+    name === null ? link('waiting', { queue, state: 'due', problem: 'unreadable' }) : waitingLink(queue, 'due', name);
   return (
     <Card
       title="Tasks that fill it"
       aside={
         isSample && (
           <span class="quiet">
-            estimated from {count(sampled)} of {count(total)}
+            estimated from {count(sampled)} of <Count of={total} href={waitingLink(queue, 'due')} />
           </span>
         )
       }
@@ -153,14 +177,13 @@ function Composition({ queue }: { queue: string }) {
               {
                 title: 'Task',
                 kind: 'wide',
-                cell: ({ name }) =>
-                  name === null ? 'Unreadable messages' : <a href={waitingLink(queue, 'due', name)}>{name}</a>,
+                cell: ({ name }) => <a href={linkTo(name)}>{name ?? 'Unreadable messages'}</a>,
               },
               {
                 title: 'Share',
-                cell: ({ share }) => (
+                cell: ({ name, share }) => (
                   <span class="progress">
-                    <progress max={1} value={share} aria-label="Share" /> {percent(share)}
+                    <progress max={1} value={share} aria-label="Share" /> <a href={linkTo(name)}>{percent(share)}</a>
                   </span>
                 ),
               },
@@ -170,11 +193,7 @@ function Composition({ queue }: { queue: string }) {
                 cell: ({ name, share }) => (
                   <>
                     {isSample && '≈ '}
-                    {name === null ? (
-                      count(Math.round(share * total))
-                    ) : (
-                      <Count of={Math.round(share * total)} href={waitingLink(queue, 'due', name)} />
-                    )}
+                    <Count of={Math.round(share * total)} href={linkTo(name)} />
                   </>
                 ),
               },

@@ -5,6 +5,7 @@ import { Card, Loaded, Page, Unknown } from '../parts/basics.tsx';
 import { Count } from '../parts/count.tsx';
 import {
   countOf,
+  DepthSparkline,
   QueueActions,
   QueueLink,
   Rate,
@@ -13,7 +14,6 @@ import {
   WaitingCount,
   waitingLink,
 } from '../parts/queue-parts.tsx';
-import { Sparkline } from '../parts/sparkline.tsx';
 import { Table, type Column } from '../parts/table.tsx';
 import { link } from '../route.ts';
 import { Limits } from './limits.tsx';
@@ -92,7 +92,7 @@ function QueueTable({ queues, trends }: { queues: readonly Queue[]; trends: read
         },
         {
           title: 'Last hour',
-          cell: (queue) => <Sparkline values={trendOf(queue)?.series.depth ?? []} label={`Depth of ${queue.name}`} />,
+          cell: (queue) => <DepthSparkline name={queue.name} trend={trendOf(queue)} />,
         },
         {
           title: 'Rates',

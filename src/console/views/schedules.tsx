@@ -3,7 +3,7 @@ import type { ActionResult, Api, Schedule } from '../documents.ts';
 import { duration, pluralize } from '../format.ts';
 import { Action, forEach } from '../parts/action.tsx';
 import { Card, Loaded, Page, RelativeTime, State, Unknown } from '../parts/basics.tsx';
-import { Sentence } from '../parts/sentence.tsx';
+import { Advice, SettingLink } from '../parts/sentence.tsx';
 import { Table } from '../parts/table.tsx';
 import { link } from '../route.ts';
 
@@ -22,7 +22,7 @@ export function Schedules() {
           <>
             <Card title={titleOf(beat.state, schedules)} aside={<State of={beat.state} />}>
               <p class="prose">
-                <Sentence>{beat.detail}</Sentence>
+                <Advice>{beat.detail}</Advice>
               </p>
             </Card>
             <div class="card">
@@ -54,7 +54,7 @@ function ScheduleTable({ schedules }: { schedules: readonly Schedule[] }) {
       empty={
         <>
           The manager knows no periodic tasks. It reads them from redbeat, or from the settings{' '}
-          <code>beat_schedule</code> and <code>celeriac_python_beat_schedule</code>.
+          <SettingLink name="beat_schedule" /> and <SettingLink name="celeriac_python_beat_schedule" />.
         </>
       }
       selection={{
@@ -107,11 +107,11 @@ function ScheduleTable({ schedules }: { schedules: readonly Schedule[] }) {
 /** Offers each action that applies to all of the entries. */
 function EntryActions({ entries, on }: { entries: readonly Schedule[]; on: string }) {
   const run = (verb: string, done: string) => (): Promise<ActionResult> =>
-    forEach(
-      entries,
-      ({ name }) => post(path`schedules/${name}/${verb}`),
-      (succeeded) => `${pluralize(succeeded, 'schedule')} ${done}.`,
-    );
+    forEach(entries, ({ name }) => post(path`schedules/${name}/${verb}`), {
+      noun: 'schedule',
+      done,
+      linkTo: () => link('schedules'),
+    });
   const canDisable = entries.every(({ can_disable }) => can_disable);
   return (
     <>

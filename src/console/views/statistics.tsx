@@ -42,9 +42,9 @@ export function Statistics({ params }: Route) {
         <SelectFilter name="period" label="Last" value={period} options={PERIODS} />
       </div>
       <Loaded from={figures}>
-        {({ rows, total, accuracy, coverage }) => (
+        {({ from, rows, total, accuracy, coverage }) => (
           <>
-            <CoverageNotes of={coverage} />
+            <CoverageNotes of={coverage} filter={{ step: 'FINISHED', since: from }} />
             <Card title={pluralize(total, by === 'name' ? 'task name' : 'queue')}>
               <Table
                 label="Statistics"

@@ -5,12 +5,14 @@ import { absolute, duration, pluralize } from '../format.ts';
 import { Action } from '../parts/action.tsx';
 import { Card, Code, DetailList, Loaded, Page, State, toneOf, Unknown } from '../parts/basics.tsx';
 import { Canvas } from '../parts/canvas.tsx';
+import { linkToTasks } from '../parts/count.tsx';
 import { Unknowns } from '../parts/coverage.tsx';
 import { QueueLink } from '../parts/queue-parts.tsx';
 import { SendTask } from '../parts/send-task.tsx';
-import { Sentence } from '../parts/sentence.tsx';
-import { isRevocable, Rerun, RerunMany, Revoke, RevokeLost, RevokeWaiting, StartNow } from '../parts/task-actions.tsx';
+import { Advice, Sentence } from '../parts/sentence.tsx';
+import { isRevocable, Requeue, Rerun, Revoke, RevokeLost, RevokeWaiting, StartNow } from '../parts/task-actions.tsx';
 import { TaskLink } from '../parts/task-link.tsx';
+import { phrasesOfWhy, phrasesOfWorkflow } from '../parts/task-phrases.ts';
 import { link, type Route } from '../route.ts';
 import { useSteady } from '../steady.ts';
 
@@ -41,7 +43,7 @@ export function TaskView({ id }: Route) {
         <Loaded from={why}>
           {(data) => (
             <p class="prose">
-              <Sentence>{data.summary}</Sentence> {nextStepOf(data)}
+              <Sentence links={phrasesOfWhy(data, workflow)}>{data.summary}</Sentence> {nextStepOf(data)}
             </p>
           )}
         </Loaded>
@@ -104,13 +106,14 @@ function Actions(props: { id: string; name: string; state: string; queue: string
 function Details({ id, task, why }: { id: string; task: Task | undefined; why: Whereabouts | undefined }) {
   const queue = task?.queue ?? why?.queue ?? null;
   const exception = task?.exception ?? why?.exception;
+  const note = task?.note ?? why?.note;
   return (
     <DetailList
       items={{
         Id: <code>{id}</code>,
         Queue:
           queue === null ? (
-            <Unknown why="Python reports the queue only if the sender sets task_send_sent_event" />
+            <Unknown why="Python reports the queue only if the sender does" setting="task_send_sent_event" />
           ) : (
             <QueueLink name={queue} />
           ),
@@ -120,7 +123,7 @@ function Details({ id, task, why }: { id: string; task: Task | undefined; why: W
         Result: task?.result && <code>{task.result}</code>,
         Error: exception && <code class="bad">{exception}</code>,
         Ran: typeof task?.runtime === 'number' ? duration(task.runtime) : null,
-        Note: task?.note ?? why?.note,
+        Note: note && <Advice>{note}</Advice>,
       }}
     />
   );
@@ -132,8 +135,7 @@ function nextStepOf(why: Whereabouts): ComponentChildren {
   if (why.will_be_discarded !== null) return null;
   if (resumed_as !== null) return <a href={link('jobs', resumed_as)}>Open the resumed job</a>;
   if (dead_letter !== null) return <a href={link('dead-letters', { queue: queue ?? '' })}>Open the dead letters</a>;
-  if (worker?.is_alive === false && waitsFor?.kind === 'recovery')
-    return <RerunMany choice={{ ids: [id] }} total={1} label="Run again now" />;
+  if (worker?.is_alive === false && waitsFor?.kind === 'recovery') return <Requeue id={id} on={name ?? id} />;
   if (worker?.is_alive === false) return <a href={link('workers')}>Open the workers</a>;
   switch (waitsFor?.kind) {
     case 'queue-resume':
@@ -149,7 +151,9 @@ function nextStepOf(why: Whereabouts): ComponentChildren {
       return place === 'scheduled' && queue !== null && <StartNow tasks={[{ id, queue }]} on={name ?? id} />;
     case 'limit': {
       if (waitsFor.reason === 'token')
-        return "Each worker applies the task's option rateLimit by itself. The console cannot change it.";
+        return (
+          <Advice>Each worker applies the task's option rateLimit by itself. The console cannot change it.</Advice>
+        );
       const holder = waitsFor.holders.find(({ task_id }) => task_id !== null)?.task_id;
       return (
         <>
@@ -177,9 +181,14 @@ function Workflow({ workflow, current }: { workflow: Api<'WorkflowDocument'>; cu
   return (
     <>
       <p class="prose">
-        <Sentence>{workflow.summary}</Sentence>{' '}
-        {workflow.is_truncated &&
-          `Only ${pluralize(workflow.tasks.length, 'task')} are drawn, the blocking ones first.`}
+        <Sentence links={phrasesOfWorkflow(workflow)}>{workflow.summary}</Sentence>{' '}
+        {workflow.is_truncated && (
+          <>
+            Only{' '}
+            <a href={linkToTasks(workflow.tasks.map(({ id }) => id))}>{pluralize(workflow.tasks.length, 'task')}</a> are
+            drawn, the blocking ones first.
+          </>
+        )}
       </p>
       {blocking.length > 0 && (
         <ul class="rows bordered" aria-label="Blocking tasks">
@@ -193,7 +202,12 @@ function Workflow({ workflow, current }: { workflow: Api<'WorkflowDocument'>; cu
             </li>
           ))}
           {blocking.length > MAX_BLOCKING_SHOWN && (
-            <li class="quiet">and {blocking.length - MAX_BLOCKING_SHOWN} more</li>
+            <li class="quiet">
+              and{' '}
+              <a href={linkToTasks(blocking.slice(MAX_BLOCKING_SHOWN).map(({ id }) => id))}>
+                {blocking.length - MAX_BLOCKING_SHOWN} more
+              </a>
+            </li>
           )}
         </ul>
       )}

@@ -1,14 +1,22 @@
 import { query, useApi } from '../api.ts';
-import type { Api, Coverage, Task } from '../documents.ts';
+import type { Api, Coverage } from '../documents.ts';
 import { pluralize, duration } from '../format.ts';
-import { Card, Loaded, Page, State, Steady, RelativeTime } from '../parts/basics.tsx';
+import { Card, Loaded, Page, State, Steady } from '../parts/basics.tsx';
 import { Count, Shortfall } from '../parts/count.tsx';
 import { CoverageNotes, reachOf } from '../parts/coverage.tsx';
-import { HistoryFilters, LinkedFilter, optionsOf, Pager, SelectFilter, TextFilter } from '../parts/filters.tsx';
+import {
+  HistoryFilters,
+  IntervalFilter,
+  LinkedFilter,
+  optionsOf,
+  Pager,
+  SelectFilter,
+  TextFilter,
+} from '../parts/filters.tsx';
 import { SendTask } from '../parts/send-task.tsx';
-import { Table } from '../parts/table.tsx';
-import { isRevocable, Rerun, RerunMany, Revoke } from '../parts/task-actions.tsx';
-import { argumentsOf, labelOfTask, TaskLink } from '../parts/task-link.tsx';
+import { SettingLink } from '../parts/sentence.tsx';
+import { isRevocable, RerunMany, Revoke } from '../parts/task-actions.tsx';
+import { TaskTable } from '../parts/task-table.tsx';
 import { WaitingTasks } from '../parts/waiting-tasks.tsx';
 import { link, type Route } from '../route.ts';
 
@@ -19,6 +27,7 @@ const STATES = optionsOf([
 ]);
 
 const VERBS: Readonly<Record<string, string>> = {
+  PENDING: 'was sent',
   STARTED: 'started',
   SUCCESS: 'succeeded',
   FAILURE: 'failed',
@@ -27,10 +36,10 @@ const VERBS: Readonly<Record<string, string>> = {
 };
 
 export function Tasks({ params }: Route) {
-  const { cursor, search, name, queue, worker, since, error, group, min_runtime } = params;
+  const { cursor, search, name, queue, worker, since, until, error, group, min_runtime, lacks, among } = params;
   const state = params['state']?.toUpperCase();
   const step = params['step']?.toUpperCase();
-  const filter = { search, state, step, name, queue, worker, since, error, group, min_runtime };
+  const filter = { search, state, step, name, queue, worker, since, until, error, group, min_runtime, lacks };
   const page = useApi<Api<'PastTaskList'>>(`history/tasks${query({ ...filter, cursor, limit: '50' })}`);
   return (
     <Page title="Tasks" actions={<SendTask />}>
@@ -50,7 +59,18 @@ export function Tasks({ params }: Route) {
       {step !== undefined && (
         <LinkedFilter names={['step']}>
           Only tasks with a run that {VERBS[step] ?? `was ${step.toLowerCase()}`}, whatever became of them.
+          {step === 'PENDING' && (
+            <>
+              {' '}
+              The history can list only those whose sender has <SettingLink name="task_send_sent_event" />.
+            </>
+          )}
         </LinkedFilter>
+      )}
+      <IntervalFilter params={params} />
+      {lacks !== undefined && <LinkedFilter names={['lacks']}>Only tasks whose {lacks} is not known.</LinkedFilter>}
+      {among === 'rare-names' && (
+        <p class="hint">The statistics do not record which tasks their rows leave out. Those tasks are among these.</p>
       )}
       {/* A task that no worker has received has no events, so a search also looks in the queues. */}
       {search !== undefined && (state ?? step ?? worker) === undefined && cursor === undefined && (
@@ -60,19 +80,19 @@ export function Tasks({ params }: Route) {
         {({ tasks, total, total_by_state: byState, total_steps: runs, next_cursor, coverage }) => {
           // On the first page, set `until` to the time of the newest task shown. Bulk actions then exclude tasks that
           // changed after the page was loaded, which the user has not seen.
-          const choice = { filter: { ...filter, until: cursor === undefined ? tasks[0]?.time : undefined } };
+          const choice = { filter: { ...filter, until: until ?? (cursor === undefined ? tasks[0]?.time : undefined) } };
           const all = pluralize(total, 'task');
           const failed = (state ?? step) === 'FAILURE' ? (byState['FAILURE'] ?? 0) : 0;
           const aside = total > 0 && (
             <>
-              {failed > 0 && <a href={link('errors', { search, name, queue, worker, since })}>Group by error</a>}
+              {failed > 0 && <a href={link('errors', { search, name, queue, worker, since, until })}>Group by error</a>}
               {failed > 0 && <RerunMany label="Run all again" total={failed} choice={choice} />}
               {isRevocable(state ?? '') && <Revoke label="Revoke all" on={all} choice={choice} />}
             </>
           );
           return (
             <>
-              <CoverageNotes of={coverage} />
+              <CoverageNotes of={coverage} filter={filter} />
               <Card title={`${all} in the history`} aside={aside}>
                 <Shortfall listed={state === undefined ? (runs ?? total) : total}>
                   {runs === null || state !== undefined
@@ -80,7 +100,16 @@ export function Tasks({ params }: Route) {
                     : whyFewer(since, coverage)}
                 </Shortfall>
                 {runs !== null && state === undefined && <Outcomes runs={runs} byState={byState} filter={filter} />}
-                <TaskTable tasks={tasks} filter={filter} />
+                <TaskTable
+                  tasks={tasks}
+                  empty={
+                    isBefore(until, coverage) ? (
+                      'The history does not reach back to this interval, so it cannot list its tasks.'
+                    ) : (
+                      <NoTasks filter={filter} />
+                    )
+                  }
+                />
                 <div class="card-foot">
                   <p class="prose quiet">
                     {reachOf((state === 'FAILURE' ? coverage.failures_since : null) ?? coverage.since)}{' '}
@@ -96,6 +125,9 @@ export function Tasks({ params }: Route) {
     </Page>
   );
 }
+
+const isBefore = (until: string | undefined, { since }: Coverage): boolean =>
+  Date.parse(until ?? '') < (since === null ? Infinity : Date.parse(since));
 
 /** Explains why the history has fewer runs than a statistic or a worker has counted. */
 function whyFewer(since: string | undefined, { since: reach, missing }: Coverage): string {
@@ -126,80 +158,21 @@ function Outcomes(props: { runs: number; byState: Readonly<Record<string, number
   );
 }
 
-function TaskTable({ tasks, filter }: { tasks: readonly Task[]; filter: Route['params'] }) {
+function NoTasks({ filter }: { filter: Route['params'] }) {
   const { search = '' } = filter;
-  return (
-    <Table
-      label="Tasks"
-      rows={tasks}
-      keyOf={({ id }) => id}
-      empty={
-        Object.values(filter).some(Boolean) ? (
-          <>
-            No task matches in the history. <a href={link('tasks')}>Clear the filters</a>
-            {/^\S+$/u.test(search) && (
-              <>
-                , or <a href={link('tasks', search)}>look up this text as a task id</a>
-              </>
-            )}
-            .
-          </>
-        ) : (
-          <>
-            No worker has reported a task yet. <a href={link('waiting')}>See the waiting tasks</a>.
-          </>
-        )
-      }
-      selection={{ labelOf: labelOfTask, actions: (selected) => <SelectionActions tasks={selected} /> }}
-      columns={[
-        { title: 'State', cell: ({ state }) => <State of={state} /> },
-        { title: 'Task', kind: 'name', cell: (task) => <TaskName task={task} /> },
-        {
-          title: 'Error and arguments',
-          kind: 'wide',
-          cell: (task) => (
-            <>
-              {task.exception === null ? task.note : <code class="bad">{task.exception}</code>}{' '}
-              <code class="quiet">{argumentsOf(task)}</code>
-            </>
-          ),
-        },
-        { title: 'Worker', cell: ({ worker }) => worker ?? '–' },
-        { title: 'Ran', kind: 'number', cell: ({ runtime }) => duration(runtime) },
-        { title: 'Changed', kind: 'number', cell: ({ time }) => <RelativeTime time={time} /> },
-        {
-          title: 'Actions',
-          kind: 'end',
-          cell: (task) =>
-            task.state === 'FAILURE' ? (
-              <Rerun task={task} on={labelOfTask(task)} />
-            ) : (
-              isRevocable(task.state) && <Revoke choice={{ ids: [task.id] }} on={labelOfTask(task)} />
-            ),
-        },
-      ]}
-    />
-  );
-}
-
-function TaskName({ task: { id, name, steps } }: { task: Task }) {
-  const first = steps.find(({ former_name }) => former_name !== null)?.former_name;
-  return (
+  return Object.values(filter).some(Boolean) ? (
     <>
-      <TaskLink id={id} name={name} /> {first && <span class="quiet">was {first}</span>}
+      No task matches in the history. <a href={link('tasks')}>Clear the filters</a>
+      {/^\S+$/u.test(search) && (
+        <>
+          , or <a href={link('tasks', search)}>look up this text as a task id</a>
+        </>
+      )}
+      .
     </>
-  );
-}
-
-/** Each button acts on those of the selected tasks that it applies to, and its dialog counts them. */
-function SelectionActions({ tasks }: { tasks: readonly Task[] }) {
-  const failed = tasks.filter(({ state }) => state === 'FAILURE').map(({ id }) => id);
-  const open = tasks.filter(({ state }) => isRevocable(state)).map(({ id }) => id);
-  return (
+  ) : (
     <>
-      {failed.length > 0 && <RerunMany label="Run again" total={failed.length} choice={{ ids: failed }} />}
-      {open.length > 0 && <Revoke on={pluralize(open.length, 'task')} choice={{ ids: open }} />}
-      {failed.length + open.length === 0 && <span class="quiet">These tasks have ended, and none has failed.</span>}
+      No worker has reported a task yet. <a href={link('waiting')}>See the waiting tasks</a>.
     </>
   );
 }

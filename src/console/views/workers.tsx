@@ -242,11 +242,11 @@ function ShutDown({ chosen, all, on }: { chosen: readonly Worker[]; all: readonl
       isDangerous
       asks="A worker exits after finishing its running tasks. The console cannot start it again."
       run={() =>
-        forEach(
-          chosen,
-          ({ name }) => post(path`cluster/workers/${name}/shutdown`),
-          (succeeded) => `${pluralize(succeeded, 'worker')} told to shut down.`,
-        )
+        forEach(chosen, ({ name }) => post(path`cluster/workers/${name}/shutdown`), {
+          noun: 'worker',
+          done: 'told to shut down',
+          linkTo: () => link('workers'),
+        })
       }
     >
       <Namesakes chosen={chosen} />

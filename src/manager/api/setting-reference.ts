@@ -112,11 +112,11 @@ function setting(name: SettingName): Entry {
         ? []
         : [{ label: 'Python', code: `app.conf.${name} = ${literal(value, 'python')}` }]),
       {
-        label: 'TypeScript, in the settings of new Celeriac()',
+        label: 'TypeScript, in new Celeriac()',
         code: `${camelCase(name)}: ${literal(value, 'json')},`,
       },
       {
-        label: 'Environment of a celeriac process',
+        label: 'Environment of celeriac',
         code: `${environmentVariable(name)}=${/^[\w.:/-]*$/u.test(text) ? text : `'${text}'`}`,
       },
     ],

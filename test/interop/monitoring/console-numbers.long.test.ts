@@ -15,7 +15,8 @@ import { until } from '../../support/until.ts';
 
 const root = join(import.meta.dirname, '..', '..', '..');
 const shop = join(root, 'test', 'fixtures', 'apps', 'console-numbers.mjs');
-const COUNTS = 'main a[href*="counted="]';
+/** The points of charts, the positions in a queue and the numbers in sentences have tests of their own. */
+const COUNTS = 'main a[href*="counted="]:not(.plot a, [href*="first="], li a)';
 /** Lists the whole numbers above zero in figures, details and tables that are not links to what they count. */
 const UNLINKED = `[...document.querySelectorAll('.figure strong, .facts dd, td.number')]
   .filter((each) => /^[1-9][\\d,]*( of |$)/.test(each.innerText.trim()))
@@ -34,7 +35,7 @@ async function listedIn(page: Page): Promise<number> {
   let rows = 0;
   for (let hasNext = true; hasNext;) {
     await loaded(page);
-    rows += await page.locator('tbody tr').count();
+    rows += await page.locator('.list tbody tr').count();
     hasNext = await next.isVisible();
     if (hasNext) await next.press('Enter');
   }
@@ -158,6 +159,89 @@ async function listedIn(page: Page): Promise<number> {
     }
   });
 
+  test('a number in a sentence opens as many tasks as it says', async () => {
+    const { page } = operator;
+    const idOf = async (query: object, at: number): Promise<string> =>
+      `tasks/${(await app.control.listWaiting(query)).tasks[at]?.id}`;
+    const limited = await idOf({ queue: 'celery', limitName: 'renderer', limitKey: 'acme' }, 1);
+    for (const [view, phrase, total] of [
+      ['', '55 tasks wait', 55],
+      ['waiting?queue=archive', '3 ahead of it', 3],
+      [await idOf({ queue: 'archive', state: 'queued', limit: 60 }, 52), '52 messages ahead', 52],
+      [limited, '1 message ahead', 1],
+      [limited, '1 of 1 running', 1],
+    ] as const) {
+      await operator.open(view);
+      await operator.follow(new RegExp(`^${phrase}$`, 'u'));
+      await page.waitForURL(/counted=/u);
+      expect([phrase, await listedIn(page), await page.locator('.shortfall').count()]).toEqual([phrase, total, 0]);
+    }
+  });
+
+  test("a dialog's number closes it, and opens the tasks", async () => {
+    await operator.open('queues');
+    await operator.button('Purge: archive').click();
+    await operator.follow('55 messages', operator.page.getByRole('dialog'));
+    await operator.page.getByRole('dialog').waitFor({ state: 'hidden' });
+    expect(await listedIn(operator.page)).toBe(55);
+  });
+
+  test('a point of a chart opens the tasks of its interval, by a click or from the keyboard', async () => {
+    const { page } = operator;
+    const plot = page.locator('.card', { hasText: 'Tasks per minute' }).locator('.plot');
+    const minutes = (await app.history.counts(60)).filter(({ failed }) => failed > 0);
+    const opened = async (): Promise<unknown[]> => {
+      await page.waitForURL(/until=/u);
+      await operator.moveAway();
+      const query = new URLSearchParams(page.url().split('?')[1]);
+      const [since = 0, until = 0] = ['since', 'until'].map((end) => Date.parse(query.get(end) ?? ''));
+      return [query.get('step'), since, until - since, await listedIn(page)];
+    };
+    for (const { atMs, failed } of minutes) {
+      await operator.open();
+      await plot.getByRole('link').press('End');
+      const isPicked = async (part: string): Promise<boolean> =>
+        ((await plot.getByRole('link').getAttribute('href')) ?? '').includes(part);
+      while (!(await isPicked(`since=${encodeURIComponent(new Date(atMs).toISOString())}`)))
+        await page.keyboard.press('ArrowLeft');
+      while (!(await isPicked('step=FAILURE'))) await page.keyboard.press('ArrowDown');
+      await operator.sees(new RegExp(`^Open failed at [\\d:]+: ${failed}$`, 'u'), plot);
+      await page.keyboard.press('Enter');
+      expect(await opened()).toEqual(['FAILURE', atMs, 59_999, failed]);
+    }
+    expect(minutes.reduce((sum, { failed }) => sum + failed, 0)).toBe(6);
+    await operator.inspect('numbers-interval');
+
+    await operator.open();
+    await plot.getByRole('link').click({ position: { x: 100, y: 80 } });
+    const [, since, , listed] = await opened();
+    expect([Math.round((Date.now() - Number(since)) / 1_200_000), listed]).toEqual([3, 0]);
+    await operator.sees('The history does not reach back to this interval');
+  });
+
+  test("an earlier point of a queue's depth says that its tasks cannot be listed", async () => {
+    await operator.open('queues/archive');
+    await operator.page.getByRole('link', { name: 'the point waiting at' }).press('Home');
+    await operator.page.keyboard.press('Enter');
+    await operator.sees(/The tasks that waited at .* cannot be listed/u);
+    await operator.inspect('numbers-past-depth');
+  });
+
+  test("the count of unreadable messages opens them, and a queue's name stays text", async () => {
+    const queue = '3 tasks wait task_acks_late';
+    await send('archive.pack', [1], { queue });
+    await app.broker.command('LPUSH', queue, 'not a message', '{}');
+    await operator.open(`queues/${encodeURIComponent(queue)}`);
+    await operator.follow(/^2$/u, operator.row('Tasks that fill the queue', 'Unreadable messages'));
+    await operator.sees('Only messages whose task name cannot be read.');
+    expect(await listedIn(operator.page)).toBe(2);
+    await operator.open();
+    const finding = operator.page.getByRole('listitem').filter({ hasText: queue });
+    await finding.waitFor();
+    expect(await finding.getByRole('link').allInnerTexts()).toEqual(['3 tasks wait', 'Open the queue']);
+    await app.broker.command('DEL', queue);
+  });
+
   test.each([
     ['runs', 'tasks?step=FAILURE&since=2020-01-01T00:00:00.000Z&counted=9'],
     ['permits', 'permits/ledger?key=a-17&state=reserved'],
@@ -229,8 +313,17 @@ async function listedIn(page: Page): Promise<number> {
       .row('Errors', /order 104[23]/u)
       .getByRole('checkbox')
       .check();
-    await operator.act('Run all again: 3 tasks', '3 tasks sent again.', yes);
+    await operator.button('Run all again: 3 tasks').click();
+    const dialog = operator.page.getByRole('dialog');
+    await operator.sees('3 tasks would be sent again.', dialog);
+    expect(await dialog.getByRole('link').allInnerTexts()).toEqual(['3 tasks', '3 tasks']);
+    await operator.inspect('numbers-rerun');
+    await dialog.locator('[type=submit]').click();
+    const href = await operator.page.getByRole('status').getByRole('link', { name: '3 tasks' }).getAttribute('href');
+    await operator.open(href?.slice(2));
     await steps('FAILURE', 9);
+    expect(await listedIn(operator.page)).toBe(3);
+    await operator.inspect('numbers-selection');
   });
 
   test('a list that lacks some of the counted runs says so, with both figures', async () => {

@@ -11,6 +11,7 @@ import { join } from 'node:path';
 import type { Page } from 'playwright-core';
 import { mountManager, type MountedManager } from '../../../src/express/index.ts';
 import { Celeriac, chord, crontab, JobManager, RedBeat } from '../../../src/index.ts';
+import { settingReference } from '../../../src/manager/api/setting-reference.ts';
 import { hasChromium, Operator, SCREENSHOTS, yes } from '../../support/console.ts';
 import { API_KEYS } from '../../support/job-api.ts';
 import { killLeftovers, startPythonWorker, startWorker, type RunningWorker } from '../../support/processes.ts';
@@ -149,6 +150,9 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
 
   test('asks for a key, and refuses a wrong one', async () => {
     await page.goto(home());
+    await operator.follow('celeriac_manager_api_keys');
+    await operator.sees('CELERIAC_MANAGER_API_KEYS=');
+    await operator.button('Back').click();
     await logIn('a key that is not known');
     await operator.sees('Refused: the API key is not known');
     expect(await operator.accessibilityFindings()).toEqual([]);
@@ -170,6 +174,11 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     ['queue', () => 'queues/archive', ['Tasks that fill it', 'archive.pack']],
     ['dead-letters', () => 'dead-letters', ['Unreadable message']],
     ['schedules', () => 'schedules', ['morning-digest']],
+    [
+      'setting',
+      () => 'settings/task_send_sent_event',
+      ['app.conf.task_send_sent_event = True', 'taskSendSentEvent: true'],
+    ],
     ['workers', () => 'workers', ['python@shop-2', 'exports.render']],
   ])('the view %s is accessible, light and dark, and fits a phone', async (name, fragment, texts) => {
     await operator.open(fragment());
@@ -271,6 +280,8 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
       await dialog.getByLabel('Queue').fill('nowhere');
       await operator.sees('No responding worker consumes this queue.', dialog);
       await dialog.getByLabel('Queue').fill('legacy');
+      await dialog.getByLabel('Task name').fill('tasks.ad');
+      await operator.sees('No responding worker has a task of this name.', dialog);
       await dialog.getByLabel('Task name').fill('tasks.add');
       await dialog.getByLabel('Positional').fill('[9007199254740993, 4]');
     });
@@ -307,6 +318,42 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     await page.keyboard.press('Escape');
   });
 
+  test.each([
+    ['Pause: legacy', 'queues', /cluster\/workers/u],
+    ['Send a task', 'queues/legacy', /v1\/tasks$/u],
+    ['Run all again', 'tasks?state=FAILURE', /history\/rerun/u],
+  ])('the dialog "%s" says that its check has failed, and can still be confirmed', async (button, fragment, check) => {
+    await operator.open(fragment);
+    await page.route(check, (request) => request.fulfill({ status: 500, json: { detail: 'the check broke' } }));
+    // This answers the action itself, so that nothing changes for the later tests.
+    await page.route(/\/(?:pause|send-task|rerun)$/u, (request) =>
+      request.request().postData()?.includes('dry_run')
+        ? request.fallback()
+        : request.fulfill({ json: { message: 'Confirmed.', task_id: 'sent', warnings: [] } }),
+    );
+    await operator.act(button, 'Confirmed.', async (dialog) => {
+      await operator.sees('The consequences could not be checked: the check broke.', dialog);
+      expect(await dialog.locator('.hint').count()).toBe(1);
+      expect(await operator.accessibilityFindings()).toEqual([]);
+      if (button === 'Send a task') await dialog.getByLabel('Task name').fill('tasks.add');
+    });
+    await page.unrouteAll({ behavior: 'wait' });
+  });
+
+  test("the numbers in a chord's sentences open its parts", async () => {
+    for (const sentence of [/^Task /u, /^Chord /u]) {
+      for (const [number, states] of [
+        ['2', ['success', 'success']],
+        ['3 parts', ['received', 'success', 'success']],
+      ] as const) {
+        await operator.open(`tasks/${ids.body}`);
+        await operator.follow(new RegExp(`^${number}$`, 'u'), page.locator('.prose').filter({ hasText: sentence }));
+        await operator.row('Tasks', 'north').waitFor();
+        expect((await operator.table('Tasks').locator('.state').allInnerTexts()).toSorted()).toEqual(states);
+      }
+    }
+  });
+
   test('a failed chord is drawn as failed, and no outdated graph is shown after a rerun', async () => {
     const part = app.signature('orders.charge', { args: [1044] }).set({ taskId: 'declined' });
     const body = await chord([part], app.signature('reports.join')).applyAsync();
@@ -339,6 +386,8 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     await operator.open(`tasks/${id}`);
     await operator.sees("Each worker applies the task's option rateLimit");
     expect(await page.getByRole('link', { name: 'Open the limits' }).count()).toBe(0);
+    await operator.follow('rateLimit');
+    await operator.sees("{ rateLimit: '100/m' }");
   });
 
   test('an empty queue is not said to grow, although its last sample did', async () => {
@@ -429,11 +478,31 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
   test('no script has failed or was injected, no request has left, and the page is small', async () => {
     expect(operator.troubles).toEqual([]);
     const files = await Promise.all(
-      ['/', '/console/main.js', '/console/style.css'].map((file) => fetch(home() + file)),
+      ['/', '/console/main.js', '/console/style.css', '/console/settings.json'].map((file) => fetch(home() + file)),
     );
     expect(files.reduce((sum, { headers }) => sum + Number(headers.get('content-length')), 0)).toBeLessThan(250_000);
     expect(files[0]?.headers.get('content-security-policy')).toMatch(/^default-src 'none'; script-src 'self';/u);
   });
+});
+
+test('each line that the console offers for a setting gives it the same value', () => {
+  const advised = settingReference().settings.filter(
+    ({ default: value, where }) => value !== null && where.startsWith('Set it'),
+  );
+  expect(advised.length).toBeGreaterThan(10);
+  for (const { examples } of advised) {
+    const [inCode = '', inEnvironment = ''] = examples.slice(-2).map(({ code }) => code);
+    const [, name = '', value = ''] = /^(\w+): (.*),$/u.exec(inCode) ?? [];
+    const [, variable = '', text = ''] = /^(\w+)='?(.*?)'?$/u.exec(inEnvironment) ?? [];
+    const expected: unknown = Reflect.get(new Celeriac('code', { [name]: JSON.parse(value) as unknown }).config, name);
+    const before = process.env;
+    process.env = { ...before, [variable]: text };
+    try {
+      expect([name, Reflect.get(new Celeriac('environment').config, name)]).toEqual([name, expected]);
+    } finally {
+      process.env = before;
+    }
+  }
 });
 
 test('open access is refused in a server of your own', async () => {

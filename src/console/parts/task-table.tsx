@@ -1,0 +1,69 @@
+/** The table of tasks from the history, with their actions. */
+import type { ComponentChildren } from 'preact';
+import type { Task } from '../documents.ts';
+import { duration, pluralize } from '../format.ts';
+import { RelativeTime, State } from './basics.tsx';
+import { Table } from './table.tsx';
+import { isRevocable, Rerun, RerunMany, Revoke } from './task-actions.tsx';
+import { argumentsOf, labelOfTask, TaskLink } from './task-link.tsx';
+
+export function TaskTable({ tasks, empty }: { tasks: readonly Task[]; empty: ComponentChildren }) {
+  return (
+    <Table
+      label="Tasks"
+      rows={tasks}
+      keyOf={({ id }) => id}
+      empty={empty}
+      selection={{ labelOf: labelOfTask, actions: (selected) => <SelectionActions tasks={selected} /> }}
+      columns={[
+        { title: 'State', cell: ({ state }) => <State of={state} /> },
+        { title: 'Task', kind: 'name', cell: (task) => <TaskName task={task} /> },
+        {
+          title: 'Error and arguments',
+          kind: 'wide',
+          cell: (task) => (
+            <>
+              {task.exception === null ? task.note : <code class="bad">{task.exception}</code>}{' '}
+              <code class="quiet">{argumentsOf(task)}</code>
+            </>
+          ),
+        },
+        { title: 'Worker', cell: ({ worker }) => worker ?? '–' },
+        { title: 'Ran', kind: 'number', cell: ({ runtime }) => duration(runtime) },
+        { title: 'Changed', kind: 'number', cell: ({ time }) => <RelativeTime time={time} /> },
+        {
+          title: 'Actions',
+          kind: 'end',
+          cell: (task) =>
+            task.state === 'FAILURE' ? (
+              <Rerun task={task} on={labelOfTask(task)} />
+            ) : (
+              isRevocable(task.state) && <Revoke choice={{ ids: [task.id] }} on={labelOfTask(task)} />
+            ),
+        },
+      ]}
+    />
+  );
+}
+
+function TaskName({ task: { id, name, steps } }: { task: Task }) {
+  const first = steps.find(({ former_name }) => former_name !== null)?.former_name;
+  return (
+    <>
+      <TaskLink id={id} name={name} /> {first && <span class="quiet">was {first}</span>}
+    </>
+  );
+}
+
+/** Each button acts on those of the selected tasks that it applies to, and its dialog counts them. */
+function SelectionActions({ tasks }: { tasks: readonly Task[] }) {
+  const failed = tasks.filter(({ state }) => state === 'FAILURE').map(({ id }) => id);
+  const open = tasks.filter(({ state }) => isRevocable(state)).map(({ id }) => id);
+  return (
+    <>
+      {failed.length > 0 && <RerunMany label="Run again" total={failed.length} choice={{ ids: failed }} />}
+      {open.length > 0 && <Revoke on={pluralize(open.length, 'task')} choice={{ ids: open }} />}
+      {failed.length + open.length === 0 && <span class="quiet">These tasks have ended, and none has failed.</span>}
+    </>
+  );
+}
