@@ -3,7 +3,7 @@ import { createContext, type ComponentChildren } from 'preact';
 import { useContext, useLayoutEffect, useReducer, useRef, useState } from 'preact/hooks';
 import type { Resource } from '../api.ts';
 import type { ActionResult, Me } from '../documents.ts';
-import { count, pluralize } from '../format.ts';
+import { count, pluralize, shortId } from '../format.ts';
 import { Store } from '../store.ts';
 import { linkToTasks } from './count.tsx';
 import { Advice, Sentence, type Phrase } from './sentence.tsx';
@@ -122,10 +122,24 @@ export function linked(result: Outcome, href: string): Outcome {
   return text === undefined ? result : { ...result, links: [{ text, href }, ...(result.links ?? [])] };
 }
 
-/** Returns the distinct notes of an action's result, and the first few reasons for refusals. */
+/** Returns the distinct notes of an action's result with the tasks that they concern, and the first few reasons for refusals. */
 export function detailsOf({ sent = [], refused = [] }: ActionResult): ComponentChildren[] {
   const reasons = refused.slice(0, MAX_REFUSALS_SHOWN).map(({ reason }) => reason);
-  const details = [...new Set(sent.flatMap(({ notes }) => notes)), ...reasons].map((text) => <Advice>{text}</Advice>);
+  const notes = [...new Set(sent.flatMap((task) => task.notes))].map((note) => {
+    const ids = sent.filter((task) => task.notes.includes(note)).map(({ id }) => id);
+    const subject = ids.length === 1 ? `Task ${shortId(ids[0] ?? '')}` : `Each of ${pluralize(ids.length, 'task')}`;
+    return (
+      <>
+        {sent.length + refused.length > 1 && (
+          <>
+            <a href={linkToTasks(ids)}>{subject}</a>:{' '}
+          </>
+        )}
+        <Advice>{note}</Advice>
+      </>
+    );
+  });
+  const details = [...notes, ...reasons.map((reason) => <Advice>{reason}</Advice>)];
   const further = refused.slice(MAX_REFUSALS_SHOWN).map(({ id }) => id);
   if (further.length === 0) return details;
   const total = count(further.length);

@@ -4,8 +4,8 @@ import { count } from '../format.ts';
 import { link, type Route } from '../route.ts';
 import { RelativeTime } from './basics.tsx';
 import { Count } from './count.tsx';
+import { RerunAll } from './rerun-actions.tsx';
 import { Table, type Column } from './table.tsx';
-import { RerunMany } from './task-actions.tsx';
 
 /** Shows the line that raised the error, with the last two segments of its file's path. */
 function Origin({ group: { origin } }: { group: ErrorGroup }) {
@@ -74,8 +74,7 @@ export function ErrorGroups(props: {
     // `until` excludes tasks that fail after the list was loaded, which the user has not seen.
     const until = chosen.reduce((latest, { last_seen }) => (last_seen > latest ? last_seen : latest), '');
     return (
-      <RerunMany
-        label="Run all again"
+      <RerunAll
         total={chosen.reduce((sum, group) => sum + group.count, 0)}
         choice={{ filter: { ...filter, state: 'FAILURE', group: chosen.map(({ id }) => id).join(','), until } }}
       />

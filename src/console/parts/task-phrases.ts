@@ -7,7 +7,7 @@ import type { Phrase } from './sentence.tsx';
 
 type Workflow = Api<'WorkflowDocument'>;
 
-/** How many tasks the sentences name before they count the rest. See explain.ts and workflow.ts of the client. */
+/** How many tasks src/client/operations/explain.ts and src/client/operations/workflow.ts name before they count. */
 const NAMED = { holders: 3, parts: 5, blocking: 3 };
 
 const idsOf = (tasks: readonly { id: string }[]): string[] => tasks.map(({ id }) => id);

@@ -3,8 +3,9 @@ import type { ComponentChildren } from 'preact';
 import type { Task } from '../documents.ts';
 import { duration, pluralize } from '../format.ts';
 import { RelativeTime, State } from './basics.tsx';
+import { canRerun, Rerun, RerunSelected } from './rerun-actions.tsx';
 import { Table } from './table.tsx';
-import { isRevocable, Rerun, RerunMany, Revoke } from './task-actions.tsx';
+import { isRevocable, Revoke } from './task-actions.tsx';
 import { argumentsOf, labelOfTask, TaskLink } from './task-link.tsx';
 
 export function TaskTable({ tasks, empty }: { tasks: readonly Task[]; empty: ComponentChildren }) {
@@ -35,7 +36,7 @@ export function TaskTable({ tasks, empty }: { tasks: readonly Task[]; empty: Com
           title: 'Actions',
           kind: 'end',
           cell: (task) =>
-            task.state === 'FAILURE' ? (
+            canRerun(task.state) ? (
               <Rerun task={task} on={labelOfTask(task)} />
             ) : (
               isRevocable(task.state) && <Revoke choice={{ ids: [task.id] }} on={labelOfTask(task)} />
@@ -57,13 +58,15 @@ function TaskName({ task: { id, name, steps } }: { task: Task }) {
 
 /** Each button acts on those of the selected tasks that it applies to, and its dialog counts them. */
 function SelectionActions({ tasks }: { tasks: readonly Task[] }) {
-  const failed = tasks.filter(({ state }) => state === 'FAILURE').map(({ id }) => id);
+  const failed = tasks.filter(({ state }) => canRerun(state));
   const open = tasks.filter(({ state }) => isRevocable(state)).map(({ id }) => id);
   return (
     <>
-      {failed.length > 0 && <RerunMany label="Run again" total={failed.length} choice={{ ids: failed }} />}
+      {failed.length > 0 && <RerunSelected tasks={failed} />}
       {open.length > 0 && <Revoke on={pluralize(open.length, 'task')} choice={{ ids: open }} />}
-      {failed.length + open.length === 0 && <span class="quiet">These tasks have ended, and none has failed.</span>}
+      {failed.length + open.length === 0 && (
+        <span class="quiet">These tasks have ended, and none has failed or was lost.</span>
+      )}
     </>
   );
 }

@@ -17,8 +17,12 @@ const EXPLANATIONS = {
   gone: 'It left while no manager was watching.',
 };
 
-export const needsAttention = ({ status, tasks }: DepartedWorker): boolean =>
-  status === 'lost' || status === 'silent' || tasks.some(({ state }) => state === 'LOST');
+/** A worker that is back needs no more attention once all of its tasks are known to have gone on, as in the warnings. */
+export function needsAttention({ status, is_back, tasks, unknowns }: DepartedWorker): boolean {
+  if (tasks.some(({ state }) => state === 'LOST')) return true;
+  const isUnsettled = unknowns.length > 0 || tasks.some(({ state }) => state === 'UNKNOWN' || state === 'PENDING');
+  return (status === 'lost' || status === 'silent') && (!is_back || isUnsettled);
+}
 
 export function DepartedWorkerCard({ worker }: { worker: DepartedWorker }) {
   const { id, name, status, since, is_back, active, tasks, unknowns } = worker;
@@ -31,7 +35,7 @@ export function DepartedWorkerCard({ worker }: { worker: DepartedWorker }) {
   ];
   const aside = (
     <>
-      <State of={status} />
+      <State of={is_back ? 'back' : status} />
       <Action
         label="Dismiss"
         on={name}
@@ -41,7 +45,7 @@ export function DepartedWorkerCard({ worker }: { worker: DepartedWorker }) {
     </>
   );
   return (
-    <Card title={name} aside={aside}>
+    <Card title={is_back ? `An earlier process of ${name}` : name} aside={aside}>
       <p class="prose">
         {EXPLANATIONS[status]} It was last seen <RelativeTime time={since} />, at {absolute(since)}
         {active !== null && active > tasks.length && (
@@ -49,7 +53,7 @@ export function DepartedWorkerCard({ worker }: { worker: DepartedWorker }) {
             , and reported <Count of={active} noun="running task" href={reported} />
           </>
         )}
-        . {is_back && 'Another worker with this name is running.'}
+        . {is_back && 'A worker with this name runs again. This report stays for its tasks.'}
       </p>
       <Table
         label={`Tasks of ${name}`}
@@ -90,6 +94,11 @@ export function StoppedWorkers({ workers }: { workers: readonly DepartedWorker[]
         columns={[
           { title: 'Worker', kind: 'name', cell: ({ name }) => <a href={link('tasks', { worker: name })}>{name}</a> },
           { title: 'How', kind: 'wide', cell: ({ status }) => EXPLANATIONS[status] },
+          {
+            title: 'Unfinished tasks',
+            kind: 'number',
+            cell: ({ tasks }) => <Count of={tasks.length} href={linkToTasks(tasks.map(({ id }) => id))} />,
+          },
           { title: 'Last seen', kind: 'number', cell: ({ since }) => <RelativeTime time={since} /> },
         ]}
       />

@@ -13,9 +13,10 @@ import {
   SelectFilter,
   TextFilter,
 } from '../parts/filters.tsx';
+import { RerunAll } from '../parts/rerun-actions.tsx';
 import { SendTask } from '../parts/send-task.tsx';
 import { SettingLink } from '../parts/sentence.tsx';
-import { isRevocable, RerunMany, Revoke } from '../parts/task-actions.tsx';
+import { isRevocable, Revoke } from '../parts/task-actions.tsx';
 import { TaskTable } from '../parts/task-table.tsx';
 import { WaitingTasks } from '../parts/waiting-tasks.tsx';
 import { link, type Route } from '../route.ts';
@@ -86,7 +87,7 @@ export function Tasks({ params }: Route) {
           const aside = total > 0 && (
             <>
               {failed > 0 && <a href={link('errors', { search, name, queue, worker, since, until })}>Group by error</a>}
-              {failed > 0 && <RerunMany label="Run all again" total={failed} choice={choice} />}
+              {failed > 0 && <RerunAll total={failed} choice={choice} />}
               {isRevocable(state ?? '') && <Revoke label="Revoke all" on={all} choice={choice} />}
             </>
           );

@@ -14,13 +14,18 @@ import { RunningTasks } from './running.tsx';
 export function Workers() {
   const response = useApi<Api<'WorkerList'>>('cluster/workers');
   const departed = useApi<Api<'DepartedWorkerList'>>('history/workers', 5000).data?.workers ?? [];
-  return (
-    <Page title="Workers">
-      <Steady>
-        {departed.filter(needsAttention).map((worker) => (
+  const reports = (isBack: boolean) => (
+    <Steady>
+      {departed
+        .filter((worker) => needsAttention(worker) && worker.is_back === isBack)
+        .map((worker) => (
           <DepartedWorkerCard key={worker.id} worker={worker} />
         ))}
-      </Steady>
+    </Steady>
+  );
+  return (
+    <Page title="Workers">
+      {reports(false)}
       <Loaded from={response}>
         {(data) => {
           const workers = data.workers.filter(({ lost_since }) => lost_since === null);
@@ -34,6 +39,7 @@ export function Workers() {
           );
         }}
       </Loaded>
+      {reports(true)}
       <StoppedWorkers workers={departed.filter((worker) => !needsAttention(worker))} />
     </Page>
   );

@@ -294,6 +294,8 @@ const sendPhotos = (count: number): Promise<unknown> =>
       `chord([app.signature('videos.encode', (4,), queue='films')])(app.signature('reports.join', queue='node')).parent.results[0].id`,
     );
     await reach('STARTED', [...ids, part]);
+    const early = await inPython<string>(`send('mails.send', 'films', 'later@example.com', countdown=3600)`);
+    await reach('RECEIVED', [early]);
     await until('the workers to store that they have started', async () =>
       (await Promise.all([...ids, part].map((id) => app.asyncResult(id).state()))).every(
         (state) => state === 'STARTED',
@@ -308,6 +310,17 @@ const sendPhotos = (count: number): Promise<unknown> =>
     const hung = operator.page.getByRole('listitem').filter({ hasText: 'its part videos.encode was lost' });
     expect(await hung.getByRole('link', { name: 'See the lost part' }).getAttribute('href')).toContain(part);
     await operator.inspect('incident-overview');
+    await operator.follow('2 tasks were lost');
+    await operator.table('Tasks').getByRole('checkbox', { name: 'Select all' }).check();
+    expect(await operator.row('Tasks', /lost.*videos\.encode.*python@doomed/su).count()).toBe(2);
+    await operator.button('Run again: 2 tasks').click();
+    await operator.sees('2 tasks would be sent again.', operator.page.getByRole('dialog'));
+    await operator.sees('Each of 2 tasks: Its worker died while it ran', operator.page.getByRole('dialog'));
+    await operator.inspect('incident-lost-selection');
+    await operator.open(`tasks/${early}`);
+    await operator.act('Return to its queue', 'still waits for its ETA', yes);
+    expect((await app.control.listWaiting({ queue: 'films', state: 'queued' })).tasks).toMatchObject([{ id: early }]);
+    await operator.open();
     await operator.follow('See its tasks');
     await operator.sees('It stopped responding without shutting down. It was last seen');
     for (const name of ['celeriac@doomed', 'python@doomed'])
@@ -404,11 +417,22 @@ const sendPhotos = (count: number): Promise<unknown> =>
     await operator.open();
     await operator.sees('task_send_sent_event', missing);
     await operator.page.getByRole('img', { name: /^Latest wait unknown/u }).waitFor();
+    await operator.follow('task_send_sent_event', missing);
+    await operator.sees('app.conf.task_send_sent_event = True');
+    for (const [view, lacking] of [
+      ['', 'wait'],
+      ['tasks?queue=python', 'queue'],
+    ]) {
+      await operator.open(view);
+      await operator.follow(/^\d+ tasks?$/u, missing);
+      await operator.sees(`Only tasks whose ${lacking} is not known.`);
+      await operator.row('Tasks', 'orders.charge').waitFor();
+    }
     await operator.open(`tasks/${id}`);
     await operator.button('Run again').click();
     await operator.sees('0 tasks would be sent again, 1 refused.', operator.page.getByRole('dialog'));
-    await operator.sees('result_extended', operator.page.getByRole('dialog'));
-    await operator.page.keyboard.press('Escape');
+    await operator.follow('result_extended', operator.page.getByRole('dialog'));
+    await operator.sees('app.conf.result_extended = True');
   });
 
   test('a hanging chord still shows the part that blocks it', async () => {

@@ -1,0 +1,144 @@
+/** Buttons that run failed or lost tasks again: one, a selection, or all that match a filter. */
+import { useEffect, useState } from 'preact/hooks';
+import { post, preview, type ApiError, type Resource } from '../api.ts';
+import type { ActionResult, Task } from '../documents.ts';
+import { count, pluralize } from '../format.ts';
+import { jsonBody } from '../json-body.ts';
+import { Action, Check, detailsOf, linked, Warning, type Outcome } from './action.tsx';
+import { linkToTasks } from './count.tsx';
+import { Sentence } from './sentence.tsx';
+import { idsOf, linkToChoice, type TaskSelection } from './task-actions.tsx';
+import { argumentsOf } from './task-link.tsx';
+
+/** The manager asks all workers about each lost task, which takes seconds. So one request has only this many. */
+const LOST_PER_REQUEST = 3;
+
+const MANY_TEXT = 'The tasks run again under their ids, with their arguments.';
+
+export const canRerun = (state: string): boolean => state === 'FAILURE' || state === 'LOST';
+
+/** Links the numbers of the tasks that were sent again, and of those that were refused. */
+function withLinks(result: ActionResult): Outcome {
+  const refused = idsOf(result.refused);
+  const links = [{ text: `${count(refused.length)} refused`, href: linkToTasks(refused) }];
+  return linked({ ...result, links }, linkToTasks(idsOf(result.sent)));
+}
+
+const rerun = (body: object | string): Promise<Outcome> => post<ActionResult>('history/rerun', body).then(withLinks);
+
+/** Reruns selected rows. If a request fails, its tasks are reported and the other requests are still sent. */
+export function RerunSelected({ tasks }: { tasks: readonly Pick<Task, 'id' | 'state'>[] }) {
+  const lost = idsOf(tasks.filter(({ state }) => state === 'LOST'));
+  const first = [...idsOf(tasks.filter(({ state }) => state !== 'LOST')), ...lost.slice(0, LOST_PER_REQUEST)];
+  const run = async (): Promise<Outcome> => {
+    const { sent = [], refused = [] } = await rerun({ ids: first });
+    for (let at = LOST_PER_REQUEST; at < lost.length; at += LOST_PER_REQUEST) {
+      const ids = lost.slice(at, at + LOST_PER_REQUEST);
+      const result = await rerun({ ids }).catch((error: unknown): Partial<Outcome> => {
+        return { refused: ids.map((id) => ({ id, reason: `task ${id}: ${(error as Error).message}` })) };
+      });
+      sent.push(...(result.sent ?? []));
+      refused.push(...(result.refused ?? []));
+    }
+    const rest = refused.length === 0 ? '' : `, ${count(refused.length)} refused`;
+    return withLinks({ message: `${pluralize(sent.length, 'task')} sent again${rest}.`, sent, refused });
+  };
+  return (
+    <Action
+      label="Run again"
+      on={pluralize(tasks.length, 'task')}
+      href={linkToTasks(idsOf(tasks))}
+      asks={MANY_TEXT}
+      run={run}
+    >
+      <RerunWarnings choice={{ ids: first }} total={tasks.length} />
+    </Action>
+  );
+}
+
+/** Reruns one task, optionally with other arguments. */
+export function Rerun({ task, on }: { task: Pick<Task, 'id' | 'args' | 'kwargs'>; on: string }) {
+  const choice = { ids: [task.id] };
+  return (
+    <Action
+      label="Run again"
+      on={on}
+      asks="The task runs again under its id. Leave the fields empty to keep its arguments."
+      run={async (values) => rerun(jsonBody(choice, values))}
+    >
+      <RerunWarnings choice={choice} total={1} />
+      {argumentsOf(task) !== '' && (
+        <p>
+          Its arguments: <code>{argumentsOf(task)}</code>
+        </p>
+      )}
+      <label>
+        Other positional arguments, as JSON
+        <input name="args" placeholder="[1, 2]" spellcheck={false} />
+      </label>
+      <label>
+        Keyword arguments to change, as JSON
+        <input name="kwargs" placeholder={'{"to": "ann@example.com"}'} spellcheck={false} />
+      </label>
+    </Action>
+  );
+}
+
+export function RerunAll({ choice, total }: { choice: TaskSelection; total: number }) {
+  const on = pluralize(total, 'task');
+  return (
+    <Action label="Run all again" on={on} href={linkToChoice(choice)} asks={MANY_TEXT} run={() => rerun(choice)}>
+      <RerunWarnings choice={choice} total={total} />
+    </Action>
+  );
+}
+
+/** Takes a task's message from a dead worker. The task may never have started, and may not be due yet. */
+export function Requeue({ id, on }: { id: string; on: string }) {
+  const choice = { ids: [id] };
+  return (
+    <Action
+      label="Return to its queue"
+      on={on}
+      asks="The task's message returns to its queue now, without waiting for a worker to recover it."
+      run={() => rerun(choice)}
+    >
+      <RerunWarnings choice={choice} total={1} />
+    </Action>
+  );
+}
+
+/** Asks the manager how many of the tasks would run, and what a rerun would leave out or refuse. */
+function RerunWarnings({ choice, total }: { choice: TaskSelection; total: number }) {
+  const [dryRun, setDryRun] = useState<Resource<ActionResult>>({ data: undefined, error: undefined });
+  useEffect(() => {
+    preview<ActionResult>('history/rerun', { ...choice, dry_run: true }).then(
+      (data) => setDryRun({ data, error: undefined }),
+      (error: unknown) => setDryRun({ data: undefined, error: error as ApiError }),
+    );
+  }, []);
+  const outcome = dryRun.data && withLinks(dryRun.data);
+  // The manager checks only the first tasks of a long list.
+  const checked = [...idsOf(outcome?.sent), ...idsOf(outcome?.refused)];
+  return (
+    <Check of={[dryRun]}>
+      {outcome && (
+        <>
+          <p>
+            <strong>
+              {checked.length > 0 && checked.length < total && (
+                <>
+                  Of the first <a href={linkToTasks(checked)}>{count(checked.length)}</a>:{' '}
+                </>
+              )}
+              <Sentence links={outcome.links}>{outcome.message}</Sentence>
+            </strong>
+          </p>
+          {detailsOf(outcome).map((detail) => (
+            <Warning>{detail}</Warning>
+          ))}
+        </>
+      )}
+    </Check>
+  );
+}
