@@ -157,3 +157,8 @@ export class Permits {
 export function permitId(instance: string, name: string): string {
   return name === '' ? '' : `${instance}/${name}`;
 }
+
+/** Returns the name under which Redis stores the permit with this id. */
+export function permitName(id: string): string {
+  return id.split('/')[1] ?? '';
+}

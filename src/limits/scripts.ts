@@ -56,6 +56,8 @@ export interface AdmittingWorker extends CallingWorker {
   readonly free: number;
   /** How many more messages the worker may prefetch if their limits have headroom. */
   readonly ahead: number;
+  /** For each message that exchanges its permit, by its field in `unacked`: the name of the former permit, or ''. */
+  readonly exchanges?: Readonly<Record<string, string>>;
 }
 
 export interface StartingWorker extends CallingWorker {

@@ -23,7 +23,7 @@ import {
   type AdmissionResult,
   type StartingWorker,
 } from './scripts.ts';
-import { permitId, Permits, type PermitsOptions } from './permits.ts';
+import { permitId, permitName, Permits, type PermitsOptions } from './permits.ts';
 import { refundUnused, type TokenSource } from './tokens.ts';
 
 export interface WaitListsOptions extends Pick<PermitsOptions, 'lost' | 'currentJob'> {
@@ -68,6 +68,11 @@ export interface WaitListsOptions extends Pick<PermitsOptions, 'lost' | 'current
 
 export interface Admission extends AdmissionRequest {
   readonly delivery: Delivery;
+  /**
+   * Set for a task that already has a slot and a token, and now needs other limits: the permit that it will release
+   * afterwards, or '' if it has none.
+   */
+  readonly formerPermit?: string;
   /**
    * Called with true if the message starts in this worker now. Called with false if it waits in Redis, or if this
    * worker no longer owns it.
@@ -288,7 +293,9 @@ export class WaitLists implements WaitListSource {
     const { tokens } = this.#options;
     const borrowed = tokens.borrow(new Set(batch.map(({ task }) => task)));
     const verdicts = await this.#requestAdmission(batch, instance, borrowed);
-    const started = batch.filter((_, i) => typeof verdicts[i] === 'object').map(({ task }) => task);
+    const started = batch
+      .filter(({ formerPermit }, i) => typeof verdicts[i] === 'object' && formerPermit === undefined)
+      .map(({ task }) => task);
     refundUnused(tokens, borrowed, started);
     let isWaiting = false;
     for (const [i, { delivery, task, onResult }] of batch.entries()) {
@@ -318,7 +325,10 @@ export class WaitLists implements WaitListSource {
     tokens: ReadonlyMap<string, number>,
   ): Promise<readonly AdmissionResult[]> {
     const { redis, settings, logger, free, ahead, shownQueues } = this.#options;
-    const worker = { instance, free: free(), ahead: ahead(), shownQueues, tokens };
+    const exchanges: Record<string, string> = {};
+    for (const { delivery, formerPermit } of batch)
+      if (formerPermit !== undefined) exchanges[delivery.field] = permitName(formerPermit);
+    const worker = { instance, free: free(), ahead: ahead(), shownQueues, tokens, exchanges };
     const messages = batch.map((admission) => {
       const { field, queue, position } = admission.delivery;
       return { ...admission, field, queue, position, permit: String((this.#permitNumber += 1)) };

@@ -6,11 +6,16 @@
  *   waiting             is parked, in a wait list, or held by a celeriac  replaces it
  *                       worker that has not started it
  *   requeued            is in a list of its queue, or in an inbox         searches those lists, and replaces it
+ *   pinned              is held by a worker that is about to start it,    waits until it is closed or waits again,
+ *                       and checks its limits and unique key              for at most a second
  *   closed              has started or ended, is revoked or purged, or    is a new task
  *                       is held by a Python worker
  *
  * Each call waits anew, and then joins the back of any line. After `maxWait`, steady calls would starve the task that
  * way. So such a call *takes over the turn* instead: it gets the pending message's delivery tag, and overwrites it.
+ *
+ * Its arguments may need another permit or unique key. A worker that finds such a call therefore *pins* it while it
+ * acquires those, or steady calls would outdate each check. If the call must wait again, it is no longer pinned.
  *
  * A worker closes the record just before it starts the task (worker/gates/debounce-gate.ts), so a call is either
  * replaced or run. A call that is older than the recorded one changes nothing, however late or often it reaches
@@ -22,6 +27,8 @@ import { entryText } from '../../protocol/redelivery.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import * as reply from '../../redis/scripting/reply.ts';
 import { defineScript } from '../../redis/scripting/script.ts';
+import { pause } from '../../util/async/sleep.ts';
+import { textOrNull } from '../../util/values/text-or-null.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import type { PlaceSettings } from '../places/place.ts';
 import { Places } from '../places/places.ts';
@@ -31,6 +38,20 @@ export const DEBOUNCE_PROPERTY = 'celeriac_debounce';
 
 /** The property of a message that has taken over a turn. Its value differs among the messages with one delivery tag. */
 export const TURN_PROPERTY = 'celeriac_debounce_turn';
+
+/** The property that says when a call has taken over a turn, in Unix seconds by Redis' clock. */
+const TURN_AT_PROPERTY = 'celeriac_debounce_at';
+
+/** Returns the debounce name of a message, or null if it is not a debounced call. */
+export function debounceNameOf({ properties }: Pick<Envelope, 'properties'>): string | null {
+  return textOrNull(properties[DEBOUNCE_PROPERTY]);
+}
+
+/** Returns when a call has taken over a turn, or null. Its message has the position of an older call. */
+export function turnTimeOf({ properties }: Pick<Envelope, 'properties'>): number | null {
+  const at = Number(properties[TURN_AT_PROPERTY]);
+  return at > 0 ? at : null;
+}
 
 /** One call with the `debounce` option. */
 export interface DebouncedCall {
@@ -70,6 +91,8 @@ export interface DebounceRequest extends DebouncedCall {
 
 /** A reply that took longer than this says too little about the time of the call, so Redis is asked again. */
 const PROMPT_REPLY_MS = 100;
+/** The interval at which a sender checks whether the pending call is still pinned. */
+const PINNED_POLL_MS = 5;
 
 function keysOf(keys: BrokerKeys, name: string): string[] {
   return [keys.debounce(name), keys.unacked, keys.unackedIndex, keys.members, keys.revoked, keys.revokeLog];
@@ -118,19 +141,32 @@ const DEBOUNCE = defineScript({
   reply: reply.flag,
 });
 
+/** What to do with the record if a later call has taken over the turn of the one that a worker wants to close. */
+export type OnNewer = 'close' | 'pin' | 'leave';
+
 /**
  * Closes the record of a delivered call. `exists` is false if a later call has deleted its message. `newer` is the entry
- * of a later call that has taken over its turn.
+ * of a later call that has taken over its turn, and `version` is that entry's.
  *
  * @param version - the message's TURN_PROPERTY, or ''.
  */
 export const CLOSE_DEBOUNCED = defineScript({
   file: 'broker/debounce/lua/close-debounced.lua',
-  call: (keys: BrokerKeys, name: string, field: string, version: string) => ({
+  call: (keys: BrokerKeys, name: string, field: string, version: string, onNewer: OnNewer) => ({
     keys: [keys.debounce(name), keys.unacked, keys.expiry, keys.debounced],
-    args: [field, version],
+    args: [field, version, onNewer],
   }),
-  reply: reply.record({ exists: reply.flag, newer: reply.optional(reply.text) }),
+  reply: reply.record({ exists: reply.flag, newer: reply.optional(reply.text), version: reply.text }),
+});
+
+/** Records the unique key of a delivered call. Returns the key of a call that it has overwritten, until that is `released`. */
+export const NOTE_UNIQUE_KEY = defineScript({
+  file: 'broker/debounce/lua/note-unique-key.lua',
+  call: (keys: BrokerKeys, name: string, field: string, key: string, released: string) => ({
+    keys: [keys.debounce(name), keys.expiry],
+    args: [field, key, released],
+  }),
+  reply: reply.optional(reply.text),
 });
 
 export class Debounced {
@@ -159,6 +195,10 @@ export class Debounced {
       const turn = secondsLeft <= 0 && last.isMarked && last.queue === call.queue ? last.tag : undefined;
       if (state === 'newer') return id;
       if (time.at === null) time = { ...time, at: await this.#timeOf(calledAtMs, now) };
+      if (state === 'pinned') {
+        await pause(PINNED_POLL_MS);
+        continue;
+      }
       const waiting = state === 'requeued' ? await this.#search(last, turn) : state === 'waiting' ? { id, turn } : null;
       const sent = await send({ ...call, time, waiting, secondsLeft });
       if (sent !== null) return sent;
@@ -177,6 +217,7 @@ export class Debounced {
       ...(waiting?.turn !== undefined && {
         delivery_tag: waiting.turn,
         [TURN_PROPERTY]: `${time.sender} ${time.number}`,
+        [TURN_AT_PROPERTY]: time.at?.toFixed(6) ?? null,
       }),
     };
     return DEBOUNCE.run(this.#redis, this.#settings.keys, request, { ...envelope, properties });

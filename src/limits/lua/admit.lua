@@ -9,6 +9,7 @@
 --- @include "broker/lua/backlog.lua"
 --- @include "broker/lua/fence.lua"
 --- @include "broker/lua/unsorted.lua"
+--- @include "limits/lua/coverage.lua"
 --- @include "limits/lua/permits.lua"
 --- @include "redis/lua/full-memory.lua"
 
@@ -154,15 +155,31 @@ local function wait_list_for(message)
   return item.limit_keys[1], OPEN
 end
 
+-- Like `wait_list_for`, for a task that exchanges its permit. It has its slot and token, and has had its turn at the
+-- limits that the former permit covers, so only the other limits can make it wait.
+local function wait_list_for_exchange(message, former_name)
+  local item = message.item
+  local rest = { limit_keys = uncovered_keys(ledger, permits_key, former_name, item.limit_keys), position = item.position }
+  for _, limit_key in ipairs(rest.limit_keys) do
+    if limit_key == item.ordered then rest.ordered = limit_key end
+  end
+  return blocking_limit(ledger, message.queue, rest), CLOSED
+end
+
+local function use_slot_and_token(task)
+  if worker.free > 0 then worker.free = worker.free - 1 else worker.ahead = worker.ahead - 1 end
+  worker.tokens[task] = worker.tokens[task] and worker.tokens[task] - 1
+end
+
 -- By queue: the score and field of each message that joins a wait list.
 local waiting, score = {}, waiting_score(ledger)
 
 local function decide(message)
   local item, queue = message.item, message.queue
-  local limit_key, code = wait_list_for(message)
+  local former_name = worker.exchanges and worker.exchanges[item.field]
+  local limit_key, code = (former_name and wait_list_for_exchange or wait_list_for)(message, former_name)
   if not limit_key then
-    if worker.free > 0 then worker.free = worker.free - 1 else worker.ahead = worker.ahead - 1 end
-    worker.tokens[item.task] = worker.tokens[item.task] and worker.tokens[item.task] - 1
+    if not former_name then use_slot_and_token(item.task) end
     return acquire_permit(ledger, queue, item, message.permit_name)
   end
   make_wait(ledger, queue, limit_key, item, message.is_first)

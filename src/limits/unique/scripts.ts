@@ -38,6 +38,8 @@ export interface EnteringCall extends UniqueCall {
   readonly isRedelivered?: boolean;
   /** Redis' time in microseconds at which the message first left its list, if known. */
   readonly position?: number | null;
+  /** When a debounced call has overwritten this message, in Unix seconds. That is its age, whatever its position. */
+  readonly turnAt?: number | null;
   readonly priority?: number | null;
   /** @defaultValue 'call' */
   readonly origin?: Origin;
@@ -175,6 +177,7 @@ export const ENTER_UNIQUE = defineBatch<EnteringCall, EnterResult | Search>(
     is_redelivered: call.isRedelivered,
     sent_at: call.sentAt,
     position: call.position,
+    turn_at: call.turnAt,
     source: `${call.queue} ${call.priority ?? 0}`,
     eta: inSeconds(call.etaMs),
     expires: inSeconds(call.expiresAtMs),

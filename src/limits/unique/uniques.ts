@@ -7,7 +7,8 @@
  * no harm is done: the next call acquires the key, and the missed call finds the key taken when it arrives.
  */
 import type { BrokerKeys } from '../../broker/base/keys.ts';
-import type { Place, PlaceSettings } from '../../broker/places/place.ts';
+import { debounceNameOf } from '../../broker/debounce/debounced.ts';
+import type { Found, Place, PlaceSettings } from '../../broker/places/place.ts';
 import { Places } from '../../broker/places/places.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import { Batcher } from '../../util/async/batcher.ts';
@@ -106,16 +107,27 @@ export class Uniques {
   }
 
   async #exist(holders: readonly UnseenHolder[]): Promise<boolean[]> {
-    const missing = new Set(holders.map(({ id }) => id));
+    let missing = holders;
     const queues = [...new Set(holders.map(({ queue }) => queue))];
     // The search is not atomic, so it can miss a message that moves from `unacked` back to its queue meanwhile. A
     // message therefore counts as gone only after two searches.
-    for (let round = 0; round < 2 && missing.size > 0; round += 1) {
-      const { found } = await this.#places.find(missing, { queues, places: LIVE_PLACES });
-      for (const { taskId } of found) missing.delete(taskId ?? '');
+    for (let round = 0; round < 2 && missing.length > 0; round += 1) {
+      const ids = missing.map(({ id }) => id);
+      const { found } = await this.#places.find(ids, { queues, places: LIVE_PLACES });
+      const names = new Set(found.map(identityOf));
+      missing = missing.filter(({ id, token }) => !names.has(id) && !names.has(token));
     }
-    return holders.map(({ id }) => !missing.has(id));
+    const gone = new Set(missing);
+    return holders.map((holder) => !gone.has(holder));
   }
+}
+
+/**
+ * Returns the task id of a message. A debounced call has the id of the call that it has replaced, but not its key. So
+ * for such a message, returns the token that its holder record would have (`token_of` in lua/holder-liveness.lua).
+ */
+function identityOf({ taskId, envelope }: Found): string | null {
+  return debounceNameOf(envelope) === null ? taskId : `${String(envelope.properties['delivery_tag'])} ${taskId}`;
 }
 
 /**

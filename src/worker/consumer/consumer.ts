@@ -148,9 +148,16 @@ export function openConsumer(ports: ConsumerPorts): Consumer {
       await replaceMessage(request, raw, strategyPorts);
       events.received(request.type, request.headers, request);
     },
-    keepsResources: async (request) => {
-      const kept = await Promise.all([ports.limits()?.keepsPermit(request), ports.unique()?.keepsKey(request)]);
-      return !kept.includes(false);
+    resources: {
+      areNeeded: (request) =>
+        request.type.definition.options.unique !== undefined || ports.limits()?.appliesTo(request) === true,
+      exchange: async (request) => {
+        if ((await ports.unique()?.exchangeKey(request)) !== false)
+          return (await ports.limits()?.exchangePermit(request)) ?? true;
+        await ports.limits()?.giveUpPermit(request);
+        return false;
+      },
+      giveUpPermit: async (request) => ports.limits()?.giveUpPermit(request),
     },
     state,
     park: ports.park,

@@ -2,11 +2,12 @@
  * The worker's part of the `debounce` option (broker/debounce/debounced.ts). A later call can replace one that this
  * worker has received, by deleting its message in Redis. So a debounced call asks Redis before it starts, and is dropped
  * without an outcome if it was replaced: its task id now belongs to the later call. If the later call has taken over
- * its turn, the request carries on with that call's message.
+ * its turn, the request carries on with that call's message. It keeps its slot while it acquires the permit and unique key
+ * for the new arguments. If they are not free, it waits for them, and can still be replaced.
  */
 import type { BrokerKeys } from '../../broker/base/keys.ts';
 import type { Channel } from '../../broker/channel.ts';
-import { CLOSE_DEBOUNCED, DEBOUNCE_PROPERTY, TURN_PROPERTY } from '../../broker/debounce/debounced.ts';
+import { CLOSE_DEBOUNCED, debounceNameOf, TURN_PROPERTY, type OnNewer } from '../../broker/debounce/debounced.ts';
 import type { Delivery } from '../../broker/holding/delivery.ts';
 import { splitPosition } from '../../broker/holding/position.ts';
 import type { Logger } from '../../log.ts';
@@ -17,6 +18,18 @@ import type { GateResult } from '../request/gate-result.ts';
 import type { Request } from '../request/request.ts';
 import type { WorkerState } from '../request/state.ts';
 import type { CleanupHook } from '../settling/cleanup-hooks.ts';
+
+/** The permit and the unique key of a request, which depend on its arguments. */
+export interface Resources {
+  /** Returns true if a limit or the `unique` option applies to the request. */
+  readonly areNeeded: (request: Request) => boolean;
+  /**
+   * Gives a request that has a slot the permit and key for its present arguments. Returns false if it must wait for
+   * them in Redis, or has ended.
+   */
+  readonly exchange: (request: Request) => Promise<boolean>;
+  readonly giveUpPermit: (request: Request) => Promise<void>;
+}
 
 export interface DebounceGatePorts {
   readonly channel: Pick<Channel, 'redis' | 'forget' | 'runWithRetry' | 'demandChanged'>;
@@ -30,11 +43,12 @@ export interface DebounceGatePorts {
   readonly left: (request: Request) => void;
   /** Gives the request another message of its task. Rejects if the message is invalid. */
   readonly replaceMessage: (request: Request, raw: string) => Promise<void>;
-  /** Returns true if the request's permit and unique key fit its present arguments. Releases those that do not. */
-  readonly keepsResources: (request: Request) => Promise<boolean>;
+  readonly resources: Resources;
   readonly state: Pick<WorkerState, 'revoked' | 'isRevoked'>;
   readonly park: (delivery: Delivery, etaSeconds: number) => Promise<void>;
 }
+
+type Closed = Awaited<ReturnType<typeof CLOSE_DEBOUNCED.run>>;
 
 const CHECK_MS = 500;
 
@@ -49,7 +63,7 @@ export class DebounceGate implements CleanupHook {
   }
 
   received(request: Request): true {
-    if (nameOf(request) === null) return true;
+    if (debounceNameOf(request.envelope) === null) return true;
     this.#open.add(request);
     if (!this.#isWatching) void this.#watch();
     return true;
@@ -57,7 +71,7 @@ export class DebounceGate implements CleanupHook {
 
   /** Returns true if the call may start. From then on, it cannot be replaced. */
   begin(request: Request): GateResult {
-    return nameOf(request) === null || this.#close(request, 'start');
+    return debounceNameOf(request.envelope) === null || this.#start(request);
   }
 
   /**
@@ -65,41 +79,67 @@ export class DebounceGate implements CleanupHook {
    * shares, and a later call must not share the outcome of this one.
    */
   mayEnd(request: Request): GateResult {
-    return this.#open.size === 0 || !this.#open.has(request) || this.#close(request, 'end');
+    return this.#open.size === 0 || !this.#open.has(request) || this.#end(request);
   }
 
   left(request: Request): void {
     if (this.#open.size > 0) this.#open.delete(request);
   }
 
-  async #close(request: Request, purpose: 'start' | 'end'): Promise<boolean> {
-    const { channel, keys, state, keepsResources, park } = this.#ports;
-    const { delivery } = request;
-    this.#open.delete(request);
-    // A shutdown can requeue the message during each await.
-    const isOwned = (): boolean => !delivery.isSettled;
-    let closed = { exists: false, newer: null as string | null };
+  /** Closes the record once the request has the latest call's message, and the permit and unique key for that. */
+  async #start(request: Request): Promise<boolean> {
+    const { resources } = this.#ports;
+    const onNewer = resources.areNeeded(request) ? 'pin' : 'close';
+    // A permit from a wait list was granted to the call that joined that list, even if a later one was delivered with it.
+    for (let version = versionOf(request); ;) {
+      const isChecked = version === '' || onNewer === 'close' || this.#isDiscarded(request);
+      if (!isChecked && !(await resources.exchange(request))) return false;
+      const closed = await this.#close(request, version, onNewer);
+      if (closed === null || closed.newer === null) return closed !== null;
+      if (!(await this.#read(request, closed.newer))) return this.#redeliver(request);
+      if (request.delivery.isSettled || onNewer === 'close') return !request.delivery.isSettled;
+      version = closed.version;
+    }
+  }
+
+  async #end(request: Request): Promise<boolean> {
+    // A revoke by id applies to all calls of the series.
+    const isRevoked = this.#ports.state.revoked.has(request.id);
+    const closed = await this.#close(request, versionOf(request), isRevoked ? 'close' : 'leave');
+    if (closed === null || closed.newer === null) return closed !== null;
+    // The gates have decided on an earlier call, so the later one passes them again.
+    return (isRevoked && (await this.#read(request, closed.newer))) || this.#redeliver(request);
+  }
+
+  /** Returns null if the request no longer has its message. */
+  async #close(request: Request, version: string, onNewer: OnNewer): Promise<Closed | null> {
+    const { channel, keys } = this.#ports;
+    const { delivery, envelope } = request;
+    let closed: Closed = { exists: false, newer: null, version };
     if (await delivery.whenHeld()) {
       await channel.runWithRetry('Closing a debounced call', async () => {
-        const name = String(nameOf(request));
-        closed = await CLOSE_DEBOUNCED.run(channel.redis, keys, name, delivery.field, versionOf(request));
+        const name = String(debounceNameOf(envelope));
+        closed = await CLOSE_DEBOUNCED.run(channel.redis, keys, name, delivery.field, version, onNewer);
       });
     }
-    if (!isOwned()) return false;
-    if (!closed.exists) {
-      this.#drop(request);
-      return false;
-    }
-    const { newer } = closed;
-    if (newer === null && (purpose === 'end' || versionOf(request) === '')) return true;
-    const isRead = newer === null || (await this.#read(request, newer));
-    if (isRead && purpose === 'end' && state.revoked.has(request.id)) return true;
-    // A permit from a wait list was granted to the call that joined that list, even if this one was delivered with it.
-    if ((await keepsResources(request)) && isRead && purpose === 'start') return isOwned();
-    // The gates have decided on another call, so this one passes them again. Its record stays closed: steady calls
-    // with changing keys would otherwise never start.
-    if (isOwned()) await park(delivery, Date.now() / 1000);
+    // A shutdown can requeue the message during each await.
+    if (delivery.isSettled) return null;
+    if (!closed.exists) this.#drop(request);
+    else if (closed.newer === null || onNewer === 'close') this.#open.delete(request);
+    return closed.exists ? closed : null;
+  }
+
+  /** Parks the message, due at once, so that a worker receives it as it is stored now. */
+  async #redeliver(request: Request): Promise<false> {
+    const { resources, park } = this.#ports;
+    await resources.giveUpPermit(request);
+    if (!request.delivery.isSettled) await park(request.delivery, Date.now() / 1000);
     return false;
+  }
+
+  /** Returns true if the next gate will discard the request, which then needs no permit or key. */
+  #isDiscarded({ isRevoked, headers, isExpired }: Request): boolean {
+    return isRevoked || isExpired || this.#ports.state.isRevoked(headers);
   }
 
   /** Returns false if the message is invalid here. It then becomes a dead letter when it is received again. */
@@ -147,11 +187,6 @@ export class DebounceGate implements CleanupHook {
     }
     channel.demandChanged();
   }
-}
-
-function nameOf({ envelope }: Request): string | null {
-  const name = envelope.properties[DEBOUNCE_PROPERTY];
-  return typeof name === 'string' ? name : null;
 }
 
 function versionOf({ envelope }: Request): string {

@@ -119,17 +119,37 @@ export class LimitGate implements CleanupHook {
     return LATER;
   }
 
-  /** Returns true if the request's permit covers its arguments, which may have been replaced. If not, releases it. */
-  async keepsPermit(request: Request): Promise<boolean> {
-    const { permits } = this.#ports.waitLists;
-    const { delivery } = request;
+  /**
+   * For a request that has a slot, and whose arguments may have been replaced: exchanges its permit if that does not
+   * cover them. Returns false if it has joined a wait list or failed instead.
+   */
+  async exchangePermit(request: Request): Promise<boolean> {
+    const { waitLists, fail, forget } = this.#ports;
+    const { delivery, type, id, expiresAtMs } = request;
     if (!this.appliesTo(request)) return true;
     const keys = this.#readKeys(request, this.#rulesOf(request));
-    if (!(keys instanceof Error) && (await permits.covers(delivery.permit ?? '', keys.limitKeys))) return true;
+    if (keys instanceof Error) {
+      await this.giveUpPermit(request);
+      return fail(request, keys).then(() => false);
+    }
+    const formerPermit = delivery.permit ?? '';
+    if (await waitLists.permits.covers(formerPermit, keys.limitKeys)) return true;
+    // The former permit is released last, so that no other task gets the turn at a limit that both permits cover.
+    delivery.permit = null;
+    const admission = { delivery, id, expiresAtMs, ...keys, formerPermit, task: type.definition.name };
+    const starts = await new Promise<boolean>((onResult) =>
+      waitLists.admit({ ...admission, continuedIds: [], isFirst: false, onResult }),
+    );
+    if (!starts && !delivery.isSettled) forget(delivery);
+    await this.#releaseUnused(formerPermit);
+    return starts;
+  }
+
+  /** Releases the permit of a request that has not run, and does not retain it under `keepOrder`. */
+  giveUpPermit({ delivery }: Request): Promise<void> {
     const { permit } = delivery;
     delivery.permit = null;
-    if (permit !== null && permit !== '') await permits.releaseAndWait(permit, { hasRun: false, comesAgain: false });
-    return false;
+    return this.#releaseUnused(permit ?? '');
   }
 
   /**
@@ -190,6 +210,10 @@ export class LimitGate implements CleanupHook {
 
   #keepsOrder(request: Request): boolean {
     return this.#rulesOf(request).some(({ keepsOrder }) => keepsOrder);
+  }
+
+  async #releaseUnused(permit: string): Promise<void> {
+    if (permit !== '') await this.#ports.waitLists.permits.releaseAndWait(permit, { hasRun: false, comesAgain: false });
   }
 
   #releaseRetained(ids: readonly string[]): void {

@@ -15,6 +15,7 @@ import type { Backend } from '../../backend/backend.ts';
 import { shouldStore } from '../../backend/should-store.ts';
 import { IdempotentCalls } from '../../broker/holding/idempotent-calls.ts';
 import type { Channel } from '../../broker/channel.ts';
+import { debounceNameOf, NOTE_UNIQUE_KEY, turnTimeOf } from '../../broker/debounce/debounced.ts';
 import { isDueBy } from '../../broker/holding/position.ts';
 import type { Delivery } from '../../broker/holding/delivery.ts';
 import type { PlaceSettings } from '../../broker/places/place.ts';
@@ -94,12 +95,14 @@ export class UniqueGate implements CleanupHook {
     const { channel } = this.#ports;
     const { delivery } = request;
     const key = this.#keyOf(request);
-    if (typeof key !== 'string') return this.#enterWithoutKey(request, key);
-    if (delivery.arrivedWhileIdle && !(await delivery.whenHeld())) {
-      channel.forget(delivery);
-      return false;
-    }
+    const debounceName = debounceNameOf(request.envelope);
     try {
+      if (debounceName !== null) await this.#giveUpFormerKey(request, debounceName, typeof key === 'string' ? key : '');
+      if (typeof key !== 'string') return await this.#enterWithoutKey(request, key);
+      if (delivery.arrivedWhileIdle && !(await delivery.whenHeld())) {
+        channel.forget(delivery);
+        return false;
+      }
       return await this.#enter(request, callOf(request, key, channel.instance), false);
     } catch (error) {
       // The Redis call failed because this worker has shut down. Do not start the task: other workers will requeue its
@@ -122,15 +125,17 @@ export class UniqueGate implements CleanupHook {
     });
   }
 
-  /** Returns true if the request's key is still that of its arguments, which may have been replaced. If not, releases it. */
-  async keepsKey(request: Request): Promise<boolean> {
+  /**
+   * For a request that has passed `enter`, and whose arguments may have been replaced: exchanges its key if they have
+   * another one. Returns false if it waits for that key or has ended instead.
+   */
+  async exchangeKey(request: Request): Promise<boolean> {
     if (request.type.definition.options.unique === undefined) return true;
     const held = this.#holders.get(request);
-    const key = this.#keyOf(request);
-    if (held === undefined) return key === null || (typeof key !== 'string' && !failsWithoutKey(request));
-    if (held.key === key) return true;
-    await this.#releaseAndWake(request);
-    return false;
+    if (held?.key === this.#keyOf(request)) return true;
+    this.#holders.delete(request);
+    if (held !== undefined) await this.#giveUp(held);
+    return this.enter(request);
   }
 
   ending(request: Request, end: RequestOutcome): Promise<void> | undefined {
@@ -256,6 +261,23 @@ export class UniqueGate implements CleanupHook {
     await this.#wake(call.key, isRun ? call.id : '');
   }
 
+  /** A debounced call may have overwritten a message that holds another key, or waits for it. Releases that key. */
+  async #giveUpFormerKey(request: Request, name: string, key: string): Promise<void> {
+    const { channel, broker } = this.#ports;
+    const note = (released: string): Promise<string | null> =>
+      this.#calls.retry('note a key', () =>
+        NOTE_UNIQUE_KEY.run(channel.redis, broker.keys, name, request.delivery.field, key, released),
+      );
+    for (let former = await note(''); former !== null; former = await note(former))
+      await this.#giveUp(callOf(request, former, ''));
+  }
+
+  /** Releases a key whose work the call will not do. */
+  async #giveUp(call: UniqueCall): Promise<void> {
+    await this.#calls.retry('free a key', () => this.#uniques.release({ ...call, run: null, storesOutcome: false }));
+    await this.#wake(call.key);
+  }
+
   async #wake(key: string, joined?: string): Promise<void> {
     // Make the messages that wait in Redis for this unique key due now. Errors can be ignored: each of them has its own
     // recheck time, so it is only delayed.
@@ -332,6 +354,7 @@ function enteringCallOf(request: Request, call: UniqueCall): EnteringCall {
     isRedelivered: deliveryInfo.redelivered,
     sentAt: typeof sentAt === 'string' ? sentAt : undefined,
     position: arrivalOf(request),
+    turnAt: turnTimeOf(request.envelope),
     priority: deliveryInfo.priority,
     etaMs,
     expiresAtMs,

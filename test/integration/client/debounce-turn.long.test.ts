@@ -2,6 +2,7 @@
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { CLOSE_DEBOUNCED } from '../../../src/broker/debounce/debounced.ts';
 import { Celeriac, type AsyncResult, type SendOptions } from '../../../src/index.ts';
+import { ADMIT } from '../../../src/limits/scripts.ts';
 import { ENTER_UNIQUE } from '../../../src/limits/unique/scripts.ts';
 import { deferred, type Deferred } from '../../../src/util/async/deferred.ts';
 import type { Worker } from '../../../src/worker/worker.ts';
@@ -10,6 +11,8 @@ import { keepingLogger } from '../../support/quiet-logger.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 import { testWorker } from '../../support/worker.ts';
+
+type Settings = ConstructorParameters<typeof Celeriac>[1];
 
 const OVERDUE = { key: 'k', wait: 0.001, maxWait: 0.001 };
 const FOR_AN_HOUR = { debounce: { key: 'k', wait: 3600 } };
@@ -37,8 +40,13 @@ afterEach(async () => {
 });
 afterAll(() => server.stop());
 
-async function start(concurrency: number): Promise<void> {
-  const app = new Celeriac('test', { brokerUrl: proxy.url, resultBackend: url, celeriacRecoveryInterval: 0.2 });
+async function start(concurrency: number, settings: Settings = {}): Promise<void> {
+  const app = new Celeriac('test', {
+    brokerUrl: proxy.url,
+    resultBackend: url,
+    celeriacRecoveryInterval: 0.2,
+    ...settings,
+  });
   app.configure({ logger: keepingLogger() });
   const run = async (name: string, _key: string): Promise<string> => {
     ran.push(name);
@@ -53,6 +61,9 @@ async function start(concurrency: number): Promise<void> {
   app.task('ordered', { params, limits: { ...ordered, name: 'docs' } }, run);
   app.task('rated', { params, limits: { ...ordered, name: 'docs' }, rateLimit: '1/h' }, run);
   app.task('unique', { params, unique: { by: 'key' } }, run);
+  app.task('after', { params, unique: { by: 'key', onDuplicate: 'after' } }, run);
+  app.task('skip', { params, limits: { concurrency: 1 }, unique: { by: 'key' } }, run);
+  app.task('both', { params, limits: { concurrency: 1 }, unique: { by: 'key', onDuplicate: 'after' } }, run);
   worker = testWorker(app, { nodename: 'w@h', concurrency, prefetchMultiplier: 8 });
   await worker.start();
 }
@@ -186,6 +197,130 @@ describe('a call with another key does not run under the key of the first', () =
     release();
     await expect(outcomes(first)).rejects.toThrow('duplicate');
     expect(await redis('HKEYS', 'celeriac:uniques')).toEqual(['unique:b']);
+  });
+});
+
+/** Waits until the call waits for this unique key. */
+const waitingForKey = ({ id }: AsyncResult, key: string): Promise<void> =>
+  until(`it to wait for ${key}`, () => redis('HEXISTS', `celeriac:waiting-unique:${key}`, id));
+
+describe('a call that waits again, under its own key, can still be replaced', () => {
+  test.each(['limited', 'ordered'])('in the wait list of the %s task', async (task) => {
+    await start(3);
+    const [releaseA, releaseB] = [await block(task, 'a', 'a'), await block(task, 'b', 'b')];
+    const first = await waiting(call(task, 'first', 'a'));
+    const behind = await waiting(send(task, 'behind', 'a'));
+    await call(task, 'second', 'b');
+    releaseA();
+    await outcomes(behind);
+    await waiting(Promise.resolve(first));
+    const third = await call(task, 'third', 'b');
+    releaseB();
+    expect([await outcomes(first, third), ran]).toEqual([
+      ['third', 'third'],
+      ['a', 'b', 'behind', 'third'],
+    ]);
+  });
+
+  test.each([
+    ['the same key', 'b'],
+    ['a third key', 'c'],
+  ])('while it waits for a unique key, by a call with %s', async (_, key) => {
+    await start(2);
+    const [releaseB, release] = [await block('after', 'b', 'b'), await block('plain')];
+    const first = await waiting(call('after', 'first', 'a'));
+    await call('after', 'second', 'b');
+    release();
+    await waitingForKey(first, 'after:b');
+    const third = await call('after', 'third', key);
+    releaseB();
+    expect([await outcomes(first, third), ran]).toEqual([
+      ['third', 'third'],
+      ['b', 'blocks', 'third'],
+    ]);
+  });
+
+  test('while its worker finds out that it must wait', async () => {
+    await start(3);
+    const [releaseA, releaseB] = [await block('limited', 'a', 'a'), await block('limited', 'b', 'b')];
+    const first = await waiting(call('limited', 'first', 'a'));
+    await call('limited', 'second', 'b');
+    const admitting = proxy.hold('command', calls(ADMIT));
+    releaseA();
+    const held = await admitting;
+    const third = await call('limited', 'third', 'b');
+    held.pass();
+    releaseB();
+    expect(await outcomes(first, third)).toEqual(['third', 'third']);
+  });
+});
+
+test.each<[string, string, number, Settings]>([
+  ['a slot, with keepOrder', 'ordered', 1, {}],
+  ['a slot, as a unique task', 'after', 1, {}],
+  ['a limit of their queue', 'limited', 2, { celeriacQueueLimits: { celery: { concurrency: 1 } } }],
+])('calls with ever new keys start in the first turn at %s', async (_, task, concurrency, settings) => {
+  await start(concurrency, settings);
+  const release = await block('plain');
+  const first = await waiting(call(task, 'call 0', 'key 0'));
+  gates.set('behind', deferred());
+  await waiting(send(task, 'behind', 'other'));
+  await call(task, 'call 1', 'key 1');
+  release();
+  let shared = 'call 1';
+  for (let i = 2; ran.length === 1; i += 1) {
+    const { id } = await call(task, `call ${i}`, `key ${i}`);
+    if (id === first.id) shared = `call ${i}`;
+  }
+  expect(ran[1]).toBe(shared);
+  expect(await outcomes(first)).toEqual([shared]);
+});
+
+describe('a call with another unique key gives up the key of the call that it replaces', () => {
+  test('if that waited for the key', async () => {
+    await start(3);
+    const [releaseA] = [await block('after', 'a', 'a'), await block('after', 'b', 'b')];
+    const first = await call('after', 'first', 'a');
+    await waitingForKey(first, 'after:a');
+    await call('after', 'second', 'b');
+    await waitingForKey(first, 'after:b');
+    expect(await redis('EXISTS', 'celeriac:waiting-unique:after:a')).toBe(0);
+    releaseA();
+    expect(await outcomes(await send('after', 'later', 'a'))).toEqual(['later']);
+  });
+
+  test('also before maxWait, while it waits for its time', async () => {
+    await start(2);
+    const release = await block('skip', 'blocks', 'c');
+    await waiting(call('skip', 'first', 'a'));
+    await call('skip', 'second', 'b', FOR_AN_HOUR);
+    const later = await send('skip', 'later', 'a');
+    release();
+    expect(await outcomes(later)).toEqual(['later']);
+  });
+
+  test('and is as new as its own call, not as its turn', async () => {
+    await start(3);
+    const release = await block('both', 'blocks', 'c');
+    const first = await waiting(call('both', 'first', 'a'));
+    const between = await waiting(send('both', 'between', 'b'));
+    await call('both', 'second', 'b');
+    release();
+    expect([await outcomes(between, first), ran]).toEqual([
+      ['between', 'second'],
+      ['blocks', 'between', 'second'],
+    ]);
+  });
+
+  test('so two calls that swap their keys do not wait for each other', async () => {
+    await start(2);
+    const release = await block('both', 'blocks', 'c');
+    const other = { debounce: { ...OVERDUE, key: 'other' } };
+    const sent = [await waiting(call('both', 'a', 'a')), await waiting(call('both', 'b', 'b', other))];
+    await call('both', 'now b', 'b');
+    await call('both', 'now a', 'a', other);
+    release();
+    expect(await outcomes(...sent)).toEqual(['now b', 'now a']);
   });
 });
 

@@ -30,7 +30,8 @@ if last and last.sender == call.sender and last.number == tonumber(call.number) 
 local state, owner_key = state_of(last, call)
 local list_key, index
 if state == 'requeued' then list_key, index = find_listed() end
-if state == 'newer' or ((owner_key or list_key) and last.id or '') ~= expected then return 0 end
+if state == 'newer' or state == 'pinned' then return 0 end
+if ((owner_key or list_key) and last.id or '') ~= expected then return 0 end
 if takes_turn and last.tag ~= tag then return 0 end
 
 local parked_key, since = key_parked(call.own, call.queue), id == expected and last.since or now
@@ -43,6 +44,7 @@ local function take_turn()
   -- A requeue reads an entry and then writes it to the list, so it may write back the former message. The worker
   -- therefore compares its message with this copy (close-debounced.lua).
   redis.call('HSET', name_key, 'entry', entry)
+  redis.call('HDEL', name_key, 'pinned')
   if list_key then return redis.call('LSET', list_key, index, with_position_of(listed, message)) end
   overwrite_entry(unacked_key, tag, redis.call('HGET', unacked_key, tag), entry)
   if owner_key == parked_key then set_owner(index_key, parked_key, tag, due) end
@@ -51,7 +53,7 @@ end
 local function park()
   redis.call('HSET', unacked_key, tag, entry)
   set_owner(index_key, parked_key, tag, due)
-  redis.call('HDEL', name_key, 'entry')
+  redis.call('HDEL', name_key, 'entry', 'pinned', 'unique')
   if list_key then redis.call('LREM', list_key, -1, listed) end
   if owner_key then
     delete_entries(unacked_key, index_key, owner_key, last.tag)

@@ -228,7 +228,8 @@ local function holder_from(call, former)
   }
 end
 
--- Adds to the call what earlier deliveries of its message have recorded. A message keeps the age that it got first.
+-- Adds to the call what earlier deliveries of its message have recorded. A message keeps the age that it got first,
+-- unless a debounced call has overwritten it.
 local function recall(call, own_record, waiter, last)
   local position = tonumber(call.position)
   call.since = (own_record and own_record.since) or tonumber(call.sent_at) or (waiter and waiter.since)
@@ -238,6 +239,7 @@ local function recall(call, own_record, waiter, last)
   elseif position then
     call.arrival = { list = call.source, position = position, is_stamped = call.sent_at and true }
   end
+  if call.turn_at then call.since, call.arrival = tonumber(call.turn_at), nil end
   call.ahead = (own_record and own_record.ahead) or (last and last.ahead)
   call.expires = tonumber(call.expires)
 end
