@@ -61,7 +61,7 @@ function taskRow(task: WaitingTask): string[] {
   return [
     id ?? '-',
     queue,
-    `${state}${where}${isRevoked ? ', revoked' : ''}`,
+    `${state}${where}${isRevoked ? ', revoked' : task.isExpired ? ', expired' : ''}`,
     eta?.toISOString() ?? '-',
     [name ?? '-', args, kwargs, isTruncated && '(truncated)'].filter(Boolean).join(' '),
   ].map(printable);

@@ -7,6 +7,7 @@ import { MAX_TEXT_LENGTH } from '../../history/changes.ts';
 import { maskedText } from '../../history/masking.ts';
 import { parseIso8601 } from '../../protocol/values/iso8601.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
+import { timeIn } from './message-times.ts';
 import type { ArgumentMask } from './secret-arguments.ts';
 import type { WAITING_STATES } from './task-places.ts';
 
@@ -41,6 +42,8 @@ export interface WaitingTask {
   readonly isWorkerLost: boolean;
   /** A revoked task is listed until a worker discards it. */
   readonly isRevoked: boolean;
+  /** True if the task's `expires` has passed. It is listed until a worker discards it. */
+  readonly isExpired: boolean;
   /** True if the task waits for its ETA in Redis, so that `startWaiting` can start it now. */
   readonly canStart: boolean;
 }
@@ -87,6 +90,7 @@ export function describeWaiting(message: Browsed['message'], config: Config, mas
     worker: null,
     isWorkerLost: false,
     isRevoked: headers['expires'] === LONG_EXPIRED,
+    isExpired: headers['expires'] !== LONG_EXPIRED && (timeIn(message, 'expires')?.getTime() ?? Infinity) < Date.now(),
     canStart,
   };
 }

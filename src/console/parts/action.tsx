@@ -44,7 +44,7 @@ const confirmation = new Store<Confirmation | null>(null);
 
 addEventListener('hashchange', () => {
   if (notice.value?.isError) notice.set(null);
-  // A link in the dialog or the browser's Back button has left the page that the question was about.
+  // The browser's Back button has left the page that the question was about.
   confirmation.set(null);
 });
 
@@ -264,6 +264,10 @@ function Dialog({ pending }: { pending: Confirmation }) {
       },
     );
   };
+  // A link may lead to the page that is open already, which does not change the address.
+  const closeOnLink = ({ target, ctrlKey, metaKey, shiftKey }: MouseEvent): void => {
+    if ((target as Element).closest('a') !== null && !(ctrlKey || metaKey || shiftKey)) dialog.current?.close();
+  };
   return (
     <dialog
       ref={dialog}
@@ -271,7 +275,7 @@ function Dialog({ pending }: { pending: Confirmation }) {
       aria-describedby="question-text"
       onClose={() => confirmation.set(null)}
     >
-      <form onSubmit={submit}>
+      <form onSubmit={submit} onClick={closeOnLink}>
         <h2 id="question">{pending.title}</h2>
         <p id="question-text">{pending.text}</p>
         <CountChecks.Provider value={countChecks}>{pending.fields}</CountChecks.Provider>

@@ -45,15 +45,18 @@ async function send({ name, queue, countdown, args, kwargs }: Values): Promise<A
 
 function Fields(props: { initialName: string; initialQueue: string; lost: Arguments | undefined }) {
   const { initialName, initialQueue, lost } = props;
-  const taskList = useApi<Api<'TasksDocument'>>('tasks', 60_000);
+  const taskList = useApi<Api<'TaskRouteList'>>('cluster/task-routes', 60_000);
   const queueList = useApi<Api<'QueueList'>>('cluster/queues', 60_000);
-  const [names, queues] = [taskList.data?.tasks, queueList.data?.queues];
+  const [tasks, queues] = [taskList.data?.tasks, queueList.data?.queues];
   // Arguments that were not recorded may have existed too. The pattern refuses a value of only spaces.
   const rulesOf = (part: keyof Arguments) =>
     lost === undefined || isEmpty(lost[part]) ? {} : { required: true, pattern: '.*\\S.*' };
   const [name, setName] = useState(initialName);
   const [queue, setQueue] = useState(initialQueue);
-  const isConsumed = queues?.some((each) => each.name === queue && each.consumers.length > 0);
+  const task = tasks?.find((each) => each.name === name.trim());
+  const target = queue || (task?.queue ?? '');
+  const isConsumed = queues?.some((each) => each.name === target && each.consumers.length > 0);
+  const isUnknown = name !== '' && tasks !== undefined && !task?.served_in.length;
   return (
     <>
       <label>
@@ -66,7 +69,7 @@ function Fields(props: { initialName: string; initialQueue: string; lost: Argume
           value={name}
           onInput={({ currentTarget }) => setName(currentTarget.value)}
         />
-        <Suggestions id="task-names" values={names} />
+        <Suggestions id="task-names" values={tasks?.map((each) => each.name)} />
       </label>
       <label>
         Positional arguments, as JSON
@@ -92,10 +95,13 @@ function Fields(props: { initialName: string; initialQueue: string; lost: Argume
         <input name="countdown" type="number" min={0} step="any" />
       </label>
       <Check of={[taskList, queueList]}>
-        {name !== '' && names?.includes(name.trim()) === false && (
-          <Warning>No responding worker has a task of this name.</Warning>
+        {isUnknown && <Warning>No responding worker has a task of this name.</Warning>}
+        {target !== '' && isConsumed === false && <Warning>No responding worker consumes the queue {target}.</Warning>}
+        {!isUnknown && isConsumed && task?.served_in.includes(target) === false && (
+          <Warning>
+            No responding worker of the queue {target} has this task. It runs in: {task.served_in.join(', ')}.
+          </Warning>
         )}
-        {queue !== '' && isConsumed === false && <Warning>No responding worker consumes this queue.</Warning>}
       </Check>
     </>
   );

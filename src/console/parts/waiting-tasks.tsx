@@ -108,7 +108,12 @@ function WaitingTable({ tasks, empty }: { tasks: readonly WaitingTask[]; empty: 
         actions: (selected) => <WaitingActions tasks={selected} on={pluralize(selected.length, 'task')} />,
       }}
       columns={[
-        { title: 'State', cell: ({ state, is_revoked }) => <State of={is_revoked ? 'revoked' : state} /> },
+        {
+          title: 'State',
+          cell: ({ state, is_revoked, is_expired }) => (
+            <State of={is_revoked ? 'revoked' : is_expired ? 'expired' : state} />
+          ),
+        },
         {
           title: 'Task',
           kind: 'name',
@@ -136,11 +141,11 @@ function WaitingTable({ tasks, empty }: { tasks: readonly WaitingTask[]; empty: 
 }
 
 function WaitsFor({
-  task: { state, queue, eta, ahead, worker, is_in_worker, is_worker_lost, is_revoked },
+  task: { state, queue, eta, ahead, worker, is_in_worker, is_worker_lost, is_revoked, is_expired },
 }: {
   task: WaitingTask;
 }) {
-  if (is_revoked) return <>a worker to discard it</>;
+  if (is_revoked || is_expired) return <>a worker to discard it</>;
   if (is_worker_lost)
     return (
       <>
@@ -168,7 +173,9 @@ function WaitsFor({
 
 /** Offers each action that applies to all of the tasks. */
 function WaitingActions({ tasks, on }: { tasks: readonly WaitingTask[]; on: string }) {
-  const open = tasks.flatMap(({ id, queue, is_revoked }) => (id === null || is_revoked ? [] : [{ id, queue }]));
+  const open = tasks.flatMap(({ id, queue, is_revoked, is_expired }) =>
+    id === null || is_revoked || is_expired ? [] : [{ id, queue }],
+  );
   if (open.length === 0) return null;
   return (
     <>

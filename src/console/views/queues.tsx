@@ -84,9 +84,16 @@ function QueueTable({ queues, trends }: { queues: readonly Queue[]; trends: read
         {
           title: 'Oldest',
           kind: 'number',
-          cell({ name, oldest_seconds: seconds, queued }) {
-            if (seconds !== null) return <a href={waitingLink(name, 'due')}>{duration(seconds)}</a>;
-            return queued > 0 ? <Unknown why="The message does not say when it was sent" /> : '–';
+          cell({ name, oldest_seconds: seconds, oldest_is_exact: isExact, queued }) {
+            // Python's messages have no send time. Their age counts from when they were first seen.
+            if (seconds !== null && (isExact || seconds > 0))
+              return (
+                <a href={waitingLink(name, 'due')}>
+                  {!isExact && '> '}
+                  {duration(seconds)}
+                </a>
+              );
+            return queued > 0 || seconds !== null ? <Unknown why="The message does not say when it was sent" /> : '–';
           },
           sortBy: ({ oldest_seconds }) => oldest_seconds,
         },

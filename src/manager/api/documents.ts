@@ -423,6 +423,7 @@ const Queue = z.object({
     .describe('Those of the taken messages that /waiting lists, by their state there'),
   dead_letters: z.int(),
   oldest_seconds: z.number().nullable(),
+  oldest_is_exact: z.boolean().describe('False if it counts from when a message without a send time was first seen'),
   consumers: z.array(z.string()),
   paused_since: nullableString,
 });
@@ -446,6 +447,7 @@ const WaitingTask = z
       .boolean()
       .describe('That worker is known to be dead. Another one will return the task to its queue'),
     is_revoked: z.boolean().describe('A revoked task is listed until a worker discards it'),
+    is_expired: z.boolean().describe('An expired task is listed until a worker discards it'),
     can_start: z.boolean().describe('It waits in Redis for its ETA, and can be started now'),
   })
   .meta({ id: 'WaitingTask' });
@@ -464,6 +466,16 @@ export const QueueSample = z.object({
   is_sample: z.boolean().describe('False if every message was read'),
   names: z.array(
     z.object({ name: nullableString, count: z.int().describe('In the sample'), share: z.number().describe('0 to 1') }),
+  ),
+});
+
+export const TaskRouteList = z.object({
+  tasks: z.array(
+    z.object({
+      name: z.string(),
+      queue: nullableString.describe('Where the manager sends it by default; null if an exchange decides'),
+      served_in: z.array(z.string()).describe('The queues with a responding worker that has this task'),
+    }),
   ),
 });
 

@@ -86,6 +86,15 @@ export class Workers {
     return [...new Set([...this.#infoByNode.values()].flatMap(({ tasks }) => [...tasks]))];
   }
 
+  /** Returns for each registered task the queues of the workers that have it. */
+  async queuesByTask(): Promise<ReadonlyMap<string, readonly string[]>> {
+    await this.#refresh();
+    const found = new Map<string, string[]>();
+    for (const { tasks, queues } of this.#infoByNode.values())
+      for (const task of tasks) found.set(task, [...new Set([...(found.get(task) ?? []), ...queues])]);
+    return found;
+  }
+
   /** Returns the queues that any celeriac or Python worker consumes. */
   async queues(): Promise<ReadonlySet<string>> {
     await this.#refresh();

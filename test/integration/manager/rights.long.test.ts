@@ -50,6 +50,7 @@ const RULES: Readonly<Record<string, Rule>> = {
   describeQueues: 'viewer',
   listWaitingTasks: 'viewer',
   sampleQueue: 'viewer',
+  listTaskRoutes: 'viewer',
   listLimits: 'viewer',
   listPermitHolders: 'viewer',
   describeWorkers: 'viewer',

@@ -136,6 +136,13 @@ test('unreadable messages and abandoned ones are listed, and can be selected', a
   ]);
 });
 
+test('an expired task is marked, and a revoked one is not marked as expired', async () => {
+  await send(['expired'], 'mail', { expires: new Date(Date.now() - 1000) });
+  await send(['valid', 'revoked'], 'mail', { expires: 3600 });
+  await app.control.revokeWaiting(['revoked']);
+  expect((await app.control.listWaiting()).tasks.map(({ isExpired }) => isExpired)).toEqual([true, false, false]);
+});
+
 test('revoking changes only the expiry time of the selected messages', async () => {
   await send(range(0, 4), 'mail', { args: ['é'.repeat(100_000)] });
   const messages = async () => (await app.broker.command('LRANGE', 'celery', 0, -1)) as string[];

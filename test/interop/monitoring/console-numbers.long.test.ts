@@ -213,6 +213,19 @@ async function listedIn(page: Page): Promise<number> {
     await operator.inspect('numbers-interval');
 
     await operator.open();
+    await until('the pointer to pick the latest runs', async () => {
+      await operator.moveAway();
+      await plot.getByRole('link').focus();
+      const dot = await plot.locator('.u-cursor-pt').first().boundingBox();
+      await plot.getByRole('link').blur();
+      await page.mouse.move(dot?.x ?? 0, dot?.y ?? 0);
+      return /^Open \w+ at [\d:]+: [1-9]/u.test(await plot.locator('p').innerText());
+    });
+    await page.mouse.down();
+    await page.mouse.up();
+    expect((await opened()).at(-1)).toBe(Number(/counted=(\d+)/u.exec(page.url())?.[1]));
+
+    await operator.open();
     await plot.getByRole('link').click({ position: { x: 100, y: 80 } });
     const [, since, , listed] = await opened();
     expect([Math.round((Date.now() - Number(since)) / 1_200_000), listed]).toEqual([3, 0]);

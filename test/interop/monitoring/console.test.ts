@@ -9,6 +9,8 @@ import { once } from 'node:events';
 import type { Server } from 'node:http';
 import { join } from 'node:path';
 import type { Page } from 'playwright-core';
+import type { PastTask } from '../../../src/client/history/history.ts';
+import { taskDocument } from '../../../src/client/history/task-document.ts';
 import { mountManager, type MountedManager } from '../../../src/express/index.ts';
 import { Celeriac, chord, crontab, JobManager, RedBeat } from '../../../src/index.ts';
 import { settingReference } from '../../../src/manager/api/setting-reference.ts';
@@ -278,11 +280,15 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     await page.locator('datalist option[value="orders.charge"]').waitFor({ state: 'attached' });
     await operator.act('Send a task', /^Sent /u, async (dialog) => {
       await dialog.getByLabel('Queue').fill('nowhere');
-      await operator.sees('No responding worker consumes this queue.', dialog);
+      await operator.sees('No responding worker consumes the queue nowhere.', dialog);
       await dialog.getByLabel('Queue').fill('legacy');
       await dialog.getByLabel('Task name').fill('tasks.ad');
       await operator.sees('No responding worker has a task of this name.', dialog);
       await dialog.getByLabel('Task name').fill('tasks.add');
+      await dialog.getByLabel('Queue').fill('');
+      await operator.sees('No responding worker of the queue celery has this task. It runs in: ', dialog);
+      await dialog.getByLabel('Queue').fill('legacy');
+      await dialog.locator('.hint').waitFor({ state: 'hidden' });
       await dialog.getByLabel('Positional').fill('[9007199254740993, 4]');
     });
     await operator.sees('9007199254740997');
@@ -302,7 +308,7 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
 
   test.each([
     ['Pause: legacy', () => 'queues', /cluster\/workers/u],
-    ['Send a task', () => 'queues/legacy', /v1\/tasks$/u],
+    ['Send a task', () => 'queues/legacy', /task-routes$/u],
     ['Run all again', () => 'tasks?state=FAILURE', /history\/rerun/u],
   ])('the dialog "%s" cannot be confirmed while its check runs', async (button, fragment, check) => {
     await operator.open(fragment());
@@ -320,7 +326,7 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
 
   test.each([
     ['Pause: legacy', 'queues', /cluster\/workers/u],
-    ['Send a task', 'queues/legacy', /v1\/tasks$/u],
+    ['Send a task', 'queues/legacy', /task-routes$/u],
     ['Run all again', 'tasks?state=FAILURE', /history\/rerun/u],
   ])('the dialog "%s" says that its check has failed, and can still be confirmed', async (button, fragment, check) => {
     await operator.open(fragment);
@@ -338,6 +344,39 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
       if (button === 'Send a task') await dialog.getByLabel('Task name').fill('tasks.add');
     });
     await page.unrouteAll({ behavior: 'wait' });
+  });
+
+  test('a selection of lost tasks is sent in small requests, and one that fails does not stop the others', async () => {
+    const task = taskDocument((await app.history.get(ids.retried)) as PastTask);
+    const tasks = ['a', 'b', 'c', 'd', 'e', 'f', 'g'].map((id) => ({ ...task, id, state: 'LOST' }));
+    const requests: string[] = [];
+    await page.route(/history\/tasks\?id=/u, (request) => request.fulfill({ json: { tasks } }));
+    await page.route(/history\/rerun/u, (request) => {
+      const { ids: chosen, dry_run } = request.request().postDataJSON() as { ids: string[]; dry_run?: true };
+      if (dry_run === undefined) requests.push(chosen.join(''));
+      if (chosen.includes('d')) return request.fulfill({ status: 500, json: { detail: 'it broke' } });
+      return request.fulfill({
+        json: { message: 'Checked.', sent: chosen.map((id) => ({ id, notes: [] })), refused: [] },
+      });
+    });
+    await operator.open(`selection?ids=${encodeURIComponent(JSON.stringify(tasks.map(({ id }) => id)))}`);
+    await operator.table('Tasks').getByRole('checkbox', { name: 'Select all' }).check();
+    await operator.act('Run again: 7 tasks', '4 tasks sent again, 3 refused.', (dialog) =>
+      operator.sees('Of the first 3', dialog),
+    );
+    expect(requests).toEqual(['abc', 'def', 'g']);
+    await page.unrouteAll({ behavior: 'wait' });
+  });
+
+  test("an expired task does not look runnable, and the age of Python's message is a lower bound", async () => {
+    await app.sendTask('archive.pack', { queue: 'stale', expires: new Date(Date.now() - 1000) });
+    const message = JSON.parse((await app.broker.command('RPOP', 'stale')) as string) as { properties: object };
+    const properties = { ...message.properties, delivery_tag: 'without-a-time' };
+    await app.broker.command('LPUSH', 'stale', JSON.stringify({ ...message, properties }));
+    await operator.open('queues');
+    await operator.follow(/^> \d/u, operator.row('Queues', 'stale'));
+    await operator.row('Waiting tasks', /expired.*a worker to discard it/su).waitFor();
+    await app.broker.command('DEL', 'stale');
   });
 
   test("the numbers in a chord's sentences open its parts", async () => {

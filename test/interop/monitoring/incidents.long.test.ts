@@ -317,6 +317,8 @@ const sendPhotos = (count: number): Promise<unknown> =>
     await operator.sees('2 tasks would be sent again.', operator.page.getByRole('dialog'));
     await operator.sees('Each of 2 tasks: Its worker died while it ran', operator.page.getByRole('dialog'));
     await operator.inspect('incident-lost-selection');
+    await operator.follow('2 tasks', operator.page.getByRole('dialog'));
+    await operator.page.getByRole('dialog').waitFor({ state: 'hidden' });
     await operator.open(`tasks/${early}`);
     await operator.act('Return to its queue', 'still waits for its ETA', yes);
     expect((await app.control.listWaiting({ queue: 'films', state: 'queued' })).tasks).toMatchObject([{ id: early }]);
@@ -332,6 +334,8 @@ const sendPhotos = (count: number): Promise<unknown> =>
     await operator.inspect('incident-workers');
     await operator.act('Dismiss: python@doomed', 'is no longer listed', yes);
     await operator.table('Tasks of python@doomed').waitFor({ state: 'hidden' });
+    await nodeWorker('celeriac@doomed', 'idle');
+    await operator.sees(/responding workers.*An earlier process of celeriac@doomed/su, operator.page.locator('body'));
     await operator.follow('videos.encode', operator.table('Tasks of celeriac@doomed'));
     await operator.button('Send a task: videos.encode').click();
     const sending = operator.page.getByRole('dialog');

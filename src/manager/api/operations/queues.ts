@@ -24,6 +24,7 @@ export const QUEUE_OPERATIONS = [
           in_workers: inWorkers.get(queue.name) ?? { scheduled: 0, reserved: 0 },
           dead_letters: deadLetters,
           oldest_seconds: oldest?.seconds ?? null,
+          oldest_is_exact: oldest?.isExact ?? true,
           paused_since: pausedSince?.toISOString() ?? null,
         })),
       };

@@ -82,6 +82,23 @@ export const WAITING_OPERATIONS = [
     },
   }),
   operation({
+    id: 'listTaskRoutes',
+    method: 'get',
+    path: '/cluster/task-routes',
+    summary: 'List the known tasks, each with its default queue and the queues in which a worker would run it',
+    input: NoInput,
+    output: documents.TaskRouteList,
+    async handle({ app, system }) {
+      const [names, served] = await Promise.all([system.tasks(), system.workers.queuesByTask()]);
+      const tasks = names.map((name) => {
+        const definition = app.registry.find(name);
+        const queue = app.sender.queueOf(name, definition ? app.sendOptionsOf(definition) : {}) ?? null;
+        return { name, queue, served_in: served.get(name) ?? [] };
+      });
+      return { tasks };
+    },
+  }),
+  operation({
     id: 'sendTask',
     method: 'post',
     path: '/cluster/send-task',
