@@ -23,6 +23,7 @@ test('secret keys are masked in the limits and in why, and a masked key selects 
     app.task('sync', { params: ['token'], unique: { by: 'token', onDuplicate: 'after' } }, run);
     app.task('bill', { params: ['tenant'], limits: { by: 'tenant', concurrency: 1 } }, run);
   });
+  await until('the manager to record', async () => (await api.app.history.coverage()).isRecording);
   const worker = await startTestWorker(api.app, { concurrency: 10 });
   const ask = (path: string) => api.ask(keyOf('root'), 'GET', path);
   try {

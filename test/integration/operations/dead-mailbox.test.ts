@@ -34,6 +34,7 @@ async function start(hostname: string): Promise<void> {
     () => own.close(),
     () => worker.stop(),
   );
+  await until('the worker to reply', async () => (await own.control.ping({ destination: [hostname] })).length === 1);
 }
 
 async function ping(timeout: number, destination?: string[]): Promise<string[]> {
