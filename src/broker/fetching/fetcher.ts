@@ -54,6 +54,8 @@ export class Fetcher {
    */
   #areListsEmpty = false;
   #mustReconcile = true;
+  /** True if the reply that may have been lost is one from the wait lists. */
+  #isTurnLost = false;
   #isWaitingForDemand = false;
   #done: Promise<void> | undefined;
 
@@ -219,7 +221,8 @@ export class Fetcher {
   async #reconcile(): Promise<void> {
     this.#mustReconcile = false;
     await this.#inboxes.requeue(this.#inboxes.all());
-    await this.#intake.reconcile();
+    await this.#intake.reconcile(this.#isTurnLost);
+    this.#isTurnLost = false;
   }
 
   async #iterate(): Promise<void> {
@@ -228,7 +231,7 @@ export class Fetcher {
     const waiting = this.#options.waiting();
     const sorted = waiting === undefined ? 0 : await this.#drainFairQueues(waiting);
     const demand = this.#options.demand();
-    if (waiting !== undefined && (await this.#waitLists.take(waiting, demand)) > 0) return;
+    if (waiting !== undefined && (await this.#takeWaiting(waiting, demand)) > 0) return;
     if (demand.free <= 0 && this.#waits.filled.size > 0) return this.#inboxes.requeue();
     if (demand.free <= 0 && demand.room <= 0) return sorted > 0 ? undefined : this.#waitForDemand(demand);
 
@@ -260,6 +263,14 @@ export class Fetcher {
     // All slots are busy and nothing was prefetched (the fetch script leaves short queues to other workers). Fetching
     // again would give the same result, so wait until a task finishes.
     else if (taken === 0) await this.#waitForDemand(demand);
+  }
+
+  /** A call that is resent after a reconnect does not fail, so `#mustReconcile` shows that its reply was lost. */
+  async #takeWaiting(waiting: WaitListSource, demand: Demand): Promise<number> {
+    this.#isTurnLost = !this.#mustReconcile;
+    const taken = await this.#waitLists.take(waiting, demand);
+    this.#isTurnLost &&= this.#mustReconcile;
+    return taken;
   }
 
   /**

@@ -48,6 +48,8 @@ export interface Fetched {
   readonly permit?: string | null;
   /** See `Delivery.leftAt`. */
   readonly leftAt?: number | undefined;
+  /** See `Delivery.hadTurn`. */
+  readonly hadTurn?: boolean;
 }
 
 export class Intake {
@@ -99,6 +101,7 @@ export class Intake {
       const delivery = new Delivery(unacked, fetched.field, fetched.queue, valid.raw, valid.envelope, state === 'due');
       delivery.permit = fetched.permit ?? null;
       delivery.leftAt = fetched.leftAt ?? null;
+      delivery.hadTurn = fetched.hadTurn ?? false;
       this.#setPosition(delivery, position);
       deliveries.push(delivery);
       if (valid.isRewritten) rewritten.add(delivery);
@@ -115,8 +118,10 @@ export class Intake {
    * Compares the messages that this process is handling with those that Redis lists as its own. Reports those missing
    * in Redis as lost, and delivers those that this process never received. The latter happens when a TAKE reply is lost
    * with the connection. Those messages would otherwise stay in `unacked` until the process exits.
+   *
+   * @param hadTurn - true if the lost reply came from the wait lists
    */
-  async reconcile(): Promise<void> {
+  async reconcile(hadTurn: boolean): Promise<void> {
     const { redis, keys, logger, onLost } = this.#options;
     const { unacked } = this;
     // Preload REVEAL, the script that lets Python workers restore our messages, by running it with no messages. It is
@@ -132,7 +137,7 @@ export class Intake {
         const entry = entries[i] ?? null;
         if (entry === null) return [];
         const { raw, queue } = unwrapEntry(entry.toString('latin1'), true);
-        return [{ field, queue, message: Buffer.from(raw, 'latin1') }];
+        return [{ field, queue, message: Buffer.from(raw, 'latin1'), hadTurn }];
       });
       logger.info(`Adopted ${batch.length} message(s) taken just before the connection was lost`);
       await this.accept(unacked, batch, 'hidden');

@@ -39,6 +39,8 @@ export class Delivery {
   position: number | null = null;
   /** When the message left its list, if its ETA has just become its position. Redis does not store this. */
   leftAt: number | null = null;
+  /** True if a wait list has handed out the message in a reply that was lost. It then returns to the front of that list. */
+  hadTurn = false;
   /** Set while Redis may record the message as unsorted. Deletes that record. */
   onSorted: (() => void) | undefined;
   /**

@@ -110,7 +110,7 @@ export class LimitGate implements CleanupHook {
       ...keys,
       continuedIds: keys.ordered === null ? [] : continuedIds(request),
       task: type.definition.name,
-      isFirst: request.deliveryInfo.redelivered,
+      isFirst: request.deliveryInfo.redelivered || delivery.hadTurn,
       onResult: (starts) => {
         if (!starts) forget(delivery);
         resume(request, starts);

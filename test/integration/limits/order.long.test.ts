@@ -461,6 +461,23 @@ test('why and inspect limits do not count calls that a debounce has replaced', a
   expect(reply).toMatchObject({ 'w0@h': { docs: { waiting: { d: 2 } } } });
 });
 
+test('without keepOrder, a task stays first in its wait list if the reply that started it is lost', async () => {
+  // The permit in the lost reply is released after two checks, whose interval depends on the lease.
+  await start(proxy.url, { celeriacLeaseSeconds: 6, celeriacQueueLimits: { celery: { concurrency: 1 } } });
+  const open = close('first');
+  await send('plain', 'first');
+  await untilStarts(1);
+  const { id } = await send('plain', 'second');
+  await untilWaiting(1);
+  await send('plain', 'third');
+  await untilWaiting(2);
+  const lost = proxy.lose('reply', (command, reply) => calls(START_WAITING)(command) && reply?.includes(id) === true);
+  open();
+  await lost;
+  await untilStarts(3);
+  expect(starts).toEqual(['first', 'second', 'third']);
+});
+
 test('tasks that `celeriac recover` has requeued are counted once when they wait again', async () => {
   const first = await start();
   await send('retries', 'holder');
