@@ -68,7 +68,7 @@ interface ActionProps {
 
 /** Renders a button that runs an action, or nothing if the current user's role does not allow the action. */
 export function Action(props: ActionProps) {
-  const { label, on, href, run, asks, isDangerous = false, isForUsers = false, children } = props;
+  const { label, on, run, asks, isDangerous = false, isForUsers = false, children } = props;
   const { role } = useContext(Caller);
   const onSuccess = useContext(OnSuccess);
   const [isBusy, setBusy] = useState(false);
@@ -86,6 +86,8 @@ export function Action(props: ActionProps) {
   };
   const click = (): void => {
     if (isBusy) return;
+    // The title of a table's bulk action counts the selected rows, which are on this page.
+    const href = props.href ?? (onSuccess === null ? undefined : location.hash);
     if (asks === undefined) perform({}).catch(showError);
     else
       confirmation.set({
@@ -122,7 +124,7 @@ export function linked(result: Outcome, href: string): Outcome {
   return text === undefined ? result : { ...result, links: [{ text, href }, ...(result.links ?? [])] };
 }
 
-/** Returns the distinct notes of an action's result with the tasks that they concern, and the first few reasons for refusals. */
+/** Returns the notes of a result, each with the tasks that it concerns, and the first few reasons for refusals. */
 export function detailsOf({ sent = [], refused = [] }: ActionResult): ComponentChildren[] {
   const reasons = refused.slice(0, MAX_REFUSALS_SHOWN).map(({ reason }) => reason);
   const notes = [...new Set(sent.flatMap((task) => task.notes))].map((note) => {

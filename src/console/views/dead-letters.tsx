@@ -95,13 +95,11 @@ function LetterActions({ letters, on }: { letters: readonly DeadLetter[]; on: st
   const taskIds = letters.flatMap(({ task_id }) => task_id ?? []);
   // An unreadable message is no task, and only this list has it.
   const href = taskIds.length === 0 ? link('dead-letters') : linkToTasks(taskIds, ids.length);
-  const titleHref = ids.length > 1 ? href : undefined;
   return (
     <>
       <Action
         label="Send again"
         on={on}
-        href={titleHref}
         asks="Correct the cause first. A message that still cannot run comes back here."
         run={async () => linked(await post<ActionResult>('dead-letters/requeue', { ids }), href)}
       />
@@ -109,7 +107,6 @@ function LetterActions({ letters, on }: { letters: readonly DeadLetter[]; on: st
         label="Discard"
         on={on}
         isDangerous
-        href={titleHref}
         asks="A discarded message is deleted. This cannot be undone."
         run={() => post('dead-letters/discard', { ids })}
       />

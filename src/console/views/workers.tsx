@@ -160,8 +160,8 @@ function Namesakes({ chosen }: { chosen: readonly Worker[] }) {
     .filter(({ processes }) => processes.length > 1)
     .map(({ name, processes }) => (
       <Warning>
-        This reaches the {processes.length} workers that are named {name}. To tell them apart, start each with its own
-        name.
+        This reaches the <a href={link('workers')}>{processes.length} workers</a> that are named {name}. To tell them
+        apart, start each with its own name.
       </Warning>
     ));
 }
