@@ -30,15 +30,17 @@ export async function requeueAbandoned({ redis, settings, ...options }: Abandone
   const places = new Places(redis, settings);
   const requeueParked = (queue: string): Promise<number> => places.requeue('parked', queue);
   const recovery = new Recovery({ redis, keys, entries, instance: '', requeueParked, ...options });
-  let messages = await recovery.run();
   const ownKeys = await scanKeys(redis, `${escapeGlob(keys.own)}*`);
   const members = new Set((await readMembers(redis, keys)).map(({ instance }) => instance));
+  let messages = 0;
+  // Each requeue goes to the front, so this order puts an interrupted task ahead of those that waited for its limit.
+  for (const escapedQueue of namesAfter(keys.waiting(''), ownKeys))
+    messages += await places.requeue('limited', decodeURIComponent(escapedQueue));
+  messages += await recovery.run();
   for (const [instance, lists] of ownersIn(ownKeys, keys)) {
     if (!members.has(instance)) messages += await recovery.recover(instance, { lists });
   }
   for (const queue of namesAfter(keys.parked(''), ownKeys)) messages += await places.requeue('parked', queue);
-  for (const escapedQueue of namesAfter(keys.waiting(''), ownKeys))
-    messages += await places.requeue('limited', decodeURIComponent(escapedQueue));
   for (const queue of namesAfter(keys.backlog(''), ownKeys)) await correctBacklog(redis, keys, queue);
   return messages;
 }

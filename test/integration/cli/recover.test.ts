@@ -89,6 +89,23 @@ test('what waits for a limit goes back in its order, as if nobody had seen it', 
   expect(await redis.command('EXISTS', keys.waiting(queue), keys.unacked)).toBe(0);
 });
 
+test('an interrupted task goes back ahead of those that waited for its limit', async () => {
+  const queue = 'imports';
+  const dying = testChannel(url, {
+    queues: [{ name: queue, exchange: queue, exchangeType: 'direct', routingKey: queue }],
+  });
+  await dying.channel.start();
+  await redis.command('LPUSH', queue, message('interrupted'));
+  await until('delivered', () => dying.deliveries.length === 1);
+  dying.channel.destroy();
+  for (const key of [keys.members, keys.consumers(queue)]) await redis.command('ZADD', key, 1, dying.channel.instance);
+  await redis.command('HSET', keys.unacked, 'waited', `[${message('waited')}, "", "${queue}"]`);
+  for (const key of [keys.unackedIndex, keys.waiting(queue)]) await redis.command('ZADD', key, 9e9, 'waited');
+
+  expect((await recover('--json')).stdout).toBe('{"messages":2}\n');
+  expect(await redis.command('LINDEX', queue, -1)).toContain('interrupted');
+});
+
 test('--dry-run is for orphans alone', async () => {
   const { code, stderr } = await recover('--dry-run');
   expect(code).not.toBe(0);
