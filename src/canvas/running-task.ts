@@ -41,7 +41,7 @@ async function replace(context: TaskContext, given: unknown, { app }: RunningTas
   const signature = asSignature(given, app);
   const definition = app.registry.find(context.name);
   const ownKey = definition && uniqueKeyOf(request, annotated(definition, app.config.taskAnnotations));
-  const keys = replacedKeysAfter(request.headers, ownKey ?? null);
+  const keys = replacedKeysAfter(request.headers, request.id, ownKey ?? null);
   // `prepareReplacement` writes this task's id and callbacks into the signature. Give it a copy, because user code may
   // pass the same signature object to `replace()` in many tasks.
   const copy = keys.length === 0 ? signature.copy() : withHeaders(signature, { [REPLACED_KEYS_HEADER]: keys });

@@ -9,6 +9,7 @@ import type { UniqueSends } from '../limits/unique/sends.ts';
 import { encodeEnvelope, readBody, type Envelope } from '../protocol/envelope.ts';
 import { parseIso8601 } from '../protocol/values/iso8601.ts';
 import { SAME_KEY_HEADER } from '../protocol/origin.ts';
+import { isIntermediateStep } from '../protocol/replaced-keys.ts';
 import { SENT_AT } from '../protocol/sent-at.ts';
 import { readTaskBody } from '../protocol/task-message.ts';
 import type { TaskMessage } from '../protocol/task-publish.ts';
@@ -76,6 +77,7 @@ export function uniqueSending({ registry, annotate, redis, sends }: UniqueSendin
         id,
         tag,
         onDuplicate,
+        isIntermediate: isIntermediateStep(headers, id, key),
         ...place,
         text: textOf(envelope),
         expiresAtMs: epochMsOf(headers['expires']),

@@ -113,6 +113,8 @@ function reason({ waitsFor, consumers }: Facts): string {
     case 'limit':
       return `, and waits for ${limit(waitsFor)}`;
     case 'unique':
+      if (waitsFor.isJoined === true)
+        return `, and waits for the outcome of task ${waitsFor.holder}, which it has joined under the unique key "${waitsFor.key}"`;
       return `, and waits for the unique key "${waitsFor.key}"${waitsFor.holder === null ? '' : `, which task ${waitsFor.holder} has`}`;
     case 'task':
       return `: it follows task ${waitsFor.taskId}`;

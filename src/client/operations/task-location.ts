@@ -81,8 +81,10 @@ export type WaitsFor =
       readonly kind: 'unique';
       /** The unique key that is in use. */
       readonly key: string;
-      /** The id of the task that has the key, or null if it is not known. */
+      /** The id of the task that has the key, or that this call has joined. Null if it is not known. */
       readonly holder: string | null;
+      /** True if the call waits for the outcome of `holder` (`onDuplicate: 'join'`), which may have released the key. */
+      readonly isJoined?: true;
     }
   | {
       /** The task has not been sent yet. It is sent when the preceding task, `taskId`, finishes. */

@@ -35,7 +35,8 @@ export async function waitReason(
       if (blocker !== null) {
         const { name, key } = splitLimitKey(blocker.key);
         const shown = key === null ? name : `${name}:${mask(`unique/${decodeURIComponent(name)}`, key)}`;
-        return { place: 'limited', waitsFor: { kind: 'unique', ...blocker, key: shown } };
+        const { holder, isJoined } = blocker;
+        return { place: 'limited', waitsFor: { kind: 'unique', key: shown, holder, ...(isJoined && { isJoined }) } };
       }
       return { place: 'scheduled', waitsFor: { kind: 'time', until: new Date(message.dueAt * 1000) } };
     }

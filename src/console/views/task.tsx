@@ -164,7 +164,7 @@ function nextStepOf(why: Whereabouts): ComponentChildren {
       );
     }
     case 'unique':
-      return waitsFor.holder !== null && <a href={link('tasks', waitsFor.holder)}>Open the task that has the key</a>;
+      return waitsFor.holder !== null && <a href={link('tasks', waitsFor.holder)}>Open that task</a>;
     case 'task':
       return <a href={link('tasks', waitsFor.task_id)}>Open that task</a>;
     case 'recovery':

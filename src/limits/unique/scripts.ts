@@ -45,6 +45,8 @@ export interface EnteringCall extends UniqueCall {
   readonly origin?: Origin;
   /** True if the message says that it belongs to the replacement of a task with the same key. */
   readonly isMarkedStep?: boolean;
+  /** True for such a step if its outcome is not that of the whole replacement. No call joins it. */
+  readonly isIntermediate?: boolean;
   /** Id of the task that sent the message. */
   readonly parentId?: string | null;
   /** Id of the paused job that this call resumes or restarts. */
@@ -79,6 +81,8 @@ export interface OutgoingMessage extends UniqueMessage {
   readonly queue: string;
   readonly list: string;
   readonly onDuplicate?: OnDuplicate | undefined;
+  /** As in `EnteringCall`. */
+  readonly isIntermediate?: boolean;
   readonly expiresAtMs: number | null;
   /**
    * The serialized message. For a new call, it is split at the position where the script inserts the send time.
@@ -172,6 +176,7 @@ export const ENTER_UNIQUE = defineBatch<EnteringCall, EnterResult | Search>(
     queue: call.queue,
     origin: call.origin,
     is_marked_step: call.isMarkedStep,
+    is_intermediate: call.isIntermediate,
     predecessor: call.predecessor,
     parent: call.parentId,
     is_redelivered: call.isRedelivered,
@@ -210,13 +215,14 @@ export const RELEASE_UNIQUE = defineBatch<ReleasingCall, Released>('limits/uniqu
 
 export const SEND_UNIQUE = defineBatch<OutgoingMessage, unknown>(
   'limits/unique/lua/unique-send.lua',
-  ({ key, id, tag, queue, list, onDuplicate, expiresAtMs, text: [head, tail] }) => ({
+  ({ key, id, tag, queue, list, onDuplicate, isIntermediate, expiresAtMs, text: [head, tail] }) => ({
     key,
     id,
     tag,
     queue,
     list,
     mode: onDuplicate,
+    is_intermediate: isIntermediate,
     expires: inSeconds(expiresAtMs),
     head,
     tail,
@@ -250,5 +256,5 @@ export const UNIQUE_HOLDERS = defineScript({
 export const UNIQUE_BLOCKER = defineScript({
   file: 'limits/unique/lua/unique-blocker.lua',
   call: (keys: BrokerKeys, id: string, field: string) => withRecords(keys, id, field),
-  reply: reply.optional(reply.record({ key: reply.text, holder: reply.optional(reply.text) })),
+  reply: reply.optional(reply.record({ key: reply.text, isJoined: reply.flag, holder: reply.optional(reply.text) })),
 });

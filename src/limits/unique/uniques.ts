@@ -131,14 +131,14 @@ function identityOf({ taskId, envelope }: Found): string | null {
 }
 
 /**
- * Returns the unique key that a postponed message waits for, and the id of the task that blocks it. Returns null if the
- * message is not waiting for a key.
+ * Returns the unique key of a postponed message, and the id of the task that it waits for: the one that it has joined,
+ * or else the one that holds the key. Returns null if the message waits for neither.
  */
 export function blockerOf(
   redis: RedisPort,
   keys: BrokerKeys,
   message: { readonly taskId: string | null; readonly field: string },
-): Promise<{ readonly key: string; readonly holder: string | null } | null> {
+): Promise<{ readonly key: string; readonly isJoined: boolean; readonly holder: string | null } | null> {
   return UNIQUE_BLOCKER.run(redis, keys, message.taskId ?? '', message.field);
 }
 

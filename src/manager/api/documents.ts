@@ -109,7 +109,15 @@ const WaitsFor = z.discriminatedUnion('kind', [
     holders: z.array(z.object({ task_id: nullableString, state: z.enum(['running', 'reserved']) })),
     rate: nullableString,
   }),
-  z.object({ kind: z.literal('unique'), key: z.string(), holder: nullableString }),
+  z.object({
+    kind: z.literal('unique'),
+    key: z.string(),
+    holder: nullableString,
+    is_joined: z
+      .literal(true)
+      .optional()
+      .describe('It waits for the outcome of holder, which may have released the key'),
+  }),
   z.object({ kind: z.literal('task'), task_id: z.string() }),
   z.object({
     kind: z.literal('chord'),

@@ -24,7 +24,7 @@ import { Uniques } from '../../limits/unique/uniques.ts';
 import type { Logger } from '../../log.ts';
 import { PythonError } from '../../protocol/exceptions.ts';
 import { SAME_KEY_HEADER } from '../../protocol/origin.ts';
-import { replacesKey } from '../../protocol/replaced-keys.ts';
+import { isIntermediateStep, replacesKey } from '../../protocol/replaced-keys.ts';
 import { SENT_AT } from '../../protocol/sent-at.ts';
 import { READY_STATES } from '../../protocol/states.ts';
 import type { BadKey, KeyReader } from '../../tasks/arguments/argument-key.ts';
@@ -349,6 +349,7 @@ function enteringCallOf(request: Request, call: UniqueCall): EnteringCall {
     // A replacement with the same key inherits it exactly as a retry does.
     origin: origin === 'replacement' && headers.custom[SAME_KEY_HEADER] === true ? 'retry' : origin,
     isMarkedStep: replacesKey(headers.custom, call.key),
+    isIntermediate: isIntermediateStep(headers.custom, call.id, call.key),
     predecessor: continues?.[0],
     parentId: headers.parentId,
     isRedelivered: deliveryInfo.redelivered,

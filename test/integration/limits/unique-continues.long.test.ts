@@ -1,8 +1,19 @@
 /** Unique tasks that continue (retry, replace, resume) or are repeated (rerun, restart), in every mode. */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
-import { Celeriac, chain, chord, group, JobManager, type AsyncResult, type TaskContext } from '../../../src/index.ts';
+import {
+  Celeriac,
+  chain,
+  chord,
+  group,
+  Ignore,
+  JobManager,
+  type AsyncResult,
+  type TaskContext,
+} from '../../../src/index.ts';
 import type { AnySignature } from '../../../src/canvas/signature.ts';
+import type { PlaceSettings } from '../../../src/broker/places/place.ts';
+import { Uniques } from '../../../src/limits/unique/uniques.ts';
 import { startTestWorker, type TestWorker } from '../../../src/testing/index.ts';
 import { deferred, type Deferred } from '../../../src/util/async/deferred.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
@@ -349,6 +360,152 @@ test.each([
   await parked(1);
   open('first');
   expect(await outcome(joined)).toBe(expected);
+});
+
+/** Canvases whose last step has the key, and so does an earlier one. */
+const ENDING_WITH_KEY: Record<string, (step: AnySignature, last: AnySignature) => AnySignature> = {
+  'a chain': (step, last) => chain(step, last),
+  'a chain that begins with another task': (step, last) => chain(plain('a'), step, last),
+  'a chord': (step, last) => chord([step, plain('a')], last),
+  'a second replacement': (step, last) => chain(plain('a'), replacedBy(chain(step, last))),
+};
+
+/** Makes the waiting calls check their key now, and waits until they have. */
+async function recheck(): Promise<void> {
+  const tags = (await app.broker.command('ZRANGE', keys.parked('celery'), 0, -1)) as string[];
+  const awaited = tags.map((tag) => `${keys.own}awaited-unique:${tag}`);
+  for (const name of awaited) await app.broker.command('PERSIST', name);
+  await new Uniques(app.broker, { keys } as PlaceSettings).wake(`join.done:${key}`);
+  for (const name of awaited) await until('a check', async () => (await app.broker.command('TTL', name)) !== -1);
+}
+
+describe.each(Object.entries(ENDING_WITH_KEY))('a call that has joined a task that is replaced by %s', (_, canvas) => {
+  test.each(['last', 'declined'])('gets the outcome of the last step: %s', async (expected) => {
+    const name = 'join.done';
+    close('last');
+    if (expected === 'declined') actions.set('last', fails);
+    const first = await running(name, 'first', (task) => task.replace(canvas(call(name, 'step'), call(name, 'last'))));
+    const joined = await send(name, 'joined');
+    await parked(1);
+    open('first');
+    await started('last');
+    await recheck();
+    open('last');
+    expect([await outcome(first), await outcome(joined)]).toEqual([expected, expected]);
+  });
+});
+
+describe("with 'join', a canvas that replaces a task", () => {
+  const name = 'join.done';
+
+  test('gives its outcome to a duplicate that a worker receives only after a step', async () => {
+    close('last');
+    await running(name, 'first', (task) => task.replace(chain(call(name, 'step'), plain('last'))));
+    const late = await sendToBusyQueue(name, 'late');
+    open('first');
+    await started('last');
+    await leaveBusyQueue();
+    await until('the call to arrive', async () => (await late.ready()) || (await app.why(late.id)).place === 'limited');
+    open('last');
+    expect(await outcome(late)).toBe('last');
+  });
+
+  test('gives a joined call its outcome, and not that of a call between its steps', async () => {
+    close('between', 'last');
+    await running(name, 'first', (task) => task.replace(chain(plain('between'), call(name, 'last'))));
+    const joined = await send(name, 'joined');
+    await parked(1);
+    open('first');
+    await Promise.all([started('between'), keyIsFree(name)]);
+    expect(await outcome(await send(name, 'other'))).toBe('other');
+    open('between');
+    await started('last');
+    await recheck();
+    const later = await send(name, 'later');
+    await until('the call to join', async () => (await app.why(later.id)).waitsFor?.kind === 'unique');
+    open('last');
+    expect([await outcome(joined), await outcome(later)]).toEqual(['last', 'last']);
+  });
+
+  test.each<[string, (task: TaskContext) => unknown]>([
+    ['ends', () => 'step'],
+    ['retries', WITH_SAME_KEY.retry()],
+    ['is replaced by one task', WITH_SAME_KEY.replacement(name)],
+    ['is replaced by a canvas', (task) => task.replace(chain(plain('a'), call(name, 'next')))],
+  ])('lets no call join an intermediate step that %s', async (_, action) => {
+    close('step');
+    actions.set('step', action);
+    actions.set('first', (task) => task.replace(chain(call(name, 'step'), plain('last'))));
+    const first = await send(name, 'first');
+    await started('step');
+    const newer = await send(name, 'newer');
+    await parked(1);
+    open('step');
+    expect([await outcome(first), await outcome(newer)]).toEqual(['last', 'newer']);
+  });
+
+  test.each(UNTILS)('until %s: lets no call join an intermediate step that is still queued', async (end) => {
+    const task = `join.${end}`;
+    close('before');
+    await app.broker.command('ZADD', keys.consumers('busy'), 1e11, 'worker');
+    const step = call(task, 'step').set({ queue: 'busy' });
+    actions.set('first', (context) => context.replace(chain(plain('before'), step, plain('last'))));
+    const first = await send(task, 'first');
+    await Promise.all([started('before'), keyIsFree(task)]);
+    open('before');
+    await until('the step to be sent', async () => (await app.broker.command('LLEN', 'busy')) === 1);
+    const newer = await send(task, 'newer');
+    await parked(1);
+    await leaveBusyQueue();
+    expect([await outcome(first), await outcome(newer)]).toEqual(['last', 'newer']);
+  });
+
+  test('leaves a joined call waiting for its outcome, and not for the key, as `why` says', async () => {
+    close('last');
+    const first = await running(name, 'first', (task) => task.replace(chain(plain('a'), plain('last'))));
+    const joined = await send(name, 'joined');
+    await parked(1);
+    open('first');
+    await Promise.all([started('last'), keyIsFree(name)]);
+    let why = await app.why(joined.id);
+    await until('the call to wait', async () => (why = await app.why(joined.id)).waitsFor?.kind === 'unique');
+    expect(why.summary).toContain(`waits for the outcome of task ${first.id}, which it has joined`);
+    expect(why.waitsFor).toMatchObject({ holder: first.id, isJoined: true });
+  });
+
+  test('ends a joined call at once if the last step stores no outcome', async () => {
+    actions.set('last', () => Promise.reject(new Ignore()));
+    await running(name, 'first', (task) => task.replace(chain(call(name, 'step'), call(name, 'last'))));
+    const joined = await send(name, 'joined');
+    await parked(1);
+    open('first');
+    expect(await outcome(joined)).toBe('duplicate');
+  });
+
+  test('ends a joined call if an intermediate step is revoked', async () => {
+    const step = call(name, 'step').set({ taskId: `step ${key}`, countdown: 3600 });
+    const first = await running(name, 'first', (task) => task.replace(chain(step, call(name, 'last'))));
+    const joined = await send(name, 'joined');
+    await parked(1);
+    open('first');
+    await until('the step to wait', async () => (await app.why(`step ${key}`)).waitsFor?.kind === 'time');
+    await app.asyncResult(`step ${key}`).revoke();
+    expect([await outcome(first), await outcome(joined), runs]).toEqual(['revoked', 'revoked', ['first']]);
+  });
+
+  test.each(['revoked', 'lost'])('does not keep a joined call forever if it is %s', async (fate) => {
+    const stuck = plain('stuck').set({ queue: 'nowhere' });
+    const first = await running(name, 'first', (task) => task.replace(chain(call(name, 'step'), stuck, plain('last'))));
+    const joined = await send(name, 'joined');
+    await parked(1);
+    open('first');
+    await until('the canvas to be lost', async () => (await app.broker.command('DEL', 'nowhere')) === 1);
+    // The record of the run expires after a day.
+    await (fate === 'lost'
+      ? app.broker.command('DEL', `${keys.own}unique::${first.id}:${name}:${key}`)
+      : first.revoke());
+    expect(await outcome(joined)).toBe(fate === 'lost' ? 'joined' : 'revoked');
+  });
 });
 
 /** Ways to repeat a call with the note `old`. Each lets it end, and returns the function that repeats it. */

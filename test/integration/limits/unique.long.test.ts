@@ -406,7 +406,7 @@ test('a waiter that is woken before it is parked is due once it is parked', asyn
   const redis = testPort(server.freshDb());
   const { uniques, call, enterAll } = callsOn(redis, 'join');
   expect(await enterAll('ab')).toEqual(['run', 'wait']);
-  expect(await blockerOf(redis, keys, { taskId: 'b', field: 'b' })).toEqual({ key: 'k', holder: 'a' });
+  expect(await blockerOf(redis, keys, { taskId: 'b', field: 'b' })).toEqual({ key: 'k', holder: 'a', isJoined: true });
   expect(await blockerOf(redis, keys, { taskId: 'a', field: 'a' })).toBeNull();
   await uniques.wake('k');
   for (const key of [keys.parked('celery'), keys.unackedIndex]) await redis.command('ZADD', key, 1e11, 'b');

@@ -8,6 +8,7 @@ import { deferred } from '../../../src/util/async/deferred.ts';
 import { killLeftovers, startPythonWorker } from '../../support/processes.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { until } from '../../support/until.ts';
 
 let server: TestRedis;
 let app: Celeriac;
@@ -23,6 +24,11 @@ beforeAll(async () => {
     'import',
     { bind: true, params: ['key', 'note'], unique: { by: 'key', onDuplicate: 'after' } },
     (task: TaskContext, _key: string, note: string) => actions.get(note)?.(task) ?? note,
+  );
+  app.task(
+    'shared',
+    { bind: true, params: ['note'], unique: { onDuplicate: 'join' } },
+    (task: TaskContext, note: string) => actions.get(note)?.(task) ?? note,
   );
   worker = await startTestWorker(app, { concurrency: 4 });
   await startPythonWorker({ broker: url }, { args: ['-P', 'solo', '-Q', 'python'] });
@@ -58,4 +64,26 @@ test.each<[string, (step: AnySignature) => AnySignature]>([
   expect([await first.get({ timeout: 60 })].flat()).toContain('step');
   await app.control.addConsumer(queue, { reply: true, limit: 1, timeout: 60 });
   expect(await newer.get({ timeout: 60 })).toBe('newer');
+});
+
+test("with 'join', no call gets the result of an intermediate step", async () => {
+  const call = (note: string) => app.signature('shared', { args: [note], immutable: true });
+  /** Sends a call while the run with the note `during` holds the key, and then lets that run do `action`. */
+  const sendDuring = (during: string, note: string, action: (task: TaskContext) => unknown) => {
+    const sent = deferred<string>();
+    actions.set(during, async (task) => {
+      const { id } = await call(note).applyAsync();
+      await until('the call to wait', async () => (await app.why(id)).waitsFor?.kind === 'unique');
+      sent.resolve(id);
+      return action(task);
+    });
+    return sent.promise.then((id) => app.asyncResult(id).get({ timeout: 60 }));
+  };
+  const echo = app.signature('tasks.echo', { args: ['whole'], immutable: true }).set({ queue: 'python' });
+  const outcomes = [
+    sendDuring('all', 'early', (task) => task.replace(chain(inPython(), call('part'), echo))),
+    sendDuring('part', 'late', () => 'part'),
+  ];
+  await call('all').applyAsync();
+  expect(await Promise.all(outcomes)).toEqual(['whole', 'late']);
 });

@@ -7,14 +7,7 @@
 --- @include "limits/unique/lua/batch.lua"
 --- @include "limits/unique/lua/release-key.lua"
 
-local function begin(call)
-  local name, holder = held_by(call)
-  if not holder then return { mayStart = call.until_started ~= nil, isAwaited = false } end
-  holder.early = call.is_acknowledged and true
-  if name ~= call.key or not call.until_started then
-    save_holder(name, holder)
-    return { mayStart = true, isAwaited = false }
-  end
+local function remember_start(call, name, holder)
   local last = last_of(call, holder)
   if call.mode == 'join' then
     -- The task gives up its unique key, but its duplicates share its outcome and must wait for it. Record the run under
@@ -25,6 +18,17 @@ local function begin(call)
     save_holder(run_name(call.id, name), holder)
   end
   save_last(name, last, seconds_to_remember(holder, call.now))
+end
+
+local function begin(call)
+  local name, holder = held_by(call)
+  if not holder then return { mayStart = call.until_started ~= nil, isAwaited = false } end
+  holder.early = call.is_acknowledged and true
+  if name ~= call.key or not call.until_started then
+    save_holder(name, holder)
+    return { mayStart = true, isAwaited = false }
+  end
+  if is_remembered(call, holder) then remember_start(call, name, holder) end
   hand_over(name, holder)
   return { mayStart = true, isAwaited = has_waiters(name) }
 end

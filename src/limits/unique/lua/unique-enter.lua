@@ -52,7 +52,7 @@ end
 local function successor_from(call)
   return {
     id = call.id, tag = call.tag, queue = call.queue, since = call.since, arrival = call.arrival, expires = call.expires,
-    yields = call.is_step or nil,
+    yields = call.is_step or nil, intermediate = call.is_intermediate and true,
   }
 end
 
@@ -197,8 +197,13 @@ local function reply_for_past_holder(call, holder, last)
   local is_duplicate = last and is_superseded(call, last)
   if is_duplicate and (call.mode ~= 'join' or last.id == call.id) then return reject(call, last.id, holder) end
   if call.mode ~= 'join' then return nil end
-  local has_joined = call.of and not (holder and holder.id == call.of)
-  return (has_joined and join(call, call.of, last)) or (is_duplicate and join(call, last.id, last)) or nil
+  if holder and holder.id == call.of then
+    -- The last step of a replacement has the id of the replaced task. A call that joined before the replacement keeps
+    -- looking for the outcome, wherever that step runs. Any other waits for the holder.
+    local ended = load_last(run_name(call.of, call.key))
+    return ended and ended.replaced and call.since <= ended.ended and join(call, call.of, last) or nil
+  end
+  return (call.of and join(call, call.of, last)) or (is_duplicate and join(call, last.id, last)) or nil
 end
 
 -- Returns the reply for a call whose key is held by another call, or nil if that holder is gone.
@@ -210,7 +215,7 @@ local function reply_for_holder(call, holder, unparked)
   if call.mode == 'after' then return wait_as_next(call, holder, liveness, unparked) end
   if liveness == 'ending' then return wait(call) end
   if call.mode == 'skip' or call.id == holder.id then return reject(call, holder.id) end
-  call.of = holder.id
+  call.of = not holder.intermediate and holder.id or nil
   return wait(call)
 end
 
@@ -225,6 +230,7 @@ local function holder_from(call, former)
     since = first.since, arrival = first.list and call.arrival or first.arrival, next = first.next,
     step = first.step and first.step.tag ~= call.tag and first.step or nil,
     yields = first.yields or (is_older_work and not is_inherited) or nil,
+    intermediate = call.is_intermediate and true,
   }
 end
 

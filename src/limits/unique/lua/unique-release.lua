@@ -11,11 +11,18 @@
 -- Records that the holder has run, so that its duplicates can be recognized, and can find its outcome.
 local function remember_run(call, name, holder)
   local last, seconds = last_of(call, holder), seconds_to_remember(holder, call.now)
-  if call.run ~= 'replaced' or call.mode ~= 'join' then return save_last(name, last, seconds) end
+  if call.mode ~= 'join' then return save_last(name, last, seconds) end
+  local run = run_name(call.id, call.key)
+  if call.run ~= 'replaced' then
+    -- If this is the last step of a replacement, tell the joined calls that it has ended.
+    local remaining = name ~= run and redis.call('TTL', key_unique(prefix, run)) or 0
+    if remaining > 0 then save_last(run, last, math.max(remaining, seconds)) end
+    return save_last(name, last, seconds)
+  end
   -- The replacement stores the outcome, perhaps much later. Other calls may have held the key by then, so the joined
   -- calls need a record of this run alone.
   last.replaced = true
-  save_last(run_name(call.id, call.key), last, has_waiters(call.key) and DAY or seconds)
+  save_last(run, last, has_waiters(call.key) and DAY or seconds)
   last.goes_on = true
   if name == call.key then save_last(name, last, seconds) end
 end
@@ -35,7 +42,7 @@ local function release(call)
   if waiter then delete_waiter(call, field) end
   local name, holder = held_by(call)
   if holder then
-    if call.run then remember_run(call, name, holder) end
+    if call.run and is_remembered(call, holder) then remember_run(call, name, holder) end
     hand_over(name, holder)
   elseif waiter then
     withdraw_as_successor(call)

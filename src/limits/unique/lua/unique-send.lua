@@ -21,6 +21,7 @@ local function find_holder(name) return decode(redis.pcall('HGET', holders_key, 
 -- changes), and the existing record.
 local function record_for(call, sent_at)
   local record = { id = call.id, tag = call.tag, queue = call.queue, expires = tonumber(call.expires) }
+  record.intermediate = call.is_intermediate and true
   if call.tail then
     record.since, record.list = tonumber(sent_at), call.list
     local holder = find_holder(call.key)
