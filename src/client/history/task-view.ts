@@ -10,7 +10,10 @@ export function withFindings(recorded: TaskRecord, all: readonly Finding[]): Tas
   if (all.length === 0) return recorded;
   const confirmation = all.findLast(({ note }) => note === null);
   const task = confirmation === undefined ? recorded : { ...recorded, recordedAtMs: confirmation.foundAtMs };
-  const findings = all.filter(({ note }) => note !== null);
+  // IGNORED is concluded from a reply that lacks the task. If it was lost, that reply came from the worker's successor.
+  const findings = all.filter(
+    ({ state, note }, at) => note !== null && (state !== 'IGNORED' || all[at + 1]?.state !== 'LOST'),
+  );
   const last = findings.at(-1);
   if (last?.note == null) return task;
   const { state, atMs, worker, note, exception } = last;

@@ -1,7 +1,7 @@
 /** Finds the worker that had a task last, and what has become of that worker. */
 import type { Found } from '../../broker/places/place.ts';
 import type { TaskRecord, TaskStep } from '../../history/record.ts';
-import { senderOf, type Departure } from '../../history/roster.ts';
+import { senderOf, type Departure, type WorkerProcess } from '../../history/roster.ts';
 import type { Fleet } from './fleet.ts';
 import { ABSENT_STATES, type Past } from './past.ts';
 
@@ -19,7 +19,7 @@ export interface Run {
 
 interface Sources {
   readonly past: Past;
-  readonly fleet: Fleet;
+  readonly fleet: Pick<Fleet, 'members' | 'hasMailbox'>;
   /** The workers that have just replied to a query for the task. */
   readonly replied: ReadonlySet<string>;
   readonly message: Found | undefined;
@@ -62,11 +62,22 @@ export function openRunOf(
     };
   // The process that has this name now came online after the run began.
   if (process === undefined && workers.some(({ name }) => name === worker)) return { ...run, status: 'gone' };
-  if (replied.has(worker)) return { ...run, status: 'replies' };
+  if (replied.has(worker))
+    return { ...run, status: process !== undefined && mayBeReplaced(process, workers) ? 'alive' : 'replies' };
   const leases = fleet.members.filter(({ node }) => node === worker);
   if (leases.length > 0) return { ...run, status: leases.some(({ isAlive }) => isAlive) ? 'alive' : 'lost' };
   if (process !== undefined && Date.now() - process.lastSeenMs < FRESH_MS) return { ...run, status: 'alive' };
   return { ...run, status: fleet.hasMailbox(worker) ? 'silent' : 'gone' };
+}
+
+/** True if the process has not been seen since another with its name started. A reply does not say which one sent it. */
+function mayBeReplaced({ name, fromMs, lastSeenMs }: WorkerProcess, all: readonly WorkerProcess[]): boolean {
+  return (
+    Date.now() - lastSeenMs < FRESH_MS &&
+    all.some(
+      (other) => other.name === name && other.fromMs > fromMs && (other.startedMs ?? other.lastSeenMs) > lastSeenMs,
+    )
+  );
 }
 
 function isOnWorker(step: TaskStep | undefined): step is TaskStep {

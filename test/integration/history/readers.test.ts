@@ -1,9 +1,13 @@
 /** The readers of the history in a process that runs for long, or whose clock differs from that of Redis. */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, jest, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
+import { withFindings } from '../../../src/client/history/task-view.ts';
+import { openRunOf } from '../../../src/client/operations/open-run.ts';
+import { NO_PAST } from '../../../src/client/operations/past.ts';
 import { basisOf, Findings } from '../../../src/history/findings.ts';
 import { HistoryKeys } from '../../../src/history/keys.ts';
 import { applyChange, type TaskRecord } from '../../../src/history/record.ts';
+import type { WorkerProcess } from '../../../src/history/roster.ts';
 import { BEGIN_RECORDING } from '../../../src/history/scripts.ts';
 import { Celeriac } from '../../../src/index.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';
@@ -32,6 +36,28 @@ test('a failure that is kept for long does not keep the findings of later tasks 
   for (const task of tasks) findings.remember({ id: task.id, basis: basisOf(task), ...verdict });
   await findings.refresh((id) => id === failure.id || id === latest.id);
   expect(tasks.filter((task) => findings.of(task).length > 0)).toEqual([failure, latest]);
+});
+
+test("the reply of a restarted worker is not taken for its predecessor's, so a lost task is not shown as ignored", () => {
+  const now = Date.now();
+  const task = applyChange(undefined, ['t', 'STARTED', now - 8000, 'w']);
+  const fleet = { members: [], hasMailbox: () => true };
+  const statusIfSeenAt = (lastSeenMs: number): string | undefined => {
+    const workers = [
+      { name: 'w', status: 'online', fromMs: 0, startedMs: 0, lastSeenMs },
+      { name: 'w', status: 'online', fromMs: now - 2000, startedMs: now - 3000, lastSeenMs: now },
+    ] as WorkerProcess[];
+    const sources = { past: { ...NO_PAST, workers }, fleet, replied: new Set(['w']), message: undefined };
+    return openRunOf(task, null, sources)?.status;
+  };
+  expect([statusIfSeenAt(now - 5000), statusIfSeenAt(now - 1000)]).toEqual(['alive', 'replies']);
+
+  const finding = { id: 't', basis: basisOf(task), worker: 'w', note: 'A note.', atMs: now, foundAtMs: now };
+  const { steps } = withFindings(task, [
+    { ...finding, state: 'IGNORED' },
+    { ...finding, state: 'LOST' },
+  ]);
+  expect(steps.map(({ state }) => state)).toEqual(['STARTED', 'LOST']);
 });
 
 test("whether a manager records does not depend on the reader's clock", async () => {
