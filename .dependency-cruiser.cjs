@@ -83,7 +83,8 @@ module.exports = {
       name: 'the-console-knows-only-http',
       severity: 'error',
       from: { path: '^src/console/' },
-      to: { path: '^src/(?!console/)', pathNot: API_DOCUMENTS },
+      // `nearest.ts` only compares strings, and imports nothing.
+      to: { path: '^src/(?!console/)', pathNot: `${API_DOCUMENTS}|^src/util/values/nearest\\.ts$` },
     },
     {
       name: 'the-console-imports-only-types-of-the-api',

@@ -92,6 +92,8 @@ const GIVEN_UP = { state: 'REVOKED', note: 'It was lost with its worker, and the
 const MAX_RELATIVES = 500;
 /** Time within which a worker reports a failure and marks the rest of its chain as failed. */
 const SAME_FAILURE_MS = 5000;
+/** The check of a lost task waits for the workers' replies. A dry run sends nothing, so its checks need no order. */
+const DRY_RUNS_AT_ONCE = 10;
 /** An excerpt transfers all events again, so a process that needs more than this is better off with a whole copy. */
 const EXCERPTS_PER_MINUTE = 10;
 
@@ -292,12 +294,16 @@ export class TaskHistory {
     const sent: Rerun[] = [];
     const refused: { taskId: string; reason: string }[] = [];
     const sourceQueues = new SourceQueues(this.#ports());
-    for (const taskId of ids) {
-      try {
-        sent.push(await this.#rerun(taskId, options, sourceQueues));
-      } catch (error) {
+    const attempt = (taskId: string): Promise<Rerun | (typeof refused)[number]> =>
+      this.#rerun(taskId, options, sourceQueues).catch((error: unknown) => {
         if (!(error instanceof InputError)) throw error;
-        refused.push({ taskId, reason: error.message });
+        return { taskId, reason: error.message };
+      });
+    const atOnce = options.dryRun === true ? DRY_RUNS_AT_ONCE : 1;
+    for (let at = 0; at < ids.length; at += atOnce) {
+      for (const outcome of await Promise.all(ids.slice(at, at + atOnce).map(attempt))) {
+        if ('reason' in outcome) refused.push(outcome);
+        else sent.push(outcome);
       }
     }
     return { sent, refused };

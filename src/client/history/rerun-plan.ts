@@ -234,7 +234,7 @@ async function failedCall(
       failure?.withoutMessage === 'too-large'
         ? 'its message was too large to keep: raise celeriac_failed_max_bytes'
         : 'its arguments are not stored. For Python workers set result_extended = True (django-db stores only their text); ' +
-            'for celeriac workers leave celeriac_keep_failed on',
+            'for celeriac workers leave celeriac_keep_failed on. That helps only later tasks, so send this one as a new task',
     )
   );
 }
@@ -248,7 +248,8 @@ function lostCall(taskId: string, stored: TaskMeta | null): StoredCall {
     refuse(
       taskId,
       `its message was lost with its worker, and its arguments are not stored. To store them, workers need ${missing} ` +
-        '(django-db stores only their text). With task_acks_late, the message survives the worker',
+        '(django-db stores only their text). With task_acks_late, the message survives the worker. ' +
+        'That helps only later tasks, so send this one as a new task',
     )
   );
 }

@@ -33,6 +33,8 @@ export interface WorkflowTask {
   readonly note: string | null;
   /** True if the task has not succeeded, and waits for no other task. */
   readonly isBlocking: boolean;
+  /** True if its first run was lost with its worker, and its chord has counted that as a failure. */
+  readonly hasFailedChord: boolean;
 }
 
 /** How many of a chord's header tasks have finished. */

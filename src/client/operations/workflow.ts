@@ -14,7 +14,7 @@ const MAX_MESSAGES = 100_000;
 const REPLY_SECONDS = 1;
 /** Maximum number of blocking tasks that the summary names. */
 const MAX_NAMED = 3;
-const LOST_PART_NOTE = 'It was lost with its worker, so its chord has counted it as failed.';
+const LOST_PART_NOTE = 'Its first run was lost with its worker, so its chord has counted it as failed.';
 
 export async function workflow(ports: OperationsPorts, id: string): Promise<Workflow> {
   if (typeof id !== 'string' || id === '') throw new TypeError('workflow() needs the id of a task');
@@ -47,7 +47,7 @@ export async function workflow(ports: OperationsPorts, id: string): Promise<Work
     unknowns.push({ text, setting: null });
   }
   const isTruncated = graph.isTruncated || nodes.length < all.length;
-  return { summary: summaryOf(tasks, chords, lost), tasks, chords, unknowns, isTruncated };
+  return { summary: summaryOf(tasks, chords), tasks, chords, unknowns, isTruncated };
 }
 
 function chordsOf(graph: WorkflowGraph): WorkflowChord[] {
@@ -100,6 +100,7 @@ function taskOf(
     exception: state === 'FAILURE' ? (recorded?.exception ?? stored.exception) : null,
     note: lost.has(id) ? LOST_PART_NOTE : (verdict?.note ?? null),
     isBlocking: lost.has(id) || (!hasEnded && (isSent || !waits)),
+    hasFailedChord: lost.has(id),
   };
 }
 
@@ -178,26 +179,23 @@ function unknownsOf(
 }
 
 function namesOf(tasks: readonly WorkflowTask[]): string[] {
-  const named = tasks.slice(0, MAX_NAMED).map(({ id, name, state, isSent, worker }) => {
+  const named = tasks.slice(0, MAX_NAMED).map(({ id, name, state, isSent, worker, hasFailedChord }) => {
     const where = worker === null || state === 'PENDING' ? '' : ` on ${worker}`;
-    return `${name === null ? id : `${name}[${id}]`} (${state ?? (isSent ? 'not found' : 'not sent')}${where})`;
+    // The chord has counted the lost run of a part, whatever has become of the task since.
+    const status = hasFailedChord
+      ? 'its first run was lost, which failed its chord'
+      : `${state ?? (isSent ? 'not found' : 'not sent')}${where}`;
+    return `${name === null ? id : `${name}[${id}]`} (${status})`;
   });
   return tasks.length > MAX_NAMED ? [...named, pluralize(tasks.length - MAX_NAMED, 'more task')] : named;
 }
 
-function summaryOf(
-  tasks: readonly WorkflowTask[],
-  chords: readonly WorkflowChord[],
-  lost: ReadonlySet<string>,
-): string {
-  const hasFailed = ({ id, state }: WorkflowTask): boolean => state === 'FAILURE' || lost.has(id);
+function summaryOf(tasks: readonly WorkflowTask[], chords: readonly WorkflowChord[]): string {
+  const hasFailed = ({ state, hasFailedChord }: WorkflowTask): boolean => state === 'FAILURE' || hasFailedChord;
   const named = namesOf(tasks.filter((task) => task.isBlocking && !hasFailed(task)));
   const unidentified = chords.reduce((sum, chord) => sum + chord.unidentified, 0);
   if (unidentified > 0) named.push(`${pluralize(unidentified, 'part')} that cannot be identified`);
-  // The chord has counted the lost run of a part, whatever has become of the task since.
-  const failed = tasks
-    .filter(hasFailed)
-    .map((task) => (lost.has(task.id) ? { ...task, state: 'LOST' as const, worker: null } : task));
+  const failed = tasks.filter(hasFailed);
   if (failed.length > 0) {
     // Those that were not sent have only inherited a failure.
     const causes = failed.filter(({ isSent }) => isSent);

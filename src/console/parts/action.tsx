@@ -16,7 +16,12 @@ export const OnSuccess = createContext<(() => void) | null>(null);
 /** Adds to the number of checks that the open dialog waits for. */
 const CountChecks = createContext<(change: number) => void>(() => undefined);
 
+/** Tells the open dialog that a check has found that the action would do nothing. */
+const Refuse = createContext<() => void>(() => undefined);
+
 interface Notice {
+  /** The address of the page on which it appeared. */
+  readonly page: string;
   readonly isError: boolean;
   readonly outcome: Outcome;
 }
@@ -43,7 +48,7 @@ const notice = new Store<Notice | null>(null);
 const confirmation = new Store<Confirmation | null>(null);
 
 addEventListener('hashchange', () => {
-  if (notice.value?.isError) notice.set(null);
+  if (notice.value !== null && isLasting(notice.value) && notice.value.page !== location.hash) notice.set(null);
   // The browser's Back button has left the page that the question was about.
   confirmation.set(null);
 });
@@ -124,31 +129,42 @@ export function linked(result: Outcome, href: string): Outcome {
   return text === undefined ? result : { ...result, links: [{ text, href }, ...(result.links ?? [])] };
 }
 
-/** Returns the notes of a result, each with the tasks that it concerns, and the first few reasons for refusals. */
+/** Returns the notes of a result and the first few reasons for refusals, each once, with the tasks that it concerns. */
 export function detailsOf({ sent = [], refused = [] }: ActionResult): ComponentChildren[] {
-  const reasons = refused.slice(0, MAX_REFUSALS_SHOWN).map(({ reason }) => reason);
-  const notes = [...new Set(sent.flatMap((task) => task.notes))].map((note) => {
-    const ids = sent.filter((task) => task.notes.includes(note)).map(({ id }) => id);
-    const subject = ids.length === 1 ? `Task ${shortId(ids[0] ?? '')}` : `Each of ${pluralize(ids.length, 'task')}`;
-    return (
-      <>
-        {sent.length + refused.length > 1 && (
-          <>
-            <a href={linkToTasks(ids)}>{subject}</a>:{' '}
-          </>
-        )}
-        <Advice>{note}</Advice>
-      </>
-    );
-  });
-  const details = [...notes, ...reasons.map((reason) => <Advice>{reason}</Advice>)];
-  const further = refused.slice(MAX_REFUSALS_SHOWN).map(({ id }) => id);
+  const notes = idsByText(sent.flatMap((task) => task.notes.map((text) => ({ id: task.id, text }))));
+  const reasons = idsByText(
+    refused.map(({ id, reason }) => ({ id, text: reason.replace(`task ${id} cannot `, 'It cannot ') })),
+  );
+  const details = [...notes, ...reasons.slice(0, MAX_REFUSALS_SHOWN)].map(([text, ids]) => (
+    <>
+      {sent.length + refused.length > 1 && !ids.includes('') && (
+        <>
+          <a href={linkToTasks(ids)}>
+            {ids.length === 1 ? `Task ${shortId(ids[0] ?? '')}` : `Each of ${pluralize(ids.length, 'task')}`}
+          </a>
+          :{' '}
+        </>
+      )}
+      <Advice>{text}</Advice>
+    </>
+  ));
+  const further = reasons.slice(MAX_REFUSALS_SHOWN).flatMap(([, ids]) => ids);
   if (further.length === 0) return details;
   const total = count(further.length);
   return [
     ...details,
     <>Further refusals: {further.includes('') ? total : <a href={linkToTasks(further)}>{total}</a>}.</>,
   ];
+}
+
+function idsByText(remarks: readonly { id: string; text: string }[]): [text: string, ids: string[]][] {
+  const groups = new Map<string, string[]>();
+  for (const { id, text } of remarks)
+    groups
+      .set(text, groups.get(text) ?? [])
+      .get(text)
+      ?.push(id);
+  return [...groups];
 }
 
 /**
@@ -180,10 +196,15 @@ export const Warning = ({ children }: { children: ComponentChildren }) => <p cla
 
 /**
  * Shows the warnings of a dialog that depend on requests. The dialog cannot be confirmed until each request has been
- * answered or has failed.
+ * answered or has failed, and not at all once `isRefused` is true.
  */
-export function Check({ of: requests, children }: { of: readonly Resource<unknown>[]; children: ComponentChildren }) {
+export function Check(props: { of: readonly Resource<unknown>[]; isRefused?: boolean; children: ComponentChildren }) {
+  const { of: requests, isRefused = false, children } = props;
   const countChecks = useContext(CountChecks);
+  const refuse = useContext(Refuse);
+  useLayoutEffect(() => {
+    if (isRefused) refuse();
+  }, [isRefused]);
   const isRunning = requests.some(({ data, error }) => data === undefined && error === undefined);
   const failure = requests.find(({ data, error }) => data === undefined && error !== undefined)?.error;
   useLayoutEffect(() => {
@@ -203,13 +224,13 @@ export function Check({ of: requests, children }: { of: readonly Resource<unknow
   );
 }
 
-/**
- * Displays a notice. It disappears after `NOTICE_MS`, except that multi-line notices stay until they are closed,
- * and errors until then or until the user opens another page.
- */
-function show(activeNotice: Notice): void {
+/** True for a notice that stays until the user closes it or opens another page. Others disappear after `NOTICE_MS`. */
+const isLasting = ({ isError, outcome }: Notice): boolean => isError || detailsOf(outcome).length > 0;
+
+function show(content: Omit<Notice, 'page'>): void {
+  const activeNotice = { ...content, page: location.hash };
   notice.set(activeNotice);
-  if (activeNotice.isError || detailsOf(activeNotice.outcome).length > 0) return;
+  if (isLasting(activeNotice)) return;
   setTimeout(() => {
     if (notice.value === activeNotice) notice.set(null);
   }, NOTICE_MS);
@@ -217,6 +238,7 @@ function show(activeNotice: Notice): void {
 
 export function Notices() {
   const activeNotice = notice.use();
+  const details = activeNotice === null ? [] : detailsOf(activeNotice.outcome);
   const Message = activeNotice?.isError ? Advice : Sentence;
   return (
     <div role="status" class="notices">
@@ -226,9 +248,14 @@ export function Notices() {
             <p>
               <Message links={activeNotice.outcome.links}>{activeNotice.outcome.message}</Message>
             </p>
-            {detailsOf(activeNotice.outcome).map((detail) => (
-              <p>{detail}</p>
-            ))}
+            {details.length > 0 && (
+              <details open={activeNotice.isError}>
+                <summary>Details</summary>
+                {details.map((detail) => (
+                  <p>{detail}</p>
+                ))}
+              </details>
+            )}
           </div>
           <button onClick={() => notice.set(null)}>Close</button>
         </div>
@@ -247,15 +274,16 @@ function Dialog({ pending }: { pending: Confirmation }) {
   const [isBusy, setBusy] = useState(false);
   const [failure, setFailure] = useState('');
   const [checks, countChecks] = useReducer((sum: number, change: number) => sum + change, 0);
+  const [isRefused, setRefused] = useState(false);
   const mustWait = isBusy || checks > 0;
   useLayoutEffect(() => {
-    dialog.current?.showModal();
+    if (dialog.current?.open === false) dialog.current.showModal();
     // The browser would focus a link in the title or the text.
     dialog.current?.querySelector<HTMLElement>('input, select, button')?.focus();
-  }, [pending]);
+  }, [pending, isRefused]);
   const submit = (event: SubmitEvent): void => {
     event.preventDefault();
-    if (mustWait) return;
+    if (mustWait || isRefused) return;
     setBusy(true);
     pending.run(Object.fromEntries(new FormData(event.currentTarget as HTMLFormElement)) as Values).then(
       () => dialog.current?.close(),
@@ -280,7 +308,9 @@ function Dialog({ pending }: { pending: Confirmation }) {
       <form onSubmit={submit} onClick={closeOnLink}>
         <h2 id="question">{pending.title}</h2>
         <p id="question-text">{pending.text}</p>
-        <CountChecks.Provider value={countChecks}>{pending.fields}</CountChecks.Provider>
+        <CountChecks.Provider value={countChecks}>
+          <Refuse.Provider value={() => setRefused(true)}>{pending.fields}</Refuse.Provider>
+        </CountChecks.Provider>
         <p role="alert" class="bad">
           {failure !== '' && <Advice>{failure}</Advice>}
         </p>
@@ -288,7 +318,12 @@ function Dialog({ pending }: { pending: Confirmation }) {
           <button type="button" onClick={() => dialog.current?.close()}>
             Back
           </button>
-          <button type="submit" aria-disabled={mustWait} class={pending.isDangerous ? 'primary danger' : 'primary'}>
+          <button
+            type="submit"
+            disabled={isRefused}
+            aria-disabled={mustWait}
+            class={pending.isDangerous ? 'primary danger' : 'primary'}
+          >
             {pending.verb}
           </button>
         </div>

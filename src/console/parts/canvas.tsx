@@ -29,8 +29,12 @@ const MIN_SCALE = 0.7;
 const MAX_NAME_LENGTH = 23;
 
 /** A task that was never sent still has an outcome if a failure or a revoke before it has ended it. */
-function statusOf({ state, is_sent }: Workflow['tasks'][number], hasFailed: boolean): Pick<Node, 'status' | 'tone'> {
+function statusOf(
+  { state, is_sent, has_failed_chord }: Workflow['tasks'][number],
+  hasFailed: boolean,
+): Pick<Node, 'status' | 'tone'> {
   const [status, tone] = [state?.toLowerCase() ?? 'unknown', toneOf(state ?? 'unknown')];
+  if (has_failed_chord) return { status: `${status} · first run lost`, tone: 'bad' };
   if (is_sent) return { status, tone };
   if (state === 'FAILURE' || state === 'REVOKED') return { status: `${status} · did not run`, tone };
   return { status: hasFailed ? 'not sent' : 'not sent yet', tone: 'quiet' };
@@ -38,7 +42,7 @@ function statusOf({ state, is_sent }: Workflow['tasks'][number], hasFailed: bool
 
 function nodesOf({ tasks, chords }: Workflow): Node[] {
   const incomplete = chords.filter(({ unidentified }) => unidentified > 0);
-  const hasFailed = tasks.some(({ state }) => state === 'FAILURE');
+  const hasFailed = tasks.some(({ state, has_failed_chord }) => state === 'FAILURE' || has_failed_chord);
   return [
     ...tasks.map((task) => ({
       id: task.id,

@@ -1,4 +1,5 @@
 /** Buttons that run failed or lost tasks again: one, a selection, or all that match a filter. */
+import type { ComponentChildren } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { post, preview, type ApiError, type Resource } from '../api.ts';
 import type { ActionResult, Task } from '../documents.ts';
@@ -12,10 +13,15 @@ import { argumentsOf } from './task-link.tsx';
 
 /** The manager asks all workers about each lost task, which takes seconds. So one request has only this many. */
 const LOST_PER_REQUEST = 3;
+/** A dry run checks several lost tasks at once, so it can have more. */
+const MAX_LOST_CHECKED = 50;
 
 const MANY_TEXT = 'The tasks run again under their ids, with their arguments.';
 
-export const canRerun = (state: string): boolean => state === 'FAILURE' || state === 'LOST';
+/** The body of a chord gets the error of its failed part without having run, and has no arguments to run with. */
+export const canRerun = ({ state, worker, exception }: Pick<Task, 'state' | 'worker' | 'exception'>): boolean =>
+  state === 'LOST' ||
+  (state === 'FAILURE' && (worker !== null || !/^ChordError\(["']Dependency /u.test(exception ?? '')));
 
 /** Links the numbers of the tasks that were sent again, and of those that were refused. */
 function withLinks(result: ActionResult): Outcome {
@@ -29,13 +35,13 @@ const rerun = (body: object | string): Promise<Outcome> => post<ActionResult>('h
 /** Reruns selected rows. If a request fails, its tasks are reported and the other requests are still sent. */
 export function RerunSelected({ tasks }: { tasks: readonly Pick<Task, 'id' | 'state'>[] }) {
   const lost = idsOf(tasks.filter(({ state }) => state === 'LOST'));
-  const first = [...idsOf(tasks.filter(({ state }) => state !== 'LOST')), ...lost.slice(0, LOST_PER_REQUEST)];
+  const failed = idsOf(tasks.filter(({ state }) => state !== 'LOST'));
   const run = async (): Promise<Outcome> => {
-    const { sent = [], refused = [] } = await rerun({ ids: first });
+    const { sent = [], refused = [] } = await rerun({ ids: [...failed, ...lost.slice(0, LOST_PER_REQUEST)] });
     for (let at = LOST_PER_REQUEST; at < lost.length; at += LOST_PER_REQUEST) {
       const ids = lost.slice(at, at + LOST_PER_REQUEST);
       const result = await rerun({ ids }).catch((error: unknown): Partial<Outcome> => {
-        return { refused: ids.map((id) => ({ id, reason: `task ${id}: ${(error as Error).message}` })) };
+        return { refused: ids.map((id) => ({ id, reason: (error as Error).message })) };
       });
       sent.push(...(result.sent ?? []));
       refused.push(...(result.refused ?? []));
@@ -51,7 +57,7 @@ export function RerunSelected({ tasks }: { tasks: readonly Pick<Task, 'id' | 'st
       asks={MANY_TEXT}
       run={run}
     >
-      <RerunWarnings choice={{ ids: first }} total={tasks.length} />
+      <RerunWarnings choice={{ ids: [...lost.slice(0, MAX_LOST_CHECKED), ...failed] }} total={tasks.length} />
     </Action>
   );
 }
@@ -59,27 +65,31 @@ export function RerunSelected({ tasks }: { tasks: readonly Pick<Task, 'id' | 'st
 /** Reruns one task, optionally with other arguments. */
 export function Rerun({ task, on }: { task: Pick<Task, 'id' | 'args' | 'kwargs'>; on: string }) {
   const choice = { ids: [task.id] };
+  const text = argumentsOf(task) !== '' && <code>{argumentsOf(task)}</code>;
   return (
     <Action
       label="Run again"
       on={on}
-      asks="The task runs again under its id. Leave the fields empty to keep its arguments."
+      asks="The task runs again under its id."
       run={async (values) => rerun(jsonBody(choice, values))}
     >
-      <RerunWarnings choice={choice} total={1} />
-      {argumentsOf(task) !== '' && (
-        <p>
-          Its arguments: <code>{argumentsOf(task)}</code>
-        </p>
-      )}
-      <label>
-        Other positional arguments, as JSON
-        <input name="args" placeholder="[1, 2]" spellcheck={false} />
-      </label>
-      <label>
-        Keyword arguments to change, as JSON
-        <input name="kwargs" placeholder={'{"to": "ann@example.com"}'} spellcheck={false} />
-      </label>
+      <RerunWarnings
+        choice={choice}
+        total={1}
+        ifRefused={
+          text && <p>The history has only a text of its arguments, which may be masked or truncated: {text}</p>
+        }
+      >
+        <p>Leave the fields empty to keep its arguments{text ? <>: {text}</> : '.'}</p>
+        <label>
+          Other positional arguments, as JSON
+          <input name="args" placeholder="[1, 2]" spellcheck={false} />
+        </label>
+        <label>
+          Keyword arguments to change, as JSON
+          <input name="kwargs" placeholder={'{"to": "ann@example.com"}'} spellcheck={false} />
+        </label>
+      </RerunWarnings>
     </Action>
   );
 }
@@ -108,8 +118,16 @@ export function Requeue({ id, on }: { id: string; on: string }) {
   );
 }
 
+interface RerunWarningsProps {
+  readonly choice: TaskSelection;
+  readonly total: number;
+  /** The dialog's fields. If no task would run, `ifRefused` is shown instead. */
+  readonly children?: ComponentChildren;
+  readonly ifRefused?: ComponentChildren;
+}
+
 /** Asks the manager how many of the tasks would run, and what a rerun would leave out or refuse. */
-function RerunWarnings({ choice, total }: { choice: TaskSelection; total: number }) {
+function RerunWarnings({ choice, total, children, ifRefused }: RerunWarningsProps) {
   const [dryRun, setDryRun] = useState<Resource<ActionResult>>({ data: undefined, error: undefined });
   useEffect(() => {
     preview<ActionResult>('history/rerun', { ...choice, dry_run: true }).then(
@@ -120,25 +138,31 @@ function RerunWarnings({ choice, total }: { choice: TaskSelection; total: number
   const outcome = dryRun.data && withLinks(dryRun.data);
   // The manager checks only the first tasks of a long list.
   const checked = [...idsOf(outcome?.sent), ...idsOf(outcome?.refused)];
+  const isPartial = checked.length > 0 && checked.length < total;
+  const isRefused = outcome?.sent?.length === 0 && checked.length >= total;
   return (
-    <Check of={[dryRun]}>
-      {outcome && (
-        <>
-          <p>
-            <strong>
-              {checked.length > 0 && checked.length < total && (
-                <>
-                  Of the first <a href={linkToTasks(checked)}>{count(checked.length)}</a>:{' '}
-                </>
-              )}
-              <Sentence links={outcome.links}>{outcome.message}</Sentence>
-            </strong>
-          </p>
-          {detailsOf(outcome).map((detail) => (
-            <Warning>{detail}</Warning>
-          ))}
-        </>
-      )}
-    </Check>
+    <>
+      <Check of={[dryRun]} isRefused={isRefused}>
+        {outcome && (
+          <>
+            {isPartial && (
+              <Warning>
+                Only <a href={linkToTasks(checked)}>{count(checked.length)}</a> of the tasks were checked. The others
+                are sent too, and may have other consequences. To check them all, select fewer.
+              </Warning>
+            )}
+            <p>
+              <strong>
+                <Sentence links={outcome.links}>{outcome.message}</Sentence>
+              </strong>
+            </p>
+            {detailsOf(outcome).map((detail) => (
+              <Warning>{detail}</Warning>
+            ))}
+          </>
+        )}
+      </Check>
+      {isRefused ? ifRefused : children}
+    </>
   );
 }

@@ -1,37 +1,39 @@
 import { useState } from 'preact/hooks';
+import { nearestName } from '../../util/values/nearest.ts';
 import { post, useApi } from '../api.ts';
 import type { ActionResult, Api, Task } from '../documents.ts';
 import { jsonBody } from '../json-body.ts';
 import { link } from '../route.ts';
 import { Action, Check, Warning, type Values } from './action.tsx';
 import { Suggestions } from './filters.tsx';
+import { withStop } from './sentence.tsx';
 import { argumentsOf, isEmpty } from './task-link.tsx';
 
 type Arguments = Pick<Task, 'args' | 'kwargs'>;
 
 /**
  * Sends a new task and opens its page.
- * @param lost - the recorded arguments of a lost task that the new one replaces. They are masked and truncated text, so
+ * @param replaced - the recorded arguments of a task that the new one replaces. They are masked and truncated text, so
  * the user must enter them again.
  */
-export function SendTask({ name = '', queue = '', lost }: { name?: string; queue?: string; lost?: Arguments }) {
+export function SendTask({ name = '', queue = '', replaced }: { name?: string; queue?: string; replaced?: Arguments }) {
   const asks =
-    lost === undefined
+    replaced === undefined
       ? 'The task is sent like any other call.'
-      : 'This sends a new task with a new id. If the lost task is part of a workflow, the new one does not complete its chord or continue its chain.';
+      : 'This sends a new task with a new id. If the old task is part of a workflow, the new one does not complete its chord or continue its chain.';
   return (
     <Action label="Send a task" on={name || queue || 'any queue'} asks={asks} run={send}>
-      {lost && (
+      {replaced && (
         <p>
           No arguments are copied. Enter them below, or <code>[]</code> and <code>{'{}'}</code> for none.{' '}
-          {argumentsOf(lost) !== '' && (
+          {argumentsOf(replaced) !== '' && (
             <>
-              They were recorded as <code>{argumentsOf(lost)}</code>.
+              They were recorded as <code>{argumentsOf(replaced)}</code>.
             </>
           )}
         </p>
       )}
-      <Fields initialName={name} initialQueue={queue} lost={lost} />
+      <Fields initialName={name} initialQueue={queue} replaced={replaced} />
     </Action>
   );
 }
@@ -40,23 +42,26 @@ async function send({ name, queue, countdown, args, kwargs }: Values): Promise<A
   const plain = { name: name?.trim(), ...(queue && { queue }), ...(countdown && { countdown: Number(countdown) }) };
   const sent = await post<Api<'SendResult'>>('cluster/send-task', jsonBody(plain, { args, kwargs }));
   location.hash = link('tasks', sent.task_id);
-  return { message: [sent.message, ...sent.warnings].join(' ') };
+  const warnings = sent.warnings.map((warning) => `Warning: ${withStop(warning)}`);
+  return { message: [sent.message, ...warnings].join(' ') };
 }
 
-function Fields(props: { initialName: string; initialQueue: string; lost: Arguments | undefined }) {
-  const { initialName, initialQueue, lost } = props;
+function Fields(props: { initialName: string; initialQueue: string; replaced: Arguments | undefined }) {
+  const { initialName, initialQueue, replaced } = props;
   const taskList = useApi<Api<'TaskRouteList'>>('cluster/task-routes', 60_000);
   const queueList = useApi<Api<'QueueList'>>('cluster/queues', 60_000);
   const [tasks, queues] = [taskList.data?.tasks, queueList.data?.queues];
   // Arguments that were not recorded may have existed too. The pattern refuses a value of only spaces.
   const rulesOf = (part: keyof Arguments) =>
-    lost === undefined || isEmpty(lost[part]) ? {} : { required: true, pattern: '.*\\S.*' };
+    replaced === undefined || isEmpty(replaced[part]) ? {} : { required: true, pattern: '.*\\S.*' };
   const [name, setName] = useState(initialName);
   const [queue, setQueue] = useState(initialQueue);
   const task = tasks?.find((each) => each.name === name.trim());
   const target = queue || (task?.queue ?? '');
   const isConsumed = queues?.some((each) => each.name === target && each.consumers.length > 0);
   const isUnknown = name !== '' && tasks !== undefined && !task?.served_in.length;
+  const served = tasks?.flatMap((each) => (each.served_in.length > 0 ? each.name : [])) ?? [];
+  const nearest = isUnknown ? nearestName(name.trim(), served) : null;
   return (
     <>
       <label>
@@ -95,7 +100,11 @@ function Fields(props: { initialName: string; initialQueue: string; lost: Argume
         <input name="countdown" type="number" min={0} step="any" />
       </label>
       <Check of={[taskList, queueList]}>
-        {isUnknown && <Warning>No responding worker has a task of this name.</Warning>}
+        {isUnknown && (
+          <Warning>
+            No responding worker has a task of this name.{nearest !== null && ` Did you mean ${nearest}?`}
+          </Warning>
+        )}
         {target !== '' && isConsumed === false && <Warning>No responding worker consumes the queue {target}.</Warning>}
         {!isUnknown && isConsumed && task?.served_in.includes(target) === false && (
           <Warning>

@@ -25,13 +25,17 @@ interface SentenceProps {
 
 const TIME = /^\d{4}-\d\d-\d\dT[\d:.]+Z$/u;
 const TOKEN = /(\d{4}-\d\d-\d\dT[\d:.]+Z|[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12})/u;
+/** A shortened id ends in an ellipsis, which also ends its sentence. */
+const STOP_AFTER_ID = /(?<=[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12})\.(?= |$)/gu;
 const WORD = /("[^"]*"|\w[\w-]*)/u;
+
+export const withStop = (sentence: string): string => (/[.?!]$/u.test(sentence) ? sentence : `${sentence}.`);
 
 export function Sentence({ children: sentence, links = [], word }: SentenceProps) {
   const words = (text: string): ComponentChildren => (word ? mapMatches(text, WORD, word) : text);
   const plain = (text: string): ComponentChildren => mapMatches(text, TOKEN, timeOrId, words);
   const parts: ComponentChildren[] = [];
-  let rest = /[.?!]$/u.test(sentence) ? sentence : `${sentence}.`;
+  let rest = withStop(sentence).replace(STOP_AFTER_ID, '');
   for (const phrase of links) {
     const found = phrase.text.startsWith('0') ? null : patternOf(phrase).exec(rest);
     if (found === null) continue;

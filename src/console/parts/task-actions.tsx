@@ -44,7 +44,8 @@ export function Revoke({ choice, on, label = 'Revoke' }: { choice: TaskSelection
 /** Gives up a task whose worker died with it. */
 export function RevokeLost({ id, on }: { id: string; on: string }) {
   const asks = 'The task ends as revoked, and cannot be run again. If it is a part of a chord, its chord fails.';
-  return <Action label="Revoke" on={on} isDangerous asks={asks} run={() => post('history/revoke', { ids: [id] })} />;
+  const revoke = async (): Promise<Outcome> => linked(await post('history/revoke', { ids: [id] }), linkToTasks([id]));
+  return <Action label="Revoke" on={on} isDangerous asks={asks} run={revoke} />;
 }
 
 /** Revokes tasks that wait, which the history may not know. */

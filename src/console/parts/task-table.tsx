@@ -36,7 +36,7 @@ export function TaskTable({ tasks, empty }: { tasks: readonly Task[]; empty: Com
           title: 'Actions',
           kind: 'end',
           cell: (task) =>
-            canRerun(task.state) ? (
+            canRerun(task) ? (
               <Rerun task={task} on={labelOfTask(task)} />
             ) : (
               isRevocable(task.state) && <Revoke choice={{ ids: [task.id] }} on={labelOfTask(task)} />
@@ -58,15 +58,13 @@ function TaskName({ task: { id, name, steps } }: { task: Task }) {
 
 /** Each button acts on those of the selected tasks that it applies to, and its dialog counts them. */
 function SelectionActions({ tasks }: { tasks: readonly Task[] }) {
-  const failed = tasks.filter(({ state }) => canRerun(state));
+  const failed = tasks.filter(canRerun);
   const open = tasks.filter(({ state }) => isRevocable(state)).map(({ id }) => id);
   return (
     <>
       {failed.length > 0 && <RerunSelected tasks={failed} />}
       {open.length > 0 && <Revoke on={pluralize(open.length, 'task')} choice={{ ids: open }} />}
-      {failed.length + open.length === 0 && (
-        <span class="quiet">These tasks have ended, and none has failed or was lost.</span>
-      )}
+      {failed.length + open.length === 0 && <span class="quiet">These tasks have ended, and none can run again.</span>}
     </>
   );
 }

@@ -4,6 +4,12 @@ import { count } from '../format.ts';
 import { link } from '../route.ts';
 import { Count } from './count.tsx';
 
+/** Names the workers that no table lists, because they did not reply and are not yet known to be lost. */
+export function SilentWorkers({ names }: { names: readonly string[] }) {
+  if (names.length === 0) return null;
+  return <p class="prose warn">No reply from {names.join(', ')}. Such a worker is busy, or has just died.</p>;
+}
+
 export function WorkerLink({ worker: { name, processes } }: { worker: Worker }) {
   return (
     <>

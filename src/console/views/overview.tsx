@@ -11,7 +11,7 @@ import { DepthSparkline, QueueLink, TimeUntilEmpty, waitingIn, waitingLink } fro
 import { Table } from '../parts/table.tsx';
 import { figureColumns } from '../parts/task-figures.tsx';
 import { Warnings } from '../parts/warnings.tsx';
-import { AcceptedCount, RunningCount, WorkerLink } from '../parts/worker-parts.tsx';
+import { AcceptedCount, RunningCount, SilentWorkers, WorkerLink } from '../parts/worker-parts.tsx';
 import { link, type Route } from '../route.ts';
 
 const SPANS = [
@@ -62,7 +62,14 @@ export function Overview({ params }: Route) {
           <Loaded from={queues}>{(data) => <QueueDepths queues={data.queues} period={period} />}</Loaded>
         </Card>
         <Card title="Workers" aside={<a href={link('workers')}>All workers</a>}>
-          <Loaded from={workers}>{(data) => <WorkerLoads workers={data.workers} />}</Loaded>
+          <Loaded from={workers}>
+            {(data) => (
+              <>
+                <WorkerLoads workers={data.workers} />
+                <SilentWorkers names={data.silent_workers} />
+              </>
+            )}
+          </Loaded>
         </Card>
       </div>
     </Page>

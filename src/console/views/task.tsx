@@ -8,7 +8,7 @@ import { Canvas } from '../parts/canvas.tsx';
 import { linkToTasks } from '../parts/count.tsx';
 import { Unknowns } from '../parts/coverage.tsx';
 import { QueueLink } from '../parts/queue-parts.tsx';
-import { Requeue, Rerun } from '../parts/rerun-actions.tsx';
+import { canRerun, Requeue, Rerun } from '../parts/rerun-actions.tsx';
 import { SendTask } from '../parts/send-task.tsx';
 import { Advice, Sentence } from '../parts/sentence.tsx';
 import { isRevocable, Revoke, RevokeLost, RevokeWaiting, StartNow } from '../parts/task-actions.tsx';
@@ -20,6 +20,10 @@ import { useSteady } from '../steady.ts';
 /** The routes `why` and `workflow` scan the queues in Redis for messages, so they are polled rarely. */
 const SEARCH_EVERY_MS = 15_000;
 const MAX_BLOCKING_SHOWN = 10;
+const LOST_PART_ADVICE =
+  'Its chord cannot succeed, because the lost message had its body. Revoke this task to end the chord, so that a caller ' +
+  'that waits for it gets an error. Then send the whole chord again. Running only this task again does not run the ' +
+  'body, and can leave that caller waiting.';
 
 export function TaskView({ id }: Route) {
   const recorded = useApi<Api<'PastTaskDocument'>>(path`history/tasks/${id}`);
@@ -35,10 +39,15 @@ export function TaskView({ id }: Route) {
   const isOutdated = (why.isStale || related.isStale) && drawn !== undefined && drawn.state !== state;
   const name = task?.name ?? why.data?.task_name ?? drawn?.name ?? 'Task';
   const queue = task?.queue ?? why.data?.queue ?? null;
+  const isLostPart =
+    state === 'LOST' &&
+    workflow?.chords.some(({ group_id, size }) => group_id === drawn?.group_id && size !== null) === true;
+  // The order of a lost task's buttons depends on its workflow, and must not change under the pointer.
+  const hasActions = state !== null && (state !== 'LOST' || (workflow ?? related.error) !== undefined);
   return (
     <Page
       title={name}
-      actions={state !== null && <Actions id={id} name={name} state={state} queue={queue} task={task} />}
+      actions={hasActions && <Actions {...{ id, name, state, queue, task, isLostPart }} why={why.data} />}
     >
       <Card title="Where it is" aside={state !== null && <State of={state} />}>
         <Loaded from={why}>
@@ -48,14 +57,16 @@ export function TaskView({ id }: Route) {
             </p>
           )}
         </Loaded>
+        {isLostPart && <p class="prose">{LOST_PART_ADVICE}</p>}
       </Card>
-      {workflow !== undefined && (workflow.tasks.length > 1 || workflow.chords.length > 0) && (
-        <Card title="Canvas" aside={isOutdated && <span class="quiet loading">Updating…</span>}>
-          <div class={isOutdated ? 'outdated' : undefined}>
-            <Workflow workflow={workflow} current={id} />
-          </div>
-        </Card>
-      )}
+      {workflow !== undefined &&
+        (workflow.tasks.length > 1 || workflow.chords.length > 0 || drawn?.has_failed_chord) && (
+          <Card title="Canvas" aside={isOutdated && <span class="quiet loading">Updating…</span>}>
+            <div class={isOutdated ? 'outdated' : undefined}>
+              <Workflow workflow={workflow} current={id} />
+            </div>
+          </Card>
+        )}
       {workflow === undefined && (
         <p class={related.error ? 'quiet' : 'quiet loading'}>
           {related.error?.message ?? 'Looking for a chain or chord…'}
@@ -63,7 +74,7 @@ export function TaskView({ id }: Route) {
       )}
       <div class="columns">
         <Card title="Details">
-          <Details id={id} task={task} why={why.data} />
+          <Details id={id} task={task} why={why.data} isUnsent={drawn?.is_sent === false} />
         </Card>
         <Card title="Attempts">
           {recorded.error?.status === 404 || task?.steps.length === 0 ? (
@@ -85,18 +96,32 @@ export function TaskView({ id }: Route) {
   );
 }
 
-function Actions(props: { id: string; name: string; state: string; queue: string | null; task: Task | undefined }) {
-  const { id, name, state, queue, task } = props;
-  if (state === 'FAILURE') return <Rerun task={task ?? { id, args: null, kwargs: null }} on={name} />;
-  if (state === 'LOST' && task !== undefined)
+interface ActionsProps {
+  readonly id: string;
+  readonly name: string;
+  readonly state: Task['state'];
+  readonly queue: string | null;
+  readonly task: Task | undefined;
+  readonly why: Whereabouts | undefined;
+  /** True if the task was lost, and a chord still waits for it. */
+  readonly isLostPart: boolean;
+}
+
+function Actions({ id, name, state, queue, task, why, isLostPart }: ActionsProps) {
+  if (state === 'LOST' && task === undefined) return null;
+  const known = task ?? { id, name: why?.task_name, args: null, kwargs: null, worker: null };
+  if (canRerun({ state, worker: known.worker, exception: task?.exception ?? why?.exception ?? null })) {
+    const revoke = state === 'LOST' && <RevokeLost id={id} on={name} />;
     return (
       <>
-        <Rerun task={task} on={name} />
-        <SendTask name={task.name ?? ''} queue={queue ?? ''} lost={task} />
-        <RevokeLost id={id} on={name} />
+        {isLostPart && revoke}
+        <Rerun task={known} on={name} />
+        <SendTask name={known.name ?? ''} queue={queue ?? ''} replaced={known} />
+        {!isLostPart && revoke}
       </>
     );
-  if (!isRevocable(state)) return null;
+  }
+  if (!isRevocable(state) || why?.will_be_discarded) return null;
   return state === 'STARTED' || state === 'PAUSED' ? (
     <Revoke choice={{ ids: [id] }} on={name} />
   ) : (
@@ -104,7 +129,8 @@ function Actions(props: { id: string; name: string; state: string; queue: string
   );
 }
 
-function Details({ id, task, why }: { id: string; task: Task | undefined; why: Whereabouts | undefined }) {
+function Details(props: { id: string; task: Task | undefined; why: Whereabouts | undefined; isUnsent: boolean }) {
+  const { id, task, why, isUnsent } = props;
   const queue = task?.queue ?? why?.queue ?? null;
   const exception = task?.exception ?? why?.exception;
   const note = task?.note ?? why?.note;
@@ -114,7 +140,11 @@ function Details({ id, task, why }: { id: string; task: Task | undefined; why: W
         Id: <code>{id}</code>,
         Queue:
           queue === null ? (
-            <Unknown why="Python reports the queue only if the sender does" setting="task_send_sent_event" />
+            isUnsent ? (
+              'None, because it was not sent'
+            ) : (
+              <Unknown why="Python reports the queue only if the sender does" setting="task_send_sent_event" />
+            )
           ) : (
             <QueueLink name={queue} />
           ),

@@ -6,7 +6,7 @@ import { Action, forEach, Warning, type Values } from '../parts/action.tsx';
 import { Card, Loaded, Page, Steady, Unknown } from '../parts/basics.tsx';
 import { EnableEvents } from '../parts/coverage.tsx';
 import { Table } from '../parts/table.tsx';
-import { AcceptedCount, RunningCount, WorkerLink } from '../parts/worker-parts.tsx';
+import { AcceptedCount, RunningCount, WorkerLink, SilentWorkers } from '../parts/worker-parts.tsx';
 import { link } from '../route.ts';
 import { DepartedWorkerCard, needsAttention, StoppedWorkers } from './departed-workers.tsx';
 import { RunningTasks } from './running.tsx';
@@ -33,6 +33,7 @@ export function Workers() {
             <>
               <Card title={pluralize(processesIn(workers), 'responding worker')}>
                 <WorkerTable workers={workers} keepsEventsOn={data.keeps_events_on} />
+                <SilentWorkers names={data.silent_workers} />
               </Card>
               <RunningTasks workers={workers} />
             </>

@@ -173,6 +173,7 @@ export const WorkflowDocument = z
         exception: nullableString,
         note,
         is_blocking: z.boolean().describe('It has not succeeded, and waits for no other task'),
+        has_failed_chord: z.boolean().describe('Its first run was lost, and its chord has counted that as a failure'),
       }),
     ),
     chords: z.array(
@@ -549,6 +550,7 @@ export const PermitHolderList = z.object({
 });
 export const WorkerList = z.object({
   workers: z.array(Worker),
+  silent_workers: z.array(z.string()).describe('Workers that did not reply, and are not known to have left'),
   keeps_events_on: z.boolean().describe('The manager was started with --enable-events'),
 });
 

@@ -278,12 +278,12 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
   test('sends a new task and shows its page; filters suggest known values', async () => {
     await operator.open('tasks');
     await page.locator('datalist option[value="orders.charge"]').waitFor({ state: 'attached' });
-    await operator.act('Send a task', /^Sent /u, async (dialog) => {
+    await operator.act('Send a task', /^Sent tasks\.add as task \w{8}…$/u, async (dialog) => {
       await dialog.getByLabel('Queue').fill('nowhere');
       await operator.sees('No responding worker consumes the queue nowhere.', dialog);
       await dialog.getByLabel('Queue').fill('legacy');
       await dialog.getByLabel('Task name').fill('tasks.ad');
-      await operator.sees('No responding worker has a task of this name.', dialog);
+      await operator.sees('No responding worker has a task of this name. Did you mean tasks.add?', dialog);
       await dialog.getByLabel('Task name').fill('tasks.add');
       await dialog.getByLabel('Queue').fill('');
       await operator.sees('No responding worker of the queue celery has this task. It runs in: ', dialog);
@@ -346,7 +346,7 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     await page.unrouteAll({ behavior: 'wait' });
   });
 
-  test('a selection of lost tasks is sent in small requests, and one that fails does not stop the others', async () => {
+  test('a selection of lost tasks is checked whole and sent in small requests, of which one may fail', async () => {
     const task = taskDocument((await app.history.get(ids.retried)) as PastTask);
     const tasks = ['a', 'b', 'c', 'd', 'e', 'f', 'g'].map((id) => ({ ...task, id, state: 'LOST' }));
     const requests: string[] = [];
@@ -354,17 +354,49 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     await page.route(/history\/rerun/u, (request) => {
       const { ids: chosen, dry_run } = request.request().postDataJSON() as { ids: string[]; dry_run?: true };
       if (dry_run === undefined) requests.push(chosen.join(''));
-      if (chosen.includes('d')) return request.fulfill({ status: 500, json: { detail: 'it broke' } });
-      return request.fulfill({
-        json: { message: 'Checked.', sent: chosen.map((id) => ({ id, notes: [] })), refused: [] },
-      });
+      if (chosen[0] === 'd') return request.fulfill({ status: 500, json: { detail: 'it broke' } });
+      const isRefused = (id: string): boolean => dry_run === true && id > 'e';
+      const sent = chosen.filter((id) => !isRefused(id)).map((id) => ({ id, notes: [`Note ${id === 'd' ? 2 : 1}.`] }));
+      const refused = chosen.filter(isRefused).map((id) => ({ id, reason: `task ${id} cannot run again: no way` }));
+      return request.fulfill({ json: { message: 'Checked.', sent, refused } });
     });
     await operator.open(`selection?ids=${encodeURIComponent(JSON.stringify(tasks.map(({ id }) => id)))}`);
     await operator.table('Tasks').getByRole('checkbox', { name: 'Select all' }).check();
-    await operator.act('Run again: 7 tasks', '4 tasks sent again, 3 refused.', (dialog) =>
-      operator.sees('Of the first 3', dialog),
-    );
+    await operator.act('Run again: 7 tasks', '4 tasks sent again, 3 refused.', async (dialog) => {
+      expect(await dialog.locator('.hint').allInnerTexts()).toEqual([
+        'Each of 4 tasks: Note 1.',
+        'Task d: Note 2.',
+        'Each of 2 tasks: It cannot run again: no way.',
+      ]);
+    });
     expect(requests).toEqual(['abc', 'def', 'g']);
+    await page.unrouteAll({ behavior: 'wait' });
+  });
+
+  test('a partial check says so, and on a phone the notice is small, avoids the selection and leaves with the page', async () => {
+    const task = taskDocument((await app.history.get(ids.retried)) as PastTask);
+    const tasks = ['a', 'b'].map((id) => ({ ...task, id, state: 'FAILURE' }));
+    const sent = [{ id: 'a', notes: ['A long note. '.repeat(100)] }];
+    await page.route(/history\/tasks\?id=/u, (request) => request.fulfill({ json: { tasks } }));
+    await page.route(/history\/rerun/u, (request) =>
+      request.fulfill({ json: { message: 'Sent.', sent, refused: [] } }),
+    );
+    await page.setViewportSize({ width: 390, height: 800 });
+    await operator.open(`selection?ids=${encodeURIComponent('["a","b"]')}`);
+    const selectAll = operator.table('Tasks').getByRole('checkbox', { name: 'Select all' });
+    await selectAll.check();
+    await operator.button('Run again: 2 tasks').click();
+    await operator.sees('Only 1 of the tasks were checked.');
+    await page.getByRole('dialog').locator('[type=submit]').click();
+    const notice = page.locator('.notice');
+    expect((await notice.boundingBox())?.height).toBeLessThan(100);
+    await page.getByRole('dialog').waitFor({ state: 'hidden' });
+    await selectAll.check();
+    await page.locator('.bulk').waitFor();
+    expect((await notice.boundingBox())?.y).toBeLessThan(100);
+    await operator.open('queues');
+    await notice.waitFor({ state: 'hidden' });
+    await page.setViewportSize({ width: 1280, height: 800 });
     await page.unrouteAll({ behavior: 'wait' });
   });
 
@@ -376,6 +408,9 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     await operator.open('queues');
     await operator.follow(/^> \d/u, operator.row('Queues', 'stale'));
     await operator.row('Waiting tasks', /expired.*a worker to discard it/su).waitFor();
+    await operator.follow('archive.pack', operator.table('Waiting tasks'));
+    await operator.sees(/^Task .*expire/u);
+    expect(await operator.button('Revoke').count()).toBe(0);
     await app.broker.command('DEL', 'stale');
   });
 
@@ -400,6 +435,9 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     await operator.open(`tasks/${body.id}`);
     await operator.sees('The workflow has failed at orders.charge[declined]');
     expect(await page.locator('.canvas [aria-current=true] .status').textContent()).toBe('failure · did not run');
+    await operator.sees('ChordError');
+    expect(await operator.button('Run again').count()).toBe(0);
+    await operator.sees('None, because it was not sent');
     const node = page.getByRole('link', { name: 'orders.charge failure', exact: true });
     await node.click();
     await operator.moveAway();

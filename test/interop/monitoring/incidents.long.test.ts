@@ -303,6 +303,12 @@ const sendPhotos = (count: number): Promise<unknown> =>
     );
     await expect(app.history.rerun(ids[0] ?? '')).rejects.toThrow('its state is STARTED');
     await Promise.all(doomed.map((worker) => worker.kill()));
+    await operator.open('errors');
+    await operator.page.getByRole('heading', { name: 'Errors', level: 1 }).waitFor();
+    await operator.open();
+    const panel = operator.page.locator('.card').filter({ hasText: 'All workers' });
+    await panel.locator('tbody tr').first().waitFor();
+    expect(await panel.innerText()).toMatch(/No reply from .*celeriac@doomed|celeriac@doomed\s*lost/u);
     await app.control.addConsumer('videos', { destination: ['celeriac@shop-1'], reply: true });
     await Promise.all([reach('LOST', [...ids.slice(0, 2), part]), reach('SUCCESS', ids.slice(2))]);
     await operator.open();
@@ -320,7 +326,9 @@ const sendPhotos = (count: number): Promise<unknown> =>
     await operator.follow('2 tasks', operator.page.getByRole('dialog'));
     await operator.page.getByRole('dialog').waitFor({ state: 'hidden' });
     await operator.open(`tasks/${early}`);
-    await operator.act('Return to its queue', 'still waits for its ETA', yes);
+    await operator.act('Return to its queue', '1 task sent again.', (dialog) =>
+      operator.sees('still waits for its ETA', dialog),
+    );
     expect((await app.control.listWaiting({ queue: 'films', state: 'queued' })).tasks).toMatchObject([{ id: early }]);
     await operator.open();
     await operator.follow('See its tasks');
@@ -355,10 +363,13 @@ const sendPhotos = (count: number): Promise<unknown> =>
     for (const id of ids.slice(0, 2)) expect(await app.asyncResult(id).get()).toEqual(video);
 
     await operator.open(`tasks/${part}`);
+    await operator.sees('Revoke this task to end the chord');
+    expect(await operator.button(/: videos\.encode$/u).innerText()).toBe('Revoke');
     await operator.act('Revoke: videos.encode', '1 task revoked.', (dialog) =>
       operator.sees('its chord fails', dialog),
     );
     await reach('REVOKED', [part]);
+    await operator.page.getByRole('link', { name: /revoked · first run lost$/u }).waitFor();
   });
 
   test("a periodic task did not run: the entry is overdue, and no beat is running until Python's starts", async () => {
@@ -433,9 +444,15 @@ const sendPhotos = (count: number): Promise<unknown> =>
       await operator.row('Tasks', 'orders.charge').waitFor();
     }
     await operator.open(`tasks/${id}`);
+    await operator.button('Send a task: orders.charge').waitFor();
     await operator.button('Run again').click();
-    await operator.sees('0 tasks would be sent again, 1 refused.', operator.page.getByRole('dialog'));
-    await operator.follow('result_extended', operator.page.getByRole('dialog'));
+    const dialog = operator.page.getByRole('dialog');
+    await operator.sees('0 tasks would be sent again, 1 refused.', dialog);
+    await operator.sees('That helps only later tasks', dialog);
+    await operator.sees('The history has only a text of its arguments', dialog);
+    await dialog.locator('[type=submit]:disabled').waitFor();
+    expect(await dialog.locator('input').count()).toBe(0);
+    await operator.follow('result_extended', dialog);
     await operator.sees('app.conf.result_extended = True');
   });
 

@@ -100,7 +100,9 @@ except Exception as error: print(json.dumps(type(error).__name__))`,
     await reaches('lost', 'SUCCESS');
     expect(await hung()).toEqual(['only', 'revoked']);
     const graph = await history.workflow('lost');
-    expect(graph.summary).toBe('The workflow has failed at incidents.tracked[lost] (LOST).');
+    expect(graph.summary).toBe(
+      'The workflow has failed at incidents.tracked[lost] (its first run was lost, which failed its chord).',
+    );
     expect(graph.tasks.find(({ id }) => id === 'lost')?.note).toContain('counted it as failed');
 
     await api.ask(keyOf('root'), 'POST', '/history/revoke', { ids: ['revoked', 'only'] });

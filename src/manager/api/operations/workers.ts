@@ -27,13 +27,14 @@ export const WORKER_OPERATIONS = [
     }),
     output: documents.WorkerList,
     async handle({ app, eventSenders, input }) {
+      // Read before the lost workers, so that one that is just declared lost is in at least one of the two.
+      const { workers: roster } = await app.history.past();
       const askedAtMs = Date.now();
-      const [stats, queues, active, lost, { workers: roster }] = await Promise.all([
+      const [stats, queues, active, lost] = await Promise.all([
         broadcastToProcesses(app, 'stats'),
         broadcast(app, 'active_queues'),
         broadcast(app, 'active', { safe: true }),
         lostWorkers(app),
-        app.history.past(),
       ]);
       const replying = new Set([...stats.keys(), ...queues.keys(), ...active.keys()]);
       const missing = new Map(
@@ -65,7 +66,9 @@ export const WORKER_OPERATIONS = [
           processes,
         };
       });
-      return { workers, keeps_events_on: eventSenders.keepsOn };
+      const online = new Set(roster.flatMap(({ name, status }) => (status === 'online' ? name : [])));
+      const silent = [...online].filter((name) => name === (input.name ?? name) && !names.includes(name)).sort();
+      return { workers, silent_workers: silent, keeps_events_on: eventSenders.keepsOn };
     },
   }),
   operation({
