@@ -10,6 +10,9 @@ import { dumpPrettyJson, pythonRepr, pythonStr, readWireJson } from './wire-json
 import { isPlainObject } from '../../util/values/objects.ts';
 
 type Style = Parameters<typeof styleText>[0];
+type StatusAndText = [status: keyof typeof STATUS_COLORS, text: string];
+
+const STATUS_COLORS = { OK: 'green', UNSUPPORTED: 'yellow', ERROR: 'red' } as const;
 
 export interface PrintOptions {
   /** True to omit the `->` prefix before each reply. */
@@ -33,34 +36,40 @@ export function toDisplayReply(reply: NodeReply, text: string | null): Readonly<
 
 /** Prints the status line `->  node: OK`, followed by the body of the reply if `showsReply` is true. */
 export function printReply(
+  method: string,
   shown: Readonly<Record<string, unknown>>,
   showsReply: boolean,
   printing: PrintOptions,
 ): void {
   const [[node, reply] = ['', null]] = Object.entries(shown);
   const style = (text: string, how: Style): string => (printing.hasColor ? styleText(how, text) : text);
-  const [isOk, text] = pretty(reply, style);
-  const status = isOk ? style('OK', ['green', 'bold']) : style('ERROR', ['red', 'bold']);
+  // Differs from Celery, which prints the KeyError with which a worker replies to a command that it does not have.
+  const isUnknown = isPlainObject(reply) && reply['error'] === `KeyError(${pythonRepr(method)})`;
+  const [status, text]: StatusAndText = isUnknown
+    ? ['UNSUPPORTED', `This worker does not know the command "${method}".`]
+    : pretty(reply, style);
   const arrow = printing.isQuiet ? '' : `${style('->', ['white', 'bold'])} `;
-  printStyled(`${arrow} ${style(`${printable(node)}: `, ['cyan', 'bold'])}${status}`);
+  printStyled(
+    `${arrow} ${style(`${printable(node)}: `, ['cyan', 'bold'])}${style(status, [STATUS_COLORS[status], 'bold'])}`,
+  );
   if (showsReply && text !== '') printStyled(indented(text));
 }
 
-function pretty(reply: unknown, style: (text: string, how: Style) => string): [isOk: boolean, text: string] {
-  if (typeof reply === 'string') return [true, printableLines(reply)];
+function pretty(reply: unknown, style: (text: string, how: Style) => string): StatusAndText {
+  if (typeof reply === 'string') return ['OK', printableLines(reply)];
   if (Array.isArray(reply)) {
     const star = style('*', 'white');
     return [
-      true,
+      'OK',
       reply.length === 0 ? '- empty -' : reply.map((item) => `${star} ${printableLines(pythonStr(item))}`).join('\n'),
     ];
   }
   if (isPlainObject(reply)) {
-    if ('ok' in reply) return [true, indented(pretty(reply['ok'], style)[1])];
-    if ('error' in reply) return [false, indented(pretty(reply['error'], style)[1])];
-    return [true, printableLines(dumpPrettyJson(reply))];
+    if ('ok' in reply) return ['OK', indented(pretty(reply['ok'], style)[1])];
+    if ('error' in reply) return ['ERROR', indented(pretty(reply['error'], style)[1])];
+    return ['OK', printableLines(dumpPrettyJson(reply))];
   }
-  return [true, printableLines(pythonRepr(reply))];
+  return ['OK', printableLines(pythonRepr(reply))];
 }
 
 function indented(text: string): string {

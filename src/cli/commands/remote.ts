@@ -116,7 +116,7 @@ export async function broadcastAndPrint(app: Celeriac, request: RemoteRequest, c
     callback: (reply, text) => {
       const shown = toDisplayReply(reply, text);
       replies.push(shown);
-      if (flags.json !== true) printReply(shown, showsReply, printing);
+      if (flags.json !== true) printReply(method, shown, showsReply, printing);
     },
   };
   try {
