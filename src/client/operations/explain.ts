@@ -13,6 +13,9 @@ const MAX_LISTED_PARTS = 5;
 const MAX_LISTED_HOLDERS = 3;
 /** Maximum number of an error's characters in the summary. The field `exception` has more. */
 const MAX_EXCEPTION_LENGTH = 200;
+/** Only the message of the earlier step names such a task, and a Python worker acknowledges it early by default. */
+const UNSEEN_STEP =
+  'a later step of a chain or chord whose earlier step runs on a Python worker without acks_late (see celeriac inspect active)';
 
 export function explain(facts: Facts, hasUnsentRerun: boolean): Pick<Whereabouts, 'summary' | 'advice'> {
   const { taskId, taskName, willBeDiscarded } = facts;
@@ -169,6 +172,15 @@ function chord({ groupId, size, ended, missing }: Of<'chord'>): string {
   return `chord ${groupId}${progress} ${named.length === 0 ? 'is being completed' : `waits for ${named.join(', ')}`}`;
 }
 
+function chordAdvice({ size, ended, missing: [part] }: Of<'chord'>): string {
+  if (part !== undefined) return whyAdvice(part.taskId);
+  if (ended >= (size ?? 0)) return 'Ask again in a moment';
+  return (
+    'A part that cannot be found runs on a Python worker without task_track_started (see celeriac inspect active), was not sent yet, ' +
+    'is beyond --max-messages in its queue, or is lost. Send the chord again only if a part is lost: that repeats all of its parts'
+  );
+}
+
 function advice(facts: Facts): string | null {
   const { taskId, place, queue, waitsFor, consumers, worker, deadLetter, resumedAs, state, taskState, gaveUp } = facts;
   if (consumers?.length === 0 && waitsFor?.kind !== 'queue-resume' && place !== 'paused')
@@ -195,9 +207,7 @@ function advice(facts: Facts): string | null {
     case 'task':
       return whyAdvice(waitsFor.taskId);
     case 'chord':
-      return waitsFor.missing[0] === undefined
-        ? 'A part that cannot be found was not sent yet, is lost, or runs on a Python worker without task_track_started. If it is lost, send the chord again'
-        : whyAdvice(waitsFor.missing[0].taskId);
+      return chordAdvice(waitsFor);
     default:
   }
   if (worker?.isAlive === null && (place === 'reserved' || place === 'running'))
@@ -209,12 +219,14 @@ function advice(facts: Facts): string | null {
     return `See the error: celeriac tasks show ${taskId}. If a rerun was interrupted, repeat it: celeriac tasks rerun ${taskId}`;
   if (place === 'ended' && taskState === FAILURE)
     return `See the error: celeriac ${state === FAILURE ? 'result' : 'tasks show'} ${taskId}`;
+  if (place === 'ended' && taskState === 'IGNORED') return `If it replaced itself, it may now be ${UNSEEN_STEP}`;
   if (place !== 'unknown' || facts.note === PURGED_NOTE) return null;
   if (gaveUp.length > 0) return 'Search further with a higher --max-messages';
   if (taskState === 'LOST')
     return `The task is lost: send it again (celeriac tasks rerun ${taskId}) or give it up (celeriac queues revoke ${taskId}). Either fails a chord that waits for it. With acks_late, a task survives the death of its worker`;
-  if (taskState !== null) return 'How it ended is not known. Check whether it did its work before you send it again';
-  return 'Check the id and the URL of Redis. The task may be purged or lost, or its result may be ignored or expired';
+  if (taskState !== null)
+    return `How it ended is not known. If it replaced itself, it may now be ${UNSEEN_STEP}. Check whether it did its work before you send it again`;
+  return `Check the id and the URL of Redis. The task may be ${UNSEEN_STEP}. It may also be purged or lost, or its result may be ignored or expired`;
 }
 
 function whyAdvice(taskId: string): string {

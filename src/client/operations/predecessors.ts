@@ -1,6 +1,7 @@
 /** Finds what an unsent task of a workflow is waiting for: the preceding task, or the header tasks of its chord. */
 import type { Found } from '../../broker/places/place.ts';
 import type { SearchOptions } from '../../broker/places/search.ts';
+import { blockerOf } from '../../limits/unique/uniques.ts';
 import type { Fleet } from './fleet.ts';
 import type { Past } from './past.ts';
 import type { OperationsPorts } from './ports.ts';
@@ -37,19 +38,30 @@ export async function predecessorsOf(
     chord === undefined ? [...(graph.nodes.get(id)?.after ?? [])] : graph.partsOf(chord[0]).map((part) => part.id);
   const open = ids.filter((each) => chord?.[1].counted.has(each) !== true);
   const surveyed = await new Survey(ports, fleet, options.maxCount ?? Infinity, options.queues).of(open);
-  const missing = [...surveyed]
-    .filter(([, { verdict }]) => verdict?.state !== 'SUCCESS')
-    .map(([taskId, each]) => ({ taskId, place: placeOf(each), state: each.verdict?.state ?? null }))
-    .sort((a, b) => Number(a.place === 'running') - Number(b.place === 'running'));
+  const missing = await Promise.all(
+    [...surveyed]
+      .filter(([, { verdict }]) => verdict?.state !== 'SUCCESS')
+      .map(async ([taskId, each]) => ({
+        taskId,
+        place: await placeOf(ports, each),
+        state: each.verdict?.state ?? null,
+      })),
+  );
+  missing.sort((a, b) => Number(a.place === 'running') - Number(b.place === 'running'));
   if (chord === undefined) return missing[0] === undefined ? null : { kind: 'task', taskId: missing[0].taskId };
   const [groupId, { size, counted }] = chord;
   if (size === null && missing.length === 0) return null;
   return { kind: 'chord', groupId, size, ended: size === null ? ids.length - missing.length : counted.size, missing };
 }
 
-function placeOf({ verdict, evidence: { report, message } }: Surveyed): TaskPlace {
+async function placeOf(
+  { redis, settings }: OperationsPorts,
+  { verdict, evidence: { report, message } }: Surveyed,
+): Promise<TaskPlace> {
   if (verdict?.state === 'PAUSED') return 'paused';
   if (report !== undefined) return report.place;
+  // A task that waits for a unique key is parked like one with an ETA.
+  if (message?.place === 'parked' && (await blockerOf(redis, settings.keys, message)) !== null) return 'limited';
   if (message !== undefined) return PLACE_OF_MESSAGE[message.place];
   if (verdict?.state === 'STARTED') return 'running';
   return verdict === null || verdict.state === 'LOST' || verdict.state === 'UNKNOWN' ? 'unknown' : 'ended';

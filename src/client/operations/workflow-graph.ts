@@ -12,6 +12,8 @@ export interface Node {
 export interface Group {
   /** The tasks with which the chord's body begins. Empty for a plain group, or if no source names them. */
   readonly bodyIds: Set<string>;
+  /** The tasks that some source names as coming directly before the body. */
+  readonly beforeBody: Set<string>;
   size: number | null;
   /** The parts that the chord has counted as finished. */
   readonly counted: Set<string>;
@@ -39,12 +41,16 @@ export class WorkflowGraph {
     node.name ??= name;
     node.groupId ??= groupId;
     if (groupId !== null) this.group(groupId);
-    if (bodyOf !== null) this.group(bodyOf).bodyIds.add(id);
+    if (bodyOf !== null) {
+      const { bodyIds, beforeBody } = this.group(bodyOf);
+      bodyIds.add(id);
+      for (const before of after) if (before !== id) beforeBody.add(before);
+    }
     for (const before of after) if (before !== id && this.#node(before) !== undefined) node.after.add(before);
   }
 
   group(id: string): Group {
-    const group = this.groups.get(id) ?? { bodyIds: new Set(), size: null, counted: new Set() };
+    const group = this.groups.get(id) ?? { bodyIds: new Set(), beforeBody: new Set(), size: null, counted: new Set() };
     this.groups.set(id, group);
     return group;
   }
@@ -73,7 +79,7 @@ export class WorkflowGraph {
         this.add({ id, name, groupId, after: parentId === undefined ? [] : [parentId] });
         if (!this.nodes.has(id)) continue;
         this.roots.add(rootId);
-        if (bodyId !== undefined) this.add({ id: bodyId, bodyOf: groupId });
+        if (bodyId !== undefined) this.add({ id: bodyId, after: [id], bodyOf: groupId });
       }
     }
   }
@@ -81,20 +87,30 @@ export class WorkflowGraph {
   /**
    * Takes the bodies of chords out of their headers. Celery gives the last task of a body the group id of the header, so
    * it differs from a part only in that it follows one.
+   *
+   * A task that replaces itself with a chord is the parent of the parts, and also gives its id to the body. So the parts
+   * seem to follow the body. Therefore a known part stays one, and following its parent does not make a task the body.
    */
   separateBodies(): void {
+    const parentsByGroup = new Map<Group, ReadonlySet<string>>();
     for (const node of this.nodes.values()) {
       const group = this.groups.get(node.groupId ?? '');
-      if (group === undefined || group.counted.has(node.id)) continue;
-      const head = this.#bodyHeadOf(node, group);
+      if (group === undefined || group.counted.has(node.id) || group.beforeBody.has(node.id)) continue;
+      const parents = parentsByGroup.get(group) ?? this.#parentsOfParts(group);
+      parentsByGroup.set(group, parents);
+      const head = this.#bodyHeadOf(node, group, parents);
       if (head === undefined) continue;
       group.bodyIds.add(head.id);
       node.groupId = null;
     }
   }
 
+  #parentsOfParts({ counted, beforeBody }: Group): Set<string> {
+    return new Set([...counted, ...beforeBody].flatMap((id) => [...(this.nodes.get(id)?.after ?? [])]));
+  }
+
   /** Returns the first task of the body that the node belongs to, or undefined if the node is a part. */
-  #bodyHeadOf(node: Node, { bodyIds, size }: Group): Node | undefined {
+  #bodyHeadOf(node: Node, { bodyIds, size }: Group, parentsOfParts: ReadonlySet<string>): Node | undefined {
     // A part can add another one to its chord. So what follows a part is taken for the body only if no body is known,
     // and the chord has completed.
     const mayInfer = bodyIds.size === 0 && size === null;
@@ -103,7 +119,7 @@ export class WorkflowGraph {
       const before = [...each.after].flatMap((id) => this.nodes.get(id) ?? []);
       const followsPart = before.some((other) => other !== node && other.groupId === node.groupId);
       if (bodyIds.has(each.id) || (mayInfer && followsPart)) return each;
-      if (path.size < MAX_BODY_TASKS) for (const other of before) path.add(other);
+      if (path.size < MAX_BODY_TASKS) for (const other of before) if (!parentsOfParts.has(other.id)) path.add(other);
     }
     return undefined;
   }

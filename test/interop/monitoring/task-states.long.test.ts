@@ -125,7 +125,10 @@ print('null')`,
         const { task } = await get<'PastTaskDocument'>(`/history/tasks/${resultless}`);
         expect(Date.parse(task.time)).toBeGreaterThanOrEqual(sentAt);
         expect(Date.parse(task.time)).toBeLessThanOrEqual(Date.now());
-        expect(await expectEverywhere(ignored, 'IGNORED')).toMatchObject({ place: 'ended', advice: null });
+        expect(await expectEverywhere(ignored, 'IGNORED')).toMatchObject({
+          place: 'ended',
+          advice: expect.stringMatching(/^If it replaced itself, /u),
+        });
         expect(await expectEverywhere(replaced, 'PENDING')).toMatchObject({ place: 'queued' });
         await app.control.purge({ queues: [`idle@${language}`] });
         expect(await expectEverywhere(replaced, 'REVOKED')).toMatchObject({

@@ -1,0 +1,151 @@
+/** `why` for the unsent tasks of workflows, and `inspect limits`, with workers of both languages. */
+import { execFile } from 'node:child_process';
+import { randomUUID } from 'node:crypto';
+import { join } from 'node:path';
+import { isDeepStrictEqual, promisify } from 'node:util';
+import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { Celeriac, chain, chord, type TaskPlace, type Whereabouts } from '../../../src/index.ts';
+import { closedGate } from '../../support/gate.ts';
+import { startJobApi, type JobApi } from '../../support/job-api.ts';
+import { findPython, killLeftovers, startPythonWorker, startWorker } from '../../support/processes.ts';
+import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { until } from '../../support/until.ts';
+
+type Step = readonly [name: string, place: TaskPlace, options?: object];
+
+const root = join(import.meta.dirname, '..', '..', '..');
+const ON_PYTHON = { queue: 'python' };
+const NAMES_PYTHON = /a later step of a chain or chord.* a Python worker/u;
+
+(findPython() === undefined ? describe.skip : describe)('with workers of both languages', () => {
+  let server: TestRedis;
+  let url: string;
+  let app: Celeriac;
+
+  beforeAll(async () => {
+    server = await testRedis();
+    url = server.freshDb();
+    app = new Celeriac('workflows', { brokerUrl: url, resultBackend: url });
+    const module = join(root, 'test', 'fixtures', 'apps', 'replacing.mjs');
+    const args = ['-E', '-n', 'w@python', '-Q', 'python', '-P', 'threads', '-c', '20'];
+    await Promise.all([
+      startWorker({ broker: url }, { app: module, args: ['-E', '-n', 'w@node', '-c', '50'] }),
+      startPythonWorker({ broker: url }, { app: 'incidents_app', args }),
+    ]);
+  }, 180_000);
+  afterAll(async () => {
+    await killLeftovers();
+    await app.close();
+    await server.stop();
+  });
+
+  const why = (id: string): Promise<Whereabouts> => app.why(id, { timeout: 30 });
+  const reaches = (id: string, place: TaskPlace): Promise<void> =>
+    until(`${id} to be ${place}`, async () => (await why(id)).place === place, 60_000);
+
+  /** Sends a task that replaces itself, and returns once the steps are in their places. Steps of one name may swap. */
+  async function replaced(shape: string, gate: string, steps: readonly Step[]) {
+    const ids = steps.map(() => randomUUID());
+    const signatures = steps.map(([name, , options], i) => [name, { taskId: ids[i], ...options }]);
+    const { id } = await app.sendTask('replacing.unique', { args: [randomUUID(), gate, shape, signatures] });
+    const wanted = steps.map(([name, place]) => `${name} ${place}`).toSorted();
+    let answers: Whereabouts[] = [];
+    const areInPlace = async (): Promise<boolean> => {
+      answers = await Promise.all(ids.map(why));
+      return isDeepStrictEqual(answers.map(({ taskName, place }) => `${taskName} ${place}`).toSorted(), wanted);
+    };
+    await until('the steps to be in their places', areInPlace, 60_000).catch((error: unknown) => {
+      throw new Error(answers.map(({ summary }) => summary).join('\n'), { cause: error });
+    });
+    const parts = answers.map(({ taskId, place }) => ({ taskId, place }));
+    await until('the replaced run to end', async () => (await why(id)).place !== 'running', 60_000);
+    return { id, parts };
+  }
+
+  async function expectPartsInEveryPlace(shape: string): Promise<void> {
+    const gate = closedGate();
+    const { id, parts } = await replaced(shape, gate.path, [
+      ['replacing.unique', 'running'],
+      ['replacing.unique', 'limited'],
+      ['replacing.limited', 'running'],
+      ['replacing.limited', 'limited'],
+      ['replacing.plain', 'queued', { queue: 'nobody' }],
+      ['replacing.plain', 'scheduled', { countdown: 3600 }],
+      ['incidents.late', 'running', ON_PYTHON],
+      ['incidents.tracked', 'running', ON_PYTHON],
+    ]);
+    const { waitsFor: first } = await why(id);
+    const { waitsFor } = await why(first?.kind === 'task' ? first.taskId : id);
+    expect(waitsFor).toMatchObject({ kind: 'chord', size: parts.length, ended: 0 });
+    const missing = waitsFor?.kind === 'chord' ? waitsFor.missing : [];
+    expect(new Set(missing.map(({ taskId, place }) => ({ taskId, place })))).toEqual(new Set(parts));
+    const { chords } = await app.history.workflow(id);
+    expect(chords).toMatchObject([{ size: parts.length, unidentified: 0 }]);
+    gate.open();
+  }
+
+  test.each(['group', 'chord', 'chord with a chain as its body'])(
+    'a task that has replaced itself with a %s names its parts in every place',
+    expectPartsInEveryPlace,
+    120_000,
+  );
+
+  test('a chain follows its Python step with acks_late, and otherwise the advice names that possibility', async () => {
+    const gate = closedGate();
+    const after = async (name: string): Promise<Whereabouts> => {
+      const step = app.signature(name, { args: [gate.path], taskId: name, ...ON_PYTHON });
+      const { id } = await chain(step, app.signature('tasks.echo')).applyAsync();
+      await reaches(name, 'running');
+      return why(id);
+    };
+    const waitsFor = { kind: 'task', taskId: 'incidents.late' };
+    expect(await after('incidents.late')).toMatchObject({ place: 'scheduled', waitsFor });
+    expect(await after('tasks.gated')).toMatchObject({ place: 'unknown', advice: expect.stringMatching(NAMES_PYTHON) });
+    gate.open();
+  }, 120_000);
+
+  test('a part that Python runs without a trace is not taken for lost', async () => {
+    const gate = closedGate();
+    const part = app.signature('tasks.gated', { args: [gate.path], taskId: 'untraced', ...ON_PYTHON });
+    const { parent } = await chord([part], app.signature('tasks.echo')).applyAsync();
+    await reaches('untraced', 'running');
+    expect(await why(parent?.id ?? '')).toMatchObject({
+      summary: expect.stringContaining('waits for 1 part that cannot be found'),
+      advice: expect.stringMatching(/celeriac inspect active.*repeats all of its parts/u),
+    });
+    gate.open();
+  }, 120_000);
+
+  test('inspect limits says that a Python worker does not know the command', async () => {
+    const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('CELERIAC_TEST_')));
+    const main = [join(root, 'dist', 'cli', 'main.js'), '-b', url, 'inspect', 'limits', '-d', 'w@python', '-t', '60'];
+    const inspect = async (...args: string[]): Promise<string> =>
+      (await promisify(execFile)(process.execPath, [...main, ...args], { env })).stdout;
+    expect(await inspect()).toContain('w@python: UNSUPPORTED\n    This worker does not know the command "limits".\n');
+    expect(JSON.parse(await inspect('--json'))).toEqual({ 'w@python': { error: "KeyError('limits')" } });
+  }, 120_000);
+
+  describe('and a history', () => {
+    let api: JobApi;
+
+    beforeAll(async () => {
+      api = await startJobApi(url);
+      const isRecording = async (): Promise<boolean> => {
+        await (await app.sendTask('tasks.echo', { args: [0] })).get({ timeout: 60 });
+        return (await app.history.list({ state: 'SUCCESS' })).tasks.some(({ name }) => name === 'tasks.echo');
+      };
+      await until('the manager to record', isRecording, 60_000);
+    }, 180_000);
+    afterAll(() => api.stop());
+
+    test('a replaced task names its parts in every place', () => expectPartsInEveryPlace('chord'), 120_000);
+
+    test('the advice for a replaced task names the Python step that may precede it', async () => {
+      const gate = closedGate();
+      const { id } = await replaced('chain', gate.path, [['tasks.gated', 'running', ON_PYTHON]]);
+      await until('the run to be recorded', async () => (await why(id)).taskState === 'IGNORED', 60_000);
+      expect((await why(id)).advice).toMatch(NAMES_PYTHON);
+      gate.open();
+    }, 120_000);
+  });
+});
