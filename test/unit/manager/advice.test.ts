@@ -16,6 +16,7 @@ const src = join(import.meta.dirname, '..', '..', '..', 'src');
 /** The files whose messages never reach the console. */
 const NOT_SHOWN = [
   /^cli\/(?!doctor\/)/u,
+  /^client\/operations\/why-advice\.ts$/u,
   // Errors that keep a program from starting.
   /^(?:backend\/choice|beat\/runs-file|broker\/routing\/queues|config\/load|manager\/api\/auth|tasks\/loader)\.ts$/u,
   /^(?:util\/system\/package-version|worker\/pool\/base\/descriptors|worker\/pool\/wire\/link)\.ts$/u,
@@ -25,7 +26,7 @@ const NOT_SHOWN = [
 /** Calls that write to the log or to a manual. */
 const HIDDEN_CALLS = /(?:\blogger\.\w+|\.describe|^row)$/u;
 /** The advice of `why` and the fix of a finding are fields of their own, for which the console has links. */
-const HIDDEN_NAMES = /^(?:fix|help|advice|limitAdvice|whyAdvice)$/u;
+const HIDDEN_NAMES = /^(?:fix|help|advice)$/u;
 
 function isHidden(node: ts.Node): boolean {
   const { parent } = node;
