@@ -66,6 +66,8 @@ class Broker {
   /** Ids in the order in which they ended, by key; until 'started': in which they started. */
   readonly ran = new Map<string, string[]>();
   readonly faults: string[] = [];
+  /** Ids of the calls that a stalled worker ran to the end, although their message had been requeued. */
+  readonly endedLate = new Set<string>();
   workers: string[] = [];
   readonly #redis: RedisPort;
   readonly #uniques: Uniques;
@@ -153,6 +155,7 @@ class Broker {
     await this.#uniques.sweep(false);
     for (const call of this.#ghosts.splice(0)) {
       this.#ended.add(call.id);
+      this.endedLate.add(call.id);
       await this.#uniques.release({ ...call, run: 'ended', storesOutcome: true });
     }
   }
@@ -309,7 +312,10 @@ test.each([3, 10])('never two at once, no key stays locked, nothing is lost: see
     expect(sent.filter(({ after }) => after >= ran.length)).toEqual([]);
     // The last write wins, in whichever order they come.
     if (mode !== 'after' || !isStamped) continue;
-    if (kind.until === 'done') expect([k, ran.at(-1)]).toEqual([k, sent.at(-1)?.id]);
+    // A retry is never a duplicate, so its second run can come last (docs/write/unique.md lists this case).
+    const repeated = sent.slice(0, -1).filter(({ id, isRetry }) => isRetry && broker.endedLate.has(id));
+    const lastRun = ran.findLast((id) => !repeated.some((message) => message.id === id));
+    if (kind.until === 'done') expect([k, lastRun]).toEqual([k, sent.at(-1)?.id]);
     else expect(ran).toContain(sent.at(-1)?.id);
   }
   // Lost messages hold no key.
