@@ -40,7 +40,9 @@ describe('with one worker', () => {
     // A clean stop leaves only results, bindings and temporary data: revokes and the workers' task lists. Only the
     // bounded record of revokes has no TTL.
     const left = (await traces()).filter((key) => !/^celeriac:revoke(?:-checks|-log|d-messages)$/u.test(key));
-    expect(left.filter((key) => !/^celeriac:(?:expiry$|failed|revoked$|tasks|workers)/u.test(key))).toEqual([]);
+    expect(
+      left.filter((key) => !/^celeriac:(?:expiry$|failed|revoked$|revoke-search:\w+:check$|tasks|workers)/u.test(key)),
+    ).toEqual([]);
     expect(await Promise.all(left.map((key) => redis.command('TTL', key)))).not.toContain(-1);
   });
 

@@ -75,7 +75,12 @@ describe('with one worker', () => {
     // Revokes are kept in bounded sets, failures for days, and the workers' task lists for minutes.
     expect(
       own
-        .filter((key) => !/^celeriac:(?:expiry$|failed|tasks|workers|revoke-checks$|revoked-messages$)/u.test(key))
+        .filter(
+          (key) =>
+            !/^celeriac:(?:expiry$|failed|tasks|workers|revoke-checks$|revoke-search:\w+:check$|revoked-messages$)/u.test(
+              key,
+            ),
+        )
         .sort(),
     ).toEqual(['celeriac:revoke-log', 'celeriac:revoked']);
   });
