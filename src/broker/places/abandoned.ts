@@ -33,9 +33,10 @@ export async function requeueAbandoned({ redis, settings, ...options }: Abandone
   const ownKeys = await scanKeys(redis, `${escapeGlob(keys.own)}*`);
   const members = new Set((await readMembers(redis, keys)).map(({ instance }) => instance));
   let messages = 0;
+  // A run that died after it had requeued a queue's messages has left only their wait lists.
+  const limited = new Set([keys.waiting(''), keys.waitLists('')].flatMap((prefix) => namesAfter(prefix, ownKeys)));
   // Each requeue goes to the front, so this order puts an interrupted task ahead of those that waited for its limit.
-  for (const escapedQueue of namesAfter(keys.waiting(''), ownKeys))
-    messages += await places.requeue('limited', decodeURIComponent(escapedQueue));
+  for (const escapedQueue of limited) messages += await places.requeue('limited', decodeURIComponent(escapedQueue));
   messages += await recovery.run();
   for (const [instance, lists] of ownersIn(ownKeys, keys)) {
     if (!members.has(instance)) messages += await recovery.recover(instance, { lists });

@@ -1,10 +1,11 @@
 /** The order of `keepOrder` tasks on several workers, with races forced by a proxy, and with tasks that continue. */
 import { execFile } from 'node:child_process';
+import { once } from 'node:events';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { TAKE } from '../../../src/broker/fetching/scripts.ts';
-import { PARK } from '../../../src/broker/holding/scripts.ts';
+import { DROP_WAIT_LISTS, PARK } from '../../../src/broker/holding/scripts.ts';
 import { Celeriac, JobManager, type AsyncResult } from '../../../src/index.ts';
 import { ADMIT, START_WAITING } from '../../../src/limits/scripts.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
@@ -478,13 +479,24 @@ test('without keepOrder, a task stays first in its wait list if the reply that s
   expect(starts).toEqual(['first', 'second', 'third']);
 });
 
-test('tasks that `celeriac recover` has requeued are counted once when they wait again', async () => {
+test.each([
+  ['has requeued', false],
+  ['has requeued before it was killed and run again', true],
+])('tasks that `celeriac recover` %s are counted once when they wait again', async (_how, isKilled) => {
   const first = await start();
   await send('retries', 'holder');
   const { id } = await send('change', 'one');
   await send('change', 'two');
   await untilWaiting(2);
   await first.stop();
+  if (isKilled) {
+    const dropping = proxy.hold('command', calls(DROP_WAIT_LISTS));
+    const killed = execFile(process.execPath, [CLI, '-b', proxy.url, 'recover']);
+    const held = await dropping;
+    killed.kill('SIGKILL');
+    await once(killed, 'exit');
+    held.cut();
+  }
   await promisify(execFile)(process.execPath, [CLI, '-b', url, 'recover']);
   expect(await waitingCount()).toBe(0);
   await start();
