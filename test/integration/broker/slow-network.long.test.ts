@@ -19,7 +19,7 @@ let opened: TestChannel[];
 let ports: RedisPort[];
 
 beforeEach(async () => {
-  server = await startServer(['--enable-debug-command', 'yes']);
+  server = await startServer();
   url = `${server.url}/0`;
   line = await SlowLine.start(url);
   admin = testPort(url);
@@ -68,14 +68,15 @@ test('a connection that was forgotten is told from a server that stands still', 
   port.on('lost', (error) => losses.push(String(error?.message)));
   await port.command('SET', 'n', 1);
 
-  const sleeping = admin.command('DEBUG', 'SLEEP', 3);
-  expect(await port.command('INCR', 'n')).toBe(2);
-  await sleeping;
-  expect(losses).toEqual([]);
-
   line.forgetAll();
+  expect(await port.command('INCR', 'n')).toBe(2);
+  expect(losses.splice(0)).toEqual([expect.stringContaining('the server responds on a new connection')]);
+
+  // The server stands still for ten times as long as the connection waits before it probes.
+  process.kill(server.pid, 'SIGSTOP');
+  setTimeout(() => process.kill(server.pid, 'SIGCONT'), 3000);
   expect(await port.command('INCR', 'n')).toBe(3);
-  expect(losses).toEqual([expect.stringContaining('the server responds on a new connection')]);
+  expect(losses).toEqual([]);
 });
 
 test('what forgot one connection to a server is looked for on all others, though nobody uses them', async () => {
