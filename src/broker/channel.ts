@@ -21,10 +21,12 @@ import { NO_DEMAND } from './fetching/demand.ts';
 import { FanoutConsumer, isBroadcastQueue } from './fetching/fanout-consumer.ts';
 import { Fetcher } from './fetching/fetcher.ts';
 import { Numbering, type NumberingRules } from './fetching/numbering.ts';
-import { SkippedTasks } from './fetching/skipped-tasks.ts';
+import { isSkippedByHeader, SkippedTasks } from './fetching/skipped-tasks.ts';
 import { ThrottledTasks } from './fetching/throttled-tasks.ts';
 import type { Delivery } from './holding/delivery.ts';
-import { EntryReader } from './holding/entries.ts';
+import { EntryReader, unmarked, type Rewrite } from './holding/entries.ts';
+import { withNeeds } from './holding/needs.ts';
+import type { Unacked } from './holding/unacked.ts';
 import { Holds, type PendingAck } from './holds.ts';
 import type { IsolationRun } from './leases/crash-suspects.ts';
 import { Membership } from './leases/membership.ts';
@@ -259,12 +261,34 @@ export class Channel {
   }
 
   /** Requeues deliveries in order, without marking them as redelivered. */
-  async requeueUnmarked(deliveries: readonly Delivery[], end: 'front' | 'back' = 'front'): Promise<void> {
+  requeueUnmarked(deliveries: readonly Delivery[], end: 'front' | 'back' = 'front'): Promise<void> {
+    return this.#requeueUnwanted(deliveries, (unacked, fields) =>
+      end === 'front' ? unacked.requeueFront(fields, unmarked) : unacked.requeueBack(fields),
+    );
+  }
+
+  /**
+   * Requeues deliveries at the front, in a form in which fetches skip them while their tasks are in `skippedTasks`.
+   *
+   * @param needed - for each delivery, the task that a worker must have to run it
+   */
+  leaveToOthers(needed: ReadonlyMap<Delivery, string>): Promise<void> {
+    const marks = new Map<string, string>();
+    for (const [delivery, task] of needed) if (!isSkippedByHeader(delivery, task)) marks.set(delivery.field, task);
+    const mark: Rewrite = (raw, field) => {
+      const task = marks.get(field);
+      return task === undefined ? raw : withNeeds(raw, task);
+    };
+    return this.#requeueUnwanted([...needed.keys()], (unacked, fields) => unacked.requeueFront(fields, mark));
+  }
+
+  async #requeueUnwanted(
+    deliveries: readonly Delivery[],
+    requeue: (unacked: Unacked, fields: readonly string[]) => Promise<unknown>,
+  ): Promise<void> {
     // No worker may want these messages for a long time, so ordered tasks must not wait for them.
     for (const delivery of deliveries) delivery.markSorted();
-    await this.#holds.requeue<unknown>(deliveries, (unacked, fields) =>
-      end === 'front' ? unacked.requeueFront(fields, false) : unacked.requeueBack(fields),
-    );
+    await this.#holds.requeue(deliveries, requeue);
   }
 
   /**

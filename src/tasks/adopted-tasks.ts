@@ -20,12 +20,21 @@ export class AdoptedTasks {
     }
   }
 
+  get isEmpty(): boolean {
+    return this.#queuesByTask.size === 0;
+  }
+
   has(task: string): boolean {
     return this.#queuesByTask.has(task);
   }
 
   isRoutedTo(task: string, queue: string): boolean {
     return this.#queuesByTask.get(task)?.has(queue) === true;
+  }
+
+  /** Returns the tasks that Python routes to a queue. */
+  routedTo(queue: string): string[] {
+    return [...this.#queuesByTask.keys()].filter((task) => this.isRoutedTo(task, queue));
   }
 
   #queuesOf(task: string): Set<string> {

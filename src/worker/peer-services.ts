@@ -134,6 +134,7 @@ export class PeerServices {
     this.otherTasks = new ForeignTasks({
       ...shared,
       adopted: isGiven(config, 'celeriac_neighbour_memory') ? undefined : new AdoptedTasks(config),
+      isRegistered: (task) => app.registry.has(task),
       graceSeconds: flags.withoutGrace === true ? 0 : Math.min(GRACE_SECONDS, memorySeconds),
       discovery: this.#discovery,
       logger,

@@ -7,6 +7,7 @@ import type { Envelope } from '../../protocol/envelope.ts';
 import type { Sources } from '../base/sources.ts';
 import { Claim } from '../holding/claim.ts';
 import { Delivery } from '../holding/delivery.ts';
+import { needsOf } from '../holding/needs.ts';
 import { splitPosition } from '../holding/position.ts';
 import type { Unacked } from '../holding/unacked.ts';
 import type { FilledInboxes } from './blocking-waits.ts';
@@ -80,7 +81,7 @@ export class Arrivals {
       const { raw, envelope } = valid;
       const queue = sources.queueOf(list);
       const claim = new Claim(unacked, envelope.properties['delivery_tag'] as string);
-      if (!USABLE_AS_FIELD.test(claim.field) || !mayStartAtOnce(envelope, queue)) return 0;
+      if (!USABLE_AS_FIELD.test(claim.field) || needsOf(raw) !== null || !mayStartAtOnce(envelope, queue)) return 0;
       // A message with the same delivery tag is still being handled here: it was requeued while its task ran, and has
       // come back. The fast path would store both under the same field of `unacked`, so the first run's ack could
       // delete the new copy. Leave it to the regular fetch script.

@@ -5,16 +5,12 @@
  */
 import { asciiString } from '../../protocol/redelivery.ts';
 import type { Delivery } from '../holding/delivery.ts';
+import { needsSpelling } from '../holding/needs.ts';
 
 /**
  * Maximum number of task names kept per queue. An evicted name costs one extra round trip when that task arrives again.
  */
 const MAX_NAMES = 5000;
-/**
- * Maximum number of delivery tags kept per queue. A message is skipped by its tag if the fetch script (take.lua) cannot
- * find a task name in it, as with message protocol 1.
- */
-const MAX_TAGS = 100;
 /**
  * The fetch script resumes its scan of a list after the last message that it skipped. These saved positions expire
  * after this time, because other workers may meanwhile have requeued messages that lie before them, of which the script
@@ -33,7 +29,6 @@ interface Names {
   /** When a message of one of these tasks was last seen, in Unix milliseconds. */
   seenAt: number;
   readonly tasks: Set<string>;
-  readonly tags: Set<string>;
 }
 
 /** Remembers, for each list, the last message that the TAKE script skipped, so that the next scan can resume there. */
@@ -86,10 +81,7 @@ export class SkippedTasks {
     const throttled = [...this.#throttled];
     this.#json ??= JSON.stringify({
       ...Object.fromEntries(
-        [...this.#queues].map(([queue, { tasks, tags }]) => [
-          JSON.stringify(queue),
-          tableOf([...tasks, ...throttled], [...tags]),
-        ]),
+        [...this.#queues].map(([queue, { tasks }]) => [JSON.stringify(queue), tableOf([...tasks, ...throttled])]),
       ),
       ...(throttled.length === 0 ? {} : { [OTHER_QUEUES]: tableOf(throttled) }),
     });
@@ -107,16 +99,14 @@ export class SkippedTasks {
     this.marks.clear();
   }
 
-  /**
-   * Makes fetches leave this task's messages in the queue. If the task is already on the skip list, this message got
-   * through because the fetch script could not find the task name in it, so it is listed by its delivery tag instead.
-   */
-  add({ queue, field }: Pick<Delivery, 'queue' | 'field'>, task: string): void {
-    const names = this.#queues.get(queue) ?? { seenAt: 0, tasks: new Set<string>(), tags: new Set<string>() };
+  /** Makes fetches leave this task's messages in the queue, and those that are marked as needing it (holding/needs.ts). */
+  add(queue: string, task: string): void {
+    const names = this.#queues.get(queue) ?? { seenAt: 0, tasks: new Set<string>() };
     this.#queues.set(queue, names);
     names.seenAt = Date.now();
-    if (names.tasks.has(task)) addBounded(names.tags, field, MAX_TAGS);
-    else addBounded(names.tasks, task, MAX_NAMES);
+    if (names.tasks.has(task)) return;
+    if (names.tasks.size >= MAX_NAMES) names.tasks.delete(names.tasks.values().next().value as string);
+    names.tasks.add(task);
     this.#json = undefined;
   }
 
@@ -125,7 +115,6 @@ export class SkippedTasks {
     const names = this.#queues.get(queue);
     if (names === undefined || tasks.length === 0) return;
     for (const task of tasks) names.tasks.delete(task);
-    names.tags.clear();
     if (names.tasks.size === 0) this.#queues.delete(queue);
     this.#json = undefined;
     this.marks.clear();
@@ -146,11 +135,6 @@ export class SkippedTasks {
   }
 }
 
-function addBounded(names: Set<string>, name: string, max: number): void {
-  if (names.size >= max && !names.has(name)) names.delete(names.values().next().value as string);
-  names.add(name);
-}
-
 /** Returns a filter for the TAKE script that skips every task except this one. */
 export function onlyTask(task: string): string {
   return JSON.stringify({ [OTHER_QUEUES]: { ...tableOf([task]), [INVERTED]: true } });
@@ -162,8 +146,15 @@ export function hasVisibleTaskName(raw: string, task: string): boolean {
   return shown?.index === raw.indexOf('"task":') && spellings(task).includes(shown[1] as string);
 }
 
-function tableOf(tasks: readonly string[], tags: readonly string[] = []): Record<string, true> {
-  const names = [...tasks.flatMap(spellings), ...tags, ...(tags.length > 0 ? [''] : [])];
+/** Returns true if a filter with this task is certain to skip the message, without a mark of what it needs. */
+export function isSkippedByHeader(delivery: Delivery, task: string): boolean {
+  const { raw } = delivery;
+  const hasOneName = raw.indexOf('"task":') === raw.lastIndexOf('"task":');
+  return hasOneName && delivery.decode().headers['task'] === task && hasVisibleTaskName(raw, task);
+}
+
+function tableOf(tasks: readonly string[]): Record<string, true> {
+  const names = tasks.flatMap((task) => [...spellings(task), needsSpelling(task)]);
   return Object.fromEntries(names.map((name) => [name, true]));
 }
 

@@ -140,14 +140,13 @@ export class Unacked implements Holder {
   /**
    * Requeues messages at the front of their queues, so that the first of `fields` is consumed first.
    *
-   * @param redelivered - whether to mark the messages as redelivered
    * @returns the number requeued, which excludes messages that this instance no longer owned
    */
-  async requeueFront(fields: readonly string[], redelivered = true): Promise<number> {
+  async requeueFront(fields: readonly string[], rewrite: Rewrite = markRedelivered): Promise<number> {
     let count = 0;
     for (let end = fields.length; end > 0; end -= MAX_BATCH) {
       const batch = fields.slice(Math.max(0, end - MAX_BATCH), end).reverse();
-      count += await this.#requeue(batch, 'front', redelivered ? markRedelivered : unmarked);
+      count += await this.#requeue(batch, 'front', rewrite);
     }
     return count;
   }

@@ -3,6 +3,7 @@ import { decodeEnvelope, type Envelope } from '../../protocol/envelope.ts';
 import { idString } from '../../protocol/typed-ids.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
 import type { BrokerKeys } from '../base/keys.ts';
+import { needsOf } from '../holding/needs.ts';
 import type { PLACES } from './place-names.ts';
 
 export type Place = (typeof PLACES)[number];
@@ -77,6 +78,11 @@ export function isDeferred(place: Place): place is DeferredPlace {
  */
 export function deferredKey(keys: BrokerKeys, place: DeferredPlace, queue: string): string {
   return place === 'parked' ? keys.parked(queue) : keys.waiting(queue);
+}
+
+/** Returns the task that a worker must have to run the message, as far as its envelope says. */
+export function neededTask({ raw, taskName }: Message): string | null {
+  return needsOf(raw) ?? taskName;
 }
 
 /** Decodes a message and extracts its task id and name. Returns null if the string is not a valid envelope. */

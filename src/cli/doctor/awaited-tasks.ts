@@ -1,5 +1,5 @@
 /** Finds tasks that wait in a queue whose workers do not have them, usually because the Python worker is down. */
-import { readMessage } from '../../broker/places/place.ts';
+import { neededTask, readMessage, type Message } from '../../broker/places/place.ts';
 import type { Places } from '../../broker/places/places.ts';
 import {
   describeNeeded,
@@ -34,28 +34,35 @@ export async function awaitedTaskFindings(
   const registered = await ports.registered();
   const findings: Finding[] = [];
   for (const [queue, workers] of consumers) {
-    const replies = workers.map((node) => registered.get(node));
+    const replies = new Map(workers.map((node) => [node, registered.get(node)]));
     findings.push(...(await findingsOf(ports, queue, replies)));
   }
   return findings;
 }
 
-async function findingsOf(ports: AwaitedTaskPorts, queue: string, replies: readonly unknown[]): Promise<Finding[]> {
-  const neededBy = (task: string): Promise<NeededWorker | null> => neededWorker(ports, { queue, task }, replies);
-  const heads = (await ports.places.heads(queue)).flatMap(({ raw }) => readMessage(raw)?.taskName ?? []);
-  if ((await Promise.all(heads.map(neededBy))).every((needed) => needed === null)) return [];
+async function findingsOf(
+  ports: AwaitedTaskPorts,
+  queue: string,
+  replies: ReadonlyMap<string, unknown>,
+): Promise<Finding[]> {
+  const neededByTask = new Map<string, NeededWorker | null>();
+  const counts = new Map<string, { task: string; count: number; needed: NeededWorker }>();
+  const add = async (message: Message, count: number): Promise<void> => {
+    const task = neededTask(message);
+    if (task === null) return;
+    if (!neededByTask.has(task)) neededByTask.set(task, await neededWorker(ports, { queue, task }, replies));
+    const [needed, name] = [neededByTask.get(task) ?? null, message.taskName ?? task];
+    const id = `${needed} ${name}`;
+    if (needed !== null) counts.set(id, { task: name, count: (counts.get(id)?.count ?? 0) + count, needed });
+  };
+  for (const head of (await ports.places.heads(queue)).flatMap(({ raw }) => readMessage(raw) ?? [])) await add(head, 0);
+  if (counts.size === 0) return [];
 
-  const counts = new Map(heads.map((task) => [task, 0]));
   const search = ports.places.scan({ queues: [queue], places: ['queued'], maxCount: MAX_MESSAGES });
-  for await (const { taskName } of search) if (taskName !== null) counts.set(taskName, (counts.get(taskName) ?? 0) + 1);
+  for await (const message of search) await add(message, 1);
   const atLeast = search.gaveUp.length > 0 ? 'at least ' : '';
-
-  const awaited: { task: string; count: number; needed: NeededWorker }[] = [];
-  for (const [task, count] of counts) {
-    const needed = await neededBy(task);
-    // The search begins with the newest messages, so it may not have reached the first one.
-    if (needed !== null) awaited.push({ task, count: Math.max(count, 1), needed });
-  }
+  // The search begins with the newest messages, so it may not have reached the first one.
+  const awaited = [...counts.values()].map((each) => ({ ...each, count: Math.max(each.count, 1) }));
   return [...new Set(awaited.map(({ needed }) => needed))].map((needed) => {
     const tasks = awaited.filter((each) => each.needed === needed).sort((a, b) => b.count - a.count);
     const total = tasks.reduce((sum, { count }) => sum + count, 0);
@@ -73,7 +80,7 @@ async function findingsOf(ports: AwaitedTaskPorts, queue: string, replies: reado
       subject: queue,
       counts: [all, ...names],
       summary: `In queue "${queue}", ${atLeast}${all.text} for ${describeNeeded(needed)} (${names.map(({ text }) => text).join(', ')}${more})`,
-      fix: `no responding worker of the queue has ${total === 1 ? 'it' : 'them'}. Start one with -Q ${queue}`,
+      fix: `no responding worker of the queue can run ${total === 1 ? 'it' : 'them'}. Start one with -Q ${queue}`,
     });
   });
 }

@@ -1,6 +1,7 @@
 /** Turns the facts that `app.why()` collected into two sentences: where the task is, and what the user can do. */
 import type { SearchProgress } from '../../broker/places/search.ts';
 import { isRevokeNote, PURGED_NOTE } from '../../history/revoke-notes.ts';
+import { MAP_TASKS } from '../../tasks/map-steps.ts';
 import { cutText } from '../../util/values/cut-text.ts';
 import { describeNeeded } from './needed-worker.ts';
 import type { Facts, WaitsFor, Whereabouts } from './task-location.ts';
@@ -92,12 +93,15 @@ export function describeProgress({ place, queue, looked }: SearchProgress): stri
   return `after ${count(looked, 'message')} of ${queue === null ? among : `queue "${queue}"`}`;
 }
 
-function reason({ waitsFor, consumers }: Facts): string {
+function reason({ waitsFor, consumers, taskName }: Facts): string {
   switch (waitsFor?.kind) {
-    case 'consumer':
-      return waitsFor.needs === undefined
-        ? ', and no responding worker consumes this queue'
-        : `, and waits for ${describeNeeded(waitsFor.needs)}: it is not registered on ${consumers?.join(', ') ?? ''}`;
+    case 'consumer': {
+      if (waitsFor.needs === undefined) return ', and no responding worker consumes this queue';
+      const waits = `, and waits for ${describeNeeded(waitsFor.needs)}`;
+      if (waitsFor.hasPythonObjects === true) return `${waits}: its arguments hold Python objects`;
+      const task = MAP_TASKS.has(taskName ?? '') ? 'the task that it calls' : 'it';
+      return `${waits}: ${task} is not registered on ${consumers?.join(', ') ?? ''}`;
+    }
     case 'slot':
       if (waitsFor.isUnconfirmed === true)
         return consumers === null ? ', and has not started yet' : `, and waits to be taken by ${consumers.join(', ')}`;

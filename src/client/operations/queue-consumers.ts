@@ -1,5 +1,5 @@
 /** Asks the consumers of a queue about one task: whether they have it, and what keeps them from starting it. */
-import type { Found } from '../../broker/places/place.ts';
+import { neededTask, type Found } from '../../broker/places/place.ts';
 import { OBSTACLE_ATTRIBUTE, obstacleIn, type Obstacle } from '../control/obstacles.ts';
 import { registeredNames } from '../control/registered-names.ts';
 import type { Fleet } from './fleet.ts';
@@ -11,7 +11,7 @@ export class QueueConsumers {
   readonly #fleet: Fleet;
   readonly #message: Found;
   readonly #names: readonly string[];
-  #replies: Promise<unknown[]> | undefined;
+  #replies: Promise<Map<string, unknown>> | undefined;
 
   constructor(ports: OperationsPorts, fleet: Fleet, message: Found, names: readonly string[]) {
     this.#ports = ports;
@@ -22,7 +22,7 @@ export class QueueConsumers {
 
   /** Returns the kind of worker that the task needs, or null if a consumer has it or may have it. */
   async neededWorker(): Promise<NeededWorker | null> {
-    const { queue, taskName: task } = this.#message;
+    const [{ queue }, task] = [this.#message, neededTask(this.#message)];
     return task === null ? null : neededWorker(this.#ports, { queue, task }, await this.#ask());
   }
 
@@ -30,18 +30,18 @@ export class QueueConsumers {
   async obstacles(): Promise<(Obstacle | null)[]> {
     const { taskName: task } = this.#message;
     if (task === null) return this.#names.map(() => null);
-    const replies = await this.#ask();
-    return replies
-      .filter((reply) => !Array.isArray(reply) || registeredNames(reply).includes(task))
+    const needed = neededTask(this.#message) ?? task;
+    return [...(await this.#ask()).values()]
+      .filter((reply) => !Array.isArray(reply) || registeredNames(reply).includes(needed))
       .map((reply) => obstacleIn(reply, task));
   }
 
   /** Returns each consumer's reply to `registered`, or undefined. The consumers are asked once. */
-  #ask(): Promise<unknown[]> {
+  #ask(): Promise<Map<string, unknown>> {
     const reachable = this.#names.filter((node) => this.#fleet.hasMailbox(node));
     this.#replies ??= this.#fleet
       .request('registered', { builtins: true, taskinfoitems: [OBSTACLE_ATTRIBUTE] }, reachable)
-      .then((replies) => this.#names.map((node) => replies.get(node)));
+      .then((replies) => new Map(this.#names.map((node) => [node, replies.get(node)])));
     return this.#replies;
   }
 }

@@ -3,8 +3,16 @@
  * a task moves through them: the broker's Redis, the workers, the result backend, and the history.
  */
 import { revokedStore } from '../../broker/control/revoked-store.ts';
+import { ANY_PYTHON_TASK } from '../../broker/holding/needs.ts';
 import { PausedQueues } from '../../broker/places/paused-queues.ts';
-import type { ArrivingMessage, DeferredMessage, Found, HeldMessage, QueuedMessage } from '../../broker/places/place.ts';
+import {
+  neededTask,
+  type ArrivingMessage,
+  type DeferredMessage,
+  type Found,
+  type HeldMessage,
+  type QueuedMessage,
+} from '../../broker/places/place.ts';
 import { Places } from '../../broker/places/places.ts';
 import { LONG_EXPIRED } from '../../broker/places/reschedule.ts';
 import type { SearchOptions, SearchProgress } from '../../broker/places/search.ts';
@@ -165,7 +173,9 @@ class TaskLocator {
     if (isPaused) return { ...own, waitsFor: { kind: 'queue-resume' } };
     if (consumers.length === 0) return { ...own, waitsFor: { kind: 'consumer' } };
     const needs = await asked.neededWorker();
-    return needs === null ? own : { ...own, waitsFor: { kind: 'consumer', needs } };
+    if (needs === null) return own;
+    const hasPythonObjects = neededTask(message) === ANY_PYTHON_TASK;
+    return { ...own, waitsFor: { kind: 'consumer', needs, ...(hasPythonObjects && { hasPythonObjects }) } };
   }
 
   /** True if the revokes stored in Redis match the task's id or one of its stamps. */

@@ -89,6 +89,10 @@ const WaitsFor = z.discriminatedUnion('kind', [
       .enum(['python', 'other'])
       .optional()
       .describe('With consumer: the queue has workers, but the task needs a Python worker, or any other that has it'),
+    has_python_objects: z
+      .literal(true)
+      .optional()
+      .describe('With consumer: the task needs a Python worker because celeriac cannot read its arguments'),
     is_unconfirmed: z
       .literal(true)
       .optional()

@@ -4,6 +4,7 @@
  * copied for each reference, within the budget.
  */
 import { DecodeError } from '../../errors.ts';
+import { UnknownTypeError } from '../values/unknown-type.ts';
 import { toBuffer } from '../values/bytes.ts';
 import { TimeZone } from '../values/durations-and-zones.ts';
 import { MAX_DEPTH } from '../values/encodable.ts';
@@ -204,7 +205,7 @@ class Reader {
   #unknown(path: string, attribute: string | null = null): string {
     if (this.#isInException || this.#mode.isLenient) return `<${attribute ?? path} object>`;
     const verb = this.#mode.isStored ? 'return' : 'send';
-    throw new DecodeError(
+    throw new UnknownTypeError(
       attribute === null
         ? `the pickle contains the class ${JSON.stringify(path)}, which is not plain data: ${verb} its fields or its id instead`
         : `the pickle contains only the name ${JSON.stringify(attribute)}, which is not plain data: if it is an enum member, ${verb} its value instead`,

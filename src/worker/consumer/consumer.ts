@@ -9,6 +9,7 @@ import { jobKeys } from '../../jobs/keys.ts';
 import type { Backend } from '../../backend/backend.ts';
 import { Checkpoint } from '../../tasks/progress/checkpoint.ts';
 import type { Delivery } from '../../broker/holding/delivery.ts';
+import { ANY_PYTHON_TASK } from '../../broker/holding/needs.ts';
 import type { Celeriac } from '../../client/app.ts';
 import type { TaskRuntime } from '../../tasks/context/context.ts';
 import type { Background } from '../../util/async/background.ts';
@@ -85,10 +86,10 @@ export interface ConsumerPorts {
   /** Requeues a request whose checks before the start were still in progress when the worker began to stop. */
   readonly requeue: (request: Request) => Promise<void>;
   /**
-   * Requeues a message whose task is not registered here, for another worker on the queue. Returns false if no worker
-   * runs that task.
+   * Requeues a message that needs a task which is not registered here, for another worker on the queue. Returns false if
+   * no worker has that task.
    */
-  readonly requeueUnmarked: (delivery: Delivery, task: string) => Promise<boolean>;
+  readonly leave: (delivery: Delivery, task: string) => Promise<boolean>;
   /** Adds a request to the list of requests that wait for a free slot. */
   readonly reserve: (request: Request) => void;
   /** Called when the worker may have capacity for more messages. */
@@ -254,6 +255,14 @@ export function openConsumer(ports: ConsumerPorts): Consumer {
     resultExtended: config.resultExtended,
     logger,
   };
+  const leave = async (delivery: Delivery, task: string): Promise<boolean> => {
+    // A message that has just arrived through a blocking pop cannot be moved until it is in `unacked`.
+    if (delivery.isArriving) await delivery.whenHeld();
+    const isLeft = await ports.leave(delivery, task);
+    // A wait list hands a message to any worker that has the task in its header.
+    if (isLeft) await ports.limits()?.giveUpPermit({ delivery });
+    return isLeft;
+  };
   const receiver: Receiver = new Receiver({
     logger,
     background,
@@ -262,8 +271,9 @@ export function openConsumer(ports: ConsumerPorts): Consumer {
     hidesArguments,
     strategyOf: (name) => strategies.get(name),
     rejectUnknown: async (delivery, task, error) => {
-      if (!(await ports.requeueUnmarked(delivery, task.task))) await failUnknownTask(delivery, task, error, unknown);
+      if (!(await leave(delivery, task.task))) await failUnknownTask(delivery, task, error, unknown);
     },
+    leaveToPython: (delivery) => leave(delivery, ANY_PYTHON_TASK),
   });
   const types = compileTaskTypes(app.registry, config, logger);
   const strategyPorts: StrategyPorts = {
@@ -271,6 +281,8 @@ export function openConsumer(ports: ConsumerPorts): Consumer {
     hostname: nodename,
     timezone: zoneOf(config),
     readBody: (envelope) => receiver.readBody(envelope),
+    isRegistered: (task) => types.has(task),
+    leave,
   };
   const strategies = new Map<string, Strategy>();
   for (const [name, type] of types) {

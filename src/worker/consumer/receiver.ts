@@ -13,6 +13,7 @@ import { HIDDEN, JSON_ONLY, sentences, type Logger } from '../../log.ts';
 import { readBody, type Envelope } from '../../protocol/envelope.ts';
 import { isAccepted } from '../../protocol/serializers/serializers.ts';
 import { pyRepr } from '../../protocol/values/python-repr.ts';
+import { UnknownTypeError } from '../../protocol/values/unknown-type.ts';
 import {
   isProtocol1Body,
   isTaskMessage,
@@ -49,6 +50,8 @@ export interface ReceiverOptions {
   readonly strategyOf: (name: string) => Strategy | undefined;
   /** Handles an unregistered task: leaves it to another worker, or fails it and dead-letters its message. */
   readonly rejectUnknown: (delivery: Delivery, task: TaskIdentity, error: NotRegisteredError) => Promise<void>;
+  /** Requeues a message for a Python worker. Resolves to false if Python does not consume its queue. */
+  readonly leaveToPython: (delivery: Delivery) => Promise<boolean>;
 }
 
 export class Receiver {
@@ -61,12 +64,13 @@ export class Receiver {
   /** Processes a batch of deliveries. Never throws, so one invalid message does not affect the others. */
   receive(deliveries: readonly Delivery[]): void {
     for (const delivery of deliveries) {
+      let pending: Promise<void> | undefined;
       try {
-        const pending = this.#receiveOne(delivery);
-        if (pending !== undefined) this.#options.background.run('receiving a message', this.#guard(delivery, pending));
+        pending = this.#receiveOne(delivery)?.catch((error: unknown) => this.#refuse(delivery, error));
       } catch (error) {
-        this.#reject(delivery, error);
+        pending = this.#refuse(delivery, error);
       }
+      if (pending !== undefined) this.#options.background.run('receiving a message', pending);
     }
   }
 
@@ -141,19 +145,14 @@ export class Receiver {
         }
       },
     };
-    const reject = (): Promise<void> => this.#options.rejectUnknown(delivery, identity, new NotRegisteredError(task));
-    // If another worker has this task registered, the message is returned to its queue, which requires it to be in
-    // `unacked`. A message that has just arrived through a blocking pop (`isArriving`) is not there yet, so wait until
-    // it is.
-    return delivery.isArriving ? delivery.whenHeld().then(reject) : reject();
+    return this.#options.rejectUnknown(delivery, identity, new NotRegisteredError(task));
   }
 
-  async #guard(delivery: Delivery, pending: Promise<void>): Promise<void> {
-    try {
-      await pending;
-    } catch (error) {
-      this.#reject(delivery, error);
-    }
+  /** Handles a message that cannot run here. One whose values only Python knows is not invalid in a queue of Python's. */
+  async #refuse(delivery: Delivery, error: unknown): Promise<void> {
+    const mayBePythons = error instanceof UnknownTypeError && !delivery.isSettled;
+    const isLeft = mayBePythons && (await this.#options.leaveToPython(delivery).catch(() => false));
+    if (!isLeft) this.#reject(delivery, error);
   }
 
   #reject(delivery: Delivery, error: unknown): void {

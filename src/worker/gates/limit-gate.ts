@@ -146,7 +146,7 @@ export class LimitGate implements CleanupHook {
   }
 
   /** Releases the permit of a request that has not run, and does not retain it under `keepOrder`. */
-  giveUpPermit({ delivery }: Request): Promise<void> {
+  giveUpPermit({ delivery }: Pick<Request, 'delivery'>): Promise<void> {
     const { permit } = delivery;
     delivery.permit = null;
     return this.#releaseUnused(permit ?? '');

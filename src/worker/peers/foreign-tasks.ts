@@ -14,13 +14,18 @@
  * A task is Python's if `adopt` has listed it, and Python routes it to the queue or has consumed the queue. No task is
  * rejected during the grace period after the worker's start.
  *
+ * A `map` counts as the task that it calls. A message with values that only Python can decode counts as
+ * `ANY_PYTHON_TASK`, and is rejected at once unless Python is known to share its queue.
+ *
  * Differs from Celery, whose workers drop an unknown task even if another worker could run it.
  */
 import type { Channel } from '../../broker/channel.ts';
 import type { Delivery } from '../../broker/holding/delivery.ts';
+import { ANY_PYTHON_TASK } from '../../broker/holding/needs.ts';
 import type { PeerRegistry } from '../../broker/control/neighbour-memory.ts';
 import type { Logger } from '../../log.ts';
 import type { AdoptedTasks } from '../../tasks/adopted-tasks.ts';
+import { MAP_TASKS } from '../../tasks/map-steps.ts';
 import { Batcher } from '../../util/async/batcher.ts';
 import { OutageLog } from '../../util/async/outage-log.ts';
 import { Wakeup } from '../../util/async/wakeup.ts';
@@ -28,11 +33,12 @@ import { errorMessage } from '../../util/values/error-message.ts';
 import type { TaskDiscovery } from './task-discovery.ts';
 
 export interface ForeignTasksOptions {
-  readonly channel: Pick<Channel, 'skippedTasks' | 'isBroadcast' | 'requeueUnmarked' | 'poll'>;
+  readonly channel: Pick<Channel, 'skippedTasks' | 'isBroadcast' | 'leaveToOthers' | 'poll'>;
   readonly memory: PeerRegistry;
   readonly memorySeconds: number;
   /** The tasks that may wait for a Python worker without a time limit. Undefined if none may. */
   readonly adopted: AdoptedTasks | undefined;
+  readonly isRegistered: (task: string) => boolean;
   /** How long after `start` no task is rejected. */
   readonly graceSeconds: number;
   readonly discovery: Pick<TaskDiscovery, 'discover'>;
@@ -69,7 +75,7 @@ export class ForeignTasks {
   readonly #options: ForeignTasksOptions;
   readonly #outageLog: OutageLog;
   readonly #wakeup = new Wakeup();
-  readonly #requeueBatcher: Batcher<Delivery, boolean>;
+  readonly #requeueBatcher: Batcher<readonly [Delivery, task: string], boolean>;
   /**
    * Cache of the tasks that no worker has registered, keyed by queue and task name. The value is the expiry time in
    * Unix milliseconds.
@@ -82,6 +88,8 @@ export class ForeignTasks {
   readonly #unconfirmedSince = new Map<string, number>();
   /** The tasks of which the log has said that they wait for a Python worker. */
   readonly #reported = new Set<string>();
+  /** The listed tasks whose maps have arrived in a queue. Python sends `chunks` to its default queue, ignoring routes. */
+  readonly #mapped = new Set<string>();
   /** On the clock of `performance.now()`. */
   #graceEndsAt = Infinity;
   #isChecking = false;
@@ -92,9 +100,9 @@ export class ForeignTasks {
     this.#requeueBatcher = new Batcher({
       maxItems: 10_000,
       maxInFlight: 1,
-      run: async (deliveries) => {
-        await options.channel.requeueUnmarked(deliveries);
-        return deliveries.map(() => true);
+      run: async (needed) => {
+        await options.channel.leaveToOthers(new Map(needed));
+        return needed.map(() => true);
       },
     });
     options.signal.addEventListener('abort', () => this.#wakeup.notify());
@@ -112,6 +120,7 @@ export class ForeignTasks {
    */
   async leave(delivery: Delivery, task: string): Promise<boolean> {
     const { channel, adopted } = this.#options;
+    const { queue } = delivery;
     if (channel.isBroadcast(delivery)) {
       // Requeuing a broadcast would not help, because every worker has already received its own copy. Rejecting the
       // copy of a Python task would store a failure over the result of Python's copy, so that one is just dropped.
@@ -119,9 +128,14 @@ export class ForeignTasks {
       await delivery.ack();
       return true;
     }
-    if (this.#isKnownUnregistered(delivery.queue, task)) return false;
-    this.#skip(delivery, task);
-    return this.#requeueBatcher.add(delivery);
+    if (adopted?.has(task) === true && MAP_TASKS.has(delivery.decode().headers['task'] as string)) {
+      this.#mapped.add(idOf(queue, task));
+    }
+    const isUnwanted =
+      task === ANY_PYTHON_TASK ? !(await this.#mayHavePython(queue)) : this.#isKnownUnregistered(queue, task);
+    if (isUnwanted) return false;
+    this.#skip(queue, task);
+    return this.#requeueBatcher.add([delivery, task]);
   }
 
   /**
@@ -130,7 +144,7 @@ export class ForeignTasks {
    */
   isUnregistered(queue: string, task: string): boolean {
     if (this.#isKnownUnregistered(queue, task)) return true;
-    if (!this.#options.channel.skippedTasks.has(queue, task)) this.#skip({ queue, field: '' }, task);
+    if (!this.#options.channel.skippedTasks.has(queue, task)) this.#skip(queue, task);
     return false;
   }
 
@@ -146,9 +160,15 @@ export class ForeignTasks {
     return (this.#unregistered.get(idOf(queue, task)) ?? 0) > Date.now();
   }
 
-  #skip(message: Pick<Delivery, 'queue' | 'field'>, task: string): void {
+  async #mayHavePython(queue: string): Promise<boolean> {
+    if (this.#options.channel.skippedTasks.has(queue, ANY_PYTHON_TASK)) return true;
+    const [python] = await this.#describe(queue, [ANY_PYTHON_TASK]);
+    return python !== undefined && (python.isKnown || python.isPythons);
+  }
+
+  #skip(queue: string, task: string): void {
     const { channel, signal } = this.#options;
-    channel.skippedTasks.add(message, task);
+    channel.skippedTasks.add(queue, task);
     this.#wakeup.notify();
     if (!this.#isChecking && !signal.aborted) void this.#runChecks();
   }
@@ -211,19 +231,31 @@ export class ForeignTasks {
 
   /** Returns the tasks that this worker leaves in their queues because they are not registered here. */
   async #skipped(): Promise<SkippedTask[]> {
-    const { channel, memory, adopted } = this.#options;
+    const { skippedTasks } = this.#options.channel;
     const skipped: SkippedTask[] = [];
-    for (const queue of channel.skippedTasks.queues) {
-      const tasks = channel.skippedTasks.tasksOf(queue);
-      const known = new Set(await memory.known(queue, tasks));
-      const isPythonQueue = tasks.some((task) => adopted?.has(task)) && (await memory.isPythonQueue(queue));
-      for (const task of tasks) {
-        if (known.has(task)) this.#unconfirmedSince.delete(idOf(queue, task));
-        const isPythons = adopted?.has(task) === true && (isPythonQueue || adopted.isRoutedTo(task, queue));
-        skipped.push({ queue, task, isKnown: known.has(task), isPythons });
-      }
-    }
+    for (const queue of skippedTasks.queues)
+      skipped.push(...(await this.#describe(queue, skippedTasks.tasksOf(queue))));
+    for (const { queue, task, isKnown } of skipped) if (isKnown) this.#unconfirmedSince.delete(idOf(queue, task));
     return skipped;
+  }
+
+  async #describe(queue: string, tasks: readonly string[]): Promise<SkippedTask[]> {
+    const { memory, adopted, isRegistered } = this.#options;
+    const isListed = (task: string): boolean =>
+      adopted !== undefined && (task === ANY_PYTHON_TASK ? !adopted.isEmpty : adopted.has(task));
+    // A queue whose listed tasks have all moved here is no longer meant for Python.
+    const isMeantForPython = (): boolean => adopted?.routedTo(queue).some((task) => !isRegistered(task)) === true;
+    const isRouted = (task: string): boolean =>
+      adopted?.isRoutedTo(task, queue) === true ||
+      ((task === ANY_PYTHON_TASK || this.#mapped.has(idOf(queue, task))) && isMeantForPython());
+    const known = new Set(await memory.known(queue, tasks));
+    const isPythonQueue = tasks.some(isListed) && (await memory.isPythonQueue(queue));
+    return tasks.map((task) => ({
+      queue,
+      task,
+      isKnown: known.has(task),
+      isPythons: isListed(task) && (isPythonQueue || isRouted(task)),
+    }));
   }
 
   /** Logs that a task waits for Python, once for each time that its workers are gone. */
@@ -233,8 +265,11 @@ export class ForeignTasks {
     if (hasWorker || this.#reported.has(id)) return;
     this.#reported.add(id);
     this.#options.logger.warn(
-      `Task ${task} waits for a Python worker in queue "${queue}": no responding worker of that queue has it. ` +
-        `Start a Python worker with -Q ${queue}. If you have moved the task, load its module in this worker, and set isWritten in its skeleton`,
+      task === ANY_PYTHON_TASK
+        ? `A task waits for a Python worker in queue "${queue}": its arguments hold Python objects, which celeriac cannot read. ` +
+            `Start a Python worker with -Q ${queue}. To run such calls here, send ids or plain values instead`
+        : `Task ${task} waits for a Python worker in queue "${queue}": no responding worker of that queue has it. ` +
+            `Start a Python worker with -Q ${queue}. If you have moved the task, load its module in this worker, and set isWritten in its skeleton`,
     );
   }
 

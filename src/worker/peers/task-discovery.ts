@@ -8,6 +8,7 @@
 import type { Channel } from '../../broker/channel.ts';
 import { backlogOwner } from '../../broker/base/keys.ts';
 import type { PeerRegistry } from '../../broker/control/neighbour-memory.ts';
+import { ANY_PYTHON_TASK } from '../../broker/holding/needs.ts';
 import { UNRESPONSIVE } from '../../broker/places/python-consumers.ts';
 import { registeredNames } from '../../client/control/registered-names.ts';
 import { sleep } from '../../util/async/sleep.ts';
@@ -70,17 +71,21 @@ export class TaskDiscovery {
     const [registered, consumed] = await Promise.all([ask('registered', { builtins: true }), ask('active_queues', {})]);
     this.#hasNamesake = consumed.replies.has(nodename);
     if (this.#hasNamesake) onNamesake();
+    const pythonWorkers = await this.#pythonWorkers([...consumed.replies.keys()], celeriacWorkers);
     const found = new Map<string, { workers: string[]; tasks: Set<string> }>();
     for (const [node, reply] of consumed.replies) {
       for (const queue of queueNames(reply)) {
         const { workers, tasks } = found.get(queue) ?? { workers: [], tasks: new Set<string>() };
         workers.push(node);
         for (const task of registeredNames(registered.replies.get(node))) tasks.add(task);
+        if (pythonWorkers.includes(node)) tasks.add(ANY_PYTHON_TASK);
         found.set(queue, { workers, tasks });
       }
     }
     for (const [queue, { workers, tasks }] of found) await memory.remember(queue, workers, [...tasks]);
-    await this.#rememberPythonQueues(consumed.replies, celeriacWorkers);
+    await memory.rememberPythonQueues(
+      [...found].flatMap(([queue, { tasks }]) => (tasks.has(ANY_PYTHON_TASK) ? [queue] : [])),
+    );
     const isComplete = registered.isComplete && consumed.isComplete;
     if (isComplete) await memory.forget(channel.queues, UNRESPONSIVE);
     else for (const queue of channel.queues) await memory.remember(queue, [UNRESPONSIVE]);
@@ -88,13 +93,10 @@ export class TaskDiscovery {
   }
 
   /** @param before - the celeriac workers from before the query, some of which may have stopped since their reply */
-  async #rememberPythonQueues(replies: BroadcastReplies['replies'], before: readonly string[]): Promise<void> {
-    const { memory } = this.#options;
-    const others = [...replies].filter(([node]) => !before.includes(node));
-    if (others.length === 0) return;
-    const after = await this.#otherCeleriacWorkers();
-    const queues = others.flatMap(([node, reply]) => (after.includes(node) ? [] : queueNames(reply)));
-    await memory.rememberPythonQueues([...new Set(queues)]);
+  async #pythonWorkers(replied: readonly string[], before: readonly string[]): Promise<string[]> {
+    const others = replied.filter((node) => !before.includes(node));
+    const after = others.length === 0 ? [] : await this.#otherCeleriacWorkers();
+    return others.filter((node) => !after.includes(node));
   }
 
   /** Returns the names of the other celeriac workers, which include this worker's name if one of them shares it. */

@@ -1,6 +1,8 @@
 /** A worker leaves the messages of other workers' tasks in place, and finds its own behind them. */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
+import { needsOf, withNeeds } from '../../../src/broker/holding/needs.ts';
+import { withPosition } from '../../../src/broker/holding/position.ts';
 import type { QueueDeclaration } from '../../../src/broker/routing/queue.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { envelope, testChannel, testPort, type TestChannel } from '../../support/channel.ts';
@@ -44,8 +46,7 @@ const tags = ({ deliveries }: TestChannel): string[] => deliveries.map(({ field 
 async function open(overrides: Parameters<typeof testChannel>[1] = {}, free = 10): Promise<TestChannel> {
   opened = testChannel(url, overrides);
   opened.demand = { free, room: 0, ahead: 0 };
-  for (const { name } of overrides.queues ?? [{ name: 'celery' }])
-    opened.channel.skippedTasks.add({ queue: name, field: '' }, 'py.only');
+  for (const { name } of overrides.queues ?? [{ name: 'celery' }]) opened.channel.skippedTasks.add(name, 'py.only');
   await opened.channel.start();
   return opened;
 }
@@ -128,7 +129,7 @@ test.each([
   const theirs = [message(task, 't', headers), JSON.stringify(JSON.parse(message(task, 'u', headers)))];
   await push('celery', [...theirs, message('ours', 'a', { mine: { task: 'py.only' } })]);
   opened = testChannel(url);
-  opened.channel.skippedTasks.add({ queue: 'celery', field: '' }, task);
+  opened.channel.skippedTasks.add('celery', task);
   await opened.channel.start();
   await until('ours', () => opened?.deliveries.length === 1);
   expect(await waiting()).toEqual(theirs);
@@ -148,4 +149,27 @@ test('what was taken is left to others as if nobody had seen it: same bytes, sam
   await until('all are back', async () => (await waiting(list)).length === theirs.length);
   expect(await waiting(list)).toEqual(theirs);
   expect(await redis.command('EXISTS', 'unacked', 'unacked_index')).toBe(0);
+});
+
+test.each([
+  ['another task than its header names', 'celery.map', 'py.mapped', {}],
+  ['a name with quotes, a backslash and "$&"', 'celery.map', 'say "a\\b" $&\\', {}],
+  ['a name outside the BMP, and half a character', 'celery.map', 'py.😀\ud83d', {}],
+  ['an escaped name beside a header named task', 'tâche', 'tâche', { mine: { task: 'ours' } }],
+])('a message that needs %s is marked, and then skipped', async (_what, header, task, headers) => {
+  const plain = message(header, 'plain', headers).replace('â', '\\u00e2');
+  const numbered = withPosition(message(header, 'numbered', headers).replace('â', '\\u00e2'), 1_700_000_000_000_000);
+  await push('celery', [plain, numbered]);
+  const rig = await open();
+  await until('both are taken', () => rig.deliveries.length === 2);
+  rig.channel.skippedTasks.add('celery', task);
+  await rig.channel.leaveToOthers(new Map(rig.deliveries.map((delivery) => [delivery, task])));
+  await push('celery', [message('ours', 'a')]);
+  await until('ours', () => tags(rig).includes('a'));
+  await until('both are back', async () => (await waiting()).length === 2);
+
+  expect(tags(rig)).toEqual(['plain', 'numbered', 'a']);
+  const left = await waiting();
+  expect(left.map(needsOf)).toEqual([task, task]);
+  expect(left.map((raw) => withNeeds(raw, 'x').replace('"celeriac_needs": "x", ', ''))).toEqual([plain, numbered]);
 });

@@ -1,5 +1,6 @@
 -- Pops messages from a list, but leaves the messages of skipped tasks where they are (see skipped-tasks.ts).
 
+--- @include "broker/lua/needs.lua"
 --- @include "broker/fetching/lua/hints.lua"
 
 -- Maximum number of messages inspected per call. This takes Redis about half a millisecond.
@@ -13,24 +14,24 @@ local MAX_MARK_DEPTH, MAX_MARK_BYTES = 100000, 65536
 
 -- Returns true if the message's task is in `names`. A string search costs a tenth of JSON parsing, so the message is
 -- parsed only if it has a second key named "task". Names are compared without unescaping, so `names` contains every
--- JSON spelling. A message with no task header (protocol 1) is listed by its delivery tag, and `names['']` is set if
--- `names` contains any tags.
+-- JSON spelling.
 local function is_listed(message, names)
   local name, at = string_after(message, '"task":')
-  if name and names[name] then
-    if not string.find(message, '"task":', at, true) then return true end
-    local is_json, envelope = pcall(cjson.decode, message)
-    local headers = is_json and type(envelope) == 'table' and envelope.headers
-    if type(headers) ~= 'table' or headers.task == name then return true end
-  end
-  return names[''] and names[string_after(message, '"delivery_tag":') or '-']
+  if not name or not names[name] then return false end
+  if not string.find(message, '"task":', at, true) then return true end
+  local is_json, envelope = pcall(cjson.decode, message)
+  local headers = is_json and type(envelope) == 'table' and envelope.headers
+  return type(headers) ~= 'table' or headers.task == name
 end
 
 -- Returns true if the message must be skipped. `names` is a deny list, unless it has the key `"inverted"` (with the
--- quotes, so it cannot be a task name), which makes it an allow list.
+-- quotes, so it cannot be a task name), which makes it an allow list. A message that is marked as needing a task is
+-- denied by either name, and allowed only by that of the task that it needs.
 local function is_skipped(message, names)
-  if names['"inverted"'] then return not is_listed(message, names) end
-  return is_listed(message, names)
+  local needs = needs_of(message)
+  if not names['"inverted"'] then return (needs and names[needs]) or is_listed(message, names) end
+  if needs then return not names[needs] end
+  return not is_listed(message, names)
 end
 
 -- Creates the scan state for one script call. `marks[key]` is the last message that an earlier call skipped in that

@@ -101,7 +101,7 @@ test.each([
   async (call, task, limited, theirs) => {
     const pop = await popping();
     rig.limited = limited;
-    rig.skippedTasks.add({ queue: 'celery', field: '' }, theirs);
+    rig.skippedTasks.add('celery', theirs);
     pop.answer(envelope({ headers: { task, id: '1' } }));
     await rig.next(call);
     expect(rig.deliveries).toHaveLength(call === 'claim' ? 1 : 0);

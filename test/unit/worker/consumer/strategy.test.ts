@@ -11,7 +11,14 @@ test.each([
   const { type, delivery, envelope, headers, body } = makeRequest().request;
   const admitted: Request[] = [];
   const gates = { admit: (request: Request) => void admitted.push(request) };
-  const strategy = createStrategy(type, { gates, hostname: 'node@h', timezone: 'Europe/Paris', readBody: () => body });
+  const strategy = createStrategy(type, {
+    gates,
+    hostname: 'node@h',
+    timezone: 'Europe/Paris',
+    readBody: () => body,
+    isRegistered: () => true,
+    leave: () => Promise.resolve(false),
+  });
   await strategy(delivery, { envelope: envelope as never, headers: { ...headers, eta }, body, utc: false });
   expect(admitted.map(({ etaMs }) => etaMs)).toEqual([Date.parse(instant)]);
 });

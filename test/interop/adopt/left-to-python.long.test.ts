@@ -1,0 +1,200 @@
+/** Messages that only Python can run, although their `task` header does not say so, are left to it on a shared queue. */
+import { afterAll, afterEach, beforeAll, beforeEach, expect, jest, test } from '@jest/globals';
+import { BrokerKeys } from '../../../src/broker/base/keys.ts';
+import { Channel } from '../../../src/broker/channel.ts';
+import { examine } from '../../../src/cli/doctor/examine.ts';
+import type { Settings } from '../../../src/config/config.ts';
+import { Celeriac, xmap } from '../../../src/index.ts';
+import { startTestWorker } from '../../../src/testing/index.ts';
+import { deferred } from '../../../src/util/async/deferred.ts';
+import { killLeftovers, python, startPythonWorker } from '../../support/processes.ts';
+import { keepingLogger } from '../../support/quiet-logger.ts';
+import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { until } from '../../support/until.ts';
+
+const ADOPTED = { celeriacPythonQueues: { celery: ['tasks.add', 'tasks.echo'], node: ['tasks.echo'] } };
+const PICKLE = { task_serializer: 'pickle', accept_content: ['json', 'pickle'] };
+const keys = new BrokerKeys();
+const leaveToOthers = jest.spyOn(Channel.prototype, 'leaveToOthers');
+let server: TestRedis;
+let urls: { broker: string; backend: string };
+let log: string[];
+let app: Celeriac;
+const workers: { stop(): Promise<unknown> }[] = [];
+
+beforeAll(async () => {
+  server = await testRedis();
+});
+beforeEach(() => {
+  const url = server.freshDb();
+  urls = { broker: url, backend: url };
+  log = [];
+  leaveToOthers.mockClear();
+});
+afterEach(async () => {
+  await killLeftovers();
+  for (const worker of workers.splice(0)) await worker.stop();
+  await app.close();
+});
+afterAll(() => server.stop());
+
+/** Starts a worker to which `tasks.echo` has moved. Only Python has `tasks.add`. */
+async function startNode(settings: Settings = ADOPTED, queues = ['celery']): Promise<void> {
+  const { accept_content: acceptContent } = PICKLE;
+  app = new Celeriac('shop', { brokerUrl: urls.broker, resultBackend: urls.backend, acceptContent, ...settings });
+  app.configure({ logger: keepingLogger(log) });
+  app.task('tasks.echo', (value: unknown) => `node: ${String(value)}`);
+  workers.push(await startTestWorker(app, { queues, hostname: 'node@h' }));
+}
+
+const startPython = (settings = {}) => startPythonWorker(urls, { settings, env: { C_FORCE_ROOT: '1' } });
+
+/** Sends from Python, and returns the ids. @param results - an expression for a list of results */
+const send = async (results: string, settings = {}, setup = ''): Promise<string[]> =>
+  (await python(urls, `${setup}\nprint(json.dumps([each.id for each in ${results}]))`, settings)) as string[];
+const resultsOf = (ids: readonly string[]): Promise<unknown[]> =>
+  Promise.all(ids.map((id) => app.asyncResult(id).get({ timeout: 60 })));
+const queued = async (): Promise<string[]> => (await app.broker.command('LRANGE', 'celery', 0, -1)) as string[];
+const deadLetters = (): Promise<unknown> => app.broker.command('XLEN', keys.quarantine);
+const doctorSays = async (): Promise<string[]> => (await examine(app, 2)).map(({ text }) => text);
+
+/** Waits until this many messages are left, and checks that the worker runs its own past them, and took each only once. */
+async function expectLeft(count: number): Promise<void> {
+  const isLeft = (raw: string): boolean => raw.includes('"celeriac_needs"');
+  await until('all are left', async () => (await queued()).filter(isLeft).length === count);
+  const own = await xmap(app.signature('tasks.echo'), [1, 2]).applyAsync();
+  expect(await own.get({ timeout: 60 })).toEqual(['node: 1', 'node: 2']);
+  const left = leaveToOthers.mock.calls.flatMap(([needed]) => [...needed.keys()]);
+  expect(left.filter(({ queue }) => queue === 'celery')).toHaveLength(count);
+  expect(await deadLetters()).toBe(0);
+}
+
+test.each([
+  ['JSON', {}],
+  ['pickle', PICKLE],
+])("chunks and maps of Python's task wait for Python, in %s", async (_name, settings) => {
+  const chunks = await send('add.chunks([(n, 1) for n in range(300)], 2).apply_async()', settings);
+  await startNode();
+  await expectLeft(150);
+  const [map] = (await send('[add.starmap([(1, 2), (3, 4)]).apply_async(countdown=1)]', settings)) as [string];
+  await expectLeft(151);
+
+  expect(await app.why(chunks[0] as string)).toMatchObject({
+    waitsFor: { kind: 'consumer', needs: 'python' },
+    summary: expect.stringContaining('waits for a Python worker: the task that it calls is not registered on node@h'),
+  });
+  expect(await doctorSays()).toContainEqual(
+    expect.stringContaining('151 tasks wait for a Python worker (151 of celery.starmap)'),
+  );
+
+  await startPython(settings);
+  expect((await resultsOf(chunks)).flat()).toEqual(Array.from({ length: 300 }, (_none, n) => n + 1));
+  expect(await resultsOf([map])).toEqual([[3, 7]]);
+});
+
+test('chunks wait in the default queue, although Python routes their task to another', async () => {
+  const settings = { task_routes: { 'tasks.add': { queue: 'sums' } } };
+  await send('add.chunks([(1, 2), (3, 4)], 1).apply_async()', settings);
+  await startNode({ celeriacPythonQueues: { celery: ['tasks.fail'], sums: ['tasks.add'] } });
+  await until('the log says why', () => log.some((line) => line.includes('tasks.add waits for a Python worker')));
+  await expectLeft(2);
+});
+
+test('a map of a task that no worker has fails as in Celery', async () => {
+  await startNode();
+  const map = await xmap(app.signature('nobody.knows'), [1]).applyAsync();
+  await expect(map.get({ timeout: 60 })).rejects.toThrow(/NotRegistered.*nobody\.knows/u);
+});
+
+test('such a map does not hold up the later tasks of an ordered queue', async () => {
+  await startNode({ ...ADOPTED, celeriacQueueLimits: { celery: { concurrency: 1, keepOrder: true } } });
+  const ids = await send('add.chunks([(1, 2), (3, 4)], 1).apply_async()');
+  await expectLeft(2);
+  await startPython();
+  expect(await resultsOf(ids)).toEqual([[3], [7]]);
+});
+
+test('a map that a wait list hands to a worker without its task is left, and gives up its permit', async () => {
+  const settings = { ...ADOPTED, celeriacQueueLimits: { celery: { concurrency: 1 } } };
+  const other = new Celeriac('other', { brokerUrl: urls.broker, resultBackend: urls.backend, ...settings });
+  const [started, gate] = [deferred<undefined>(), deferred<undefined>()];
+  other.configure({ logger: keepingLogger() });
+  other.task('tasks.add', () => (started.resolve(undefined), gate.promise));
+  const first = await startTestWorker(other, { hostname: 'other@h' });
+  workers.push(first, { stop: () => other.close() });
+  await other.sendTask('tasks.add');
+  await started.promise;
+  await xmap(other.signature('tasks.add'), [1]).applyAsync();
+  await until('the map waits', async () => (await other.broker.command('ZCARD', keys.waiting('celery'))) === 1);
+  const stopped = first.stop();
+  await startNode(settings);
+  gate.resolve(undefined);
+  await stopped;
+  await expectLeft(1);
+});
+
+test('any number of messages of protocol 1 are taken only once', async () => {
+  const ids = await send('[add.delay(n, 1) for n in range(250)]', { task_protocol: 1 });
+  await startNode();
+  await expectLeft(250);
+  expect(await doctorSays()).toContainEqual(
+    expect.stringContaining('250 tasks wait for a Python worker (250 of tasks.add)'),
+  );
+  await startPython();
+  expect(await resultsOf(ids)).toEqual(ids.map((_id, n) => n + 1));
+});
+
+const WITH_OBJECTS =
+  '[echo.apply_async([fractions.Fraction(1, 2)], queue=QUEUE), add.starmap([(fractions.Fraction(1), 1)]).delay()]';
+const sendObjects = (queue: string, settings = {}): Promise<string[]> =>
+  send(WITH_OBJECTS, { ...PICKLE, ...settings }, `import fractions\nQUEUE = '${queue}'`);
+const statesOf = (ids: readonly string[]): Promise<unknown[]> =>
+  Promise.all(
+    ids.map(async (id) => /SUCCESS/u.test(String(await app.broker.command('GET', `celery-task-meta-${id}`)))),
+  );
+const untilPythonRan = (ids: readonly string[]): Promise<void> =>
+  until('Python has run them', async () => (await statesOf(ids)).every(Boolean));
+
+test.each([2, 1])(
+  'calls with Python objects wait for Python, also of a moved task, in protocol %i',
+  async (protocol) => {
+    const ids = await sendObjects('celery', { task_protocol: protocol });
+    await startNode();
+    await expectLeft(2);
+    await until('the log says why', () => log.some((line) => line.includes('its arguments hold Python objects')));
+    expect(await app.why(ids[0] as string)).toMatchObject({
+      waitsFor: { kind: 'consumer', needs: 'python', hasPythonObjects: true },
+      summary: expect.stringContaining('waits for a Python worker: its arguments hold Python objects'),
+    });
+    expect(await doctorSays()).toContainEqual(expect.stringContaining('2 tasks wait for a Python worker'));
+
+    await startPython({ ...PICKLE, result_serializer: 'pickle' });
+    await untilPythonRan(ids);
+  },
+);
+
+test('in a queue whose tasks have all moved, such a call is a dead letter', async () => {
+  await startNode(ADOPTED, ['node']);
+  await sendObjects('node');
+  await until('it is a dead letter', async () => (await deadLetters()) === 1);
+  expect(log.join('\n')).toContain('the pickle contains the class "fractions.Fraction"');
+});
+
+test('without adopt, a JSON type that only Python has registered is left once Python is known', async () => {
+  const register = `from kombu.utils.json import register_type\nregister_type(complex, 'complex', repr, complex)`;
+  await startNode({}, ['celery', 'other']);
+  await send('[echo.delay(1j)]', {}, register);
+  await until('it is a dead letter', async () => (await deadLetters()) === 1);
+
+  const worker = await startPython();
+  // Each unknown task makes the worker ask its peers.
+  await until('Python is known', async () => {
+    const unknown = await app.sendTask(`nobody.${String(Math.random())}`, { queue: 'other' });
+    await unknown.get({ timeout: 60, propagate: false });
+    return (await app.broker.command('EXISTS', keys.pythonQueues)) === 1;
+  });
+  await worker.stop();
+  await app.broker.command('DEL', keys.quarantine);
+  await send('[echo.delay(1j)]', {}, register);
+  await expectLeft(1);
+});
