@@ -1,34 +1,43 @@
 /**
- * Manages the output folder of `celeriac adopt`. The file adopt.lock stores two kinds of fingerprints: hashes of the
- * generated files, to detect later edits, and hashes of the Python app's settings and tasks, for `--check`.
+ * Manages the output folder of `celeriac adopt`. The file adopt.lock has hashes of the generated files, to detect later
+ * edits, and for `--check` hashes of the Python app and an outline of each moved task.
  */
-import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { environmentVariable, type SettingName } from '../../config/table.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import { CommandError, EX_CANTCREAT } from '../base/exit-codes.ts';
+import {
+  appFingerprints,
+  changedSubjects,
+  fingerprint,
+  isOutdated,
+  LOCK_VERSION,
+  taskSubject,
+  type Fingerprints,
+  type RecordedApp,
+} from './fingerprints.ts';
+import { findMovedTasks, outlineChanges, type MovedTask } from './moved-tasks.ts';
 import type { Adoption } from './settings.ts';
+import type { Outline } from './skeleton.ts';
+import { inStableOrder } from './stable-order.ts';
+import { escapeComment } from './typescript.ts';
 
-type Fingerprints = Readonly<Record<string, string>>;
-
-interface Lock {
-  /** Absent if the file was written by a release that did not record `LATER_SUBJECTS`. */
-  readonly version?: number;
+interface Lock extends RecordedApp {
   readonly files: Fingerprints;
-  readonly python: Fingerprints;
+  /** By task name. Absent before version 3. */
+  readonly moved?: Readonly<Record<string, MovedRecord>>;
+}
+
+interface MovedRecord {
+  readonly file: string;
+  /** The hash of the skeleton. A file with another hash has been edited. */
+  readonly skeleton: string;
+  readonly outline: Outline;
+  /** The changes for which `<file>.new` was written. They count only while that file exists. */
+  readonly unmerged: readonly string[];
 }
 
 const LOCK_FILE = 'adopt.lock';
-const LOCK_VERSION = 2;
-
-/** The subjects that a lock file without a version lacks. That does not mean that the Python app has changed. */
-const LATER_SUBJECTS =
-  /^the (?:list of blockers|setting (?:celeriac_(?:python_(?:queues|beat_schedule)|django_database_timezone|database_result_format)|redbeat_.*))$/u;
-
-/** The findings that are compared. The others depend on the environment, or follow from the settings. */
-const NOT_CARRIED_OVER = /^(?:backend|base|bootstep|errback|lock|serializer|signal|router|setting|option)$/u;
-const BLOCKERS = /^(?:table|store|health)$/u;
 
 export class AdoptedFolder {
   readonly #path: string;
@@ -49,6 +58,16 @@ export class AdoptedFolder {
     return ['tasks.ts', 'tasks.mjs', 'tasks.js'].find((file) => this.has(file));
   }
 
+  /** The name under which the generated modules import the app. */
+  get appImport(): string {
+    return this.appFile === 'tasks.mjs' ? 'tasks.mjs' : 'tasks.js';
+  }
+
+  /** Returns the tasks that have a file in `moved`, and the requested ones. */
+  movedTasks(adoption: Adoption, requested: readonly string[]): MovedTask[] {
+    return findMovedTasks(this.#path, inStableOrder(adoption), this.appImport, requested, this.#lock?.moved ?? {});
+  }
+
   has(name: string): boolean {
     return existsSync(join(this.#path, name));
   }
@@ -61,41 +80,114 @@ export class AdoptedFolder {
   }
 
   /**
-   * Updates the generated files. If the user has edited a file, it is kept and the new content is written to
-   * `<name>.new`. Returns one status line per file.
+   * Updates the generated files and those of moved tasks. If the user has edited a file, it is kept and the new content
+   * is written to `<name>.new`. Returns the status lines to print.
    */
-  update(files: Readonly<Record<string, string>>, adoption: Adoption): string[] {
+  update(files: Readonly<Record<string, string>>, adoption: Adoption, moved: readonly MovedTask[]): string[] {
     const lines = Object.entries(files).map(([name, text]) => this.#update(name, text));
-    const written = Object.fromEntries(Object.entries(files).map(([name, text]) => [name, fingerprint(text)]));
-    this.#write(
-      LOCK_FILE,
-      `${JSON.stringify({ version: LOCK_VERSION, files: written, python: appFingerprints(adoption) } satisfies Lock, null, 2)}\n`,
-    );
+    const changed = this.#changedSubjects(adoption);
+    const records = new Map<string, MovedRecord>();
+    for (const [file, tasks] of groupByFile(moved)) {
+      const isEdited = tasks.some((task) => this.#isEdited(task));
+      const unmerged = (task: MovedTask): string[] => [
+        ...(this.has(`${file}.new`) ? (this.#lock?.moved?.[task.name]?.unmerged ?? []) : []),
+        ...this.#changesOf(task, changed),
+      ];
+      const entries = tasks.map((task) => ({ ...task, unmerged: isEdited ? unmerged(task) : [] }));
+      lines.push(...(isEdited ? this.#propose(file, entries) : this.#writeSkeleton(tasks[0])));
+      for (const { name, code, outline, unmerged: changes } of entries)
+        records.set(name, { file, skeleton: fingerprint(code), outline, unmerged: changes });
+    }
+    for (const [name, record] of Object.entries(this.#lock?.moved ?? {})) {
+      if (!this.has(record.file) || adoption.tasks.some((task) => task.name === name)) continue;
+      // The record stays, because the task may be missing only in this environment.
+      records.set(name, record);
+      lines.push(`kept    ${join(this.#path, record.file)}, although Python no longer has the task ${name}`);
+    }
+    const lock: Lock = {
+      version: LOCK_VERSION,
+      files: Object.fromEntries(Object.entries(files).map(([name, text]) => [name, fingerprint(text)])),
+      python: appFingerprints(adoption),
+      moved: Object.fromEntries(records),
+    };
+    // Last, so that after a crash the next run still sees each change.
+    this.#write(LOCK_FILE, `${JSON.stringify(lock, null, 2)}\n`);
     return lines;
   }
 
   /**
-   * Lists the changes in the Python app since the last `adopt`. Also lists the generated files that are missing, or
-   * that have a `<name>.new` version which the user has not merged yet.
+   * Returns the lines with which `--check` fails: the changes in the Python app since the last `adopt`, the generated
+   * files that are missing, and the `<name>.new` files that the user has not merged yet.
    */
-  differences(adoption: Adoption): string[] {
-    if (this.#lock === null) return [`${join(this.#path, LOCK_FILE)} is missing: nothing was adopted into this folder`];
-    const [before, now] = [this.#lock.python, appFingerprints(adoption)];
-    const isOld = this.#lock.version === undefined;
-    const changes = Object.keys({ ...before, ...now })
-      .filter((subject) => before[subject] !== now[subject] && !(isOld && LATER_SUBJECTS.test(subject)))
-      .map((subject) => `${subject} ${subject in before ? (subject in now ? 'has changed' : 'is gone') : 'is new'}`);
-    const unfinished = Object.keys(this.#lock.files).flatMap((name) => {
-      if (!this.has(name)) return [`${join(this.#path, name)} is missing`];
-      return this.has(`${name}.new`) ? [`${join(this.#path, name)}.new is not merged yet`] : [];
-    });
-    return [...changes, ...unfinished];
+  differences(adoption: Adoption, moved: readonly MovedTask[]): string[] {
+    const rerun = 'Run celeriac adopt without --check.';
+    const lock = this.#lock;
+    if (lock === null)
+      return [`${join(this.#path, LOCK_FILE)} is missing: nothing was adopted into this folder`, rerun];
+    const changed = this.#changedSubjects(adoption);
+    const generated = Object.keys(lock.files);
+    const changes = [
+      ...[...changed].map(([subject, change]) => `${subject} ${change}`),
+      ...moved.flatMap((task) =>
+        this.#changesOf(task, changed).map((change) => `${join(this.#path, task.file)} is out of date: ${change}`),
+      ),
+      ...generated.filter((name) => !this.has(name)).map((name) => `${join(this.#path, name)} is missing`),
+    ];
+    if (changed.size > 0 && isOutdated(lock))
+      changes.push(
+        `${LOCK_FILE} is from an earlier release, for which another order of the same values is a change too.`,
+      );
+    const movedFiles = [...moved, ...Object.values(lock.moved ?? {})].map(({ file }) => file);
+    const unmerged = [...new Set([...generated, ...movedFiles])]
+      .filter((name) => this.has(`${name}.new`))
+      .map((name) => join(this.#path, name))
+      .map((path) => `${path}.new is not merged yet. Merge it into ${path}, then delete it`);
+    return [...changes, ...unmerged, ...(changes.length > 0 ? [rerun] : [])];
+  }
+
+  #changedSubjects(adoption: Adoption): Map<string, string> {
+    return this.#lock === null ? new Map<string, string>() : changedSubjects(this.#lock, adoption);
+  }
+
+  /** Returns the task's changes since the last `adopt` that its file must follow. */
+  #changesOf({ name, outline }: MovedTask, changed: ReadonlyMap<string, string>): string[] {
+    const before = this.#lock?.moved?.[name]?.outline;
+    if (before !== undefined) return outlineChanges(before, outline);
+    // The file is from an earlier release or written by hand, so only the hash of its task is known.
+    return changed.get(taskSubject(name)) === 'has changed' ? ['the parameters or options have changed'] : [];
+  }
+
+  #isEdited({ name, file, code }: MovedTask): boolean {
+    const found = this.#fingerprint(file);
+    return found !== undefined && found !== fingerprint(code) && found !== this.#lock?.moved?.[name]?.skeleton;
+  }
+
+  #writeSkeleton({ name, file, code }: MovedTask): string[] {
+    const isSame = this.#fingerprint(file) === fingerprint(code);
+    if (!isSame) this.#write(file, code);
+    rmSync(join(this.#path, `${file}.new`), { force: true });
+    return [
+      `${isSame ? 'same   ' : 'written'} ${join(this.#path, file)}`,
+      `        ${name} is not registered until you write it and set isWritten to true there.`,
+    ];
+  }
+
+  /** Writes `<file>.new` with the skeletons of the file's tasks that have changed, each below its changes. */
+  #propose(file: string, tasks: readonly (MovedTask & Pick<MovedRecord, 'unmerged'>)[]): string[] {
+    const path = join(this.#path, file);
+    const outdated = tasks.filter(({ unmerged }) => unmerged.length > 0);
+    if (outdated.length === 0 && !this.has(`${file}.new`)) return [`kept    ${path}`];
+    const changes = ({ name, unmerged }: (typeof tasks)[number]): string[] =>
+      [`${name} has changed in Python:`, ...unmerged.map((change) => `- ${change}`)].map(escapeComment);
+    const parts = outdated.map((task) => `// ${changes(task).join('\n// ')}\n\n${task.code}`);
+    if (parts.length > 0) this.#write(`${file}.new`, parts.join('\n'));
+    return [mergeRequest(path), ...outdated.flatMap(changes).map((line) => `        ${line}`)];
   }
 
   #update(name: string, text: string): string {
     const path = join(this.#path, name);
     const [wanted, last] = [fingerprint(text), this.#lock?.files[name]];
-    const found = this.has(name) ? fingerprint(readFileSync(path, 'utf8')) : undefined;
+    const found = this.#fingerprint(name);
     if (found === undefined || found === wanted || found === last) {
       if (found !== wanted) this.#write(name, text);
       rmSync(`${path}.new`, { force: true });
@@ -103,7 +195,11 @@ export class AdoptedFolder {
     }
     if (wanted === last && !this.has(`${name}.new`)) return `kept    ${path}, which was edited`;
     this.#write(`${name}.new`, text);
-    return `kept    ${path}, which was edited. Merge ${path}.new into it, then delete the .new file`;
+    return mergeRequest(path);
+  }
+
+  #fingerprint(name: string): string | undefined {
+    return this.has(name) ? fingerprint(readFileSync(join(this.#path, name), 'utf8')) : undefined;
   }
 
   #write(name: string, text: string): void {
@@ -135,30 +231,13 @@ export class AdoptedFolder {
   }
 }
 
-/** Returns a short hash of a file's content. Line endings are normalized first, because Git may have converted them. */
-function fingerprint(text: string): string {
-  return createHash('sha256').update(text.replaceAll('\r\n', '\n')).digest('hex').slice(0, 12);
+function mergeRequest(path: string): string {
+  return `kept    ${path}, which was edited. Merge ${path}.new into it, then delete the .new file`;
 }
 
-/**
- * Returns hashes of the Python app's settings, its tasks, and its findings (features that cannot be migrated). URLs and
- * passwords are excluded, because they differ between development, CI and production. Of the result backend's URL, only
- * the scheme is included.
- */
-function appFingerprints({ settings, variables, tasks, findings }: Adoption): Fingerprints {
-  const given = Object.entries(settings).filter(
-    ([name]) => !/^celeriac_(?:python_tasks|required_variables)$/u.test(name),
-  );
-  const byVariable = given.map(([name, value]) => [environmentVariable(name as SettingName), value] as const);
-  const entries: (readonly [string, unknown])[] = [...byVariable, ...Object.entries(variables)]
-    .filter(([variable]) => !/_(?:URL|PASSWORD)$/u.test(variable))
-    .map(([variable, value]) => [
-      `the setting ${variable.toLowerCase().replace(/^celery_/u, '')}`,
-      variable === 'CELERY_RESULT_BACKEND' ? /^(?:redis|[^:]*)/u.exec(String(value))?.[0] : value,
-    ]);
-  for (const { doc: _, ...task } of tasks) entries.push([`the task ${task.name}`, task]);
-  const listed = (kinds: RegExp): object[] =>
-    findings.flatMap(({ kind, subject, details }) => (kinds.test(kind) ? [{ kind, subject, details }] : []));
-  entries.push(['what cannot be carried over', listed(NOT_CARRIED_OVER)], ['the list of blockers', listed(BLOCKERS)]);
-  return Object.fromEntries(entries.map(([subject, value]) => [subject, fingerprint(JSON.stringify(value))]));
+function groupByFile(tasks: readonly MovedTask[]): Map<string, [MovedTask, ...MovedTask[]]> {
+  const groups = new Map<string, [MovedTask, ...MovedTask[]]>();
+  for (const task of tasks)
+    groups.set(task.file, [...(groups.get(task.file) ?? []), task] as [MovedTask, ...MovedTask[]]);
+  return groups;
 }

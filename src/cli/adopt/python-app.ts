@@ -45,7 +45,8 @@ export interface Finding {
   readonly kind:
     | 'backend' | 'base' | 'bootstep' | 'errback' | 'lock' | 'serializer' | 'signal'
     | 'router' | 'setting' | 'option' | 'workers' | 'beat' | 'eager'
-    | 'broker' | 'redis' | 'results' | 'table' | 'store' | 'connection' | 'variable' | 'health';
+    | 'broker' | 'redis' | 'results' | 'table' | 'store' | 'connection' | 'variable' | 'health'
+    | 'unconfigured' | 'queue' | 'pickle' | 'decorator' | 'attribute' | 'model' | 'ignored';
   readonly subject: string;
   readonly details: readonly string[];
   /** Set if this finding keeps a worker from working, although others of its kind are only notes. */

@@ -6,7 +6,7 @@ import { CommandError, EX_USAGE } from '../base/exit-codes.ts';
 
 /** Each program's modules, in the order of their imports. */
 const MODULES = {
-  describe: ['celeriac_values', 'celeriac_types', 'celeriac_settings', 'celeriac_describe'],
+  describe: ['celeriac_values', 'celeriac_types', 'celeriac_settings', 'celeriac_code', 'celeriac_describe'],
   probe: ['celeriac_values', 'celeriac_settings', 'celeriac_probe'],
 } as const;
 
@@ -17,7 +17,8 @@ export function defaultPython(): string {
 }
 
 export function pythonEnvironment(): NodeJS.ProcessEnv {
-  return { ...process.env, PYTHONDONTWRITEBYTECODE: '1' };
+  // Without a fixed seed, `hash()` and the order of sets differ on each run, and so would the settings made from them.
+  return { PYTHONHASHSEED: '0', ...process.env, PYTHONDONTWRITEBYTECODE: '1' };
 }
 
 /**

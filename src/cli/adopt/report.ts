@@ -7,10 +7,18 @@ import type { Finding } from './python-app.ts';
 import type { Adoption } from './settings.ts';
 
 const ADVICE: Readonly<Record<Finding['kind'], readonly [title: string, advice: string]>> = {
+  unconfigured: [
+    'An app without a broker',
+    "The app is probably not configured yet, so settings and tasks may be missing here. If a factory such as `create_app()` configures it, adopt a module that calls the factory: see docs/start/adopt.md. If it does use Celery's default, RabbitMQ, make Redis the broker.",
+  ],
   broker: ['The broker', 'Make Redis the broker. celeriac supports no other.'],
   redis: [
     'Connections to Redis',
     'A worker refuses to start with these settings. Override them in tasks.ts or in its environment.',
+  ],
+  queue: [
+    'Queues that are not declared',
+    'With `task_create_missing_queues = False`, Python raises `QueueNotFound` when it sends these tasks, and a worker refuses these queues. Add them to `task_queues` in Python, and run adopt again.',
   ],
   results: [
     'The result backend',
@@ -33,6 +41,10 @@ const ADVICE: Readonly<Record<Finding['kind'], readonly [title: string, advice: 
     'django-health-check',
     'It sends this task to each queue in `task_queues`, and reports a failure if a queue has no worker that runs it. If only celeriac workers consume one of them, move this task too: it returns `x + y`.',
   ],
+  pickle: [
+    'Arguments in pickle',
+    'celeriac reads only plain data from a pickle. A call whose arguments hold another Python object, such as a model, cannot run in a celeriac worker. On a queue shared with Python it is left to Python. On a queue of its own it becomes a dead letter, and its caller sees no error. Before you move a task, make all its callers pass plain data, such as ids.',
+  ],
   router: [
     'Routers',
     'Tasks that a celeriac worker sends, such as the next task of a chain, do not use these routers. Rewrite them as functions or regular expressions in `taskRoutes` in tasks.ts, which replaces the routes of settings.json.',
@@ -41,9 +53,25 @@ const ADVICE: Readonly<Record<Finding['kind'], readonly [title: string, advice: 
     'Methods of task classes',
     "These methods do not run for a moved task. Move the code of `__call__` into its handler, and that of a hook such as `on_failure` into the option `onFailure`. The skeleton from `--task` lists what its task needs. Python's `apply_async` still runs in Python callers, but not when a celeriac worker sends the task.",
   ],
+  decorator: [
+    'Decorators around task functions',
+    'They do not run for a moved task. Do their work, such as a lock or a transaction, in its handler.',
+  ],
+  attribute: [
+    'Task options that Celery does not know',
+    "They are left out. Find the Python code that reads them, such as the task's class, and do the same in a moved task.",
+  ],
   signal: [
     'Signal handlers',
     'They do not run in a celeriac worker. If moved tasks need one, connect it again: `signals.taskFailure.connect(...)`.',
+  ],
+  model: [
+    "Django's model signals",
+    "The app has handlers for these signals. A moved task that writes to the database runs neither them nor a model's `save()`. Do their work in the task, or leave the write to a Python task.",
+  ],
+  ignored: [
+    'Results are ignored by default',
+    'A task stores no result, in either language, unless its options or the call ask for one. To read a result in TypeScript, call the task with `ignoreResult: false`.',
   ],
   errback: [
     'Errbacks that take `request, exc, traceback`',
@@ -81,8 +109,25 @@ const ADVICE: Readonly<Record<Finding['kind'], readonly [title: string, advice: 
   ],
 };
 
+/** Further advice for single findings, by kind and subject. */
+const MORE_ADVICE: ReadonlyMap<string, string> = new Map([
+  [
+    'signal before_task_publish',
+    'If a handler adds headers to messages, list them in `celeriac_passed_headers`, so that a moved task passes them on to the tasks that it sends.',
+  ],
+  ['beat beat_scheduler', "The app's scheduler may change the schedule, but settings.json has only `beat_schedule`."],
+]);
+
 /** The kinds of findings with which a celeriac worker would not start, get no calls, or lose results. */
-const BLOCKERS: ReadonlySet<Finding['kind']> = new Set(['broker', 'redis', 'eager', 'results', 'table', 'store']);
+const BLOCKERS: ReadonlySet<Finding['kind']> = new Set([
+  'unconfigured',
+  'broker',
+  'redis',
+  'eager',
+  'results',
+  'table',
+  'store',
+]);
 
 /** Maximum number of tasks or handlers named on one line of the printed report. The file has all of them. */
 const MAX_DETAILS = 5;
@@ -115,10 +160,10 @@ function format(adoption: Adoption, list: FormatList): string {
     `# ${name}: ${tasks.length} ${tasks.length === 1 ? 'task' : 'tasks'}, Celery ${celery}`,
     ...(blockers.length === 0 ? [] : ['## Blockers', 'Resolve these before you start a worker.', ...blockers]),
     ...(steps.length === 0 ? [] : ['## Before you start a worker', steps.join('\n')]),
-    ...(notes.length === 0 ? [] : ['## Notes', 'These are not carried over, and may matter to a task.', ...notes]),
+    ...(notes.length === 0 ? [] : ['## Notes', 'These may matter to a task that you move or call.', ...notes]),
     '## What was checked',
-    `${blockers.length === 0 ? 'No blockers were found. ' : ''}This report comes from reading the app's settings and tasks. ` +
-      'No server was contacted and no task was run. To test the settings, run the same command with `--verify`.',
+    `${blockers.length === 0 ? 'No blockers were found. ' : ''}This report comes from importing the app and reading its settings and tasks. ` +
+      'No task was run. To test the settings, run the same command with `--verify`.',
   ].join('\n\n')}\n`;
 }
 
@@ -133,11 +178,11 @@ export function oneLine({ kind, subject, details }: Finding): string {
 
 function sections(findings: readonly Finding[], list: FormatList): string[] {
   return Object.entries(ADVICE).flatMap(([kind, [title, advice]]) => {
-    const lines = formatFindings(
-      findings.filter((finding) => finding.kind === kind),
-      list,
-    );
-    return lines.length === 0 ? [] : [`### ${title}\n\n${lines.join('\n')}\n\n${advice}`];
+    const own = findings.filter((finding) => finding.kind === kind);
+    const more = own.flatMap(({ subject }) => MORE_ADVICE.get(`${kind} ${subject}`) ?? []);
+    return own.length === 0
+      ? []
+      : [`### ${title}\n\n${formatFindings(own, list).join('\n')}\n\n${[advice, ...more].join(' ')}`];
   });
 }
 

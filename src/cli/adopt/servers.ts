@@ -64,7 +64,6 @@ function findingOf(error: unknown, kind: Finding['kind'], defaultSubject: string
 
 export function brokerFindings(settings: Options): Finding[] {
   const [url] = [settings['broker_write_url'] ?? settings['broker_url']].flat();
-  if (typeof url !== 'string')
-    return [{ kind: 'broker', subject: 'broker_url', details: ["it is not set, and Celery's default is RabbitMQ"] }];
+  if (typeof url !== 'string') return [{ kind: 'unconfigured', subject: 'broker_url', details: ['it is not set'] }];
   return REDIS_URL.test(url) ? [] : [{ kind: 'broker', subject: 'broker_url', details: [maskUrl(url)] }];
 }

@@ -77,6 +77,7 @@ export function adopt(app: PythonApp): Adoption {
     ),
     options: validOptions(task.name, task.options, findings),
   }));
+  findings.push(...callFindings(converted, tasks));
   const shared = tasks.flatMap(({ name, options }): [string, Options][] => {
     const entries = Object.entries(options).filter(([option]) => SHARED_OPTIONS.has(camelCase(option)));
     return entries.length === 0 ? [] : [[name, Object.fromEntries(entries)]];
@@ -90,6 +91,23 @@ export function convertSettings(settings: Options, findings: Finding[]): Options
   const sorted = Object.entries(settings).toSorted(([a], [b]) => (a < b ? -1 : 1));
   const converted = sorted.map(([name, given]) => [name, convertSetting(name, given, findings)] as const);
   return Object.fromEntries(converted.filter(([, value]) => value !== undefined));
+}
+
+/** Returns true if Python's callers send the task's arguments as a pickle. */
+export function isPickled({ options }: PythonTask, settings: Options): boolean {
+  return (options['serializer'] ?? settings['task_serializer']) === 'pickle';
+}
+
+/** Returns the notes on settings that are carried over, but that limit which calls work or what they return. */
+function callFindings(settings: Options, tasks: readonly PythonTask[]): Finding[] {
+  const findings: Finding[] = [];
+  const pickled = tasks.filter((task) => isPickled(task, settings)).map(({ name }) => name);
+  if (settings['task_serializer'] === 'pickle')
+    findings.push({ kind: 'pickle', subject: 'task_serializer', details: [] });
+  else if (pickled.length > 0) findings.push({ kind: 'pickle', subject: "serializer='pickle'", details: pickled });
+  if (Boolean(settings['task_ignore_result']) && settings['result_backend'] !== undefined)
+    findings.push({ kind: 'ignored', subject: 'task_ignore_result', details: [] });
+  return findings;
 }
 
 function isSerializerInUse({ kind, subject, details }: Finding, { settings }: PythonApp): boolean {

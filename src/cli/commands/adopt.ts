@@ -2,18 +2,21 @@
  * `celeriac adopt`: converts the settings and tasks of a Python app to files for a celeriac project. Celery has no such
  * command.
  */
-import { resolve } from 'node:path';
+import { join, resolve } from 'node:path';
 import { Command, Option } from 'commander';
 import { configureFrom, openApp } from '../../client/app-source.ts';
 import { fileErrorReason } from '../../util/system/file-errors.ts';
 import { definedOnly } from '../../util/values/defined-only.ts';
 import { nearestName } from '../../util/values/nearest.ts';
 import { AdoptedFolder } from '../adopt/folder.ts';
-import { inspectPythonApp, type PythonTask } from '../adopt/python-app.ts';
+import type { MovedTask } from '../adopt/moved-tasks.ts';
+import { inspectPythonApp } from '../adopt/python-app.ts';
 import { defaultPython } from '../adopt/python-program.ts';
 import { report, shortReport } from '../adopt/report.ts';
+import { describeRoutes, withRouteBlockers } from '../adopt/routes.ts';
 import { adopt, type Adoption } from '../adopt/settings.ts';
-import { appModule, remoteTasksModule, skeleton } from '../adopt/typescript.ts';
+import { inStableOrder } from '../adopt/stable-order.ts';
+import { appModule, remoteTasksModule } from '../adopt/typescript.ts';
 import type { GlobalOptions } from '../base/app-option.ts';
 import { CommandError, EX_CANTCREAT, EX_FAILURE, EX_USAGE } from '../base/exit-codes.ts';
 import { print } from '../base/printing.ts';
@@ -52,11 +55,11 @@ export function adoptCommand(): Command {
 
 function importApp(app: string, python: string, { out, task: names = [], check }: AdoptFlags): void {
   const adoption = adopt(inspectPythonApp(app, python));
-  const moved = names.map((name) => findTask(name, adoption));
+  for (const name of names) requireTask(name, adoption);
   try {
     const folder = new AdoptedFolder(out);
     if (check === true) compare(folder, adoption);
-    else write(folder, adoption, moved);
+    else write(folder, out, adoption, folder.movedTasks(adoption, names));
   } catch (cause) {
     if (!(cause instanceof Error && 'syscall' in cause)) throw cause;
     throw new CommandError(EX_CANTCREAT, `Error: --out ${out}: ${fileErrorReason(cause)}`, { cause });
@@ -83,46 +86,37 @@ function collect(name: string, earlier: readonly string[] | undefined): string[]
   return [...(earlier ?? []), name.trim()];
 }
 
-function findTask(name: string, { tasks }: Adoption): PythonTask {
-  const task = tasks.find((each) => each.name === name);
-  if (task !== undefined) return task;
+function requireTask(name: string, { tasks }: Adoption): void {
   const names = tasks.map((each) => each.name);
+  if (names.includes(name)) return;
   const nearest = names.find((each) => each.endsWith(`.${name}`)) ?? nearestName(name, names);
   const hint = nearest === null ? '' : `; did you mean ${nearest}?`;
   throw new CommandError(EX_USAGE, `Error: --task: the app has no task ${name}${hint}`);
 }
 
 function compare(folder: AdoptedFolder, adoption: Adoption): void {
-  const differences = folder.differences(adoption);
-  if (differences.length > 0) {
-    throw new CommandError(EX_FAILURE, `${differences.join('\n')}\nRun celeriac adopt without --check.`);
-  }
+  const differences = folder.differences(adoption, folder.movedTasks(adoption, []));
+  if (differences.length > 0) throw new CommandError(EX_FAILURE, differences.join('\n'));
   print('The Python app has not changed.');
 }
 
-function write(folder: AdoptedFolder, adoption: Adoption, moved: readonly PythonTask[]): void {
-  const { name, settings, tasks } = adoption;
+function write(folder: AdoptedFolder, out: string, adoption: Adoption, moved: readonly MovedTask[]): void {
+  const names = moved.map((task) => task.name);
+  const shown = withRouteBlockers(inStableOrder(adoption), names);
+  const { name, settings, tasks } = shown;
   const ownApp = folder.appFile;
-  const appFile = ownApp === 'tasks.mjs' ? ownApp : 'tasks.js';
   const generated = {
     'settings.json': `${JSON.stringify(settings, null, 2)}\n`,
-    'python-tasks.ts': remoteTasksModule(tasks, appFile),
-    'adopt-report.md': report(adoption),
+    'python-tasks.ts': remoteTasksModule(tasks, folder.appImport),
+    'adopt-report.md': report(shown),
   };
   const isFirst = !folder.has('adopt.lock');
-  const lines = folder.update(generated, adoption);
+  const lines = folder.update(generated, adoption, moved);
   if (ownApp === undefined) lines.push(folder.create('tasks.ts', appModule(name)));
   else if (isFirst)
     lines.push(`${ownApp} already exists. Make it load settings.json and the folder "moved":\n\n${appModule(name)}`);
   if (!folder.has('package.json'))
     lines.push(folder.create('package.json', '{\n  "private": true,\n  "type": "module"\n}\n'));
-  for (const task of moved) {
-    const [file, code] = skeleton(task, adoption, appFile);
-    const isNew = !folder.has(`moved/${file}`);
-    lines.push(folder.create(`moved/${file}`, code));
-    if (isNew) lines.push(`        ${task.name} is not registered until you write it and set isWritten to true there.`);
-  }
-  lines.push('', 'Start a celeriac worker with -n node@%h, so that its name differs from that of a Python worker.');
-  const names = moved.map((task) => task.name);
-  print(`${shortReport(adoption, names)}\n${lines.join('\n')}`);
+  lines.push('', ...describeRoutes(shown, names, join(out, ownApp ?? 'tasks.ts')));
+  print(`${shortReport(shown, names)}\n${lines.join('\n')}`);
 }

@@ -179,7 +179,7 @@ test("a skeleton has the task's options, is registered once it is written, and t
 // Set this to true when the task is written. Until then it is not registered, and workers leave its calls to Python.
 const isWritten = false;
 
-// These Python methods do not run in a celeriac worker:
+// This Python code does not run in a celeriac worker:
 // - store.Audited.on_success: add the option onSuccess
 
 /** Scales an image. *\\/ is no end. */
@@ -191,6 +191,8 @@ export const resize = isWritten && app.task(
     maxRetries: 5,
     acksLate: true,
     trail: false,
+    // These are the names of Python's exceptions. Replace them with the error classes that your code and its libraries
+    // throw. To keep a name, see what it matches in docs/reference/errors.md.
     autoretryFor: ['OSError'],
   },
   async (task, imagePath: string, maxWidth: number = 800, size: "small" | "large" | null = null): Promise<Array<number>> => {

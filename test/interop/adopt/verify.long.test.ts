@@ -380,6 +380,17 @@ app.conf.result_backend = 'shop.JobBackend'`;
     expect([ended.code, linesOf('FAILED', ended)]).toEqual([1, [expect.stringMatching(/result_backend.*job_result/u)]]);
   });
 
+  test('a database driver that Python lacks is the only failure, and no setting is blamed', async () => {
+    const shop = new Shop(`app = Celery('shop', broker=URL, backend='db+sqlite:///results.db')
+import sys
+sys.modules['sqlite3'] = None`);
+    const ended = await shop.adopt('--verify');
+    expect([ended.code, linesOf('FAILED', ended)]).toEqual([
+      1,
+      [expect.stringMatching(/^Python opens its result backend: .*sqlite3.*\. Install that module[^.]*\.$/u)],
+    ]);
+  });
+
   test('an app whose broker is not Redis fails before anything connects', async () => {
     const shop = new Shop("app = Celery('shop', broker='memory://')");
     const ended = await shop.adopt('--verify');

@@ -1,20 +1,21 @@
-"""Describes a Celery app for `celeriac adopt`, and opens no connections.
+"""Describes a Celery app for `celeriac adopt`. It opens no connections, though importing the app may.
 
 Arguments: APP SETTING ...  The TypeScript type of the answer is declared in ../python-app.ts.
 """
 import copy
 import inspect
+import random
 import re
 import sys
-import weakref
 
 import celery
-from celery import schedules, signals
-from celery.app.annotations import resolve_all
+from celery import schedules
 from celery.app.utils import find_app
-from kombu import Queue, serialization
+from celery.exceptions import QueueNotFound
+from kombu import Queue
 from kombu.transport.virtual.exchange import TopicExchange
 
+from celeriac_code import find_task_code, find_worker_code
 from celeriac_settings import Findings, settings_of
 from celeriac_types import hints_of, typescript, union
 from celeriac_values import path_of, plain
@@ -30,8 +31,6 @@ OPTIONS = """
     reject_on_worker_lost store_errors_even_if_ignored track_started rate_limit trail send_events resultrepr_maxsize
 """.split()
 ERROR_OPTIONS = ["autoretry_for", "dont_autoretry_for", "throws"]
-HOOKS = ["__call__", "apply_async", "before_start", "on_success", "on_failure", "on_retry", "after_return", "on_replace", "retry"]
-CARRIED_OVER = ("celery.", "celery_once.", "celery_singleton.", "builtins")
 
 
 def describe_parameter(parameter, hints):
@@ -109,13 +108,7 @@ def describe_task(task, app, settings, found):
     function = inspect.unwrap(task.run)
     hints = hints_of(function)
     parameters = [describe_parameter(each, hints) for each in inspect.signature(task.run).parameters.values()]
-    # task_annotations are reported with the settings.
-    annotated = {name for annotation in resolve_all(app.annotations, task) for name in annotation}
-    for base in type(task).__mro__:
-        is_own = base is type(task)
-        hooks = [name for name in HOOKS if name in vars(base) and not (is_own and name in annotated)]
-        if hooks and not base.__module__.startswith(CARRIED_OVER):
-            found("base", ", ".join(hooks) if is_own else f"{path_of(base)} ({', '.join(hooks)})", task.name)
+    find_task_code(task, app, found)
     if [each["name"] for each in parameters][:2] == ["request", "exc"]:
         found("errback", task.name)
     return {
@@ -128,25 +121,7 @@ def describe_task(task, app, settings, found):
     }
 
 
-# Code that runs in the Python worker
-
-
-def find_worker_code(app, found):
-    for name in sorted(signals.__all__):
-        if name.startswith(("beat_", "eventlet_")) or name in ("import_modules", "user_preload_options"):
-            continue
-        for _, receiver in getattr(signals, name).receivers:
-            receiver = receiver() if isinstance(receiver, weakref.ReferenceType) else receiver
-            if receiver is not None and not path_of(receiver).startswith("celery."):
-                found("signal", name, path_of(receiver))
-    for steps in app.steps.values():
-        for step in steps:
-            found("bootstep", step if isinstance(step, str) else path_of(step))
-    for name, content_type in serialization.registry.name_to_type.items():
-        if name not in ("json", "pickle", "yaml", "msgpack"):
-            found("serializer", name, content_type)
-        elif name == "json" and not path_of(serialization.registry._encoders[name].encoder).startswith("kombu."):
-            found("serializer", name, "replaced by the app")
+# Routes
 
 
 def find_health_check(app, found):
@@ -157,10 +132,7 @@ def find_health_check(app, found):
         found("health", name, *queues, is_blocker=len(queues) > 1)
 
 
-# Routes
-
-
-def tasks_by_queue(app, names):
+def tasks_by_queue(app, names, found):
     """Returns the tasks that Python sends to each queue, in a call without options or from beat."""
     router = copy.copy(app.amqp.router)
     ask = router.query_router
@@ -174,18 +146,23 @@ def tasks_by_queue(app, names):
     router.query_router = ask_safely
     calls = [(name, {}) for name in names]
     calls += [(entry["task"], entry.get("options") or {}) for entry in beat_entries(app).values() if entry.get("task") in names]
-    found = {}
+    tasks = {}
     for name, given in calls:
         task = app.tasks[name]
         options = {option: given.get(option) or getattr(task, option, None) for option in ("queue", "exchange", "routing_key")}
+        random.seed(0)  # A router that sends a random share of the calls elsewhere must answer the same on each run.
         try:
             route = router.route({option: value for option, value in options.items() if value}, name, (), {}, task)
             queues = queues_of(route, app)
+        except QueueNotFound as error:
+            # Celery raises it while it handles the KeyError for the queue's name.
+            found("queue", str((error.__context__ or error).args[0]), name)
+            continue
         except Exception:
-            continue  # Python cannot send this call either, for example because its queue is not declared.
+            continue  # Python cannot send this call either.
         for queue in queues:
-            found.setdefault(queue, set()).add(name)
-    return {queue: sorted(found[queue]) for queue in sorted(found)}
+            tasks.setdefault(queue, set()).add(name)
+    return {queue: sorted(tasks[queue]) for queue in sorted(tasks)}
 
 
 def queues_of(route, app):
@@ -255,5 +232,5 @@ def main(answer):
     # Before the tasks are routed, which declares further queues.
     find_health_check(app, found)
     if names:
-        settings["celeriac_python_queues"] = tasks_by_queue(app, names)
+        settings["celeriac_python_queues"] = tasks_by_queue(app, names, found)
     answer({"name": str(app.main or app_name), "celery": celery.__version__, "settings": settings, "tasks": tasks, "findings": found.list()})

@@ -67,9 +67,11 @@ class Commands:
     def send(self, queue, task, id, args, kwargs, priority, ignore_result):
         # Without the app's routes and exchanges, which could lead to one of its queues.
         router = Router([], {}, app=self.app)
+        # An AsyncResult would open the result backend, whose failure has been reported by then.
+        no_result = (lambda id: types.SimpleNamespace()) if ignore_result else None
         self.app.send_task(
             task, args, kwargs, task_id=id, queue=Queue(queue), router=router, declare=[],
-            priority=priority, ignore_result=ignore_result, retry=False, event_dispatcher=NO_EVENTS,
+            priority=priority, ignore_result=ignore_result, result_cls=no_result, retry=False, event_dispatcher=NO_EVENTS,
         )
 
     def receive(self, queue):

@@ -35,7 +35,9 @@ export class Advice {
     this.#findings = findings;
   }
 
-  for(topic: Topic): string {
+  for(topic: Topic, problem: string): string {
+    if (/^Python raised (?:ModuleNotFound|Import)Error\b/u.test(problem))
+      return "Install that module for the app's Python, or name another Python with --python.";
     const { usual, others, kinds } = this.#suspects(topic);
     const isSuspect = (name: string): boolean => usual.some((each) => each === name) || others.test(name);
     const causes = this.#findings.filter(

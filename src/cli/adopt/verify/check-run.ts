@@ -43,7 +43,7 @@ export class CheckRun implements Checker {
     // An interruption does not cut a check short, which could then write after the probes have been removed.
     const problem = await this.#attempt(run);
     if (problem === null) this.#print('ok', title);
-    else this.fail(title, `${problem}. ${this.#advice.for(topic)}`);
+    else this.fail(title, `${problem}. ${this.#advice.for(topic, problem)}`);
     return problem === null;
   }
 

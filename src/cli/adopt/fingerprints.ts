@@ -1,0 +1,90 @@
+/** Hashes files and the parts of a Python app for adopt.lock, and finds the parts that have changed since. */
+import { createHash } from 'node:crypto';
+import { environmentVariable, type SettingName } from '../../config/table.ts';
+import type { Adoption } from './settings.ts';
+import { inStableOrder } from './stable-order.ts';
+
+export type Fingerprints = Readonly<Record<string, string>>;
+
+export interface RecordedApp {
+  /** Absent if the file was written by a release that did not record `LATER_SUBJECTS`. */
+  readonly version?: number;
+  readonly python: Fingerprints;
+}
+
+/** Earlier versions hashed each value in Python's order. */
+export const LOCK_VERSION = 3;
+
+/** The subjects that a lock file without a version lacks. That does not mean that the Python app has changed. */
+const LATER_SUBJECTS =
+  /^the (?:list of blockers|setting (?:celeriac_(?:python_(?:queues|beat_schedule)|django_database_timezone|database_result_format)|redbeat_.*))$/u;
+
+/** The findings that are compared. The others depend on the environment, or follow from the settings or tasks. */
+const NOT_CARRIED_OVER = /^(?:backend|base|bootstep|errback|lock|serializer|signal|router|setting|option)$/u;
+const BLOCKERS = /^(?:table|store|health)$/u;
+
+/** Returns a short hash of a file's content. Line endings are normalized first, because Git may have converted them. */
+export function fingerprint(text: string): string {
+  return createHash('sha256').update(text.replaceAll('\r\n', '\n')).digest('hex').slice(0, 12);
+}
+
+export const taskSubject = (name: string): string => `the task ${name}`;
+
+export const isOutdated = ({ version = 1 }: RecordedApp): boolean => version < LOCK_VERSION;
+
+/** Returns the hashes of the app's parts, by the subject under which `--check` reports a change. */
+export function appFingerprints(adoption: Adoption): Fingerprints {
+  const stable = inStableOrder(adoption);
+  const { celeriac_python_beat_schedule: schedule = {}, ...settings } = stable.settings;
+  // An entry's time is left out. Apps compute it from a hash or by chance to spread load, and only the console shows it.
+  const entries = Object.entries(schedule as Record<string, { readonly task: string }>).map(
+    ([name, { task }]) => [`the beat entry ${name}`, fingerprint(task)] as const,
+  );
+  return { ...hashParts({ ...stable, settings }), ...Object.fromEntries(entries) };
+}
+
+/** Returns the subjects that differ from the recorded ones, each with the words for its change. */
+export function changedSubjects(recorded: RecordedApp, adoption: Adoption): Map<string, string> {
+  const { version, python: before } = recorded;
+  const now = isOutdated(recorded)
+    ? hashParts(version === undefined ? asFirstRecorded(adoption) : adoption)
+    : appFingerprints(adoption);
+  const changed = Object.keys({ ...before, ...now }).filter(
+    (subject) => before[subject] !== now[subject] && !(version === undefined && LATER_SUBJECTS.test(subject)),
+  );
+  return new Map(
+    changed.map((subject) => [subject, subject in before ? (subject in now ? 'has changed' : 'is gone') : 'is new']),
+  );
+}
+
+/** Removes from the tasks what a lock file without a version did not record. */
+function asFirstRecorded(adoption: Adoption): Adoption {
+  const tasks = adoption.tasks.map((task) => ({
+    ...task,
+    parameters: task.parameters.map(({ isPositionalOnly: _, ...parameter }) => parameter),
+  }));
+  return { ...adoption, tasks };
+}
+
+/**
+ * Returns hashes of the Python app's settings, its tasks, and its findings (features that cannot be migrated). URLs and
+ * passwords are excluded, because they differ between development, CI and production. Of the result backend's URL, only
+ * the scheme is included.
+ */
+function hashParts({ settings, variables, tasks, findings }: Adoption): Fingerprints {
+  const given = Object.entries(settings).filter(
+    ([name]) => !/^celeriac_(?:python_tasks|required_variables)$/u.test(name),
+  );
+  const byVariable = given.map(([name, value]) => [environmentVariable(name as SettingName), value] as const);
+  const entries: (readonly [string, unknown])[] = [...byVariable, ...Object.entries(variables)]
+    .filter(([variable]) => !/_(?:URL|PASSWORD)$/u.test(variable))
+    .map(([variable, value]) => [
+      `the setting ${variable.toLowerCase().replace(/^celery_/u, '')}`,
+      variable === 'CELERY_RESULT_BACKEND' ? /^(?:redis|[^:]*)/u.exec(String(value))?.[0] : value,
+    ]);
+  for (const { doc: _, ...task } of tasks) entries.push([taskSubject(task.name), task]);
+  const listed = (kinds: RegExp): object[] =>
+    findings.flatMap(({ kind, subject, details }) => (kinds.test(kind) ? [{ kind, subject, details }] : []));
+  entries.push(['what cannot be carried over', listed(NOT_CARRIED_OVER)], ['the list of blockers', listed(BLOCKERS)]);
+  return Object.fromEntries(entries.map(([subject, value]) => [subject, fingerprint(JSON.stringify(value))]));
+}

@@ -1,0 +1,88 @@
+"""Finds the Python code around a task's function, which does not run in a celeriac worker."""
+import inspect
+import sys
+import types
+import weakref
+
+import celery
+from celery import signals
+from celery.app.annotations import resolve_all
+from kombu import serialization
+
+from celeriac_values import path_of
+
+HOOKS = ["__call__", "apply_async", "before_start", "on_success", "on_failure", "on_retry", "after_return", "on_replace", "retry"]
+CARRIED_OVER = ("celery.", "celery_once.", "celery_singleton.", "builtins")
+# The options that Celery or a supported lock package reads, although `Task` has no such attribute.
+UNDECLARED_OPTIONS = """
+    queue exchange routing_key compression delivery_mode immediate mandatory autoretry_for dont_autoretry_for
+    retry_kwargs retry_backoff retry_backoff_max retry_jitter once unique_on raise_on_duplicate lock_expiry
+""".split()
+MODEL_SIGNALS = ["pre_save", "post_save", "pre_delete", "post_delete", "m2m_changed"]
+
+
+def find_task_code(task, app, found):
+    # task_annotations are reported with the settings.
+    annotated = {name for annotation in resolve_all(app.annotations, task) for name in annotation}
+    for base in type(task).__mro__:
+        is_own = base is type(task)
+        hooks = [name for name in HOOKS if name in vars(base) and not (is_own and name in annotated)]
+        if hooks and not base.__module__.startswith(CARRIED_OVER):
+            found("base", ", ".join(hooks) if is_own else f"{path_of(base)} ({', '.join(hooks)})", task.name)
+    wrappers = []
+    inspect.unwrap(task.run, stop=wrappers.append)
+    for decorator in map(decorator_of, wrappers):
+        if not decorator.startswith(CARRIED_OVER):
+            found("decorator", decorator, task.name)
+    # `@app.task` creates a class with each of its options as an attribute.
+    attributes = vars(type(task))
+    if attributes.get("_decorated"):
+        for name in set(attributes) - {*dir(celery.Task), *dict(celery.Task.from_config), *UNDECLARED_OPTIONS, *annotated}:
+            if not name.startswith("_"):
+                found("attribute", name, task.name)
+
+
+def decorator_of(wrapper):
+    """Returns the name of the decorator that has made a wrapper. The wrapper itself has taken the name of the task."""
+    wrapper = wrapper.__func__ if type(wrapper) is types.MethodType else wrapper
+    if type(wrapper) is not types.FunctionType:
+        return path_of(type(wrapper))
+    code, scope = wrapper.__code__, wrapper.__globals__
+    if "self" in code.co_freevars:
+        # An object that decorates, such as Django's `atomic`. Those of `contextlib.contextmanager` have a function.
+        owner = wrapper.__closure__[code.co_freevars.index("self")].cell_contents
+        return path_of(owner.func if type(owner).__module__ == "contextlib" and hasattr(owner, "func") else type(owner))
+    # Not by `co_qualname`, which needs Python 3.11: the name must not depend on the version.
+    outer = [each.__code__.co_name for each in scope.values() if type(each) is types.FunctionType and defines(each.__code__, code)]
+    return f"{scope.get('__name__')}.{min(outer, default=code.co_name)}"
+
+
+def defines(outer, code):
+    return any(each is code or defines(each, code) for each in outer.co_consts if isinstance(each, types.CodeType))
+
+
+def receivers_of(signal):
+    """Returns the import paths of the handlers of a signal of Celery or Django."""
+    receivers = [receiver() if isinstance(receiver, weakref.ReferenceType) else receiver for _, receiver, *_ in signal.receivers]
+    return [path_of(receiver) for receiver in receivers if receiver is not None]
+
+
+def find_worker_code(app, found):
+    for name in sorted(signals.__all__):
+        if name.startswith(("beat_", "eventlet_")) or name in ("import_modules", "user_preload_options"):
+            continue
+        for receiver in receivers_of(getattr(signals, name)):
+            if not receiver.startswith("celery."):
+                found("signal", name, receiver)
+    models = sys.modules.get("django.db.models.signals")
+    for name in MODEL_SIGNALS if models else []:
+        if any(not receiver.startswith("django.") for receiver in receivers_of(getattr(models, name))):
+            found("model", models.__name__, name)
+    for steps in app.steps.values():
+        for step in steps:
+            found("bootstep", step if isinstance(step, str) else path_of(step))
+    for name, content_type in serialization.registry.name_to_type.items():
+        if name not in ("json", "pickle", "yaml", "msgpack"):
+            found("serializer", name, content_type)
+        elif name == "json" and not path_of(serialization.registry._encoders[name].encoder).startswith("kombu."):
+            found("serializer", name, "replaced by the app")

@@ -1,0 +1,185 @@
+/** Generates the file that `celeriac adopt --task` writes for the user to implement a Python task in TypeScript. */
+import { camelCase } from '../../config/table.ts';
+import { SHARED_OPTIONS } from '../../tasks/python-tasks.ts';
+import { snakeCase } from '../../util/values/snake-case.ts';
+import { pythonObjectsIn, type PythonParameter, type PythonTask } from './python-app.ts';
+import { isPickled, type Adoption } from './settings.ts';
+import {
+  comment,
+  escapeComment,
+  exportNames,
+  identifier,
+  imports,
+  keywordsType,
+  literal,
+  unusedName,
+} from './typescript.ts';
+
+/** The parts of a Python task that its TypeScript code must follow, as text, by the name under which a change is reported. */
+export type Outline = Readonly<Record<string, string>>;
+
+export interface Skeleton {
+  readonly fileName: string;
+  readonly code: string;
+  readonly outline: Outline;
+}
+
+/**
+ * Options that affect how a task runs. settings.json has them for each Python task, but a task that is rewritten in
+ * TypeScript must also declare them in its own code.
+ */
+const EXECUTION_OPTIONS: ReadonlySet<string> = new Set(['timeLimit', 'softTimeLimit', 'ignoreResult']);
+
+/** The replacement, in a moved task, for each method that Python's task class overrides. */
+const REPLACEMENTS: ReadonlyMap<string, string> = new Map([
+  ['__call__', 'it wraps each run, so do the same in the handler below'],
+  ['apply_async', 'it still runs in Python callers, so accept any arguments that it adds'],
+  ['retry', 'do the same wherever the handler calls task.retry()'],
+  ['on_replace', 'do the same wherever the handler calls task.replace()'],
+]);
+
+const PICKLED_APPLY_ASYNC =
+  'it still runs in Python callers, so check that the arguments that it adds or wraps are plain data';
+
+const PICKLE_WARNING = `// Python sends this task with pickle. A call whose arguments hold a Python object, such as a model, cannot run here.
+// Make all callers pass plain data, such as ids.
+
+`;
+
+/** The options that list errors. */
+const ERROR_OPTIONS: ReadonlySet<string> = new Set(['autoretryFor', 'dontAutoretryFor', 'throws']);
+const ERRORS_WARNING = [
+  "// These are the names of Python's exceptions. Replace them with the error classes that your code and its libraries",
+  '// throw. To keep a name, see what it matches in docs/reference/errors.md.',
+];
+
+/** Returns the skeleton of each task, by the task's name. */
+export function skeletons(adoption: Adoption, appFile: string): Map<string, Skeleton> {
+  const names = exportNames(adoption.tasks);
+  return new Map(
+    adoption.tasks.map((task) => [task.name, skeleton(task, names.get(task.name) ?? '', adoption, appFile)]),
+  );
+}
+
+/**
+ * The code registers no task until the user says so, because a worker would take Python's calls from a shared queue and
+ * fail them.
+ */
+function skeleton(task: PythonTask, name: string, adoption: Adoption, appFile: string): Skeleton {
+  const flag = unusedName('isWritten', new Set([name]));
+  const { parameters, params } = handlerParameters(task);
+  const options = Object.entries(task.options);
+  const own = options.filter(
+    ([option]) => !SHARED_OPTIONS.has(camelCase(option)) || EXECUTION_OPTIONS.has(camelCase(option)),
+  );
+  const property = ([option, value]: readonly [string, unknown]): string => `${camelCase(option)}: ${literal(value)}`;
+  const firstErrors = own.find(([option]) => ERROR_OPTIONS.has(camelCase(option)));
+  const lines = [
+    ...options.filter((each) => !own.includes(each)).map((each) => `// From settings.json: ${property(each)}`),
+    ...(task.isBound ? ['bind: true,'] : []),
+    ...(params === null ? [] : [`params: ${literal(params)},`]),
+    ...own.flatMap((each) => [...(each === firstErrors ? ERRORS_WARNING : []), `${property(each)},`]),
+  ];
+  const left = codeLeftBehind(task, adoption);
+  const leftLines = left.map(([subject, advice]) => `// - ${escapeComment(subject)}: ${advice}\n`).join('');
+  const warnings =
+    (isPickled(task, adoption.settings) ? PICKLE_WARNING : '') +
+    (left.length === 0 ? '' : `// This Python code does not run in a celeriac worker:\n${leftLines}\n`);
+  const code = `${imports([task], `../${appFile}`)}
+// Set this to true when the task is written. Until then it is not registered, and workers leave its calls to Python.
+const ${flag} = false;
+
+${warnings}${comment(task.doc)}export const ${name} = ${flag} && app.task(
+  ${literal(task.name)},${lines.length === 0 ? '' : `\n  {\n${lines.map((line) => `    ${line}\n`).join('')}  },`}
+  async (${parameters.join(', ')}): Promise<${task.result === 'null' ? 'void' : task.result}> => {
+    throw new Error(${literal(`${task.name} is not written yet`)});
+  },
+);
+`;
+  const outline = {
+    'the parameter list': pythonSignature(task.parameters),
+    'the result type': task.result,
+    'the code around the function': left.map(([subject]) => subject).join(', ') || 'none',
+    ...(task.isBound ? { bind: 'true' } : {}),
+    ...Object.fromEntries(own.map(([option, value]) => [option, literal(value)])),
+  };
+  return { fileName: `${snakeCase(name).replaceAll('_', '-').replace(/^-+/u, '')}.ts`, code, outline };
+}
+
+/** Returns the methods, decorators and unknown options of the Python task, each with the way to replace it. */
+function codeLeftBehind(task: PythonTask, { findings, settings }: Adoption): (readonly [string, string])[] {
+  const subjects = (wanted: string): string[] =>
+    findings.flatMap(({ kind, subject, details }) => (kind === wanted && details.includes(task.name) ? subject : []));
+  const replacement = (method: string): string =>
+    method === 'apply_async' && isPickled(task, settings)
+      ? PICKLED_APPLY_ASYNC
+      : (REPLACEMENTS.get(method) ?? `add the option ${camelCase(method)}`);
+  const methods = subjects('base').flatMap((subject) => {
+    // The subject is `module.Class (a, b)`, or `a, b` for the methods of the task itself.
+    const [, owner, names = subject] = /^(.*) \((.*)\)$/su.exec(subject) ?? [];
+    return names
+      .split(', ')
+      .map((name) => [owner === undefined ? name : `${owner}.${name}`, replacement(name)] as const);
+  });
+  return [
+    ...methods,
+    ...subjects('decorator').map(
+      (name) => [name, 'this decorator wraps the function, so do the same in the handler below'] as const,
+    ),
+    ...subjects('attribute').map(
+      (name) => [name, 'Celery does not know this option, so find the code that reads it'] as const,
+    ),
+  ];
+}
+
+/** Formats the parameters as in Python, with the types and values of TypeScript. */
+function pythonSignature(parameters: readonly PythonParameter[]): string {
+  const parts = parameters.flatMap((parameter, i) => {
+    const { name, kind, type, isPositionalOnly } = parameter;
+    const stars = { positional: '', keyword: '', args: '*', kwargs: '**' }[kind];
+    const value =
+      'default' in parameter ? ` = ${pythonObjectsIn(parameter.default)[0] ?? literal(parameter.default)}` : '';
+    return [
+      ...(kind === 'keyword' && (parameters[i - 1]?.kind ?? 'positional') === 'positional' ? ['*'] : []),
+      `${stars}${name}${type === 'unknown' ? '' : `: ${type}`}${value}`,
+      ...(isPositionalOnly === true && parameters[i + 1]?.isPositionalOnly !== true ? ['/'] : []),
+    ];
+  });
+  return `(${parts.join(', ')})`;
+}
+
+/**
+ * Returns the parameter declarations of the generated TypeScript function, and the `params` task option, which lists
+ * the parameters' Python names. `params` is null if celeriac can derive those names from the declarations.
+ */
+function handlerParameters(task: PythonTask): { parameters: string[]; params: string[] | null } {
+  const used = new Set<string>();
+  const hasArgs = task.parameters.some(({ kind }) => kind === 'args');
+  const own = task.parameters.filter(
+    ({ kind }) => kind === 'positional' || kind === 'args' || (kind === 'keyword' && !hasArgs),
+  );
+  const declared = own.map((parameter) => {
+    const name = unusedName(identifier(parameter.name, 'Value'), used);
+    if (parameter.kind === 'args')
+      return { code: `${name}: Array<${parameter.type}>`, param: `*${parameter.name}`, isRead: false };
+    return { code: withDefault(name, parameter), param: parameter.name, isRead: snakeCase(name) === parameter.name };
+  });
+  // The generated function cannot declare `**kwargs`, or keyword-only parameters that follow `*args`, one by one. It
+  // gets a single last parameter, `keywords`, which holds them as an object.
+  const collected = task.parameters.filter((parameter) => !own.includes(parameter));
+  if (collected.length > 0) {
+    const [type = 'Record<string, unknown>'] = keywordsType(collected);
+    declared.push({ code: `${unusedName('keywords', used)}: ${type}`, param: '**keywords', isRead: false });
+  }
+  return {
+    parameters: [...(task.isBound ? [unusedName('task', used)] : []), ...declared.map(({ code }) => code)],
+    params: declared.every(({ isRead: isInferable }) => isInferable) ? null : declared.map(({ param }) => param),
+  };
+}
+
+function withDefault(name: string, parameter: PythonParameter): string {
+  if (!('default' in parameter)) return `${name}: ${parameter.type}`;
+  const [object] = pythonObjectsIn(parameter.default);
+  if (object === undefined) return `${name}: ${parameter.type} = ${literal(parameter.default)}`;
+  return `${name}: ${parameter.type} | undefined = undefined /* ${escapeComment(object)} */`;
+}

@@ -1,0 +1,134 @@
+/** What `celeriac adopt` tells its user about routes, and about Python code that a moved task leaves behind. */
+import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { Project } from '../../support/adopting.ts';
+import { findPython, type CeleryVersion } from '../../support/processes.ts';
+
+const APP = "from celery import Celery\napp = Celery('shop', broker='redis://127.0.0.1:1/0')";
+const DJANGO = `import django
+from django.conf import settings
+settings.configure(INSTALLED_APPS=['django.contrib.contenttypes', 'django.contrib.auth', 'django.contrib.sites'])
+django.setup()`;
+
+let project: Project;
+beforeEach(() => void (project = new Project()));
+afterEach(() => project.remove());
+
+async function adopt(code: string, tasks: readonly string[] = [], version: CeleryVersion = 'today'): Promise<string> {
+  project.write('shop.py', `${code}\n`);
+  const flags = ['--python', findPython(version) as string, ...tasks.flatMap((name) => ['--task', name])];
+  const { stdout, stderr } = await project.celeriac(['adopt', 'shop', '--out', 'worker', ...flags]);
+  expect(stderr).toBe('');
+  return stdout;
+}
+
+describe('routes', () => {
+  const routed = (settings: string): string => `${APP}
+from kombu import Queue
+app.conf.update(${settings})
+@app.task
+def resize(): pass
+@app.task
+def mail(): pass
+@app.task(queue='video')
+def cut(): pass`;
+  const STRICT = "task_create_missing_queues=False, task_queues=[Queue('celery')]";
+
+  test('the output names the queue of each moved task, who shares it, and the command for it', async () => {
+    const shared = await adopt(routed(''), ['shop.resize']);
+    expect(shared).toContain('Python routes shop.resize to the queue celery, with 1 task that stays in Python.');
+    expect(shared).toContain('npx celeriac -A worker/tasks.ts worker -Q celery -n node@%h');
+
+    const own = await adopt(
+      routed("task_routes={'shop.resize': 'node'}, task_queues=[Queue('celery'), Queue('node')]"),
+      ['shop.cut'],
+    );
+    expect(own).toMatch(/routes shop\.resize to the queue node, which no other Python task uses\.\n.* -X node\./u);
+    expect(own).toMatch(/routes shop\.cut to the queue video, which no other Python task uses\.\n(?!.*-X)/u);
+    expect(own).toContain('worker -Q node,video -n node@%h');
+  });
+
+  test('a queue that is not declared is a blocker for a moved task or in task_routes, and otherwise a note', async () => {
+    const note = await adopt(routed(`${STRICT}, task_routes={'shop.mail': {'queue': 'node'}}`));
+    expect(note).toMatch(/## Blockers[^#]*### Queues that are not declared\n\n- `node`: shop\.mail\n\n/u);
+    expect(note).toMatch(/## Notes[^#]*### Queues that are not declared\n\n- `video`: shop\.cut\n\n/u);
+
+    const blocker = await adopt(routed(STRICT), ['shop.cut']);
+    expect(blocker).toMatch(/## Blockers[^#]*### Queues that are not declared\n\n- `video`: shop\.cut\n\n/u);
+    expect(blocker).toContain('Python cannot send shop.cut');
+    expect(blocker).not.toContain('-Q');
+  });
+});
+
+test.each<CeleryVersion>(['today', '5.6'])('with Celery %s, it lists what a moved task would lose', async (version) => {
+  const output = await adopt(
+    `${DJANGO}
+${APP}
+import contextlib, functools
+from celery import Task, signals
+from celery.beat import Scheduler
+from django.db import transaction
+from django.db.models.signals import post_save
+class Own(Scheduler): pass
+class Wrapping(Task):
+    def apply_async(self): pass
+app.conf.update(task_serializer='pickle', task_ignore_result=True, result_backend='redis://127.0.0.1:1/1', beat_scheduler=Own)
+def index(**named): pass
+post_save.connect(index)
+signals.before_task_publish.connect(index)
+def locked(seconds):
+    def decorate(function):
+        @functools.wraps(function)
+        def wrapper(*args): pass
+        return wrapper
+    return decorate
+@contextlib.contextmanager
+def timed(): yield
+@app.task(base=Wrapping, bind=True, request_context=True, autoretry_for=[KeyError])
+@locked(60)
+@transaction.atomic
+def mail(self): pass
+@app.task(serializer='json')
+@timed()
+@functools.lru_cache
+def ping(): pass`,
+    ['shop.mail', 'shop.ping'],
+    version,
+  );
+  const report = project.read('worker/adopt-report.md');
+  expect(report.split('\n').filter((line) => line.startsWith('- '))).toEqual([
+    '- `task_serializer`',
+    '- `shop.Wrapping (apply_async)`: shop.mail',
+    '- `django.db.transaction.Atomic`: shop.mail',
+    '- `functools._lru_cache_wrapper`: shop.ping',
+    '- `shop.locked`: shop.mail',
+    '- `shop.timed`: shop.ping',
+    '- `request_context`: shop.mail',
+    '- `before_task_publish`: shop.index',
+    '- `django.db.models.signals`: post_save',
+    '- `task_ignore_result`',
+    '- `beat_scheduler`',
+  ]);
+  for (const advice of ['dead letter', '`celeriac_passed_headers`', '`ignoreResult: false`', 'may change the schedule'])
+    expect(output).toContain(advice);
+
+  const mail = project.read('worker/moved/mail.ts');
+  expect(mail).toMatch(/^\/\/ Python sends this task with pickle\./mu);
+  expect(mail).toMatch(/apply_async: .* plain data/u);
+  expect(mail).toMatch(/\/\/ - shop\.locked: .*\n\/\/ - request_context: /u);
+  expect(mail).toMatch(/\/\/ .*Python's exceptions\. Replace them .*\n.*\n +autoretryFor: \['KeyError'\]/u);
+  expect(project.read('worker/moved/ping.ts')).not.toMatch(/pickle|locked|Replace them/u);
+});
+
+test('an ordinary Django project has no notes', async () => {
+  const output = await adopt(`${DJANGO}
+${APP}
+@app.task(bind=True, queue='web', routing_key='web', pydantic=True, autoretry_for=[OSError], retry_kwargs={'max_retries': 2},
+    retry_backoff=True, retry_jitter=False, rate_limit='1/s', compression='gzip', delivery_mode=1, typing=False, ignore_result=True)
+def resize(self): pass`);
+  expect(output.match(/^##+ .*/gmu)).toEqual(['## What was checked']);
+});
+
+test('an app without a broker is probably not configured yet', async () => {
+  const output = await adopt('from celery import Celery\napp = Celery()');
+  expect(output).toMatch(/## Blockers[^#]*### An app without a broker[^#]*probably not configured yet[^#]*factory/u);
+});
