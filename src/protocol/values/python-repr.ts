@@ -82,12 +82,13 @@ export function opaqueRepr(value: unknown): string {
 
 /**
  * Returns the value to format in place of an object. For objects such as signatures and URLs, this is the result of
- * `toJSON()`. Dates, tuples, typed Python values and task results are returned unchanged.
+ * `toJSON()`. Errors, dates, tuples, typed Python values and task results are returned unchanged.
  */
 export function wireView(value: object): unknown {
   try {
     if (isDict(value) && !('toJSON' in value)) return value;
-    if (isResult(value)) return value;
+    // The `toJSON()` of an error lists its properties, which in axios' errors include the request's headers.
+    if (isResult(value) || types.isNativeError(value) || value instanceof Error) return value;
     if (PYTHON_VIEW in value) return (value as { [PYTHON_VIEW](): unknown })[PYTHON_VIEW]();
   } catch {
     return UNREPRESENTABLE; // a Proxy can throw on any property access
