@@ -17,6 +17,9 @@ export interface ErrorIdentity {
   excArgs: readonly unknown[];
 }
 
+/** The part of an error's identity that its class determines. */
+export type ClassIdentity = Pick<ErrorIdentity, 'excType' | 'excModule'>;
+
 /**
  * The module name used for JavaScript error classes without a Python equivalent. Python never has this module loaded,
  * so Celery creates a class `celery.exceptions.<excType>` dynamically. With a null module, Celery would put the class
@@ -173,6 +176,12 @@ export function identifyError(thrown: unknown): ErrorIdentity {
     excModule: excModule === undefined ? defaultModule(excType) : excModule,
     excArgs: argsOf(thrown, known?.parameters),
   };
+}
+
+/** Returns the Python name and module of an error class, as far as they are known without an instance. */
+export function identifyClass(errorClass: { readonly name: string }): ClassIdentity {
+  const { excType, excModule } = identifyError({ constructor: errorClass, name: errorClass.name, message: '' });
+  return { excType, excModule };
 }
 
 /**

@@ -7,9 +7,13 @@ import { type ErrorIdentity, identifyError, JS_ERROR_MODULE } from '../../protoc
 import { isBuiltInType } from '../../protocol/serializers/json-types.ts';
 import { isTooLongInt } from '../../protocol/values/python-number.ts';
 import { pyRepr } from '../../protocol/values/python-repr.ts';
+import { errorNames } from './error-names.ts';
 import { withoutOwnFrames } from './own-frames.ts';
 
-/** Matches errors by class (including subclasses), or by the name of the Python exception that they are stored as. */
+/**
+ * Matches errors by class or by name, including subclasses. A name is that of a JavaScript class, or of the Python
+ * exception that the error is stored as. `'Exception'` matches every error.
+ */
 export type ErrorKind = string | (abstract new (...args: never[]) => unknown);
 
 /**
@@ -71,9 +75,9 @@ export function tracebackOf(thrown: unknown): string | null {
 /** Returns true if the error matches one of `kinds`, as listed in the `throws` and `autoretryFor` options. */
 export function isOneOf(thrown: unknown, kinds: readonly ErrorKind[]): boolean {
   if (kinds.length === 0) return false;
-  const { excType } = identify(thrown);
+  const names = errorNames(thrown);
   try {
-    return kinds.some((kind) => (typeof kind === 'string' ? kind === excType : thrown instanceof kind));
+    return kinds.some((kind) => (typeof kind === 'string' ? names.has(kind) : thrown instanceof kind));
   } catch {
     return false; // `instanceof` can throw for a Proxy
   }

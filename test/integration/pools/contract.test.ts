@@ -106,7 +106,7 @@ describe.each(POOLS)('pool %s', (title, args) => {
 
   test('retries, by hand and automatic', async () => {
     expect(await run('retry', [])).toEqual([0, 1]);
-    expect(await run('autoretry')).toBe(1);
+    expect(await run('autoretry')).toBe(2);
     expect(await run('retry_changed', { count: 0 })).toBe(3);
     expect(await failed('exhausted')).toEqual(['ValueError', ['again'], 'builtins']);
     expect(await failed('retry_unreadable')).toEqual([

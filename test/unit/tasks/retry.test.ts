@@ -65,6 +65,31 @@ describe('an error that autoretryFor lists', () => {
     expect(await run(throws('text'), { autoretryFor: [Error] })).toMatchObject({ kind: 'failure' });
   });
 
+  test('is matched by the name of a base class, as in dontAutoretryFor and throws', async () => {
+    const handler = throws(new VeryFlaky('x'));
+    expect(await run(handler, { autoretryFor: ['Flaky'] })).toMatchObject({ kind: 'retry' });
+    expect(
+      await run(handler, { autoretryFor: ['Exception'], dontAutoretryFor: ['Flaky'], throws: ['Flaky'] }),
+    ).toMatchObject({ kind: 'failure', isExpected: true });
+  });
+
+  test('is shown as an error even if it has toJSON, also as the argument of another', async () => {
+    class RequestError extends Error {
+      toJSON(): object {
+        return { message: this.message, headers: { authorization: 'secret' } };
+      }
+    }
+    const error = new RequestError('x');
+    expect(await run(throws(error), { autoretryFor: [Error] })).toMatchObject({
+      message: "Retry in 180s: RequestError('x')",
+      cause: { excType: 'RequestError', excArgs: ['x'] },
+    });
+    expect(await run(throws(new PythonError('OSError', [error])), { autoretryFor: [Error] })).toMatchObject({
+      message: "Retry in 180s: OSError(RequestError('x'))",
+      cause: { excArgs: ["RequestError('x')"] },
+    });
+  });
+
   test('fails the task when no retry is left, as itself', async () => {
     const options = { autoretryFor: [Flaky], maxRetries: 2, throws: [Flaky] };
     expect(await run(throws(new Flaky('x')), options, 1)).toMatchObject({ kind: 'retry', plan: { retries: 2 } });

@@ -1,0 +1,82 @@
+/** What a name in `autoretryFor`, `dontAutoretryFor`, `throws` or a circuit breaker's `errors` matches. */
+import { expect, test } from '@jest/globals';
+import { readFileSync } from 'node:fs';
+import { constants } from 'node:os';
+import { runInNewContext } from 'node:vm';
+import { DatabaseError as PgError } from 'pg';
+import { SoftTimeLimitExceeded, TimeoutError } from '../../../../src/errors.ts';
+import { PythonError, TaskError } from '../../../../src/protocol/exceptions.ts';
+import { shareErrorClass } from '../../../../src/protocol/values/error-identity.ts';
+import { isOneOf } from '../../../../src/tasks/outcome/failure.ts';
+
+class DatabaseError extends Error {}
+class Deadlock extends DatabaseError {}
+class Declared extends Error {
+  static excType = 'CartError';
+  static excModule = 'shop.errors';
+}
+class Redeclared extends Declared {
+  static override excType = 'EmptyCart';
+}
+class Registered extends Error {}
+class OfRegistered extends Registered {}
+shareErrorClass(Registered, { excType: 'OutOfStock', excModule: 'shop.errors', parameters: undefined });
+
+function caught(work: () => unknown): unknown {
+  try {
+    return work();
+  } catch (error) {
+    return error;
+  }
+}
+
+const coded = (code: string, more = {}): Error => Object.assign(new Error('x'), { code, ...more });
+const refused = { syscall: 'connect', errno: -constants.errno.ECONNREFUSED };
+const nested = new PythonError('WebHook.DoesNotExist', [], { module: 'api.models' });
+const remote = new TaskError({ exc_type: 'KeyError', exc_message: [], exc_module: 'builtins' });
+const foreign: unknown = runInNewContext('class A extends Error {}; class B extends A {}; new B()');
+
+test.each<[what: string, thrown: unknown, matches: string[], misses: string[]]>([
+  ["pg's error", new PgError('x', 1, 'error'), ['DatabaseError', 'error'], ['Error']],
+  ['a subclass', new Deadlock(), ['Deadlock', 'DatabaseError'], ['Error', 'Object']],
+  ['a base class', new DatabaseError(), ['DatabaseError'], ['Deadlock']],
+  ['a plain Error', new Error('x'), ['Error'], ['OSError']],
+  ['a TypeError', new TypeError('x'), ['TypeError'], ['Error']],
+  ['an error of another realm', foreign, ['A', 'B'], ['Error']],
+  ['a declared name', new Redeclared(), ['EmptyCart', 'CartError', 'shop.errors.CartError', 'Declared'], []],
+  ['a registered name', new OfRegistered(), ['OutOfStock', 'shop.errors.OutOfStock'], []],
+  ['a nested class', nested, ['DoesNotExist', 'WebHook.DoesNotExist', 'api.models.WebHook.DoesNotExist'], ['WebHook']],
+  ['a built-in', new PythonError('BrokenPipeError'), ['ConnectionError', 'OSError', 'IOError'], ['TimeoutError']],
+  ['a built-in base', new PythonError('IOError'), ['OSError'], ['ConnectionError']],
+  ['a namesake', new PythonError('ConnectionError', [], { module: 'redis' }), ['ConnectionError'], ['OSError']],
+  ['an error that is stored as a built-in', new TimeoutError('x'), ['TimeoutError', 'OSError'], ['ConnectionError']],
+  ['a soft time limit', new SoftTimeLimitExceeded(), ['SoftTimeLimitExceeded'], ['OSError']],
+  ["another task's error", remote, ['KeyError', 'LookupError'], ['IndexError']],
+  [
+    'a missing file',
+    caught(() => readFileSync('/no/such/file')),
+    ['FileNotFoundError', 'OSError'],
+    ['ConnectionError'],
+  ],
+  ['a closed socket', coded('ECONNRESET'), ['ConnectionResetError', 'ConnectionError', 'OSError'], ['TimeoutError']],
+  ['another system call', coded('ENOTFOUND', { syscall: 'getaddrinfo' }), ['OSError'], ['ConnectionError']],
+  ['a code that a library replaced', coded('ESOCKET', refused), ['ConnectionRefusedError', 'OSError'], []],
+  ["a library's code", coded('EENVELOPE'), [], ['OSError']],
+  ['a wrapper', new Error('x', { cause: coded('ECONNRESET') }), [], ['OSError']],
+  ['a text', 'text', ['Error'], ['String']],
+  ['null', null, ['Error'], []],
+])('%s', (_, thrown, matches, misses) => {
+  const always = ['Exception', 'BaseException'];
+  const names = [...always, ...matches, ...misses];
+  expect(names.filter((name) => isOneOf(thrown, [name]))).toEqual([...always, ...matches]);
+});
+
+test('a value that throws at each access, or whose prototypes never end, is an Exception and no more', () => {
+  const { proxy: revoked, revoke } = Proxy.revocable({}, {});
+  revoke();
+  const endless = (): object => new Proxy({}, { getPrototypeOf: endless });
+  for (const thrown of [revoked, endless()]) {
+    expect(isOneOf(thrown, ['OSError'])).toBe(false);
+    expect(isOneOf(thrown, ['Exception'])).toBe(true);
+  }
+});
