@@ -21,6 +21,7 @@ import type { RedisTarget } from '../../redis/address/url.ts';
 import { settingsWarnings } from '../../worker/settings-warnings.ts';
 import { awaitedTaskFindings } from './awaited-tasks.ts';
 import { clusterFindings } from './cluster.ts';
+import { deadLetterFindings } from './dead-letters.ts';
 import { loses, type Finding } from './finding.ts';
 import { machineFacts, machineFindings } from './machine.ts';
 import { byWorker, nodeNameFindings } from './node-names.ts';
@@ -79,7 +80,7 @@ export async function examine(app: Celeriac, replyTimeoutSeconds: number): Promi
 }
 
 /**
- * Runs the checks that need a writable broker: permissions, queues, unacknowledged messages and visibility timeouts.
+ * Runs the checks that need a writable broker: permissions, queues, unacknowledged messages, dead letters and visibility timeouts.
  */
 async function writableBrokerFindings(
   app: Celeriac,
@@ -122,6 +123,7 @@ async function writableBrokerFindings(
         new Map([...waiting].flatMap(([queue, count]) => (count > 0 ? [[queue, consumersOf(queue)]] : []))),
       )),
       ...unackedFindings(await unackedFacts(redis, settings)),
+      ...(await deadLetterFindings(app.deadLetters)),
       ...visibilityFindings(visibilityTimeouts(byWorker(stats) as ByNode<WorkerStats>), visibilityTimeoutSeconds),
       ...nodeNameFindings(stats),
     ];

@@ -10,6 +10,7 @@ import { startTestWorker, type TestWorker } from '../../../src/testing/index.ts'
 import { testPort } from '../../support/channel.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { startServer, type TestServer } from '../../support/redis.ts';
+import { until } from '../../support/until.ts';
 
 const main = join(import.meta.dirname, '..', '..', '..', 'dist', 'cli', 'main.js');
 const SOUND: Settings = { task_acks_late: true, worker_prefetch_multiplier: 1 };
@@ -70,6 +71,26 @@ describe('a sound server', () => {
     expect(found).toMatch(/^delays: No worker replies/mu);
     expect(found).toMatch(/^delays: 2 tasks wait in queue "mails", which no worker consumes: .*-Q mails$/mu);
     expect(found).toMatch(/^delays: 2 tasks are held by dead workers \(1\).*celeriac recover$/mu);
+  });
+
+  test('dead letters that could not run are reported, and those of failed tasks are not', async () => {
+    const app = appOf(freshUrl(), { task_dead_letter_queue: 'failed' });
+    app.task('shop.fail', () => Promise.reject(new Error('no')));
+    await start(app);
+    const stored = (count: number): Promise<unknown> =>
+      until('the dead letters are stored', async () => (await app.deadLetters.list()).length === count);
+    await app.sendTask('shop.fail');
+    await stored(1);
+    expect(await findings(app)).not.toContain('dead letter');
+
+    for (let i = 0; i < 2; i += 1) await app.sendTask('shop.pay', { serializer: 'yaml' });
+    await app.broker.command('LPUSH', 'celery', 'no message');
+    await stored(4);
+    expect((await findings(app)).split('\n')).toContain(
+      'delays: 3 messages could not run, and stay dead letters until you requeue or discard them ' +
+        '(2 of shop.pay, 1 without a readable task name). Their callers may have seen no error. ' +
+        'Check the reasons: `celeriac dead-letter list`',
+    );
   });
 
   test('a paused queue is reported as paused', async () => {
