@@ -107,8 +107,12 @@ export class ConsumedQueues {
     const { redis, bindings, places } = this.#parts;
     for (const queue of this.sources.consumed) {
       const count = await places.requeue('parked', queue, instance);
-      if (count > 0)
-        logger.info(`Handed ${count} parked message(s) back to queue "${queue}": no other celeriac worker consumes it`);
+      if (count === 0) continue;
+      // Not a warning: this also happens at each restart of a single worker, and a Python worker may consume the queue.
+      logger.info(
+        `Handed ${count} parked message(s) back to queue "${queue}": no other celeriac worker consumes it. ` +
+          `These scheduled tasks and retries run only if a worker consumes that queue. If none will, start one with -Q ${queue}`,
+      );
     }
     // Delete auto-delete broadcast queues, as kombu does when it closes a channel.
     for (const queue of queues) {

@@ -405,6 +405,7 @@ describe('parking', () => {
     expect(await redis.command('ZCARD', keys.parked('celery'))).toBe(0);
     expect(await queued()).toHaveLength(1);
     expect(await held()).toEqual({ entries: 0, index: 0 });
+    expect(second.log).toContainEqual(expect.stringMatching(/Handed 1 parked .* run only if a worker .* -Q celery$/u));
     opened = [];
   });
 });
