@@ -9,13 +9,19 @@ type Of<Kind> = Extract<WaitsFor, { kind: Kind }>;
 const UNSEEN_STEP =
   'a later step of a chain or chord whose earlier step runs on a Python worker without acks_late (see celeriac inspect active)';
 
+const MOVED_TASK =
+  'If you have moved the task, load its module in a celeriac worker, and set isWritten in its skeleton';
+
 export function advice(facts: Facts): string | null {
   const { taskId, place, queue, waitsFor, consumers, worker, deadLetter, resumedAs, state, taskState, gaveUp } = facts;
   if (consumers?.length === 0 && waitsFor?.kind !== 'queue-resume' && place !== 'paused')
     return `Start a worker with -Q ${queue ?? ''}`;
   switch (waitsFor?.kind) {
     case 'consumer':
-      return `Start such a worker with -Q ${queue ?? ''}. If one runs, it is too busy to reply`;
+      return (
+        `Start such a worker with -Q ${queue ?? ''}. If one runs, it is too busy to reply` +
+        (waitsFor.needs === 'python' ? `. ${MOVED_TASK}` : '')
+      );
     case 'queue-resume':
       return `Resume the queue: celeriac queues resume ${queue ?? ''}`;
     case 'job-resume':
