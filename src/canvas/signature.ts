@@ -14,7 +14,7 @@ import { IS_SIGNATURE, type SignatureParts } from '../protocol/signature.ts';
 import { isObjectNotArray, isPlainObject, listOf } from '../util/values/objects.ts';
 import { AsyncResult } from '../results/async-result.ts';
 import { noPorts } from '../results/no-ports.ts';
-import type { ResultBase, ResultPorts } from '../results/result-base.ts';
+import type { ResultBase, ResultOrigin, ResultPorts } from '../results/result-base.ts';
 import { findCurrentTask } from '../tasks/context/context.ts';
 import { REPLY_TO } from '../tasks/outcome/reply-to.ts';
 import { toWireOptions, type SendOptions, type WireOptions } from '../tasks/options/send-options.ts';
@@ -122,6 +122,8 @@ export class Signature<in Accepts extends Args = Args, out Result = unknown> {
   readonly #extra: Kwargs;
   #argsAsList: boolean;
   #app: CanvasApp | undefined;
+  /** Shared with the result that `freeze` has returned last. */
+  #origin: ResultOrigin | null = null;
 
   constructor(init: SignatureInit, app?: CanvasApp) {
     this.task = init.task;
@@ -192,7 +194,10 @@ export class Signature<in Accepts extends Args = Args, out Result = unknown> {
 
   /** Like `applyAsync`, but the options use their wire names. @internal */
   async dispatch(args: Args, kwargs: Kwargs, options: WireOptions): Promise<ResultBase> {
-    return this.port().send(this.call(args, kwargs, options));
+    const call = this.call(args, kwargs, options);
+    // A group returns the results that `freeze` made, and passes its own options only now.
+    if (this.#origin !== null) this.#origin.ignoreResult = ignoreResultOf(call.options);
+    return this.port().send(call);
   }
 
   /** Like `apply`, but the options use their wire names. @internal */
@@ -436,7 +441,8 @@ export class Signature<in Accepts extends Args = Args, out Result = unknown> {
 
   /** @internal */
   protected resultOf(id: string): AsyncResult {
-    return new AsyncResult(id, this.resultPorts());
+    this.#origin = { task: this.task, ignoreResult: ignoreResultOf(this.options) };
+    return new AsyncResult(id, this.resultPorts(), null, this.#origin);
   }
 
   /** @internal */
@@ -577,3 +583,7 @@ function plainOf(item: unknown): unknown {
 const NO_RESULTS = noPorts(
   () => new InvalidSignatureError('the signature has no app, so its result cannot be read from a backend'),
 );
+
+function ignoreResultOf({ ignore_result: given }: WireOptions): boolean | undefined {
+  return typeof given === 'boolean' ? given : undefined;
+}

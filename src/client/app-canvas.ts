@@ -9,7 +9,7 @@ import type { ErrorRegistry } from '../protocol/exceptions.ts';
 import type { ResultTuple } from '../protocol/result-meta.ts';
 import type { AsyncResult } from '../results/async-result.ts';
 import { resultFromTuple } from '../results/read-tuple.ts';
-import type { ResultPorts, RevokeOptions } from '../results/result-base.ts';
+import type { IgnoredResultsPort, ResultPorts, RevokeOptions } from '../results/result-base.ts';
 import { findCurrentTask } from '../tasks/context/context.ts';
 import { fromWireOptions, toWireOptions, type SendOptions, type WireOptions } from '../tasks/options/send-options.ts';
 
@@ -22,6 +22,7 @@ export interface AppCanvasOptions {
   readonly ownOptionsOf: (name: string) => SendOptions;
   readonly queueOf: (name: string, options: SendOptions) => string | undefined;
   readonly whyPending: (result: object) => Promise<string | undefined>;
+  readonly ignored: IgnoredResultsPort;
   readonly revoke: (ids: readonly string[], options: RevokeOptions) => Promise<void>;
 }
 
@@ -31,7 +32,7 @@ export class AppCanvas implements CanvasPort {
   readonly #options: AppCanvasOptions;
 
   constructor(options: AppCanvasOptions) {
-    const { config, backend, errors, revoke, whyPending } = options;
+    const { config, backend, errors, revoke, whyPending, ignored } = options;
     this.#options = options;
     this.config = config;
     const results: ResultPorts = {
@@ -39,6 +40,7 @@ export class AppCanvas implements CanvasPort {
       errors,
       revoke,
       whyPending,
+      ignored,
       read: (tuple) => resultFromTuple(tuple, results),
     };
     this.results = results;

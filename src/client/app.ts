@@ -54,6 +54,7 @@ import { Sender, type SendOptions } from './send.ts';
 import { AppCanvas } from './app-canvas.ts';
 import { registerBuiltins } from './builtins.ts';
 import { runEagerly } from './eager.ts';
+import { IgnoredResults } from './ignored-results.ts';
 import { localRuntime } from './local-runtime.ts';
 import { PeriodicTasks, type PeriodicCall, type PeriodicOptions } from './periodic.ts';
 import { RemoteTask } from './remote-task.ts';
@@ -172,6 +173,14 @@ export class Celeriac {
     },
     queueOf: (name, options) => this.sender.queueOf(name, options),
     whyPending: (result) => this.#unserved.reasonFor(result),
+    ignored: new IgnoredResults({
+      config: () => this.config,
+      optionOf: (name) => {
+        const definition = this.registry.find(name);
+        return (definition === undefined ? this.#sender.routed(name, {}) : this.sendOptionsOf(definition)).ignoreResult;
+      },
+      logger: () => this.logger,
+    }),
     revoke: async (ids, options) => {
       await this.control.revoke(ids, options);
     },
@@ -322,7 +331,11 @@ export class Celeriac {
   }
 
   async #send<Result>(name: string, options: SendOptions): Promise<AsyncResult<Result>> {
-    const result = this.asyncResult<Result>(await this.#sender.send(name, options));
+    const id = await this.#sender.send(name, options);
+    const result = new AsyncResult<Result>(id, this.canvas.results, null, {
+      task: name,
+      ignoreResult: options.ignoreResult,
+    });
     this.#unserved.record(result, name, options);
     return result;
   }

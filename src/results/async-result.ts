@@ -14,6 +14,7 @@ import {
   checkGetOptions,
   type GetOptions,
   type ResultBase,
+  type ResultOrigin,
   type ResultPorts,
   type RevokeOptions,
 } from './result-base.ts';
@@ -42,15 +43,17 @@ export class AsyncResult<Result = unknown> implements ResultBase<Result> {
   /** The result of the previous task in a chain or of a chord's header, or null if there is none. */
   parent: ResultBase | null;
   readonly #ports: ResultPorts;
+  readonly #origin: ResultOrigin | null;
 
-  constructor(id: string, ports: ResultPorts, parent: ResultBase | null = null) {
+  constructor(id: string, ports: ResultPorts, parent: ResultBase | null = null, origin: ResultOrigin | null = null) {
     this.id = id;
     this.parent = parent;
     this.#ports = ports;
+    this.#origin = origin;
   }
 
   /**
-   * Waits for the task and returns its result.
+   * Waits for the task and returns its result. If the result is ignored, it waits until the timeout, unlike Celery.
    *
    * @throws TaskError, or the class registered for it, if the task or one before it failed; TaskRevokedError if it was revoked;
    * TimeoutError; BackendError without a result backend.
@@ -60,6 +63,7 @@ export class AsyncResult<Result = unknown> implements ResultBase<Result> {
     const { propagate = true, signal, onUpdate, followParents = true } = options;
     const timeout = options.timeout ?? Infinity;
     const backend = await this.#ports.backend();
+    if (timeout === Infinity && this.#origin !== null) this.#ports.ignored?.onEndlessWait(this.#origin);
     const own = async (until: AbortSignal | undefined): Promise<Result> => {
       const waiting = backend.wait(this.id, {
         // Pass Infinity instead of no timeout, so that `wait` starts a timer. The backend's idle connection does not
@@ -79,25 +83,28 @@ export class AsyncResult<Result = unknown> implements ResultBase<Result> {
   }
 
   /**
-   * Adds the reason why the task is still pending to a TimeoutError. Finding the reason takes a second, so it starts
-   * shortly before the timeout.
+   * Adds the known reasons to a TimeoutError: why the task is still pending, and that its result is ignored. Finding
+   * the first takes a second, so it starts shortly before the timeout.
    */
   async #withTimeoutReason<T>(waiting: Promise<T>, timeout: number): Promise<T> {
-    const { whyPending } = this.#ports;
-    if (whyPending === undefined || timeout <= DIAGNOSIS_LEAD_S || timeout === Infinity) return waiting;
-    let reason: Promise<string | undefined> | undefined;
+    if (timeout === Infinity) return waiting;
+    const { whyPending, ignored } = this.#ports;
+    let pending: Promise<string | undefined> | undefined;
     const diagnose = (): void => {
-      // `reason` is awaited only after a timeout, or never if the result arrives first. Catch its error now, or it
+      // `pending` is awaited only after a timeout, or never if the result arrives first. Catch its error now, or it
       // would be an unhandled rejection.
-      reason = whyPending(this).catch(() => undefined);
+      pending = whyPending?.(this).catch(() => undefined);
     };
-    const timer = setTimeout(diagnose, (timeout - DIAGNOSIS_LEAD_S) * 1000);
+    const timer = timeout > DIAGNOSIS_LEAD_S ? setTimeout(diagnose, (timeout - DIAGNOSIS_LEAD_S) * 1000) : undefined;
     try {
       return await waiting;
     } catch (error) {
       if (!(error instanceof TimeoutError)) throw error;
-      const text = await Promise.race([reason, sleep(DIAGNOSIS_WAIT_MS)]);
-      throw text === undefined ? error : new TimeoutError(`${error.message}: ${text}`);
+      const reasons = [
+        pending && (await Promise.race([pending, sleep(DIAGNOSIS_WAIT_MS)])),
+        this.#origin === null ? undefined : ignored?.reasonFor(this.#origin),
+      ].filter((reason) => reason !== undefined);
+      throw reasons.length === 0 ? error : new TimeoutError(`${error.message}: ${reasons.join('. Also, ')}`);
     } finally {
       clearTimeout(timer);
     }

@@ -86,6 +86,21 @@ export interface ResultBase<Result = unknown> {
   taskIds(): readonly string[];
 }
 
+/** The call that a result belongs to. It is unknown for a result that was made from an id. */
+export interface ResultOrigin {
+  /** The name of the task. */
+  readonly task: string;
+  /** The call's own `ignoreResult` option. */
+  ignoreResult: boolean | undefined;
+}
+
+export interface IgnoredResultsPort {
+  /** Explains that the call's result is not stored, or returns undefined if nothing suggests that. */
+  reasonFor(origin: ResultOrigin): string | undefined;
+  /** Logs that reason once for each task, because a wait without a timeout has no error that could name it. */
+  onEndlessWait(origin: ResultOrigin): void;
+}
+
 export interface ResultPorts {
   readonly backend: () => Promise<Backend>;
   readonly errors: ErrorRegistry;
@@ -96,6 +111,7 @@ export interface ResultPorts {
    * second.
    */
   readonly whyPending?: (result: object) => Promise<string | undefined>;
+  readonly ignored?: IgnoredResultsPort;
   /** Restores a result object of the same app from its tuple. */
   readonly read: (tuple: ResultTuple) => ResultBase;
 }

@@ -1,0 +1,45 @@
+/**
+ * Tells a caller that the result it waits for is ignored.
+ * Differs from Celery, whose `get()` returns None at once for the result object of such a call. Here it waits, because
+ * an outcome can still be stored: an error with `storeErrorsEvenIfIgnored`, or the result of a replacement.
+ */
+import type { Config } from '../config/config.ts';
+import type { Logger } from '../log.ts';
+import type { IgnoredResultsPort, ResultOrigin } from '../results/result-base.ts';
+
+export interface IgnoredResultsPorts {
+  readonly config: () => Config;
+  /** Returns `ignoreResult` of the task's definition, Python decorator or route, or undefined if none sets it. */
+  readonly optionOf: (task: string) => boolean | undefined;
+  readonly logger: () => Logger;
+}
+
+const FIX = 'To get it, send the call with ignoreResult: false';
+
+/** Maximum number of task names that are warned about, so that generated names cannot exhaust memory. */
+const MAX_WARNED = 1_000;
+
+export class IgnoredResults implements IgnoredResultsPort {
+  readonly #ports: IgnoredResultsPorts;
+  readonly #warned = new Set<string>();
+
+  constructor(ports: IgnoredResultsPorts) {
+    this.#ports = ports;
+  }
+
+  reasonFor({ task, ignoreResult }: ResultOrigin): string | undefined {
+    const isIgnored = ignoreResult ?? this.#ports.optionOf(task);
+    if (isIgnored === true) return `the result of ${task} is ignored, so it is not stored. ${FIX}`;
+    if (isIgnored === false || !this.#ports.config().taskIgnoreResult) return undefined;
+    // The message leaves the choice to the worker, whose settings are usually the same as this app's.
+    return `task_ignore_result is set, so the result of ${task} is probably not stored. ${FIX}`;
+  }
+
+  onEndlessWait(origin: ResultOrigin): void {
+    if (this.#warned.has(origin.task) || this.#warned.size >= MAX_WARNED) return;
+    const reason = this.reasonFor(origin);
+    if (reason === undefined) return;
+    this.#warned.add(origin.task);
+    this.#ports.logger().warn(`A wait without a timeout may never end: ${reason}`);
+  }
+}

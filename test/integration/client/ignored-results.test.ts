@@ -1,0 +1,90 @@
+/** A caller that waits for a result which is not stored learns why. */
+import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
+import type { Settings } from '../../../src/config/config.ts';
+import { Celeriac, chain, chord, group, TimeoutError } from '../../../src/index.ts';
+import { AsyncResult } from '../../../src/results/async-result.ts';
+import type { ResultBase } from '../../../src/results/result-base.ts';
+import { keepingLogger } from '../../support/quiet-logger.ts';
+import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { until } from '../../support/until.ts';
+
+let server: TestRedis;
+let app: Celeriac;
+let lines: string[];
+beforeAll(async () => {
+  server = await testRedis();
+});
+afterEach(() => app.close());
+afterAll(() => server.stop());
+
+function open(settings: Settings = {}): void {
+  const url = server.freshDb();
+  const celeriacPythonTasks = { 'py.quiet': { ignore_result: true }, 'py.stored': { ignore_result: false } };
+  app = new Celeriac('shop', { brokerUrl: url, resultBackend: url, celeriacPythonTasks, ...settings });
+  app.configure({ logger: keepingLogger((lines = [])) });
+  app.task('quiet', { ignoreResult: true }, () => 1);
+  app.task('plain', () => 1);
+}
+
+const s = (name: string) => app.signature(name);
+
+/** Returns what the timeout's message says after its first clause. */
+async function reasonOf(sending: Promise<ResultBase>, timeout = 0.01): Promise<string> {
+  const error = await (await sending).get({ timeout }).catch((thrown: unknown) => thrown);
+  expect(error).toBeInstanceOf(TimeoutError);
+  return (error as Error).message.replace(/^task \S+ was not ready after \S+ s(?:: )?/u, '');
+}
+
+const ignored = (task: string): string =>
+  `the result of ${task} is ignored, so it is not stored. To get it, send the call with ignoreResult: false`;
+
+test('the timeout names an option of the call, the task or its Python decorator, also in a canvas', async () => {
+  open();
+  expect(await reasonOf(app.sendTask('other', { ignoreResult: true }))).toBe(ignored('other'));
+  expect(await reasonOf(app.remote('other', { ignoreResult: true }).delay())).toBe(ignored('other'));
+  for (const task of ['quiet', 'py.quiet']) {
+    const calls = [s(task), chain(s('plain'), s(task)), group([s(task)]), chord([s('plain'), s('plain')], s(task))];
+    for (const call of calls) expect(await reasonOf(call.applyAsync())).toBe(ignored(task));
+    expect(await reasonOf(app.remote(task).delay())).toBe(ignored(task));
+  }
+});
+
+test('it does not blame a result that is stored', async () => {
+  open();
+  expect(await reasonOf(app.sendTask('other'))).toBe('');
+  expect(await reasonOf(s('plain').applyAsync())).toBe('');
+  expect(await reasonOf(s('quiet').applyAsync({ ignoreResult: false }))).toBe('');
+  expect(await reasonOf(app.sendTask('py.quiet', { ignoreResult: false }))).toBe('');
+  expect(await reasonOf(chain(s('quiet'), s('plain')).applyAsync())).toBe('');
+  expect(await reasonOf(group([s('quiet')]).applyAsync({ ignoreResult: false }))).toBe('');
+  expect(await reasonOf(chain(s('plain'), s('quiet').set({ ignoreResult: false })).applyAsync())).toBe('');
+});
+
+test('task_ignore_result is certain only for a task that this app defines', async () => {
+  open({ taskIgnoreResult: true });
+  expect(await reasonOf(s('plain').applyAsync())).toBe(ignored('plain'));
+  expect(await reasonOf(app.remote('other').delay())).toMatch(
+    /^task_ignore_result is set, so the result of other is probably not stored\. .*ignoreResult: false$/u,
+  );
+  expect(await reasonOf(app.remote('py.stored').delay())).toBe('');
+});
+
+test('the reason why the task has not started is still named', async () => {
+  open();
+  const ports = { ...app.canvas.results, whyPending: () => Promise.resolve('it waits') };
+  const result = new AsyncResult('id', ports, null, { task: 'quiet', ignoreResult: undefined });
+  expect(await reasonOf(Promise.resolve(result), 1.6)).toBe(`it waits. Also, ${ignored('quiet')}`);
+});
+
+test('a wait without a timeout warns once for each task, and still gets what is stored', async () => {
+  open();
+  const results = await Promise.all(['quiet', 'quiet', 'plain', 'py.quiet'].map((task) => app.sendTask(task)));
+  const values = Promise.all(results.map((result) => result.get()));
+  await until('both are logged', () => lines.length >= 2);
+  const backend = await app.backend();
+  for (const { id } of results) await backend.store({ taskId: id, state: 'SUCCESS', result: 7 });
+  expect(await values).toEqual([7, 7, 7, 7]);
+  expect(lines).toEqual(
+    ['quiet', 'py.quiet'].map((task) => `WARNING A wait without a timeout may never end: ${ignored(task)}`),
+  );
+});
