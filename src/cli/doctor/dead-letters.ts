@@ -3,7 +3,7 @@ import type { DeadLetters } from '../../broker/admin/dead-letters.ts';
 import { printable } from '../../log/celery-log-lines.ts';
 import { withCommand } from '../../util/values/command-advice.ts';
 import { pluralize } from '../../util/values/pluralize.ts';
-import { delays, type Finding } from './finding.ts';
+import type { Finding } from './finding.ts';
 
 /** The search begins with the newest dead letter, and ends at the first of these two limits. */
 const MAX_LETTERS = 1000;
@@ -39,5 +39,8 @@ export async function deadLetterFindings(deadLetters: Pick<DeadLetters, 'each'>)
   const problem =
     `${isPartial ? 'At least ' : ''}${pluralize(total, 'message')} could not run, and ${stay} until you requeue or ` +
     `discard ${them} (${names.join(', ')}). ${callers} may have seen no error`;
-  return [delays(withCommand(`${problem}. Check the reasons`, 'celeriac dead-letter list'))];
+  const text = withCommand(`${problem}. Check the reasons`, 'celeriac dead-letter list');
+  // The console links each number to exactly what it counts, and its list of dead letters also has the failed tasks.
+  const summary = 'There are dead letters that could not run. Their callers may have seen no error';
+  return [{ cost: 'delays', kind: 'dead-letters', subject: null, summary, text }];
 }

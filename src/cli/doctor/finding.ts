@@ -8,7 +8,7 @@ export interface Finding {
   /** Describes the problem, its consequence, and the fix. Name a command with `withCommand`, or in the fix of `linked`. */
   readonly text: string;
   /** Set for the problems that the console can link to. */
-  readonly kind?: 'no-workers' | 'unconsumed-queue' | 'abandoned-tasks' | 'visibility-timeout';
+  readonly kind?: 'no-workers' | 'unconsumed-queue' | 'abandoned-tasks' | 'visibility-timeout' | 'dead-letters';
   /** The name of the queue, if the problem concerns one. */
   readonly subject?: string | null;
   /** `text` without the fix, for which the console has a link. */

@@ -79,6 +79,8 @@ function remedyOf({ kind, subject }: Finding): ComponentChildren {
       return <a href={link('workers')}>See its tasks</a>;
     case 'hung-chord':
       return <a href={subject === null ? link('workers') : link('tasks', subject)}>See the lost part</a>;
+    case 'dead-letters':
+      return <a href={link('dead-letters')}>Open the dead letters</a>;
     case 'no-workers':
     case 'abandoned-tasks':
       return <a href={link('workers')}>Open the workers</a>;

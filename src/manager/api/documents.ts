@@ -581,6 +581,7 @@ export const WarningList = z.object({
         'no-events',
         'no-beat',
         'overdue-schedule',
+        'dead-letters',
         'other',
       ]),
       subject: nullableString.describe(

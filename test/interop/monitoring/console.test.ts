@@ -163,7 +163,7 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
   });
 
   test.each<[string, () => string, string[]]>([
-    ['overview', () => '?minutes=15', ['Tasks per minute', 'archive', 'python@shop-2']],
+    ['overview', () => '?minutes=15', ['Open the dead letters', 'Tasks per minute', 'archive', 'python@shop-2']],
     ['tasks', () => 'tasks', ['mails.send']],
     ['failures', () => 'errors', ['the card has expired', 'TypeError']],
     ['statistics', () => 'statistics?period=1h', ['mails.send', 'tasks.add']],
