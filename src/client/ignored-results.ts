@@ -14,7 +14,7 @@ export interface IgnoredResultsPorts {
   readonly logger: () => Logger;
 }
 
-const FIX = 'To get it, send the call with ignoreResult: false';
+const FIX = 'To get it, set ignoreResult: false on the call, or in a chain on that step';
 
 /** Maximum number of task names that are warned about, so that generated names cannot exhaust memory. */
 const MAX_WARNED = 1_000;

@@ -40,7 +40,12 @@ export function appFingerprints(adoption: Adoption): Fingerprints {
   const entries = Object.entries(schedule as Record<string, { readonly task: string }>).map(
     ([name, { task }]) => [`the beat entry ${name}`, fingerprint(task)] as const,
   );
-  return { ...hashParts({ ...stable, settings }), ...Object.fromEntries(entries) };
+  // A default can be computed, for example from a path. Its value matters only to a moved task, whose outline has it.
+  const tasks = stable.tasks.map((task) => ({
+    ...task,
+    parameters: task.parameters.map((each) => ('default' in each ? { ...each, default: null } : each)),
+  }));
+  return { ...hashParts({ ...stable, settings, tasks }), ...Object.fromEntries(entries) };
 }
 
 /** Returns the subjects that differ from the recorded ones, each with the words for its change. */

@@ -16,7 +16,7 @@ import {
   type Fingerprints,
   type RecordedApp,
 } from './fingerprints.ts';
-import { findMovedTasks, outlineChanges, type MovedTask } from './moved-tasks.ts';
+import { filesInMoved, findMovedTasks, outlineChanges, type MovedTask } from './moved-tasks.ts';
 import type { Adoption } from './settings.ts';
 import type { Outline } from './skeleton.ts';
 import { inStableOrder } from './stable-order.ts';
@@ -94,7 +94,9 @@ export class AdoptedFolder {
         ...this.#changesOf(task, changed),
       ];
       const entries = tasks.map((task) => ({ ...task, unmerged: isEdited ? unmerged(task) : [] }));
-      lines.push(...(isEdited ? this.#propose(file, entries) : this.#writeSkeleton(tasks[0])));
+      lines.push(...(isEdited ? this.#propose(file, entries) : [this.#writeSkeleton(tasks[0])]));
+      for (const { name } of tasks.filter(({ isUnwritten }) => isUnwritten || !isEdited))
+        lines.push(`        ${name} is not registered until you write it and set isWritten to true there.`);
       for (const { name, code, outline, unmerged: changes } of entries)
         records.set(name, { file, skeleton: fingerprint(code), outline, unmerged: changes });
     }
@@ -137,11 +139,11 @@ export class AdoptedFolder {
       changes.push(
         `${LOCK_FILE} is from an earlier release, for which another order of the same values is a change too.`,
       );
-    const movedFiles = [...moved, ...Object.values(lock.moved ?? {})].map(({ file }) => file);
-    const unmerged = [...new Set([...generated, ...movedFiles])]
-      .filter((name) => this.has(`${name}.new`))
-      .map((name) => join(this.#path, name))
-      .map((path) => `${path}.new is not merged yet. Merge it into ${path}, then delete it`);
+    const proposed = filesInMoved(this.#path, /\.new$/u).map((name) => name.slice(0, -'.new'.length));
+    const unmerged = [...generated.filter((name) => this.has(`${name}.new`)), ...proposed].map((name) => {
+      const path = join(this.#path, name);
+      return `${path}.new is not merged yet. Merge it into ${this.has(name) ? path : 'the file of its task'}, then delete it`;
+    });
     return [...changes, ...unmerged, ...(changes.length > 0 ? [rerun] : [])];
   }
 
@@ -162,14 +164,11 @@ export class AdoptedFolder {
     return found !== undefined && found !== fingerprint(code) && found !== this.#lock?.moved?.[name]?.skeleton;
   }
 
-  #writeSkeleton({ name, file, code }: MovedTask): string[] {
+  #writeSkeleton({ file, code }: MovedTask): string {
     const isSame = this.#fingerprint(file) === fingerprint(code);
     if (!isSame) this.#write(file, code);
     rmSync(join(this.#path, `${file}.new`), { force: true });
-    return [
-      `${isSame ? 'same   ' : 'written'} ${join(this.#path, file)}`,
-      `        ${name} is not registered until you write it and set isWritten to true there.`,
-    ];
+    return `${isSame ? 'same   ' : 'written'} ${join(this.#path, file)}`;
   }
 
   /** Writes `<file>.new` with the skeletons of the file's tasks that have changed, each below its changes. */
@@ -226,7 +225,7 @@ export class AdoptedFolder {
     }
     throw new CommandError(
       EX_CANTCREAT,
-      `Error: ${path} is damaged. Delete it and run adopt again, which will not overwrite any file`,
+      `Error: ${path} is damaged. Restore it, for example from Git. If you delete it instead, adopt overwrites no file, but cannot tell whether moved tasks are out of date`,
     );
   }
 }

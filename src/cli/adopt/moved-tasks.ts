@@ -8,10 +8,14 @@ export interface MovedTask extends Skeleton {
   readonly name: string;
   /** The file that defines the task, relative to the output folder. It does not exist yet if the task is new. */
   readonly file: string;
+  /** True if that file exists, and does not register the task yet. */
+  readonly isUnwritten: boolean;
 }
 
 const MODULE = /\.[cm]?[jt]s$/u;
 const DEFINITION = /\btask\s*(?:<[^(]*>)?\(\s*(['"`])(.+?)\1/gu;
+const CONSTANT = /[=:]\s*(['"`])(.+?)\1/gu;
+const UNWRITTEN = /^const isWritten\d*\s*=\s*false\b/mu;
 
 /**
  * Returns the tasks that have a file, and those that are to get one.
@@ -36,16 +40,34 @@ export function findMovedTasks(
     if (defined.has(name)) return defined.get(name);
     const last = recorded[name]?.file;
     if (last !== undefined && modules.has(last) && !taken.has(last)) return last;
+    // The file was renamed, and the task's name is in a constant. The module of that constant stands for the task.
+    const [mention] = last === undefined ? [] : ([...modules].find(([, text]) => hasConstant(text, name)) ?? []);
+    if (mention !== undefined) return mention;
     let file = `moved/${fileName}`;
     if (!taken.has(file) && modules.get(file)?.includes(name) === true) return file;
     if (!requested.includes(name)) return undefined;
-    for (let number = 2; taken.has(file); number++) file = `moved/${fileName.replace(/\.ts$/u, `-${number}.ts`)}`;
+    for (let number = 2; modules.has(file); number++) file = `moved/${fileName.replace(/\.ts$/u, `-${number}.ts`)}`;
     return file;
   };
   return [...skeletons(adoption, appFile)].flatMap(([name, skeleton]) => {
     const file = fileOf(name, skeleton);
-    return file === undefined ? [] : [{ ...skeleton, name, file }];
+    return file === undefined
+      ? []
+      : [{ ...skeleton, name, file, isUnwritten: UNWRITTEN.test(modules.get(file) ?? '') }];
   });
+}
+
+const hasConstant = (text: string, name: string): boolean =>
+  [...text.matchAll(CONSTANT)].some(([, , value]) => value === name);
+
+/** Returns the files in `moved` whose names match, relative to the output folder. */
+export function filesInMoved(folder: string, pattern: RegExp): string[] {
+  const moved = join(folder, 'moved');
+  const names = existsSync(moved) ? readdirSync(moved, { recursive: true, encoding: 'utf8' }) : [];
+  return names
+    .map((name) => `moved/${name.replaceAll('\\', '/')}`)
+    .filter((file) => pattern.test(file) && statSync(join(folder, file), { throwIfNoEntry: false })?.isFile() === true)
+    .toSorted();
 }
 
 /** Returns one phrase for each difference. */
@@ -57,10 +79,5 @@ export function outlineChanges(before: Outline, now: Outline): string[] {
 
 /** Returns the text of each module in `moved`. They are sorted, so a source comes after its compiled copy and wins. */
 function readModules(folder: string): Map<string, string> {
-  const moved = join(folder, 'moved');
-  const names = existsSync(moved) ? readdirSync(moved, { recursive: true, encoding: 'utf8' }) : [];
-  const files = names
-    .map((name) => `moved/${name.replaceAll('\\', '/')}`)
-    .filter((file) => MODULE.test(file) && statSync(join(folder, file), { throwIfNoEntry: false })?.isFile() === true);
-  return new Map(files.toSorted().map((file) => [file, readFileSync(join(folder, file), 'utf8')]));
+  return new Map(filesInMoved(folder, MODULE).map((file) => [file, readFileSync(join(folder, file), 'utf8')]));
 }

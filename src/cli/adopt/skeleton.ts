@@ -41,6 +41,9 @@ const REPLACEMENTS: ReadonlyMap<string, string> = new Map([
 const PICKLED_APPLY_ASYNC =
   'it still runs in Python callers, so check that the arguments that it adds or wraps are plain data';
 
+const DECORATOR_ADVICE =
+  'this decorator wraps the function, so do the same in the handler below, and remove any parameters that it supplies';
+
 const PICKLE_WARNING = `// Python sends this task with pickle. A call whose arguments hold a Python object, such as a model, cannot run here.
 // Make all callers pass plain data, such as ids.
 
@@ -123,9 +126,7 @@ function codeLeftBehind(task: PythonTask, { findings, settings }: Adoption): (re
   });
   return [
     ...methods,
-    ...subjects('decorator').map(
-      (name) => [name, 'this decorator wraps the function, so do the same in the handler below'] as const,
-    ),
+    ...subjects('decorator').map((name) => [name, DECORATOR_ADVICE] as const),
     ...subjects('attribute').map(
       (name) => [name, 'Celery does not know this option, so find the code that reads it'] as const,
     ),

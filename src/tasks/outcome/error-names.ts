@@ -125,7 +125,8 @@ function pythonNames({ excType, excModule }: ClassIdentity): string[] {
 /** Returns the names of a built-in exception and of its base classes. */
 function builtinNames(name: string | undefined): string[] {
   if (name === undefined) return [];
-  return OS_ERROR_NAMES.includes(name) ? OS_ERROR_NAMES : [name, ...builtinNames(BASES.get(name))];
+  const own = OS_ERROR_NAMES.includes(name) ? OS_ERROR_NAMES : [name];
+  return [...own.flatMap((each) => [each, `builtins.${each}`]), ...builtinNames(BASES.get(name))];
 }
 
 /** Returns the exception that Python raises in place of a system error of Node.js, or undefined for other errors. */

@@ -36,7 +36,7 @@ async function reasonOf(sending: Promise<ResultBase>, timeout = 0.01): Promise<s
 }
 
 const ignored = (task: string): string =>
-  `the result of ${task} is ignored, so it is not stored. To get it, send the call with ignoreResult: false`;
+  `the result of ${task} is ignored, so it is not stored. To get it, set ignoreResult: false on the call, or in a chain on that step`;
 
 test('the timeout names an option of the call, the task or its Python decorator, also in a canvas', async () => {
   open();
@@ -64,7 +64,7 @@ test('task_ignore_result is certain only for a task that this app defines', asyn
   open({ taskIgnoreResult: true });
   expect(await reasonOf(s('plain').applyAsync())).toBe(ignored('plain'));
   expect(await reasonOf(app.remote('other').delay())).toMatch(
-    /^task_ignore_result is set, so the result of other is probably not stored\. .*ignoreResult: false$/u,
+    /^task_ignore_result is set, so the result of other is probably not stored\. .*ignoreResult: false on the call/u,
   );
   expect(await reasonOf(app.remote('py.stored').delay())).toBe('');
 });

@@ -80,6 +80,41 @@ describe('a moved task', () => {
     expect(stdout).toContain('written worker/moved/resize-2.ts');
   });
 
+  test("is followed if its name is in a constant, and neither takes a helper's file nor loses its .new file", async () => {
+    project = new Project();
+    resize('max_retries=5');
+    project.write(FILE, 'export const helper = 1;\n');
+    expect((await adopt(['--task', 'shop.resize'])).stdout).toContain('written worker/moved/resize-2.ts');
+    const code = project.read('worker/moved/resize-2.ts').replaceAll(/'shop\.resize[^']*'/gu, 'RESIZE');
+    project.write('worker/moved/resize-2.ts', code);
+    expect((await adopt()).stdout).toContain('shop.resize is not registered until');
+
+    const names = 'worker/moved/names.ts';
+    project.write(names, "export const RESIZE = 'shop.resize';\n");
+    renameSync(project.path('worker/moved/resize-2.ts'), project.path('worker/moved/images.ts'));
+    resize('max_retries=8');
+    expect((await adopt(['--check'])).stderr).toContain(`${names} is out of date: max_retries was 5, and is now 8`);
+    await adopt();
+    renameSync(project.path(names), project.path('worker/moved/constants.ts'));
+    await adopt();
+    expect(await adopt(['--check'])).toMatchObject({
+      code: 1,
+      stderr: `${names}.new is not merged yet. Merge it into the file of its task, then delete it\n`,
+    });
+  });
+
+  test('must follow the value of a default, which does not matter in other tasks', async () => {
+    project = new Project();
+    const withDefaults = (moved: string, other: string): void =>
+      writeApp(`@app.task\ndef resize(to='${moved}'): pass\n@app.task\ndef export(to='${other}'): pass`);
+    withDefaults('/a', '/a');
+    await adopt(['--task', 'shop.resize']);
+    withDefaults('/a', '/b');
+    expect(await adopt(['--check'])).toEqual(UNCHANGED);
+    withDefaults('/b', '/a');
+    expect((await adopt(['--check'])).stderr).toContain(`${FILE} is out of date: the parameter list was`);
+  });
+
   withRelease('of a released version passes --check, and gets a .new file only when it changes', async () => {
     project = new Project({
       STORE_BROKER: 'redis://127.0.0.1:1/0',

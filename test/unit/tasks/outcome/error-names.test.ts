@@ -37,6 +37,7 @@ const remote = new TaskError({ exc_type: 'KeyError', exc_message: [], exc_module
 const foreign: unknown = runInNewContext('class A extends Error {}; class B extends A {}; new B()');
 
 test.each<[what: string, thrown: unknown, matches: string[], misses: string[]]>([
+  ['a system error, by a name with its module', coded('EPIPE'), ['builtins.OSError'], ['builtins.KeyError']],
   ["pg's error", new PgError('x', 1, 'error'), ['DatabaseError', 'error'], ['Error']],
   ['a subclass', new Deadlock(), ['Deadlock', 'DatabaseError'], ['Error', 'Object']],
   ['a base class', new DatabaseError(), ['DatabaseError'], ['Deadlock']],
