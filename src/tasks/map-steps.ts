@@ -34,23 +34,17 @@ export interface MapCall {
   argsAt(index: number): readonly unknown[] | null;
 }
 
-/** Returns the name of the task that a `map` or `starmap` calls, or null if its arguments name none. */
-export function mappedTask({ task: signature }: Kwargs): string | null {
-  return isPlainObject(signature) && typeof signature['task'] === 'string' ? signature['task'] : null;
-}
-
 /** Reads a call of `celery.map` or `celery.starmap`. Returns null for another task, and for invalid arguments. */
 export function readMapCall(name: string, kwargs: Kwargs): MapCall | null {
   if (!MAP_TASKS.has(name)) return null;
   const { task: signature, it } = kwargs;
-  const task = mappedTask(kwargs);
-  if (task === null || !Array.isArray(it)) return null;
+  if (!isPlainObject(signature) || typeof signature['task'] !== 'string' || !Array.isArray(it)) return null;
   const items = it as readonly unknown[];
   const argsAt = (index: number): readonly unknown[] | null => {
     const args = name === 'celery.map' ? [items[index]] : items[index];
     return index < items.length && Array.isArray(args) ? args : null;
   };
-  return { task, count: items.length, done: progressOf(signature).done, argsAt };
+  return { task: signature['task'], count: items.length, done: progressOf(signature).done, argsAt };
 }
 
 export function progressOf(signature: unknown): { readonly done: readonly unknown[]; readonly step: MapStep | null } {

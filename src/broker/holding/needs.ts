@@ -7,8 +7,8 @@
  */
 
 /**
- * Stands for a task that every Python worker has, and no celeriac worker. A message needs it if its body holds values
- * that only Python can decode.
+ * Stands for a task that every Python worker has, and no celeriac worker. A message needs it if only Python may be
+ * able to decode its body.
  */
 export const ANY_PYTHON_TASK = 'celeriac:python';
 

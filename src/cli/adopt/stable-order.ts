@@ -39,7 +39,7 @@ export function inStableOrder(adoption: Adoption): Adoption {
 }
 
 /** Sorts the keys of all dicts in a value. A list keeps its order, unless its name is one of `SETS`. */
-function sorted(value: unknown, name = ''): unknown {
+export function sorted(value: unknown, name = ''): unknown {
   if (isObjectNotArray(value))
     return mapValues(Object.fromEntries(sortBy(Object.entries(value), ([key]) => key)), sorted);
   if (!Array.isArray(value)) return value;

@@ -1,7 +1,6 @@
 /** Turns the facts that `app.why()` collected into two sentences: where the task is, and what the user can do. */
 import type { SearchProgress } from '../../broker/places/search.ts';
 import { isRevokeNote, PURGED_NOTE } from '../../history/revoke-notes.ts';
-import { MAP_TASKS } from '../../tasks/map-steps.ts';
 import { cutText } from '../../util/values/cut-text.ts';
 import { describeNeeded } from './needed-worker.ts';
 import type { Facts, WaitsFor, Whereabouts } from './task-location.ts';
@@ -26,7 +25,14 @@ export function explain(facts: Facts, hasUnsentRerun: boolean): Pick<Whereabouts
   if (willBeDiscarded === null)
     return { summary: `${subject} ${where(facts)}${reason(facts)}.`, advice: advice(facts) };
   const fate = willBeDiscarded === 'revoked' ? 'was revoked' : 'has expired';
-  return { summary: `${subject} ${where(facts)}, but ${fate} and will not run.`, advice: null };
+  const needsPython = facts.waitsFor?.kind === 'consumer' && facts.waitsFor.needs === 'python';
+  return {
+    summary: `${subject} ${where(facts)}, but ${fate} and will not run.`,
+    advice:
+      willBeDiscarded === 'revoked' && needsPython
+        ? 'Start the Python worker without --without-mingle, or it does not learn of the revoke and runs the task'
+        : null,
+  };
 }
 
 function where(facts: Facts): string {
@@ -98,8 +104,8 @@ function reason({ waitsFor, consumers, taskName }: Facts): string {
     case 'consumer': {
       if (waitsFor.needs === undefined) return ', and no responding worker consumes this queue';
       const waits = `, and waits for ${describeNeeded(waitsFor.needs)}`;
-      if (waitsFor.hasPythonObjects === true) return `${waits}: its arguments hold Python objects`;
-      const task = MAP_TASKS.has(taskName ?? '') ? 'the task that it calls' : 'it';
+      if (waitsFor.isUnreadable === true) return `${waits}: celeriac cannot read its arguments`;
+      const task = taskName?.startsWith('celery.') === true ? 'the task that it calls' : 'it';
       return `${waits}: ${task} is not registered on ${consumers?.join(', ') ?? ''}`;
     }
     case 'slot':

@@ -19,8 +19,8 @@ export type WaitsFor =
        * any worker that has it (`other`).
        */
       readonly needs?: 'python' | 'other';
-      /** Set if the task needs a Python worker because its arguments hold objects that celeriac cannot read. */
-      readonly hasPythonObjects?: true;
+      /** Set if the task needs a Python worker because celeriac cannot read its arguments, such as pickled objects. */
+      readonly isUnreadable?: true;
     }
   | {
       /** The task is waiting for a free worker slot, behind the tasks ahead of it. */

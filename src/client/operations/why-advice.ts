@@ -20,7 +20,7 @@ export function advice(facts: Facts): string | null {
     case 'consumer':
       return (
         `Start such a worker with -Q ${queue ?? ''}. If one runs, it is too busy to reply` +
-        (waitsFor.needs === 'python' && waitsFor.hasPythonObjects !== true ? `. ${MOVED_TASK}` : '')
+        (waitsFor.needs === 'python' && waitsFor.isUnreadable !== true ? `. ${MOVED_TASK}` : '')
       );
     case 'queue-resume':
       return `Resume the queue: celeriac queues resume ${queue ?? ''}`;

@@ -174,8 +174,8 @@ class TaskLocator {
     if (consumers.length === 0) return { ...own, waitsFor: { kind: 'consumer' } };
     const needs = await asked.neededWorker();
     if (needs === null) return own;
-    const hasPythonObjects = neededTask(message) === ANY_PYTHON_TASK;
-    return { ...own, waitsFor: { kind: 'consumer', needs, ...(hasPythonObjects && { hasPythonObjects }) } };
+    const isUnreadable = neededTask(message) === ANY_PYTHON_TASK;
+    return { ...own, waitsFor: { kind: 'consumer', needs, ...(isUnreadable && { isUnreadable }) } };
   }
 
   /** True if the revokes stored in Redis match the task's id or one of its stamps. */

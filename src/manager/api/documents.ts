@@ -89,7 +89,7 @@ const WaitsFor = z.discriminatedUnion('kind', [
       .enum(['python', 'other'])
       .optional()
       .describe('With consumer: the queue has workers, but the task needs a Python worker, or any other that has it'),
-    has_python_objects: z
+    is_unreadable: z
       .literal(true)
       .optional()
       .describe('With consumer: the task needs a Python worker because celeriac cannot read its arguments'),

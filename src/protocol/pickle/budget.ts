@@ -2,7 +2,7 @@
  * Limits the memory for the value of a pickle. One byte can create a container, and two can repeat a large value, so a
  * small pickle could otherwise exhaust the heap.
  */
-import { DecodeError } from '../../errors.ts';
+import { UnsupportedValueError } from '../values/unsupported-value.ts';
 
 const BASE_BYTES = 64 * 1024 * 1024;
 /** JSON needs up to 21 bytes of memory for each of its bytes, and a pickle of the same value can be a third shorter. */
@@ -22,7 +22,7 @@ export class Budget {
   spend(bytes: number, onWhat: 'objects' | 'copies'): void {
     this.#left -= bytes;
     if (this.#left >= 0) return;
-    throw new DecodeError(
+    throw new UnsupportedValueError(
       onWhat === 'copies'
         ? 'the pickle is too large when its shared values are written out'
         : 'the pickle has too many objects for its size: reading it would need too much memory',

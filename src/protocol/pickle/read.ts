@@ -3,8 +3,7 @@
  * called, and any class not listed in classes.ts is rejected. Lists and dicts are converted in place. A shared node is
  * copied for each reference, within the budget.
  */
-import { DecodeError } from '../../errors.ts';
-import { UnknownTypeError } from '../values/unknown-type.ts';
+import { UnsupportedValueError } from '../values/unsupported-value.ts';
 import { toBuffer } from '../values/bytes.ts';
 import { TimeZone } from '../values/durations-and-zones.ts';
 import { MAX_DEPTH } from '../values/encodable.ts';
@@ -127,7 +126,7 @@ class Reader {
     // collected.
     if (Buffer.isBuffer(node)) return Buffer.from(node);
     if (depth > MAX_DEPTH) {
-      throw new DecodeError(`the pickle contains itself, or is nested more than ${MAX_DEPTH} levels deep`);
+      throw new UnsupportedValueError(`the pickle contains itself, or is nested more than ${MAX_DEPTH} levels deep`);
     }
     if (Array.isArray(node)) return this.#items(node, depth, isCopy);
     if (node instanceof SetNode) return new Set(this.#items(node.items, depth, isCopy));
@@ -205,7 +204,7 @@ class Reader {
   #unknown(path: string, attribute: string | null = null): string {
     if (this.#isInException || this.#mode.isLenient) return `<${attribute ?? path} object>`;
     const verb = this.#mode.isStored ? 'return' : 'send';
-    throw new UnknownTypeError(
+    throw new UnsupportedValueError(
       attribute === null
         ? `the pickle contains the class ${JSON.stringify(path)}, which is not plain data: ${verb} its fields or its id instead`
         : `the pickle contains only the name ${JSON.stringify(attribute)}, which is not plain data: if it is an enum member, ${verb} its value instead`,

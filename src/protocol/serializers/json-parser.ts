@@ -11,6 +11,7 @@ import { MAX_DEPTH } from '../values/encodable.ts';
 import { decodeTyped } from './json-types.ts';
 import { setOwn } from '../values/own-property.ts';
 import { parseDecimalInt } from '../values/python-number.ts';
+import { UnsupportedValueError } from '../values/unsupported-value.ts';
 
 const QUOTE = 0x22;
 const COMMA = 0x2c;
@@ -98,7 +99,7 @@ class JsonParser {
 
   #enter(depth: number): void {
     if (depth > MAX_DEPTH) {
-      throw new DecodeError(`JSON is nested more than ${MAX_DEPTH} levels deep, at character ${this.#at}`);
+      throw new UnsupportedValueError(`JSON is nested more than ${MAX_DEPTH} levels deep, at character ${this.#at}`);
     }
     this.#at += 1;
     this.#skipSpace();

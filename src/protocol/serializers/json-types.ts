@@ -7,7 +7,7 @@
 import { isUtf8 } from 'node:buffer';
 import { types } from 'node:util';
 import { ConfigError, DecodeError, EncodeError } from '../../errors.ts';
-import { UnknownTypeError } from '../values/unknown-type.ts';
+import { UnsupportedValueError } from '../values/unsupported-value.ts';
 import { globalSingleton } from '../../util/values/global-singleton.ts';
 import { decodeBase64, toBuffer } from '../values/bytes.ts';
 import { dateIsoformat, DateTime, Decimal, PlainDate, PlainTime, Uuid } from '../values/typed-values.ts';
@@ -124,7 +124,7 @@ export function decodeTyped(type: unknown, value: unknown): unknown {
       const shown = typeof type === 'string' ? JSON.stringify(type.slice(0, 80)) : `a ${typeof type}`;
       const advice = `register it with registerType(YourClass, ${shown}, encode, decode), as the program that sent it did`;
       const known = [...BUILT_IN, ...customTypes.keys()].join(', ');
-      throw new UnknownTypeError(`unknown __type__ ${shown}: ${advice} (known: ${known})`);
+      throw new UnsupportedValueError(`unknown __type__ ${shown}: ${advice} (known: ${known})`);
     }
   }
 }

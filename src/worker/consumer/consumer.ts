@@ -87,9 +87,9 @@ export interface ConsumerPorts {
   readonly requeue: (request: Request) => Promise<void>;
   /**
    * Requeues a message that needs a task which is not registered here, for another worker on the queue. Returns false if
-   * no worker has that task.
+   * no worker has that task, or with `onlyToPython` if Python is not known to share the queue.
    */
-  readonly leave: (delivery: Delivery, task: string) => Promise<boolean>;
+  readonly leave: (delivery: Delivery, task: string, onlyToPython: boolean) => Promise<boolean>;
   /** Adds a request to the list of requests that wait for a free slot. */
   readonly reserve: (request: Request) => void;
   /** Called when the worker may have capacity for more messages. */
@@ -255,10 +255,10 @@ export function openConsumer(ports: ConsumerPorts): Consumer {
     resultExtended: config.resultExtended,
     logger,
   };
-  const leave = async (delivery: Delivery, task: string): Promise<boolean> => {
+  const leave = async (delivery: Delivery, task: string, onlyToPython = false): Promise<boolean> => {
     // A message that has just arrived through a blocking pop cannot be moved until it is in `unacked`.
     if (delivery.isArriving) await delivery.whenHeld();
-    const isLeft = await ports.leave(delivery, task);
+    const isLeft = await ports.leave(delivery, task, onlyToPython);
     // A wait list hands a message to any worker that has the task in its header.
     if (isLeft) await ports.limits()?.giveUpPermit({ delivery });
     return isLeft;
@@ -273,7 +273,7 @@ export function openConsumer(ports: ConsumerPorts): Consumer {
     rejectUnknown: async (delivery, task, error) => {
       if (!(await leave(delivery, task.task))) await failUnknownTask(delivery, task, error, unknown);
     },
-    leaveToPython: (delivery) => leave(delivery, ANY_PYTHON_TASK),
+    leaveToPython: (delivery) => leave(delivery, ANY_PYTHON_TASK, true),
   });
   const types = compileTaskTypes(app.registry, config, logger);
   const strategyPorts: StrategyPorts = {

@@ -13,7 +13,7 @@ import { HIDDEN, JSON_ONLY, sentences, type Logger } from '../../log.ts';
 import { readBody, type Envelope } from '../../protocol/envelope.ts';
 import { isAccepted } from '../../protocol/serializers/serializers.ts';
 import { pyRepr } from '../../protocol/values/python-repr.ts';
-import { UnknownTypeError } from '../../protocol/values/unknown-type.ts';
+import { UnsupportedValueError } from '../../protocol/values/unsupported-value.ts';
 import {
   isProtocol1Body,
   isTaskMessage,
@@ -148,9 +148,9 @@ export class Receiver {
     return this.#options.rejectUnknown(delivery, identity, new NotRegisteredError(task));
   }
 
-  /** Handles a message that cannot run here. One whose values only Python knows is not invalid in a queue of Python's. */
+  /** Handles a message that cannot run here. If Python shares its queue and may be able to read it, it is not invalid. */
   async #refuse(delivery: Delivery, error: unknown): Promise<void> {
-    const mayBePythons = error instanceof UnknownTypeError && !delivery.isSettled;
+    const mayBePythons = !delivery.isSettled && mayPythonRead(delivery, error);
     const isLeft = mayBePythons && (await this.#options.leaveToPython(delivery).catch(() => false));
     if (!isLeft) this.#reject(delivery, error);
   }
@@ -168,6 +168,13 @@ export class Receiver {
     if (!delivery.isSettled) background.run('quarantining a message', delivery.deadLetter(reason));
     emitRejected(delivery, error, logger);
   }
+}
+
+function mayPythonRead(delivery: Delivery, error: unknown): boolean {
+  if (!(error instanceof ContentDisallowedError)) return error instanceof UnsupportedValueError;
+  // If the header names one of this app's own tasks, the message is meant for this worker, whose settings refuse it.
+  const { task } = delivery.decode().headers;
+  return typeof task !== 'string' || task.startsWith('celery.');
 }
 
 function checkContentType({ contentType }: Envelope, accept: ReadonlySet<string>): void {

@@ -8,10 +8,10 @@ import { decodeEnvelope, type Envelope } from '../../protocol/envelope.ts';
 import { readHeaders, type TaskBody, type TaskHeaders } from '../../protocol/task-message.ts';
 import { parseIso8601 } from '../../protocol/values/iso8601.ts';
 import { instantOf } from '../../protocol/values/wall-clock.ts';
-import { MAP_TASKS, mappedTask } from '../../tasks/map-steps.ts';
 import { Request } from '../request/request.ts';
 import type { TaskType } from '../request/task-type.ts';
 import type { Gates } from './gates.ts';
+import { SERVICES } from './served-tasks.ts';
 
 /** A message with parsed headers. `body` is already set for protocol 1, which stores the headers in the body. */
 export interface TaskMessage {
@@ -36,13 +36,13 @@ export interface StrategyPorts {
   readonly timezone: string;
   readonly readBody: (envelope: Envelope) => TaskBody | Promise<TaskBody>;
   readonly isRegistered: (task: string) => boolean;
-  /** Requeues a message for another worker that has this task. Resolves to false if no worker has it. */
-  readonly leave: (delivery: Delivery, task: string) => Promise<boolean>;
+  /** Requeues a message for another worker that has this task. Resolves to false if it is not left to one. */
+  readonly leave: (delivery: Delivery, task: string, onlyToPython: boolean) => Promise<boolean>;
 }
 
 export function createStrategy(type: TaskType, ports: StrategyPorts): Strategy {
   const { gates, hostname, timezone, readBody, isRegistered, leave } = ports;
-  const isMap = MAP_TASKS.has(type.definition.name);
+  const service = SERVICES.get(type.definition.name);
   return (delivery, message) => {
     const { envelope, headers } = message;
     const zone = message.utc === false ? timezone : null;
@@ -50,10 +50,10 @@ export function createStrategy(type: TaskType, ports: StrategyPorts): Strategy {
     const etaMs = parseTimeHeader('eta', headers.eta, zone);
     const admit = (body: TaskBody): Promise<void> | undefined => {
       const request = new Request({ type, delivery, envelope, headers, body, etaMs, expiresAtMs, hostname });
-      // A map runs its task in this process. If no worker has that task, the map runs here and fails as in Celery.
-      const mapped = isMap ? mappedTask(body.kwargs) : null;
-      if (mapped === null || isRegistered(mapped)) return gates.admit(request);
-      return leave(delivery, mapped).then((isLeft) => (isLeft ? undefined : gates.admit(request)));
+      const foreign = service?.tasksOf(body).find((task) => !isRegistered(task));
+      if (service === undefined || foreign === undefined) return gates.admit(request);
+      // If no other worker is to run it, it runs here. A map then fails as in Celery.
+      return leave(delivery, foreign, service.onlySends).then((isLeft) => (isLeft ? undefined : gates.admit(request)));
     };
     const body = message.body ?? readBody(envelope);
     return body instanceof Promise ? body.then(admit) : admit(body);

@@ -14,8 +14,8 @@
  * A task is Python's if `adopt` has listed it, and Python routes it to the queue or has consumed the queue. No task is
  * rejected during the grace period after the worker's start.
  *
- * A `map` counts as the task that it calls. A message with values that only Python can decode counts as
- * `ANY_PYTHON_TASK`, and is rejected at once unless Python is known to share its queue.
+ * A built-in task such as `celery.map` counts as the task for which it works (consumer/served-tasks.ts). A message that
+ * only Python may be able to decode counts as `ANY_PYTHON_TASK`.
  *
  * Differs from Celery, whose workers drop an unknown task even if another worker could run it.
  */
@@ -25,7 +25,6 @@ import { ANY_PYTHON_TASK } from '../../broker/holding/needs.ts';
 import type { PeerRegistry } from '../../broker/control/neighbour-memory.ts';
 import type { Logger } from '../../log.ts';
 import type { AdoptedTasks } from '../../tasks/adopted-tasks.ts';
-import { MAP_TASKS } from '../../tasks/map-steps.ts';
 import { Batcher } from '../../util/async/batcher.ts';
 import { OutageLog } from '../../util/async/outage-log.ts';
 import { Wakeup } from '../../util/async/wakeup.ts';
@@ -88,8 +87,11 @@ export class ForeignTasks {
   readonly #unconfirmedSince = new Map<string, number>();
   /** The tasks of which the log has said that they wait for a Python worker. */
   readonly #reported = new Set<string>();
-  /** The listed tasks whose maps have arrived in a queue. Python sends `chunks` to its default queue, ignoring routes. */
-  readonly #mapped = new Set<string>();
+  /**
+   * The listed tasks for which a built-in task has arrived in a queue. Such messages, as those of `chunks`, often go to
+   * Python's default queue instead of following the task's route.
+   */
+  readonly #served = new Set<string>();
   /** On the clock of `performance.now()`. */
   #graceEndsAt = Infinity;
   #isChecking = false;
@@ -117,8 +119,10 @@ export class ForeignTasks {
   /**
    * Requeues a message of an unknown task for another worker. Returns false without requeuing if no worker has the
    * task, in which case the caller must reject the message.
+   *
+   * @param onlyToPython - also return false, without asking other workers, unless Python is known to share the queue
    */
-  async leave(delivery: Delivery, task: string): Promise<boolean> {
+  async leave(delivery: Delivery, task: string, onlyToPython: boolean): Promise<boolean> {
     const { channel, adopted } = this.#options;
     const { queue } = delivery;
     if (channel.isBroadcast(delivery)) {
@@ -128,12 +132,10 @@ export class ForeignTasks {
       await delivery.ack();
       return true;
     }
-    if (adopted?.has(task) === true && MAP_TASKS.has(delivery.decode().headers['task'] as string)) {
-      this.#mapped.add(idOf(queue, task));
-    }
-    const isUnwanted =
-      task === ANY_PYTHON_TASK ? !(await this.#mayHavePython(queue)) : this.#isKnownUnregistered(queue, task);
-    if (isUnwanted) return false;
+    if (onlyToPython && !(await this.#mayHavePython(queue))) return false;
+    if (this.#isKnownUnregistered(queue, task)) return false;
+    const isServed = (delivery.decode().headers['task'] ?? task) !== task;
+    if (isServed && adopted?.has(task) === true) this.#served.add(idOf(queue, task));
     this.#skip(queue, task);
     return this.#requeueBatcher.add([delivery, task]);
   }
@@ -247,7 +249,7 @@ export class ForeignTasks {
     const isMeantForPython = (): boolean => adopted?.routedTo(queue).some((task) => !isRegistered(task)) === true;
     const isRouted = (task: string): boolean =>
       adopted?.isRoutedTo(task, queue) === true ||
-      ((task === ANY_PYTHON_TASK || this.#mapped.has(idOf(queue, task))) && isMeantForPython());
+      ((task === ANY_PYTHON_TASK || this.#served.has(idOf(queue, task))) && isMeantForPython());
     const known = new Set(await memory.known(queue, tasks));
     const isPythonQueue = tasks.some(isListed) && (await memory.isPythonQueue(queue));
     return tasks.map((task) => ({
@@ -266,8 +268,8 @@ export class ForeignTasks {
     this.#reported.add(id);
     this.#options.logger.warn(
       task === ANY_PYTHON_TASK
-        ? `A task waits for a Python worker in queue "${queue}": its arguments hold Python objects, which celeriac cannot read. ` +
-            `Start a Python worker with -Q ${queue}. To run such calls here, send ids or plain values instead`
+        ? `A task waits for a Python worker in queue "${queue}": celeriac cannot read its arguments. ` +
+            `Start a Python worker with -Q ${queue}. To run such calls here, send ids or plain values instead of Python objects`
         : `Task ${task} waits for a Python worker in queue "${queue}": no responding worker of that queue has it. ` +
             `Start a Python worker with -Q ${queue}. If you have moved the task, load its module in this worker, and set isWritten in its skeleton`,
     );

@@ -30,7 +30,7 @@ export function createConsumer(parts: Wired, stopSignal: AbortSignal): Consumer 
     background: parts.background,
     park: (delivery, etaSeconds) => park(parts, delivery, etaSeconds),
     requeue: (request) => parts.unfinished.requeueStarting(request),
-    leave: async (delivery, task) => (await parts.peers?.otherTasks.leave(delivery, task)) ?? false,
+    leave: async (...given) => (await parts.peers?.otherTasks.leave(...given)) ?? false,
     reserve: (request) => {
       parts.dispatcher.reserve(request);
       parts.autoscaler?.scale();

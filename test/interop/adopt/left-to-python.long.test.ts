@@ -1,5 +1,8 @@
 /** Messages that only Python can run, although their `task` header does not say so, are left to it on a shared queue. */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, jest, test } from '@jest/globals';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { Channel } from '../../../src/broker/channel.ts';
 import { examine } from '../../../src/cli/doctor/examine.ts';
@@ -7,7 +10,7 @@ import type { Settings } from '../../../src/config/config.ts';
 import { Celeriac, xmap } from '../../../src/index.ts';
 import { startTestWorker } from '../../../src/testing/index.ts';
 import { deferred } from '../../../src/util/async/deferred.ts';
-import { killLeftovers, python, startPythonWorker } from '../../support/processes.ts';
+import { findPython, killLeftovers, python, startPythonWorker } from '../../support/processes.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
@@ -100,6 +103,54 @@ test('chunks wait in the default queue, although Python routes their task to ano
   await expectLeft(2);
 });
 
+const withSqlAlchemy = findPython('5.6') === undefined ? test.skip : test;
+
+withSqlAlchemy("Python sends a chord's body of its own, whose values therefore stay as they are", async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'celeriac-chord-'));
+  urls.backend = `db+sqlite:///${folder}/results.db`;
+  const run = (code: string): Promise<unknown> => python(urls, `from celery import chain, chord\n${code}`, {}, '5.6');
+  const body = 'chain(add.s([2.0]), add.s([3.0]))';
+  const id = await run(`result = chord([echo.s(1)], ${body}).delay()\nresult.state\nprint(json.dumps(result.id))`);
+  await startNode({ ...ADOPTED, celeriacDatabaseResultFormat: 'pickle' });
+  workers.push({ stop: async () => rmSync(folder, { recursive: true }) });
+  await expectLeft(1);
+
+  await startPythonWorker(urls, { celery: '5.6' });
+  const result = await run(`print(json.dumps(repr(app.AsyncResult('${String(id)}').get(timeout=60))))`);
+  expect(result).toBe("['node: 1', 2.0, 3.0]");
+});
+
+test('without Python on its queue, a worker sends the chunks of a task that it does not have', async () => {
+  await startNode(ADOPTED, ['node']);
+  const kwargs = { task: app.signature('tasks.add').toJSON(), it: [[1, 2]], n: 1 };
+  await (await app.sendTask('celery.chunks', { kwargs, queue: 'node' })).get({ timeout: 60 });
+  expect([(await queued()).length, leaveToOthers.mock.calls]).toEqual([1, []]);
+});
+
+test('a map with a value that contains itself is left too', async () => {
+  const setup = 'tree = []\ntree.append(tree)';
+  await send('[add.starmap([(tree, [])]).delay()]', PICKLE, setup);
+  await startNode();
+  await expectLeft(1);
+});
+
+test('a map in a format that only Python accepts is left, and a call of a moved task in it is refused', async () => {
+  await send('[add.starmap([(1, 2)]).delay()]', PICKLE);
+  await startNode({ ...ADOPTED, acceptContent: ['json'] });
+  await expectLeft(1);
+  await send('[echo.delay(1)]', PICKLE);
+  await until('that is a dead letter', async () => (await deadLetters()) === 1);
+});
+
+test('why says what a revoked call that waits for Python depends on', async () => {
+  const [id] = (await send('[add.starmap([(1, 2)]).delay()]')) as [string];
+  await startNode();
+  await expectLeft(1);
+  await app.control.revoke(id);
+  await until('it is revoked', async () => (await app.why(id)).willBeDiscarded === 'revoked');
+  expect((await app.why(id)).advice).toContain('--without-mingle');
+});
+
 test('a map of a task that no worker has fails as in Celery', async () => {
   await startNode();
   const map = await xmap(app.signature('nobody.knows'), [1]).applyAsync();
@@ -161,10 +212,10 @@ test.each([2, 1])(
     const ids = await sendObjects('celery', { task_protocol: protocol });
     await startNode();
     await expectLeft(2);
-    await until('the log says why', () => log.some((line) => line.includes('its arguments hold Python objects')));
+    await until('the log says why', () => log.some((line) => line.includes('celeriac cannot read its arguments')));
     expect(await app.why(ids[0] as string)).toMatchObject({
-      waitsFor: { kind: 'consumer', needs: 'python', hasPythonObjects: true },
-      summary: expect.stringContaining('waits for a Python worker: its arguments hold Python objects'),
+      waitsFor: { kind: 'consumer', needs: 'python', isUnreadable: true },
+      summary: expect.stringContaining('waits for a Python worker: celeriac cannot read its arguments'),
     });
     expect(await doctorSays()).toContainEqual(expect.stringContaining('2 tasks wait for a Python worker'));
 

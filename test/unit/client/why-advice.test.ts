@@ -7,6 +7,6 @@ const adviceFor = (needs: 'python' | 'other', more = {}): string | null =>
 
 test('a task that waits for a Python worker may be a moved task that is not registered yet', () => {
   expect(adviceFor('python')).toMatch(/-Q node\. .*If you have moved the task, .* set isWritten/u);
-  expect(adviceFor('python', { hasPythonObjects: true })).not.toContain('isWritten');
+  expect(adviceFor('python', { isUnreadable: true })).not.toContain('isWritten');
   expect(adviceFor('other')).toBe('Start such a worker with -Q node. If one runs, it is too busy to reply');
 });

@@ -6,6 +6,7 @@ import { maskSecrets } from '../../../util/values/masked-url.ts';
 import type { Finding } from '../python-app.ts';
 import { oneLine } from '../report.ts';
 import { convertSettings } from '../settings.ts';
+import { sorted } from '../stable-order.ts';
 import type { PythonSettings } from './python-side.ts';
 
 export type Topic = 'broker' | 'backend' | 'call' | 'priority' | 'result' | 'time';
@@ -45,7 +46,7 @@ export class Advice {
     );
     const differences = SETTING_NAMES.filter(isSuspect).flatMap((name) => {
       const [ours, theirs] = [this.#ours, this.#theirs].map((config) => config[camelCase(name) as keyof Config]);
-      if (isDeepStrictEqual(ours, theirs)) return [];
+      if (isDeepStrictEqual(sorted(ours, name), sorted(theirs, name))) return [];
       const [here, there] = [ours, theirs].map((value) => JSON.stringify(maskSecrets(value, name)));
       return [
         here === there ? `${name}, whose password differs from Python's` : `${name} from ${here} to Python's ${there}`,
