@@ -10,6 +10,7 @@ test('for workers that come together it asks once, when the last has had time to
   const memory = {
     shouldDiscover: async () => true,
     remember: async () => undefined,
+    rememberPythonQueues: async () => undefined,
     forget: async () => undefined,
     workers: async () => ['me'],
     celeriacWorkers: async () => ['me'],
@@ -48,6 +49,7 @@ test('a backlog that a worker reports beside its queue is no queue with workers'
     channel: { queues: ['reports'] },
     memory: {
       remember: async (queue: string) => void remembered.push(queue),
+      rememberPythonQueues: async (queues: string[]) => void remembered.push(...queues),
       forget: async () => undefined,
       celeriacWorkers: async () => ['me', 'peer'],
     } as unknown as PeerRegistry,
