@@ -7,3 +7,8 @@ local function needs_of(message)
   local _, last = string.find(message, POSITION_PATTERN)
   return (string.match(message, '^"celeriac_needs": "([^"]*)", ', (last or 1) + 1))
 end
+
+-- Returns the message as its sender wrote it: without a position and without the mark.
+local function as_sent(message)
+  return (string.gsub(without_position(message), '^{"celeriac_needs": "[^"]*", ', '{', 1))
+end

@@ -11,7 +11,7 @@ local function position_of(message)
   return tonumber((string.match(message, POSITION_PATTERN)) or '')
 end
 
--- Returns the message as its sender wrote it.
+-- Returns the message without its position.
 local function without_position(message)
   local _, last = string.find(message, POSITION_PATTERN)
   return last and '{' .. string.sub(message, last + 1) or message

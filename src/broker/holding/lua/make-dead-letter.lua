@@ -9,7 +9,7 @@
 --- @include "broker/lua/dead-letter.lua"
 --- @include "broker/lua/fence.lua"
 --- @include "broker/lua/once.lua"
---- @include "broker/lua/positions.lua"
+--- @include "broker/lua/needs.lua"
 
 local unacked_key, index_key, held_key, stream_key = unpack(KEYS, 2)
 local max_length, instance, field, queue, tail, reason = unpack(ARGV, 3)
@@ -26,7 +26,7 @@ return once(function()
   -- which tells the reader (places/dead-letter-entry.ts) to parse it.
   local message = entry
   if queue ~= '' and string.sub(entry, -#tail) == tail then
-    message = without_position(string.sub(entry, 2, -#tail - 1))
+    message = as_sent(string.sub(entry, 2, -#tail - 1))
   else
     queue = ''
   end
