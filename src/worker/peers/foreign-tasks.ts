@@ -117,8 +117,8 @@ export class ForeignTasks {
   }
 
   /**
-   * Requeues a message of an unknown task for another worker. Returns false without requeuing if no worker has the
-   * task, in which case the caller must reject the message.
+   * Requeues a message that needs an unknown task, for another worker. Returns false without requeuing if no worker has
+   * the task, in which case the caller must run or reject the message.
    *
    * @param onlyToPython - also return false, without asking other workers, unless Python is known to share the queue
    */
