@@ -42,9 +42,9 @@ export type { StampOptions, Stamps } from './canvas/stamps.ts';
 export { Celeriac } from './client/app.ts';
 export type { CommandHandler, CommandOptions, CommandWorker } from './client/control/registry.ts';
 export { EagerResult } from './client/eager-result.ts';
-export type { PauseOptions, PauseReport } from './client/operations/pausing.ts';
-export type { QueueStatus } from './client/operations/queue-list.ts';
-export type { TaskPlace, WaitsFor, Whereabouts, WhyOptions } from './client/operations/task-location.ts';
+export type { PauseOptions, PauseReport } from './operations/pausing.ts';
+export type { QueueStatus } from './operations/queue-list.ts';
+export type { TaskPlace, WaitsFor, Whereabouts, WhyOptions } from './operations/task-location.ts';
 export type { RemoteKeywordTask, RemoteTask } from './client/remote-task.ts';
 export type { SecurityOptions } from './client/security.ts';
 export type { SendOptions } from './client/send.ts';
@@ -81,7 +81,7 @@ export { createLogger, type Logger, type LogFields, type LogOptions } from './lo
 export type { Job, JobError } from './manager/job.ts';
 export type { JobPage, JobQuery } from './manager/list.ts';
 export { JobManager, type CreateJobOptions, type JobLogLine } from './manager/manager.ts';
-export type { JobStatus } from './jobs/status.ts';
+export type { JobStatus } from './features/jobs/store/status.ts';
 export { PythonError, TaskError, type WireException } from './protocol/exceptions.ts';
 export { loadPickle, type LoadPickleOptions } from './protocol/pickle/read.ts';
 export { dumpPickle } from './protocol/pickle/write.ts';
@@ -103,7 +103,7 @@ export {
   type RetryOptions,
   type TaskLogger,
 } from './tasks/context/context.ts';
-export { Checkpoint } from './tasks/progress/checkpoint.ts';
+export { Checkpoint } from './features/jobs/run/checkpoint.ts';
 export { TaskHandler } from './tasks/context/handler.ts';
 export type { Middleware } from './tasks/context/middleware.ts';
 export type { TaskHooks, TaskOptions } from './tasks/options/options.ts';
@@ -117,7 +117,7 @@ export {
   type Session,
 } from './tasks/context/job-handlers.ts';
 export type { ThrottleOptions } from './tasks/context/throttle.ts';
-export { inBatches, type ProcessOptions, type ProcessResult } from './tasks/progress/process-items.ts';
+export { inBatches, type ProcessOptions, type ProcessResult } from './features/jobs/run/process-items.ts';
 export { Ignore, Pause, Reject, Retry } from './tasks/outcome/predicates.ts';
 export type { TaskRequest } from './tasks/outcome/request.ts';
 export { defineResource, type Resource } from './tasks/context/resources.ts';

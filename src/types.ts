@@ -19,27 +19,31 @@ export type {
   WorkerStats,
 } from './client/control/replies.ts';
 export type { AppEvents, EventHandlers, ReceiverOptions, TaskEvent } from './client/events.ts';
-export type { PastTask, RerunReport, TaskHistory, TaskPage, TaskQuery } from './client/history/history.ts';
-export type { DepartedWorker } from './client/history/departed-workers.ts';
-export type { Unknown, Workflow, WorkflowChord, WorkflowTask } from './client/operations/workflow-types.ts';
-export type { Departure, UnfinishedTask } from './history/roster.ts';
-export type { Rerun, RerunOptions } from './client/history/rerun.ts';
-export type { ErrorGroup, TaskFilter } from './history/query.ts';
-export type { Gap } from './history/batch.ts';
-export type { MinuteCounts } from './history/counters.ts';
-export type { Coverage } from './history/coverage.ts';
-export type { FailureGroup } from './history/error-groups.ts';
-export type { Rates } from './history/statistics/flow.ts';
-export type { Period, QueuePeriod } from './history/statistics/periods.ts';
-export type { QueueStatistics, QueueStatisticsQuery, QueueTrend } from './history/statistics/queue-statistics.ts';
+export type { PastTask, RerunReport, TaskHistory, TaskPage, TaskQuery } from './operations/history/history.ts';
+export type { DepartedWorker } from './operations/history/departed-workers.ts';
+export type { Unknown, Workflow, WorkflowChord, WorkflowTask } from './operations/workflow-types.ts';
+export type { Departure, UnfinishedTask } from './features/history/roster.ts';
+export type { Rerun, RerunOptions } from './operations/history/rerun.ts';
+export type { ErrorGroup, TaskFilter } from './features/history/query.ts';
+export type { Gap } from './features/history/batch.ts';
+export type { MinuteCounts } from './features/history/counters.ts';
+export type { Coverage } from './features/history/coverage.ts';
+export type { FailureGroup } from './features/history/error-groups.ts';
+export type { Rates } from './features/history/statistics/flow.ts';
+export type { Period, QueuePeriod } from './features/history/statistics/periods.ts';
+export type {
+  QueueStatistics,
+  QueueStatisticsQuery,
+  QueueTrend,
+} from './features/history/statistics/queue-statistics.ts';
 export type {
   Figures,
   TaskStatistics,
   TaskStatisticsQuery,
   TaskStatisticsRow,
-} from './history/statistics/task-statistics.ts';
-export type { SuggestionQuery, Suggestions } from './history/suggestions.ts';
-export type { ErrorOrigin, HistoryState, TaskFacts, TaskRecord, TaskStep } from './history/record.ts';
+} from './features/history/statistics/task-statistics.ts';
+export type { SuggestionQuery, Suggestions } from './features/history/suggestions.ts';
+export type { ErrorOrigin, HistoryState, TaskFacts, TaskRecord, TaskStep } from './features/history/record.ts';
 export type { PeriodicCall, PeriodicOptions } from './client/periodic.ts';
 export type { ClientTask } from './client/task.ts';
 export type {
@@ -94,7 +98,7 @@ export type {
 export type { SentTask } from './tasks/context/context.ts';
 export type { ErrorKind } from './tasks/outcome/failure.ts';
 export type { RetryMessageOptions, RetryPlan } from './tasks/outcome/predicates.ts';
-export type { CollectOptions } from './tasks/progress/item-results.ts';
+export type { CollectOptions } from './features/jobs/run/item-results.ts';
 export type {
   CollectedResult,
   CollectingOptions,
@@ -102,11 +106,11 @@ export type {
   StatefulEach,
   StatefulOptions,
   StatefulResult,
-} from './tasks/progress/process-items.ts';
+} from './features/jobs/run/process-items.ts';
 export type { DeliveryInfo } from './tasks/outcome/request.ts';
-export type { LimitOptions } from './tasks/options/limit-options.ts';
-export type { PythonLock } from './tasks/options/python-lock.ts';
-export type { UniqueOptions } from './tasks/options/unique-options.ts';
+export type { LimitOptions } from './features/admission/limits/options.ts';
+export type { PythonLock } from './features/admission/unique/python-lock.ts';
+export type { UniqueOptions } from './features/admission/unique/options.ts';
 export type { ResourceLimits } from './tasks/options/resource-limits.ts';
 export type { WireOptions } from './tasks/options/send-options.ts';
 export type { StandardSchema } from './tasks/arguments/standard-schema.ts';

@@ -6,13 +6,13 @@
  */
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { BrokerKeys } from '../../src/broker/base/keys.ts';
-import { HistoryKeys } from '../../src/history/keys.ts';
-import { BEGIN_RECORDING, RECORD } from '../../src/history/scripts.ts';
-import { addDuration } from '../../src/history/statistics/histogram.ts';
-import { QueueSampler } from '../../src/history/statistics/queue-sampler.ts';
-import { RUNS_BY_NAME } from '../../src/history/statistics/runs.ts';
-import { TableWriter } from '../../src/history/statistics/table-writer.ts';
-import { bucketAt, bucketsKept } from '../../src/history/statistics/table.ts';
+import { HistoryKeys } from '../../src/features/history/keys.ts';
+import { BEGIN_RECORDING, RECORD } from '../../src/features/history/scripts.ts';
+import { addDuration } from '../../src/features/history/statistics/histogram.ts';
+import { QueueSampler } from '../../src/features/history/statistics/queue-sampler.ts';
+import { RUNS_BY_NAME } from '../../src/features/history/statistics/runs.ts';
+import { TableWriter } from '../../src/features/history/statistics/table-writer.ts';
+import { bucketAt, bucketsKept } from '../../src/features/history/statistics/table.ts';
 import { Celeriac } from '../../src/index.ts';
 import { log } from '../bootstrap/log.mjs';
 import { startRedis } from '../bootstrap/redis/redis.mjs';

@@ -38,7 +38,7 @@ const PARTS = [
     'worker/acl',
     'worker/eviction',
     'worker/parking',
-    'integration/limits',
+    'integration/features/admission',
     'manager/continuing',
     'manager/refusals',
     'manager/runs',

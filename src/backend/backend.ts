@@ -53,7 +53,7 @@ export interface Backend {
    */
   readonly redis: RedisPort | null;
   /**
-   * Exposes the Redis key of a task's result and the decoder for its value. The code in src/jobs uses them to read a
+   * Exposes the Redis key of a task's result and the decoder for its value. The code in src/features/jobs/store uses them to read a
    * result together with its own keys in one Redis call.
    */
   readonly metas: StoredMetas;

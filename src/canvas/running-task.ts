@@ -4,7 +4,7 @@
  */
 import type { Backend } from '../backend/backend.ts';
 import type { Config } from '../config/config.ts';
-import { METADATA_HEADER, resumedIds, RESUMES_HEADER } from '../jobs/message.ts';
+import { METADATA_HEADER, resumedIds, RESUMES_HEADER } from '../features/jobs/store/message.ts';
 import { PythonError } from '../protocol/exceptions.ts';
 import { REPLACED_KEYS_HEADER, replacedKeysAfter } from '../protocol/replaced-keys.ts';
 import type { ResultBase } from '../results/result-base.ts';
@@ -14,7 +14,7 @@ import { replacedBy, replacedWith, type Ignore, type Replacement } from '../task
 import type { TaskRequest } from '../tasks/outcome/request.ts';
 import type { TaskRegistry } from '../tasks/registry.ts';
 import type { TaskDefinition } from '../tasks/task.ts';
-import { uniqueReader } from '../tasks/unique-key.ts';
+import { uniqueReader } from '../features/admission/unique/key.ts';
 import type { CanvasApp } from './canvas-app.ts';
 import { Chain } from './chain.ts';
 import { Chord } from './chord.ts';

@@ -46,8 +46,8 @@ import { Revoked } from './control/revoked.ts';
 import { ConfiguredTasks } from './configured-tasks.ts';
 import { Connection } from './connection.ts';
 import { AppEvents } from './events.ts';
-import type { OperationsPorts } from './operations/ports.ts';
-import type { Whereabouts, WhyOptions } from './operations/task-location.ts';
+import type { OperationsPorts } from '../operations/ports.ts';
+import type { Whereabouts, WhyOptions } from '../operations/task-location.ts';
 import { Routes } from './routes.ts';
 import { setupSecurity, type SecurityOptions } from './security.ts';
 import { Sender, type SendOptions } from './send.ts';
@@ -58,10 +58,10 @@ import { IgnoredResults } from './ignored-results.ts';
 import { localRuntime } from './local-runtime.ts';
 import { PeriodicTasks, type PeriodicCall, type PeriodicOptions } from './periodic.ts';
 import { RemoteTask } from './remote-task.ts';
-import { announceSend } from '../history/announced-sends.ts';
-import { TaskHistory } from './history/history.ts';
+import { announceSend } from '../features/history/announced-sends.ts';
+import { TaskHistory } from '../operations/history/history.ts';
 import { TaskModules } from './task-modules.ts';
-import { uniqueSending } from './unique-sending.ts';
+import { uniqueSending } from '../features/admission/unique/sending.ts';
 import { UnservedQueues } from './unserved-queues.ts';
 import { Task, type ClientTask, type TaskPorts } from './task.ts';
 
@@ -361,7 +361,7 @@ export class Celeriac {
    * workers. Not in Celery.
    */
   async why(taskId: string, options: WhyOptions = {}): Promise<Whereabouts> {
-    const { why } = await import('./operations/on-demand.ts');
+    const { why } = await import('../operations/on-demand.ts');
     return why(this.#operations(), taskId, options);
   }
 

@@ -17,7 +17,7 @@ import { createRequest } from '../tasks/outcome/request.ts';
 import { defineTask } from '../tasks/task.ts';
 import { callDirectly } from '../tasks/trace.ts';
 import { unlockChord } from './chord-unlock.ts';
-import { cleanupCompletedJobs, healthCheck, type MaintenanceApp } from './job-maintenance.ts';
+import { cleanupCompletedJobs, healthCheck, type MaintenanceApp } from '../features/jobs/maintenance.ts';
 import { localRuntime, type RuntimeApp } from './local-runtime.ts';
 import { isPlainObject } from '../util/values/objects.ts';
 

@@ -1,7 +1,7 @@
 /** An app's broker connection, together with the publishers that use it. */
 import { hostname } from 'node:os';
 import { Bindings } from '../broker/routing/bindings.ts';
-import { Debounced } from '../broker/debounce/debounced.ts';
+import { Debounced } from '../features/admission/debounce/debounced.ts';
 import { Producer } from '../broker/routing/producer.ts';
 import { publishRetry } from '../broker/routing/publish-retry.ts';
 import type { Queues } from '../broker/routing/queues.ts';
@@ -9,7 +9,7 @@ import { brokerSettings, type BrokerSettings } from '../broker/base/settings.ts'
 import type { Config } from '../config/config.ts';
 import { EventDispatcher } from '../events/dispatcher.ts';
 import { EventPublisher } from '../events/publisher.ts';
-import { uniqueSends, type UniqueSends } from '../limits/unique/sends.ts';
+import { uniqueSends, type UniqueSends } from '../features/admission/unique/sends.ts';
 import type { Logger } from '../log.ts';
 import { anonNodename } from '../protocol/nodename.ts';
 import { openRedis } from '../redis/connection/connection.ts';

@@ -5,7 +5,7 @@
 import { randomUUID } from 'node:crypto';
 import { newDeliveryTag } from '../broker/base/delivery-tag.ts';
 import { hostname } from 'node:os';
-import type { Debounced, DebounceRequest } from '../broker/debounce/debounced.ts';
+import type { Debounced, DebounceRequest } from '../features/admission/debounce/debounced.ts';
 import type { Producer, Push } from '../broker/routing/producer.ts';
 import type { Bindings } from '../broker/routing/bindings.ts';
 import type { Queues } from '../broker/routing/queues.ts';
@@ -29,12 +29,12 @@ import { rejectUnknownOptions, type SendOptions } from '../tasks/options/send-op
 import { instrumentSend, isInstrumented } from '../tasks/tracing/instruments.ts';
 import { pythonTasks } from '../tasks/python-tasks.ts';
 import { definedOnly } from '../util/values/defined-only.ts';
-import { sendDebounced } from './debounce.ts';
+import { sendDebounced } from '../features/admission/debounce/sending.ts';
 import { destinationOf, type Destination } from './destination.ts';
 import { withPassedHeaders } from './passed-headers.ts';
 import { replaceMessage } from './replace-message.ts';
 import type { Routes } from './routes.ts';
-import type { FindUnique } from './unique-sending.ts';
+import type { FindUnique } from '../features/admission/unique/sending.ts';
 
 export type { SendOptions };
 

@@ -10,12 +10,12 @@
  */
 import type { Backend } from '../backend/backend.ts';
 import { DecodeError, InputError } from '../errors.ts';
-import { savedAtOf } from '../jobs/checkpoint.ts';
-import { readMeta } from '../jobs/meta.ts';
-import { FIELD, readMessage, unpackMessage } from '../jobs/record.ts';
-import { READ_VALUES, WRITE_VALUES } from '../jobs/scripts.ts';
-import { FIRST_CURSOR, type IndexPlace } from '../jobs/job-index.ts';
-import type { JobStore } from '../jobs/store.ts';
+import { savedAtOf } from '../features/jobs/store/checkpoint.ts';
+import { readMeta } from '../features/jobs/store/meta.ts';
+import { FIELD, readMessage, unpackMessage } from '../features/jobs/store/record.ts';
+import { READ_VALUES, WRITE_VALUES } from '../features/jobs/store/scripts.ts';
+import { FIRST_CURSOR, type IndexPlace } from '../features/jobs/store/job-index.ts';
+import type { JobStore } from '../features/jobs/store/store.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
 import { isJobId, indexEntryOf } from './job.ts';
 import type { JobReader } from './reader.ts';

@@ -13,9 +13,9 @@ import {
   STATUS_OF_STATE,
   type IdleJobOutcome,
   type IdleJobPorts,
-} from '../jobs/ending.ts';
-import type { JobStatus } from '../jobs/status.ts';
-import { nowIso, type JobStore } from '../jobs/store.ts';
+} from '../features/jobs/store/ending.ts';
+import type { JobStatus } from '../features/jobs/store/status.ts';
+import { nowIso, type JobStore } from '../features/jobs/store/store.ts';
 import { PythonError, toWireException } from '../protocol/exceptions.ts';
 import type { ResultRecord } from '../protocol/result-meta.ts';
 import { FAILURE, SUCCESS } from '../protocol/states.ts';

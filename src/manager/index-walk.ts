@@ -3,9 +3,9 @@
  * job managers, which do not write the index, and removes expired jobs.
  */
 import type { Backend } from '../backend/backend.ts';
-import { FIRST_CURSOR, type IndexPage, type IndexPlace } from '../jobs/job-index.ts';
-import { keysWithPrefix, PAGE_SIZE, pruneIndex } from '../jobs/pruning.ts';
-import type { JobStore } from '../jobs/store.ts';
+import { FIRST_CURSOR, type IndexPage, type IndexPlace } from '../features/jobs/store/job-index.ts';
+import { keysWithPrefix, PAGE_SIZE, pruneIndex } from '../features/jobs/store/pruning.ts';
+import type { JobStore } from '../features/jobs/store/store.ts';
 import { textOrNull } from '../util/values/text-or-null.ts';
 import { isJobId, indexEntryOf } from './job.ts';
 import type { JobReader } from './reader.ts';

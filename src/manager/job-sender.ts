@@ -3,8 +3,8 @@
  * message is sent a second time with the same id.
  */
 import type { Celeriac } from '../client/app.ts';
-import { continuedJobs, ownerOf } from '../jobs/continuation.ts';
-import { parseTimestamp, type JobStore } from '../jobs/store.ts';
+import { continuedJobs, ownerOf } from '../features/jobs/store/continuation.ts';
+import { parseTimestamp, type JobStore } from '../features/jobs/store/store.ts';
 import { sendAgain } from './sending.ts';
 
 /** If a job is still unsent this long after its creation, the process that created it is assumed to have crashed. */

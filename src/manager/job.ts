@@ -1,10 +1,10 @@
 /** The public `Job` object, which is assembled from the job's Redis keys and its task's result. */
 import type { TaskMeta } from '../protocol/result-meta.ts';
 import { exceptionRepr, pyStr, readWireException } from '../protocol/exceptions.ts';
-import { factsOf } from '../jobs/facts.ts';
-import { FINAL_STATUSES, isLost, PAUSED, statusOf, type JobStatus } from '../jobs/status.ts';
-import type { IndexEntry } from '../jobs/job-index.ts';
-import { parseTimestamp, type StoredJob } from '../jobs/store.ts';
+import { factsOf } from '../features/jobs/store/facts.ts';
+import { FINAL_STATUSES, isLost, PAUSED, statusOf, type JobStatus } from '../features/jobs/store/status.ts';
+import type { IndexEntry } from '../features/jobs/store/job-index.ts';
+import { parseTimestamp, type StoredJob } from '../features/jobs/store/store.ts';
 import { isoformat } from '../protocol/values/iso8601.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
 import { textOrNull } from '../util/values/text-or-null.ts';

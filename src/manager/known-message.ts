@@ -3,8 +3,8 @@
  * rebuilds it from the task name and arguments that `result_extended` adds to the result.
  */
 import type { Backend } from '../backend/backend.ts';
-import type { MessageRecord } from '../jobs/record.ts';
-import type { JobStore } from '../jobs/store.ts';
+import type { MessageRecord } from '../features/jobs/store/record.ts';
+import type { JobStore } from '../features/jobs/store/store.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
 import { textOrNull } from '../util/values/text-or-null.ts';
 import { messageOf } from './sending.ts';

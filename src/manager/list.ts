@@ -5,9 +5,9 @@
  * exists.
  */
 import { InputError } from '../errors.ts';
-import { FIRST_CURSOR, type IndexPlace } from '../jobs/job-index.ts';
-import { JOB_STATUSES, type JobStatus } from '../jobs/status.ts';
-import type { JobStore } from '../jobs/store.ts';
+import { FIRST_CURSOR, type IndexPlace } from '../features/jobs/store/job-index.ts';
+import { JOB_STATUSES, type JobStatus } from '../features/jobs/store/status.ts';
+import type { JobStore } from '../features/jobs/store/store.ts';
 import { indexEntryOf, type Job } from './job.ts';
 import type { JobReader } from './reader.ts';
 import type { Repair } from './repair.ts';

@@ -1,7 +1,7 @@
 /**
  * Creates, watches, pauses, resumes, restarts, cancels and lists jobs, which are built on top of tasks. Celery has no
  * jobs, but Python applications often build their own job managers on it. This class uses the same Redis keys as those
- * (src/jobs/keys.ts), so both can manage the same jobs at the same time.
+ * (src/features/jobs/store/keys.ts), so both can manage the same jobs at the same time.
  *
  * Each operation orders its steps so that a crash after any step is safe. A job is stored before its message is sent.
  * Resuming a job creates a new job, whose id is stored on the old job before the new one is sent.
@@ -10,13 +10,13 @@ import type { Backend } from '../backend/backend.ts';
 import { brokerSettings } from '../broker/base/settings.ts';
 import type { Celeriac } from '../client/app.ts';
 import { JobConflictError, JobNotFoundError } from '../errors.ts';
-import { readCheckpoint, savedAtOf } from '../jobs/checkpoint.ts';
-import { CANCELLED, closeJob } from '../jobs/ending.ts';
-import { jobsRedis } from '../jobs/jobs-redis.ts';
-import { jobKeysAt } from '../jobs/keys.ts';
-import { forgetJob } from '../jobs/forget.ts';
-import { FINAL_STATUSES, PAUSED, readStatus } from '../jobs/status.ts';
-import { JobStore, nowIso, type StoredJob } from '../jobs/store.ts';
+import { readCheckpoint, savedAtOf } from '../features/jobs/store/checkpoint.ts';
+import { CANCELLED, closeJob } from '../features/jobs/store/ending.ts';
+import { jobsRedis } from '../features/jobs/store/jobs-redis.ts';
+import { jobKeysAt } from '../features/jobs/store/keys.ts';
+import { forgetJob } from '../features/jobs/store/forget.ts';
+import { FINAL_STATUSES, PAUSED, readStatus } from '../features/jobs/store/status.ts';
+import { JobStore, nowIso, type StoredJob } from '../features/jobs/store/store.ts';
 import { loads } from '../protocol/serializers/json.ts';
 import { REVOKED } from '../protocol/states.ts';
 import type { RedisPort } from '../redis/base/port.ts';
@@ -27,7 +27,7 @@ import { jobEvents } from './events.ts';
 import { JobSender } from './job-sender.ts';
 import { isHalfCancelled, isJobId, indexEntryOf, type Job } from './job.ts';
 import { JobList, type JobPage, type JobQuery } from './list.ts';
-import { Members } from '../jobs/members.ts';
+import { Members } from '../features/jobs/store/members.ts';
 import { JobReader } from './reader.ts';
 import { Repair } from './repair.ts';
 import { conflict, Resumption } from './resumption.ts';

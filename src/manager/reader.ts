@@ -3,13 +3,13 @@
  * task states. For lists, each call has a size limit and large results are omitted. `getJob` returns them in full.
  */
 import type { Backend } from '../backend/backend.ts';
-import type { JobStore, SizedJob, StoredJob } from '../jobs/store.ts';
+import type { JobStore, SizedJob, StoredJob } from '../features/jobs/store/store.ts';
 import { isCompressed } from '../protocol/compression/result-compression.ts';
 import type { TaskMeta } from '../protocol/result-meta.ts';
 import { Batcher } from '../util/async/batcher.ts';
 import { jobOf, type Job } from './job.ts';
 import { jsonText } from '../util/values/json-text.ts';
-import type { Members } from '../jobs/members.ts';
+import type { Members } from '../features/jobs/store/members.ts';
 
 export interface JobReaderPorts {
   readonly store: JobStore;

@@ -5,8 +5,8 @@
 import { brokerSettings } from '../broker/base/settings.ts';
 import { readMembers } from '../broker/places/members.ts';
 import type { Celeriac } from '../client/app.ts';
-import { HistoryKeys } from '../history/keys.ts';
-import { Recorder } from '../history/recorder.ts';
+import { HistoryKeys } from '../features/history/keys.ts';
+import { Recorder } from '../features/history/recorder.ts';
 import { periodic } from '../util/async/periodic.ts';
 import { withTimeout } from '../util/async/with-timeout.ts';
 import { Watcher } from './watching/watcher.ts';

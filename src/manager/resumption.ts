@@ -1,21 +1,32 @@
 /**
  * Implements `resumeJob` and `restartJob`: checks that the operation is allowed and builds the message of the new job,
  * called the successor. A resume continues from the old job's checkpoint, and a restart runs from the beginning. The
- * successor's id is stored on the old job before anything is sent (jobs/succession.ts), so concurrent managers or a
+ * successor's id is stored on the old job before anything is sent (features/jobs/store/succession.ts), so concurrent managers or a
  * retried request create only one job.
  */
 import { randomUUID } from 'node:crypto';
 import type { Backend } from '../backend/backend.ts';
 import type { Celeriac } from '../client/app.ts';
 import { DecodeError, JobConflictError } from '../errors.ts';
-import { withoutOrigin } from '../jobs/continuation.ts';
-import { indexEntry } from '../jobs/ending.ts';
-import { CHECKPOINT_KEYWORDS, METADATA_HEADER, ORIGINAL_KEYWORD, RESUMES_HEADER } from '../jobs/message.ts';
-import type { JobMeta } from '../jobs/meta.ts';
-import type { MessageRecord } from '../jobs/record.ts';
-import { FINAL_STATUSES, PAUSED } from '../jobs/status.ts';
-import { parseTimestamp, nowIso, type JobStore, type StoredJob } from '../jobs/store.ts';
-import { inheritedMessage, nameSuccessor, markResumed, savedCheckpoint, withCheckpoint } from '../jobs/succession.ts';
+import { withoutOrigin } from '../features/jobs/store/continuation.ts';
+import { indexEntry } from '../features/jobs/store/ending.ts';
+import {
+  CHECKPOINT_KEYWORDS,
+  METADATA_HEADER,
+  ORIGINAL_KEYWORD,
+  RESUMES_HEADER,
+} from '../features/jobs/store/message.ts';
+import type { JobMeta } from '../features/jobs/store/meta.ts';
+import type { MessageRecord } from '../features/jobs/store/record.ts';
+import { FINAL_STATUSES, PAUSED } from '../features/jobs/store/status.ts';
+import { parseTimestamp, nowIso, type JobStore, type StoredJob } from '../features/jobs/store/store.ts';
+import {
+  inheritedMessage,
+  nameSuccessor,
+  markResumed,
+  savedCheckpoint,
+  withCheckpoint,
+} from '../features/jobs/store/succession.ts';
 import { RERUN_HEADER } from '../protocol/origin.ts';
 import type { JobSender } from './job-sender.ts';
 import type { Job } from './job.ts';

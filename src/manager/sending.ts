@@ -5,7 +5,7 @@ import { hostname } from 'node:os';
 import type { Celeriac } from '../client/app.ts';
 import type { SendOptions } from '../client/send.ts';
 import { InputError, ValidationError } from '../errors.ts';
-import type { MessageRecord } from '../jobs/record.ts';
+import type { MessageRecord } from '../features/jobs/store/record.ts';
 import { anonNodename } from '../protocol/nodename.ts';
 import { buildTaskMessage } from '../protocol/task-publish.ts';
 import { isTooManyArguments } from '../tasks/arguments/binding.ts';

@@ -4,9 +4,9 @@
  * fails jobs whose worker died.
  */
 import { BrokerConnectionError, JobConflictError } from '../errors.ts';
-import { closeJob } from '../jobs/ending.ts';
-import { FINAL_STATUSES, JOB_STATUSES, PAUSED } from '../jobs/status.ts';
-import { parseTimestamp, nowIso, type JobStore } from '../jobs/store.ts';
+import { closeJob } from '../features/jobs/store/ending.ts';
+import { FINAL_STATUSES, JOB_STATUSES, PAUSED } from '../features/jobs/store/status.ts';
+import { parseTimestamp, nowIso, type JobStore } from '../features/jobs/store/store.ts';
 import type { Logger } from '../log.ts';
 import { LimitedSet } from '../util/values/limited-set.ts';
 import type { JobFinalizer } from './endings.ts';

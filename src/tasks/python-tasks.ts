@@ -7,7 +7,7 @@ import { camelCase } from '../config/table.ts';
 import { ConfigError } from '../errors.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
 import { resolveTaskOptions, type TaskOptions } from './options/options.ts';
-import type { PythonLock } from './options/python-lock.ts';
+import type { PythonLock } from '../features/admission/unique/python-lock.ts';
 import type { SendOptions } from './options/send-options.ts';
 
 /** Task options that are also send options. */

@@ -7,7 +7,7 @@ import { MemoryKeyValue } from '../backend/key-value.ts';
 import type { Task } from '../client/task.ts';
 import { EncodeError } from '../errors.ts';
 import { encodePayload } from '../protocol/serializers/serializers.ts';
-import { Checkpoint } from '../tasks/progress/checkpoint.ts';
+import { Checkpoint } from '../features/jobs/run/checkpoint.ts';
 import { readFields, readMessage } from '../log/normalize-args.ts';
 import { TaskContext, type SentTask, type TaskLogger, type TaskRuntime } from '../tasks/context/context.ts';
 import { describeError, tracebackOf } from '../tasks/outcome/failure.ts';

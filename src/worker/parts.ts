@@ -20,7 +20,7 @@ import { openEvents } from './reporting/events.ts';
 import type { Pool } from './pool/base/pool.ts';
 import type { QueuePauses } from './queue-pauses.ts';
 import type { RateLimits } from './gates/rate-limits.ts';
-import type { OptionalGates } from './consumer/optional-gates.ts';
+import type { OptionalGates } from '../features/admission/worker/admission.ts';
 import type { Consumer } from './consumer/consumer.ts';
 import { workerRuntime } from './pool/base/runtime.ts';
 import { WorkerState } from './request/state.ts';

@@ -7,7 +7,7 @@ import type { Pool } from './pool/base/pool.ts';
 import type { Request } from './request/request.ts';
 import type { WorkerState } from './request/state.ts';
 import type { Dispatcher } from './consumer/dispatcher.ts';
-import type { OptionalGates } from './consumer/optional-gates.ts';
+import type { OptionalGates } from '../features/admission/worker/admission.ts';
 import type { Consumer } from './consumer/consumer.ts';
 import type { RateLimits } from './gates/rate-limits.ts';
 import type { TaskEvents } from './reporting/task-events.ts';

@@ -2,8 +2,8 @@
 import type { Holder } from '../../src/broker/base/holder.ts';
 import { Delivery } from '../../src/broker/holding/delivery.ts';
 import { BrokerKeys } from '../../src/broker/base/keys.ts';
-import { WaitLists, type WaitListsOptions } from '../../src/limits/wait-lists.ts';
-import type { AdmissionRequest } from '../../src/limits/scripts.ts';
+import { WaitLists, type WaitListsOptions } from '../../src/features/admission/limits/wait-lists.ts';
+import type { AdmissionRequest } from '../../src/features/admission/limits/scripts.ts';
 import type { RedisPort } from '../../src/redis/base/port.ts';
 import { openSubscriber } from '../../src/redis/connection/subscriber.ts';
 import { parseRedisTarget } from '../../src/redis/address/url.ts';

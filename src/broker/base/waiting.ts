@@ -1,5 +1,5 @@
 /**
- * The fetcher's interface to the wait lists, which src/limits implements. Wait lists contain messages that have left
+ * The fetcher's interface to the wait lists, which src/features/admission/limits implements. Wait lists contain messages that have left
  * their queue and wait for a concurrency or rate limit, or for fair scheduling. The fetcher requests them when the
  * worker has capacity. Their score in `unacked_index` does not say when they are due: they may start earlier.
  */

@@ -1,6 +1,6 @@
 /** `celeriac jobs`: inspects and controls jobs from a terminal, like the HTTP API does. Celery has no such command. */
 import { Command, InvalidArgumentError } from 'commander';
-import { JOB_STATUSES, type JobStatus } from '../../jobs/status.ts';
+import { JOB_STATUSES, type JobStatus } from '../../features/jobs/store/status.ts';
 import type { Job } from '../../manager/job.ts';
 import type { JobLogLine, JobManager } from '../../manager/manager.ts';
 import { printable } from '../../log/celery-log-lines.ts';

@@ -1,11 +1,11 @@
 /** `celeriac tasks`: shows the task history and reruns failed tasks. Celery has no such command. */
 import { Command } from 'commander';
 import type { Celeriac } from '../../client/app.ts';
-import type { PastTask, RerunReport } from '../../client/history/history.ts';
-import { taskDocument } from '../../client/history/task-document.ts';
-import type { Workflow } from '../../client/operations/workflow-types.ts';
+import type { PastTask, RerunReport } from '../../operations/history/history.ts';
+import { taskDocument } from '../../operations/history/task-document.ts';
+import type { Workflow } from '../../operations/workflow-types.ts';
 import { InputError } from '../../errors.ts';
-import type { TaskFilter } from '../../history/query.ts';
+import type { TaskFilter } from '../../features/history/query.ts';
 import { printable } from '../../log/celery-log-lines.ts';
 import { cutText } from '../../util/values/cut-text.ts';
 import { pluralize } from '../../util/values/pluralize.ts';

@@ -6,7 +6,7 @@ import {
   neededWorker,
   type NeededWorker,
   type NeededWorkerPorts,
-} from '../../client/operations/needed-worker.ts';
+} from '../../operations/needed-worker.ts';
 import { linked, waitingCount, type Finding } from './finding.ts';
 
 export interface AwaitedTaskPorts extends NeededWorkerPorts {

@@ -4,10 +4,10 @@
  */
 import { z } from 'zod';
 import { PLACES } from '../../broker/places/place-names.ts';
-import { TASK_PLACES, WAITING_STATES } from '../../client/operations/task-places.ts';
-import { HISTORY_STATES } from '../../history/record.ts';
-import { PERIODS, QUEUE_PERIODS } from '../../history/statistics/periods.ts';
-import { JOB_STATUSES } from '../../jobs/status.ts';
+import { TASK_PLACES, WAITING_STATES } from '../../operations/task-places.ts';
+import { HISTORY_STATES } from '../../features/history/record.ts';
+import { PERIODS, QUEUE_PERIODS } from '../../features/history/statistics/periods.ts';
+import { JOB_STATUSES } from '../../features/jobs/store/status.ts';
 
 export const anyObject = z.record(z.string(), z.unknown());
 const nullableString = z.string().nullable();

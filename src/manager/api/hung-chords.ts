@@ -3,7 +3,7 @@
  * rerun or revoked. A chord whose part is merely slow or waiting may still finish, and is not reported.
  */
 import type { Celeriac } from '../../client/app.ts';
-import type { DepartedWorker } from '../../client/history/departed-workers.ts';
+import type { DepartedWorker } from '../../operations/history/departed-workers.ts';
 
 export interface HungChord {
   readonly groupId: string;

@@ -5,15 +5,15 @@
  */
 import { randomUUID } from 'node:crypto';
 import type { EventReceiver, ReceivedEvent } from '../../events/receiver.ts';
-import { Roster, type WorkerProcess } from '../../history/roster.ts';
+import { Roster, type WorkerProcess } from '../../features/history/roster.ts';
 import { RELEASE_LOCK } from '../../redis/scripting/lock.ts';
 import { periodic } from '../../util/async/periodic.ts';
 import { sleep } from '../../util/async/sleep.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
-import { Fleet } from '../../client/operations/fleet.ts';
-import type { WatchPorts } from '../../client/history/task-states.ts';
-import { unfinishedTasks } from '../../client/history/departed-workers.ts';
-import { QUIET_MS, StateChecker } from '../../client/history/state-checker.ts';
+import { Fleet } from '../../operations/fleet.ts';
+import type { WatchPorts } from '../../operations/history/task-states.ts';
+import { unfinishedTasks } from '../../operations/history/departed-workers.ts';
+import { QUIET_MS, StateChecker } from '../../operations/history/state-checker.ts';
 import { WorkerTracker, type Identity } from './worker-tracker.ts';
 
 /** Creates a receiver of worker events. `onListening` is called whenever the subscription starts. */

@@ -6,7 +6,7 @@
 import type { KeyValue } from '../../backend/key-value.ts';
 import { ConfigError } from '../../errors.ts';
 import { dumps, loads } from '../../protocol/serializers/json.ts';
-import { STANDARD_KEYS } from '../../jobs/keys.ts';
+import { STANDARD_KEYS } from '../../features/jobs/store/keys.ts';
 import type { Args } from '../arguments/binding.ts';
 import type { TaskContext } from './context.ts';
 

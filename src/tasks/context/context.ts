@@ -9,12 +9,12 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { type KeyValue } from '../../backend/key-value.ts';
 import { IllegalStateError } from '../../errors.ts';
-import { STANDARD_KEYS, type JobKeys } from '../../jobs/keys.ts';
-import { checkpointFromKwargs, isJobMessage } from '../../jobs/message.ts';
+import { STANDARD_KEYS, type JobKeys } from '../../features/jobs/store/keys.ts';
+import { checkpointFromKwargs, isJobMessage } from '../../features/jobs/store/message.ts';
 import { type ResultTuple } from '../../protocol/result-meta.ts';
 import { requestRetry, type RetryOptions } from './request-retry.ts';
-import { Checkpoint } from '../progress/checkpoint.ts';
-import { JobRun } from '../progress/job-run.ts';
+import { Checkpoint } from '../../features/jobs/run/checkpoint.ts';
+import { JobRun } from '../../features/jobs/run/job-run.ts';
 import { type Ignore, type Retry } from '../outcome/predicates.ts';
 import {
   processItems,
@@ -26,7 +26,7 @@ import {
   type StatefulEach,
   type StatefulOptions,
   type StatefulResult,
-} from '../progress/process-items.ts';
+} from '../../features/jobs/run/process-items.ts';
 import { type TaskRequest } from '../outcome/request.ts';
 import { RunResources, type Resource } from './resources.ts';
 import { revokedBy } from './abort-run.ts';

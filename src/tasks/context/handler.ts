@@ -5,7 +5,7 @@
  * Counterpart: celery/app/task.py Task with `base=` and class-based tasks (5.6.3).
  */
 import { ConfigError } from '../../errors.ts';
-import { type Checkpoint } from '../progress/checkpoint.ts';
+import { type Checkpoint } from '../../features/jobs/run/checkpoint.ts';
 import { currentTask, type RetryOptions, type TaskContext, type TaskLogger } from './context.ts';
 import { type Retry } from '../outcome/predicates.ts';
 import { type TaskRequest } from '../outcome/request.ts';

@@ -3,7 +3,7 @@
  * `job` option, they make every run a job, which can be listed, paused and resumed. One instance serves all runs, so
  * per-run data belongs in `this.task`.
  */
-import type { Checkpoint } from '../progress/checkpoint.ts';
+import type { Checkpoint } from '../../features/jobs/run/checkpoint.ts';
 import { TaskHandler } from './handler.ts';
 import type {
   CollectedResult,
@@ -11,7 +11,7 @@ import type {
   ProcessOptions,
   ProcessResult,
   StatefulOptions,
-} from '../progress/process-items.ts';
+} from '../../features/jobs/run/process-items.ts';
 import type { TaskLogger } from '../outcome/task-logger.ts';
 import { defineResource, type Resource } from './resources.ts';
 

@@ -4,7 +4,7 @@
  * applications do before calling an LLM.
  */
 import type { KeyValue } from '../../backend/key-value.ts';
-import type { JobKeys } from '../../jobs/keys.ts';
+import type { JobKeys } from '../../features/jobs/store/keys.ts';
 import { TimeoutError } from '../../errors.ts';
 import { sleep } from '../../util/async/sleep.ts';
 import { readRate, invalidRateMessage } from './rate.ts';

@@ -12,13 +12,13 @@ import { type CacheOptions } from '../context/caching.ts';
 import { type TaskContext } from '../context/context.ts';
 import { type Middleware } from '../context/middleware.ts';
 import { type ErrorKind } from '../outcome/failure.ts';
-import { checkLimits, checkOptionNames, type LimitOptions } from './limit-options.ts';
+import { checkLimits, checkOptionNames, type LimitOptions } from '../../features/admission/limits/options.ts';
 import { bullmqHint } from './bullmq-names.ts';
-import { type PythonLock } from './python-lock.ts';
+import { type PythonLock } from '../../features/admission/unique/python-lock.ts';
 import { RATE_DESCRIPTION, rateHint, readRate } from '../context/rate.ts';
 import { bytesHint, parseMemory, type ResourceLimits } from './resource-limits.ts';
 import { isStandardSchema, type StandardSchema } from '../arguments/standard-schema.ts';
-import { checkUnique, type UniqueOptions } from './unique-options.ts';
+import { checkUnique, type UniqueOptions } from '../../features/admission/unique/options.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 
 /** Lifecycle hooks of a task. Each receives the running task and may be async. */

@@ -12,7 +12,7 @@ import type { Logger } from '../../log.ts';
 import type { Background } from '../../util/async/background.ts';
 import { checkEarlierSuccess } from '../canvas/dedup.ts';
 import type { FollowUps } from '../canvas/follow-ups.ts';
-import type { JobGate } from '../jobs/job-gate.ts';
+import type { JobGate } from '../../features/jobs/worker/job-gate.ts';
 import type { Pool } from '../pool/base/pool.ts';
 import type { GateResult } from '../request/gate-result.ts';
 import type { Request } from '../request/request.ts';

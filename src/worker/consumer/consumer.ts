@@ -5,9 +5,9 @@
  *   Receiver.receive -> strategy -> Gates.admit -> Dispatcher.reserve -> Acceptance.accept -> Gates.mayStart
  *     -> Pool.run -> Settlement.settle -> Delivery.ack
  */
-import { jobKeys } from '../../jobs/keys.ts';
+import { jobKeys } from '../../features/jobs/store/keys.ts';
 import type { Backend } from '../../backend/backend.ts';
-import { Checkpoint } from '../../tasks/progress/checkpoint.ts';
+import { Checkpoint } from '../../features/jobs/run/checkpoint.ts';
 import type { Delivery } from '../../broker/holding/delivery.ts';
 import { ANY_PYTHON_TASK } from '../../broker/holding/needs.ts';
 import type { Celeriac } from '../../client/app.ts';
@@ -17,13 +17,13 @@ import { reportSettled } from '../../tasks/tracing/instruments.ts';
 import { systemClock } from '../../util/async/clock.ts';
 import { Acceptance } from './acceptance.ts';
 import { followUps } from '../canvas/follow-ups.ts';
-import { openJobGate, type JobGate } from '../jobs/job-gate.ts';
+import { openJobGate, type JobGate } from '../../features/jobs/worker/job-gate.ts';
 import { HookLimit } from '../pool/base/hook-limit.ts';
 import type { Pool } from '../pool/base/pool.ts';
-import { DebounceGate } from '../gates/debounce-gate.ts';
-import type { LimitGate } from '../gates/limit-gate.ts';
-import { planMapStep, type MapGatePorts } from '../gates/map-gate.ts';
-import { PythonLocks } from '../gates/python-locks.ts';
+import { DebounceGate } from '../../features/admission/worker/debounce-gate.ts';
+import type { LimitGate } from '../../features/admission/worker/limit-gate.ts';
+import { planMapStep, type MapGatePorts } from '../../features/admission/worker/map-gate.ts';
+import { PythonLocks } from '../../features/admission/worker/python-locks.ts';
 import type { RateLimits } from '../gates/rate-limits.ts';
 import { Receiver } from './receiver.ts';
 import { runInTaskContext } from '../canvas/send-in-context.ts';
@@ -34,12 +34,12 @@ import type { WorkerState } from '../request/state.ts';
 import type { TaskEvents } from '../reporting/task-events.ts';
 import type { TaskObserver } from '../reporting/task-observer.ts';
 import { compileTaskTypes, type TaskType } from '../request/task-type.ts';
-import type { UniqueGate } from '../gates/unique-gate.ts';
+import type { UniqueGate } from '../../features/admission/worker/unique-gate.ts';
 import { failUnknownTask } from './unknown-task.ts';
 import { zoneOf } from '../../config/zone.ts';
-import { createFailureRecorder } from '../settling/record-failure.ts';
-import { RerunDelay } from '../settling/rerun-delay.ts';
-import { HistoryKeys } from '../../history/keys.ts';
+import { createFailureRecorder } from '../../features/history/worker/record-failure.ts';
+import { RerunDelay } from '../../features/history/worker/rerun-delay.ts';
+import { HistoryKeys } from '../../features/history/keys.ts';
 import { CleanupHooks } from '../settling/cleanup-hooks.ts';
 import { ReceivedReporter } from '../reporting/task-received.ts';
 import { Gates } from './gates.ts';

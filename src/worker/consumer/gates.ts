@@ -7,12 +7,12 @@
  */
 import type { Delivery } from '../../broker/holding/delivery.ts';
 import type { Background } from '../../util/async/background.ts';
-import type { DebounceGate } from '../gates/debounce-gate.ts';
-import type { LimitGate } from '../gates/limit-gate.ts';
-import type { PythonLocks } from '../gates/python-locks.ts';
+import type { DebounceGate } from '../../features/admission/worker/debounce-gate.ts';
+import type { LimitGate } from '../../features/admission/worker/limit-gate.ts';
+import type { PythonLocks } from '../../features/admission/worker/python-locks.ts';
 import type { RateLimits } from '../gates/rate-limits.ts';
-import type { UniqueGate } from '../gates/unique-gate.ts';
-import type { JobGate } from '../jobs/job-gate.ts';
+import type { UniqueGate } from '../../features/admission/worker/unique-gate.ts';
+import type { JobGate } from '../../features/jobs/worker/job-gate.ts';
 import { LATER, type GateResult } from '../request/gate-result.ts';
 import type { Request } from '../request/request.ts';
 import type { WorkerState } from '../request/state.ts';

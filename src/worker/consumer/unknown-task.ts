@@ -11,7 +11,7 @@ import { pyRepr } from '../../protocol/values/python-repr.ts';
 import { FAILURE } from '../../protocol/states.ts';
 import { emitUnknown } from '../reporting/worker-signals.ts';
 import type { FollowUps } from '../canvas/follow-ups.ts';
-import type { RerunDelay } from '../settling/rerun-delay.ts';
+import type { RerunDelay } from '../../features/history/worker/rerun-delay.ts';
 import type { TaskIdentity } from './receiver.ts';
 import type { TaskEvents } from '../reporting/task-events.ts';
 import type { TaskObserver } from '../reporting/task-observer.ts';

@@ -12,7 +12,7 @@ import { memoryCommands } from './memory.ts';
 import { poolCommands, type PoolCommandPorts } from './pool.ts';
 import { queueCommands, type QueueCommandPorts } from './queues.ts';
 import { revokeCommands, type RevokePorts } from './revoke.ts';
-import { sharedLimitCommands, type SharedLimitPorts } from './shared-limits.ts';
+import { sharedLimitCommands, type SharedLimitPorts } from '../../features/admission/worker/commands.ts';
 import { taskCommands, type TaskCommandPorts } from './tasks.ts';
 
 export type PanelPorts = TaskCommandPorts &

@@ -7,7 +7,7 @@ import { followersOf } from '../../protocol/followers.ts';
 import { idString } from '../../protocol/typed-ids.ts';
 import type { Config } from '../../config/config.ts';
 import { OBSTACLE_ATTRIBUTE, type Obstacle } from '../../client/control/obstacles.ts';
-import { relationTo } from '../../client/operations/followers.ts';
+import { relationTo } from '../../canvas/unsent-ids.ts';
 import type { ErrorKind } from '../../tasks/outcome/failure.ts';
 import type { RateLimits } from '../gates/rate-limits.ts';
 import type { Pool } from '../pool/base/pool.ts';

@@ -6,10 +6,10 @@
  * Redis, and the worker skips over them to fetch other tasks (broker/fetching/throttled-tasks.ts).
  *
  * A task that also has a shared limit waits for its token in Redis, and gets it together with its permit
- * (limits/tokens.ts). It then waits here only for the last few milliseconds.
+ * (features/admission/limits/tokens.ts). It then waits here only for the last few milliseconds.
  */
 import type { ThrottledTasks } from '../../broker/fetching/throttled-tasks.ts';
-import type { TokenSource } from '../../limits/tokens.ts';
+import type { TokenSource } from '../../features/admission/limits/tokens.ts';
 import { parseRate } from '../../tasks/context/rate.ts';
 import type { Clock } from '../../util/async/clock.ts';
 import { TokenBucket } from '../../util/async/token-bucket.ts';

@@ -5,7 +5,7 @@
 import type { Delivery } from '../../broker/holding/delivery.ts';
 import type { LogFields } from '../../log.ts';
 import { readCrashes, type Crashes } from '../../protocol/crashes.ts';
-import type { MessageRecord } from '../../jobs/record.ts';
+import type { MessageRecord } from '../../features/jobs/store/record.ts';
 import {
   joinedHeaders,
   type TaskBody,

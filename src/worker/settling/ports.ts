@@ -12,10 +12,10 @@ import type { GateResult } from '../request/gate-result.ts';
 import type { Request } from '../request/request.ts';
 import type { TaskEvents, ReceivedEventHeaders } from '../reporting/task-events.ts';
 import type { FollowUps } from '../canvas/follow-ups.ts';
-import type { JobGate } from '../jobs/job-gate.ts';
+import type { JobGate } from '../../features/jobs/worker/job-gate.ts';
 import type { TaskObserver } from '../reporting/task-observer.ts';
-import type { RecordFailure } from './record-failure.ts';
-import type { RerunDelay } from './rerun-delay.ts';
+import type { RecordFailure } from '../../features/history/worker/record-failure.ts';
+import type { RerunDelay } from '../../features/history/worker/rerun-delay.ts';
 import type { CleanupHooks } from './cleanup-hooks.ts';
 
 export interface SettlementPorts {

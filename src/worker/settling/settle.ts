@@ -40,7 +40,7 @@ import type { SuccessOutcome } from '../../tasks/outcome/outcome.ts';
 import type { RequestOutcome } from '../request/end.ts';
 import { isInstrumented } from '../../tasks/tracing/instruments.ts';
 import type { Request } from '../request/request.ts';
-import { jobStopMessage } from '../jobs/job-log-messages.ts';
+import { jobStopMessage } from '../../features/jobs/worker/job-log-messages.ts';
 import { emitInternalError } from '../reporting/worker-signals.ts';
 import { hasNoFollowUps } from '../canvas/follow-ups.ts';
 import { settleLost, settleTimeout } from './terminated.ts';

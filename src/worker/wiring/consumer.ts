@@ -3,7 +3,7 @@ import type { Delivery } from '../../broker/holding/delivery.ts';
 import { acceptSet } from '../../protocol/serializers/serializers.ts';
 import { systemClock } from '../../util/async/clock.ts';
 import { RateLimits } from '../gates/rate-limits.ts';
-import { OptionalGates } from '../consumer/optional-gates.ts';
+import { OptionalGates } from '../../features/admission/worker/admission.ts';
 import { openConsumer, type Consumer } from '../consumer/consumer.ts';
 import type { Wired } from './wired.ts';
 

@@ -19,7 +19,7 @@ import type { Dispatcher } from '../consumer/dispatcher.ts';
 import type { Pool } from '../pool/base/pool.ts';
 import type { QueuePauses } from '../queue-pauses.ts';
 import type { RateLimits } from '../gates/rate-limits.ts';
-import type { OptionalGates } from '../consumer/optional-gates.ts';
+import type { OptionalGates } from '../../features/admission/worker/admission.ts';
 import type { Consumer } from '../consumer/consumer.ts';
 import type { WorkerState } from '../request/state.ts';
 import type { TaskEvents } from '../reporting/task-events.ts';

@@ -10,7 +10,7 @@ import { ACK, REQUEUE } from '../../../src/broker/holding/scripts.ts';
 import { HOLD_DEFERRED } from '../../../src/broker/places/scripts.ts';
 import { brokerSettings, type BrokerSettings } from '../../../src/broker/base/settings.ts';
 import { Celeriac } from '../../../src/index.ts';
-import type { WaitLists } from '../../../src/limits/wait-lists.ts';
+import type { WaitLists } from '../../../src/features/admission/limits/wait-lists.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { envelope, testPort } from '../../support/channel.ts';
 import { openLines, stand } from '../../support/lines.ts';

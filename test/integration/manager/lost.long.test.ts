@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { Celeriac, JobManager } from '../../../src/index.ts';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
-import { STANDARD_KEYS } from '../../../src/jobs/keys.ts';
+import { STANDARD_KEYS } from '../../../src/features/jobs/store/keys.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
 import { Proxy } from '../../support/proxy.ts';

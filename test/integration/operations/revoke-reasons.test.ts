@@ -1,9 +1,9 @@
 /** `why` distinguishes the outcomes that Celery calls REVOKED, using the stored result or the event. No worker runs. */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
-import { encodeBatch } from '../../../src/history/batch.ts';
-import { changeOf } from '../../../src/history/changes.ts';
-import { HistoryKeys } from '../../../src/history/keys.ts';
+import { encodeBatch } from '../../../src/features/history/batch.ts';
+import { changeOf } from '../../../src/features/history/changes.ts';
+import { HistoryKeys } from '../../../src/features/history/keys.ts';
 import { Celeriac } from '../../../src/index.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { join } from 'node:path';
 import type { Page } from 'playwright-core';
 import { brokerSettings } from '../../../src/broker/base/settings.ts';
-import { HistoryKeys } from '../../../src/history/keys.ts';
+import { HistoryKeys } from '../../../src/features/history/keys.ts';
 import { Celeriac } from '../../../src/index.ts';
 import { hasChromium, Operator, yes } from '../../support/console.ts';
 import { killLeftovers, launch, startPythonWorker, startWorker } from '../../support/processes.ts';

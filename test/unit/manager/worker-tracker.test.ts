@@ -1,9 +1,9 @@
 import { expect, test } from '@jest/globals';
 import type { Member } from '../../../src/broker/places/members.ts';
-import { departedWorkers } from '../../../src/client/history/departed-workers.ts';
-import type { Past } from '../../../src/client/operations/past.ts';
+import { departedWorkers } from '../../../src/operations/history/departed-workers.ts';
+import type { Past } from '../../../src/operations/past.ts';
 import type { ReceivedEvent } from '../../../src/events/receiver.ts';
-import { senderOf, type WorkerProcess } from '../../../src/history/roster.ts';
+import { senderOf, type WorkerProcess } from '../../../src/features/history/roster.ts';
 import { WorkerTracker } from '../../../src/manager/watching/worker-tracker.ts';
 
 /** One worker with pid 1, as in a container, and a manager that has a round every second. */

@@ -2,8 +2,8 @@
 import { z } from 'zod';
 import { parseQuantity } from '../../../config/env-values.ts';
 import { InputError } from '../../../errors.ts';
-import type { TaskFilter } from '../../../history/query.ts';
-import { HISTORY_STATES } from '../../../history/record.ts';
+import type { TaskFilter } from '../../../features/history/query.ts';
+import { HISTORY_STATES } from '../../../features/history/record.ts';
 import { parseIso8601 } from '../../../protocol/values/iso8601.ts';
 
 export const text = z.string().min(1).max(1000).optional();

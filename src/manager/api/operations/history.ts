@@ -1,10 +1,10 @@
 /** The `/history` routes, which query the recorded tasks of all workers and let admins rerun or revoke them. */
 import { z } from 'zod';
 import type { Celeriac } from '../../../client/app.ts';
-import { taskDocument } from '../../../client/history/task-document.ts';
+import { taskDocument } from '../../../operations/history/task-document.ts';
 import { ForbiddenError, InputError } from '../../../errors.ts';
-import { parseStates } from '../../../history/query.ts';
-import { HISTORY_STATES, OPEN_STATES } from '../../../history/record.ts';
+import { parseStates } from '../../../features/history/query.ts';
+import { HISTORY_STATES, OPEN_STATES } from '../../../features/history/record.ts';
 import { withTimeout } from '../../../util/async/with-timeout.ts';
 import { withoutCommands } from '../../../util/values/command-advice.ts';
 import { coverageOfTasks } from '../coverage.ts';

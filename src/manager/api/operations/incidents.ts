@@ -1,7 +1,7 @@
 /** The routes that explain a workflow that hangs, and a worker that has died. */
 import type { z } from 'zod';
 import type { Celeriac } from '../../../client/app.ts';
-import type { DepartedWorker } from '../../../client/history/departed-workers.ts';
+import type { DepartedWorker } from '../../../operations/history/departed-workers.ts';
 import { snakeCaseKeys } from '../../../util/values/snake-case.ts';
 import * as documents from '../documents.ts';
 import { isoTime, NoInput, operation } from './operation.ts';

@@ -1,9 +1,9 @@
 /** The routes that summarize past tasks: by error, by minute, by task name and by queue. */
 import { z } from 'zod';
 import type { Celeriac } from '../../../client/app.ts';
-import type { TaskFilter } from '../../../history/query.ts';
-import { PERIODS, QUEUE_PERIODS } from '../../../history/statistics/periods.ts';
-import { SORT_KEYS, type Figures } from '../../../history/statistics/task-statistics.ts';
+import type { TaskFilter } from '../../../features/history/query.ts';
+import { PERIODS, QUEUE_PERIODS } from '../../../features/history/statistics/periods.ts';
+import { SORT_KEYS, type Figures } from '../../../features/history/statistics/task-statistics.ts';
 import { coverageOfStatistics, coverageOfTasks, gapDocuments, RATES_MISSING } from '../coverage.ts';
 import * as documents from '../documents.ts';
 import { Filter, filterOf, text } from './history-filter.ts';

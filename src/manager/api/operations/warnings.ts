@@ -2,7 +2,7 @@
 import type { z } from 'zod';
 import { describeSchedule } from '../../../beat/overview.ts';
 import type { Celeriac } from '../../../client/app.ts';
-import type { DepartedWorker } from '../../../client/history/departed-workers.ts';
+import type { DepartedWorker } from '../../../operations/history/departed-workers.ts';
 import { withoutCommands } from '../../../util/values/command-advice.ts';
 import type { Warning } from '../context.ts';
 import * as documents from '../documents.ts';

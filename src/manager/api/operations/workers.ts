@@ -1,7 +1,7 @@
 /** The `/cluster` routes that list and control workers, celeriac's and Python's. */
 import { z } from 'zod';
 import { backlogOwner } from '../../../broker/base/keys.ts';
-import type { WorkerProcess } from '../../../history/roster.ts';
+import type { WorkerProcess } from '../../../features/history/roster.ts';
 import { InputError } from '../../../errors.ts';
 import * as documents from '../documents.ts';
 import type { EventSenders } from '../event-senders.ts';

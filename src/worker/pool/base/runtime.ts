@@ -10,7 +10,7 @@ import type { EventDispatcher } from '../../../events/dispatcher.ts';
 import { EncodeError } from '../../../errors.ts';
 import { dumps } from '../../../protocol/serializers/json.ts';
 import type { ExtendedMeta, ResultRecord } from '../../../protocol/result-meta.ts';
-import { jobKeys } from '../../../jobs/keys.ts';
+import { jobKeys } from '../../../features/jobs/store/keys.ts';
 import type { TaskRuntime } from '../../../tasks/context/context.ts';
 import type { TaskRequest } from '../../../tasks/outcome/request.ts';
 import { textOrNull } from '../../../util/values/text-or-null.ts';

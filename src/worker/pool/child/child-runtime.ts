@@ -8,7 +8,7 @@ import { taskCanvas } from '../../../canvas/running-task.ts';
 import type { Celeriac } from '../../../client/app.ts';
 import { assertStorable } from '../../../client/local-runtime.ts';
 import { BackendError, CeleriacError, EncodeError } from '../../../errors.ts';
-import { jobKeys } from '../../../jobs/keys.ts';
+import { jobKeys } from '../../../features/jobs/store/keys.ts';
 import type { Logger } from '../../../log.ts';
 import { dumps } from '../../../protocol/serializers/json.ts';
 import type { TaskRuntime } from '../../../tasks/context/context.ts';

@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { ConfigError } from '../../../../src/errors.ts';
 import { resolveTaskOptions } from '../../../../src/tasks/options/options.ts';
-import { parseLimitConfig } from '../../../../src/tasks/options/limit-options.ts';
+import { parseLimitConfig } from '../../../../src/features/admission/limits/options.ts';
 import { parseRate, readRate } from '../../../../src/tasks/context/rate.ts';
 import { parseThrottleRate } from '../../../../src/tasks/context/throttle.ts';
 

@@ -19,7 +19,7 @@ import type { Outcome } from '../../../../src/tasks/outcome/outcome.ts';
 import { LimitedSet } from '../../../../src/util/values/limited-set.ts';
 import { LamportClock } from '../../../../src/util/values/lamport-clock.ts';
 import { followUps } from '../../../../src/worker/canvas/follow-ups.ts';
-import type { JobGate } from '../../../../src/worker/jobs/job-gate.ts';
+import type { JobGate } from '../../../../src/features/jobs/worker/job-gate.ts';
 import { CleanupHooks } from '../../../../src/worker/settling/cleanup-hooks.ts';
 import { Settlement } from '../../../../src/worker/settling/settle.ts';
 import { TaskEvents } from '../../../../src/worker/reporting/task-events.ts';

@@ -1,0 +1,164 @@
+/**
+ * The `limits` option of a task or queue, which limits concurrency and start rate across all workers. With `by`, each
+ * key read from the arguments has its own limit. This differs from Celery's `rateLimit`, which each worker enforces
+ * separately.
+ */
+import { ConfigError } from '../../../errors.ts';
+import type { LimitConfig } from './limit-config.ts';
+import { isObjectNotArray } from '../../../util/values/objects.ts';
+import { nearestOption } from '../../../util/values/nearest.ts';
+import { isKeyNames, type KeyNames } from '../../../tasks/arguments/argument-key.ts';
+import { readRate, invalidRateMessage } from '../../../tasks/context/rate.ts';
+
+/** A bound on how many calls of a task run at once, or on how often they start, across all celeriac workers. */
+export interface LimitOptions {
+  /**
+   * Maximum average start rate, evenly spaced: `'10/s'`, `'100/m'`, `'1000/h'`, or a number per second. A single period
+   * can have slightly more starts, so stay below a hard quota.
+   * @defaultValue no limit
+   */
+  readonly rate?: string | number;
+  /** Maximum number of tasks that run at the same time. @defaultValue no limit */
+  readonly concurrency?: number;
+  /**
+   * Applies the limit separately to each value of this argument. Accepts a name, a path such as `order.customer_id`, or
+   * a list of them.
+   * @defaultValue one limit for all calls
+   */
+  readonly by?: KeyNames;
+  /** The name of the limit. Tasks that use the same name share one limit. @defaultValue the task's name */
+  readonly name?: string;
+  /**
+   * If true, tasks with the same `by` value start in the order of their queue, on any number of workers. A task still
+   * counts against `concurrency` while it waits for a retry, so later ones cannot overtake it. Requires `concurrency`.
+   * @defaultValue false
+   */
+  readonly keepOrder?: boolean;
+  /**
+   * What to do if the `by` argument is missing or cannot be used as a key: run the task without the limit, or fail it.
+   * @defaultValue 'run'
+   */
+  readonly onBadKey?: 'run' | 'fail';
+}
+
+/** The options of one queue in the `celeriac_queue_limits` setting. */
+export interface QueueLimitOptions extends Omit<LimitOptions, 'name'> {
+  /** Schedules tasks round-robin across the values of this argument. @defaultValue first come, first served */
+  readonly fairBy?: KeyNames;
+}
+
+const OPTIONS = ['rate', 'concurrency', 'by', 'name', 'keepOrder', 'onBadKey'];
+/**
+ * Minimum timing tolerance of a rate limit, in seconds. Workers check for rate-limited tasks at most every 10 ms, so at
+ * a high rate one check must be able to start several tasks.
+ */
+const MIN_TOLERANCE_S = 0.02;
+
+/** @param where - the prefix for error messages, such as `task "tasks.export": limits`. @throws ConfigError */
+export function checkLimits(where: string, limits: unknown): asserts limits is LimitOptions {
+  checkOptions(where, limits, OPTIONS);
+  if (limits['rate'] === undefined && limits['concurrency'] === undefined)
+    throw new ConfigError(`${where} limit nothing: give a rate, a concurrency, or both`);
+  checkValues(where, limits);
+}
+
+/** @throws ConfigError */
+export function readQueueLimits(setting: Readonly<Record<string, unknown>>): ReadonlyMap<string, QueueLimitOptions> {
+  const limits = new Map<string, QueueLimitOptions>();
+  for (const [queue, options] of Object.entries(setting)) {
+    const where = `celeriac_queue_limits, "${queue}"`;
+    checkOptions(where, options, [...OPTIONS.filter((option) => option !== 'name'), 'fairBy']);
+    const { rate, concurrency, by, fairBy } = options;
+    if (fairBy !== undefined && !isKeyNames(fairBy)) throw invalidKeyNames(`${where}.fairBy`);
+    if (rate === undefined && concurrency === undefined && (fairBy === undefined || by !== undefined))
+      throw new ConfigError(`${where} limits nothing: give a rate, a concurrency, or fairBy`);
+    checkValues(where, options);
+    limits.set(queue, options);
+  }
+  return limits;
+}
+
+function checkOptions(
+  where: string,
+  limits: unknown,
+  known: readonly string[],
+): asserts limits is Record<string, unknown> {
+  if (!isObjectNotArray(limits))
+    throw new ConfigError(`${where} must be an object such as { concurrency: 5, by: 'tenant_id' }`);
+  checkOptionNames(where, limits, known);
+}
+
+/** @throws ConfigError that names the first unknown option, and the known one that was probably meant. */
+export function checkOptionNames(where: string, options: object, known: readonly string[]): void {
+  for (const option of Object.keys(options)) {
+    if (known.includes(option)) continue;
+    const nearest = nearestOption(option, known);
+    const hint = nearest === null ? `known are ${known.join(', ')}` : `did you mean "${nearest}"?`;
+    throw new ConfigError(`${where}: unknown option "${option}" (${hint})`);
+  }
+}
+
+function checkValues(where: string, limits: Readonly<Record<string, unknown>>): void {
+  const { rate, concurrency, by, fairBy, name, keepOrder, onBadKey } = limits;
+  parseLimitConfig(where, { rate, concurrency });
+  if (by !== undefined && !isKeyNames(by)) throw invalidKeyNames(`${where}.by`);
+  if (name !== undefined && (typeof name !== 'string' || name === ''))
+    throw new ConfigError(`${where}.name must be a name`);
+  if (keepOrder !== undefined && typeof keepOrder !== 'boolean')
+    throw new ConfigError(`${where}.keepOrder must be true or false`);
+  if (keepOrder === true && concurrency === undefined)
+    throw new ConfigError(`${where}.keepOrder requires a concurrency limit: add concurrency: 1`);
+  if (onBadKey !== undefined && onBadKey !== 'run' && onBadKey !== 'fail')
+    throw new ConfigError(`${where}.onBadKey must be 'run' or 'fail'`);
+  if (onBadKey !== undefined && by === undefined && fairBy === undefined)
+    throw new ConfigError(`${where}.onBadKey has no effect without "by"`);
+}
+
+function invalidKeyNames(where: string): ConfigError {
+  return new ConfigError(
+    `${where} must be the name of an argument, a path such as 'order.customer_id', or a list of them`,
+  );
+}
+
+/** Converts `rate` and `concurrency` to a limit config. @throws ConfigError if either is invalid or 0. */
+export function parseLimitConfig(
+  where: string,
+  { rate, concurrency }: { rate?: unknown; concurrency?: unknown },
+): LimitConfig {
+  if (concurrency !== undefined && !(Number.isSafeInteger(concurrency) && Number(concurrency) > 0))
+    throw new ConfigError(
+      `${where}.concurrency must be a whole number from 1, not ${describeValue(concurrency)}${zeroHint(concurrency)}`,
+    );
+  return {
+    ...(concurrency === undefined ? {} : { concurrency: Number(concurrency) }),
+    ...(rate === undefined ? {} : parseRateConfig(where, rate)),
+  };
+}
+
+/**
+ * Percent-encodes `:` and `%` in a limit's name. The name is joined with an argument value as `name:value`, which is
+ * split at the first colon.
+ */
+export function limitName(name: string): string {
+  return /[%:]/u.test(name) ? name.replace(/[%:]/gu, encodeURIComponent) : name;
+}
+
+function parseRateConfig(where: string, rate: unknown): LimitConfig {
+  const read = readRate(rate);
+  const interval = read === undefined ? 0 : read.seconds / read.count;
+  if (read === undefined || !Number.isFinite(interval) || interval <= 0)
+    throw new ConfigError(`${where}.rate ${invalidRateMessage(rate)}${zeroHint(read?.count)}`);
+  return { rate: read.text, interval, tolerance: Math.max(interval / 5, MIN_TOLERANCE_S) };
+}
+
+function zeroHint(value: unknown): string {
+  return value === 0 ? '; to stop tasks, stop consuming their queue' : '';
+}
+
+function describeValue(value: unknown): string {
+  return typeof value === 'string'
+    ? JSON.stringify(value.slice(0, 80))
+    : typeof value === 'number'
+      ? String(value)
+      : `a ${typeof value}`;
+}

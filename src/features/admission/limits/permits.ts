@@ -1,0 +1,164 @@
+/**
+ * Tracks the permits of one worker. A permit is one task's share of its concurrency and rate limits (lua/permits.lua).
+ * In memory, a permit is identified as `<instance id>/<name>`, because a worker that was wrongly considered dead
+ * continues under a new instance id.
+ */
+import type { IdempotentCalls } from '../../../broker/holding/idempotent-calls.ts';
+import type { PlaceSettings } from '../../../broker/places/place.ts';
+import type { RedisPort } from '../../../redis/base/port.ts';
+import { Coalescer } from '../../../util/async/coalescer.ts';
+import { abandonedPermits, type JobLookup } from './retained-permits.ts';
+import { PERMIT_COVERS, RELEASE_RETAINED, RELEASE_PERMITS, type PermitRelease } from './scripts.ts';
+
+export interface PermitsOptions {
+  readonly redis: RedisPort;
+  readonly settings: PlaceSettings;
+  readonly calls: IdempotentCalls;
+  readonly instance: () => string;
+  readonly queues: () => readonly string[];
+  readonly currentJob: JobLookup;
+  /**
+   * Called when released permits may let waiting messages of these queues start. The queue names are escaped as in
+   * Redis keys.
+   */
+  readonly opened: (escapedQueues: readonly string[]) => void;
+  /** Called when other workers considered this worker dead and have released these permits. */
+  readonly lost: (permits: ReadonlySet<string>) => void;
+}
+
+export type PermitUsage = Omit<PermitRelease, 'name'>;
+
+interface PendingRelease {
+  readonly permit: string;
+  readonly use: PermitUsage;
+  readonly done: (() => void) | undefined;
+}
+
+const MAX_BATCH = 200;
+
+export class Permits {
+  readonly #options: PermitsOptions;
+  readonly #releases = new Coalescer<PendingRelease>(MAX_BATCH, (batch) => this.#releaseBatch(batch));
+  /** IDs of the permits (shares of a limit) that tasks in this worker currently use. */
+  readonly #inUse = new Set<string>();
+  /** Names of the permits that existed in Redis at the last check, but were unknown to this worker. */
+  #unknown: ReadonlySet<string> = new Set();
+
+  constructor(options: PermitsOptions) {
+    this.#options = options;
+  }
+
+  /** Records that a task in this worker uses this permit (a share of its limits, already acquired in Redis). */
+  add(permit: string): void {
+    if (permit !== '') this.#inUse.add(permit);
+  }
+
+  /** Returns true if the permit counts against each of these limit keys that restricts anything. */
+  covers(permit: string, limitKeys: readonly string[]): Promise<boolean> {
+    const { redis, settings, calls } = this.#options;
+    const [instance = '', name = ''] = permit.split('/');
+    return calls.retry('check a permit', () => PERMIT_COVERS.run(redis, settings.keys, instance, name, limitKeys));
+  }
+
+  release(permit: string, use: PermitUsage, done?: () => void): void {
+    this.#inUse.delete(permit);
+    this.#releases.add({ permit, use, done });
+  }
+
+  /** Releases a permit, and resolves when Redis has processed the release. */
+  releaseAndWait(permit: string, use: PermitUsage): Promise<void> {
+    return new Promise((resolve) => this.release(permit, use, resolve));
+  }
+
+  /** Releases the share of a limit that a `keepOrder` task has kept between attempts, if any. */
+  async releaseRetained(id: string, since: string | null = null): Promise<void> {
+    const { redis, settings, calls, opened } = this.#options;
+    opened(await calls.retry('release a retained permit', () => RELEASE_RETAINED.run(redis, settings.keys, id, since)));
+  }
+
+  /**
+   * Releases the permits of dead workers and of tasks whose message no longer exists. Also reconciles this worker's
+   * permits with those in Redis.
+   */
+  async maintain(): Promise<void> {
+    const { redis, settings, instance, queues, currentJob } = this.#options;
+    const owners = (await redis.command('SMEMBERS', settings.keys.permitOwners)) as string[];
+    for (const owner of owners) if (owner !== instance()) await this.#releaseAll(owner, true);
+    await this.#reconcile(instance());
+    for (const { id, since } of await abandonedPermits(redis, settings, queues(), currentJob))
+      await this.releaseRetained(id, since);
+  }
+
+  /** Releases all remaining permits. Called at shutdown, when no tasks are running anymore. */
+  async close(): Promise<void> {
+    const { redis, settings, instance } = this.#options;
+    await this.#releases.idle();
+    await this.#releaseAll(instance(), false);
+    await redis.command('SREM', settings.keys.permitOwners, instance());
+  }
+
+  async #reconcile(instance: string): Promise<void> {
+    const { redis, settings, lost } = this.#options;
+    const before = [...this.#inUse];
+    const names = (await redis.command('HKEYS', settings.keys.permits(instance))) as string[];
+    const stored = new Set(names.map((name) => permitId(instance, name)));
+    const gone = new Set(before.filter((permit) => this.#inUse.has(permit) && !stored.has(permit)));
+    for (const permit of gone) this.#inUse.delete(permit);
+    if (gone.size > 0) lost(gone);
+    // Redis may count a permit (a task's share of a limit) for this worker that no task here uses: the reply that
+    // granted it was lost, or its message was rejected. Release those, or they would use up the limit. Wait until two
+    // checks in a row have found one, because the reply for a new permit may still be on its way.
+    const unknown = new Set(names.filter((name) => !this.#inUse.has(permitId(instance, name))));
+    const unused = [...unknown].filter((name) => this.#unknown.has(name)).slice(0, MAX_BATCH);
+    this.#unknown = unknown;
+    const releases = unused.map((name) => ({ name, hasRun: false, comesAgain: true }));
+    if (releases.length > 0) await this.#releaseFor(instance, releases, false);
+  }
+
+  async #releaseBatch(batch: readonly PendingRelease[]): Promise<void> {
+    const byInstance = new Map<string, PermitRelease[]>();
+    for (const { permit, use } of batch) {
+      const [instance = '', name = ''] = permit.split('/');
+      const releases = byInstance.get(instance) ?? [];
+      byInstance.set(instance, releases);
+      releases.push({ name, ...use });
+    }
+    try {
+      for (const [instance, releases] of byInstance) await this.#releaseFor(instance, releases, false);
+    } catch {
+      // The release failed, so Redis still counts these tasks against their limits. The error can be ignored: the
+      // periodic `maintain` releases leftover permits, in this worker or, if it has exited, in another one.
+    }
+    for (const { done } of batch) done?.();
+  }
+
+  async #releaseAll(instance: string, mustBeDead: boolean): Promise<void> {
+    while ((await this.#releaseFor(instance, [], mustBeDead)) > 0);
+  }
+
+  /**
+   * Releases permits of the worker process with the id `instance`. Returns the number of its remaining permits, or -1
+   * if `mustBeDead` is set and that process is alive.
+   */
+  async #releaseFor(instance: string, releases: readonly PermitRelease[], mustBeDead: boolean): Promise<number> {
+    const { redis, settings, calls } = this.#options;
+    const { left, opened } = await calls.retry('release permits', () =>
+      RELEASE_PERMITS.run(redis, settings.keys, instance, releases, mustBeDead),
+    );
+    this.#options.opened(opened);
+    return left;
+  }
+}
+
+/**
+ * Returns the in-memory id of a permit. An empty name means that the task started without a permit, and yields an empty
+ * id.
+ */
+export function permitId(instance: string, name: string): string {
+  return name === '' ? '' : `${instance}/${name}`;
+}
+
+/** Returns the name under which Redis stores the permit with this id. */
+export function permitName(id: string): string {
+  return id.split('/')[1] ?? '';
+}

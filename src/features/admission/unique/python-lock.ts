@@ -1,0 +1,153 @@
+/**
+ * Defines the `pythonLock` option and computes the lock's Redis key in the same way as celery-once 3.0.1 and
+ * celery-singleton 0.3.1.
+ */
+import { createHash } from 'node:crypto';
+import { types } from 'node:util';
+import { dumps, loads } from '../../../protocol/serializers/json.ts';
+import { dictEntries, isDict, pyRepr } from '../../../protocol/values/python-repr.ts';
+import { dateIsoformat, Decimal, PlainDate, PlainTime, Uuid } from '../../../protocol/values/typed-values.ts';
+import { isObjectNotArray } from '../../../util/values/objects.ts';
+import type { Args, Kwargs } from '../../../tasks/arguments/binding.ts';
+
+/** A lock that Python callers acquire when they send the task. */
+export interface PythonLock {
+  /** The Python package whose lock the worker releases. */
+  readonly library: 'celery-once' | 'celery-singleton';
+  /**
+   * The parameters of the Python function, such as `['order_id', '*args', '**kwargs']`.
+   * @defaultValue the handler's parameters in snake_case
+   */
+  readonly params?: readonly string[];
+  /** The parameters that form the lock key, as in `once={"keys": [...]}` or `unique_on`. @defaultValue all arguments */
+  readonly keys?: readonly string[];
+  /** Release the lock when the run starts. Applies only to celery-once. @defaultValue false */
+  readonly unlockBeforeRun?: boolean;
+  /** The value of celery-singleton's `singleton_key_prefix`. @defaultValue 'SINGLETONLOCK_' */
+  readonly keyPrefix?: string;
+}
+
+export interface LockedCall {
+  readonly task: string;
+  readonly args: Args;
+  readonly kwargs: Kwargs;
+}
+
+/**
+ * Returns the lock's Redis key, or null if the call lacks one of the key's arguments. A Python caller would then have
+ * failed before locking.
+ */
+export function pythonLockKey(lock: PythonLock, params: readonly string[], call: LockedCall): string | null {
+  const { library, keys, keyPrefix = 'SINGLETONLOCK_' } = lock;
+  const named = bind(params, call);
+  if (keys?.some((key) => !named.has(key)) === true) return null;
+  const chosen = keys === undefined ? named : new Map(keys.map((key) => [key, named.get(key)]));
+  if (library === 'celery-once') {
+    const parts = sortedEntries(chosen).map(([name, value]) => `_${String(name)}-${onceString(value)}`);
+    return `qo_${call.task}${parts.join('')}`;
+  }
+  const [args, kwargs] = keys === undefined || keys.length === 0 ? [call.args, call.kwargs] : [[], chosen];
+  return (
+    keyPrefix +
+    createHash('md5')
+      .update(`${call.task}${sortedJson(args)}${sortedJson(kwargs)}`)
+      .digest('hex')
+  );
+}
+
+/**
+ * Python's lock keys distinguish 1.0 from 1, but JavaScript numbers do not. Such floats are therefore parsed as objects
+ * with this single field.
+ */
+const WHOLE_FLOAT = '\0float';
+
+/** Parses a JSON message body for {@link pythonLockKey}, preserving floats such as 1.0. */
+export function loadsWithFloats(json: string): unknown {
+  const stringOrNumber = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/gu;
+  return loads(
+    json.replace(stringOrNumber, (token) => (token.endsWith('.0') ? dumps({ [WHOLE_FLOAT]: token }) : token)),
+  );
+}
+
+function floatText(value: unknown): string | undefined {
+  const text = isObjectNotArray(value) ? value[WHOLE_FLOAT] : undefined;
+  return typeof text === 'string' ? text : undefined;
+}
+
+/** The arguments that `*args` collects. */
+class Collected {
+  readonly items: Args;
+
+  constructor(items: Args) {
+    this.items = items;
+  }
+}
+
+/**
+ * Maps arguments to parameter names like Python's `inspect.signature(...).bind(...).arguments`, which omits defaults
+ * and empty `*args` or `**kwargs`.
+ */
+function bind(params: readonly string[], { args, kwargs }: LockedCall): Map<string, unknown> {
+  const named = new Map<string, unknown>();
+  const [positions, keywords] = [[...args], new Map(Object.entries(kwargs))];
+  for (const param of params) {
+    if (param.startsWith('**')) {
+      if (keywords.size > 0) named.set(param.slice(2), keywords);
+    } else if (param.startsWith('*')) {
+      if (positions.length > 0) named.set(param.slice(1), new Collected(positions.splice(0)));
+    } else if (positions.length > 0) named.set(param, positions.shift());
+    else if (keywords.has(param)) {
+      named.set(param, keywords.get(param));
+      keywords.delete(param);
+    }
+  }
+  return named;
+}
+
+const isMapping = (value: unknown): value is object =>
+  typeof value === 'object' && value !== null && isDict(value) && floatText(value) === undefined;
+
+/** Sorts entries by key as Python does. Strings are ordered by code point, which matches their UTF-8 byte order. */
+function sortedEntries(dict: object): [unknown, unknown][] {
+  return dictEntries(dict).toSorted(([a], [b]) =>
+    typeof a === 'string' && typeof b === 'string'
+      ? Buffer.compare(Buffer.from(a), Buffer.from(b))
+      : Number(a) - Number(b),
+  );
+}
+
+/** Equivalent to Python's `json.dumps(value, sort_keys=True)`. */
+function sortedJson(value: unknown): string {
+  if (value instanceof Collected) return sortedJson(value.items);
+  if (Array.isArray(value)) return `[${value.map(sortedJson).join(', ')}]`;
+  if (!isMapping(value)) return floatText(value) ?? dumps(value);
+  return `{${sortedEntries(value)
+    .map(([key, item]) => `${dumps(String(key))}: ${sortedJson(item)}`)
+    .join(', ')}}`;
+}
+
+/** Equivalent to celery-once's `str(force_string(value))`. */
+function onceString(value: unknown): string {
+  const forced = forceString(value);
+  if (types.isDate(forced)) return dateIsoformat(forced, ' ') ?? '';
+  const hasOwnText = [Decimal, Uuid, PlainDate, PlainTime].some((type) => forced instanceof type);
+  return typeof forced === 'string' || hasOwnText ? String(forced) : repr(forced);
+}
+
+/**
+ * Equivalent to celery-once's `force_string`: each dict, including nested ones, becomes a string of its sorted entries.
+ */
+function forceString(value: unknown): unknown {
+  if (Array.isArray(value)) return value.map(forceString);
+  return isMapping(value) ? dictRepr(sortedEntries(value).map(([key, item]) => [key, forceString(item)])) : value;
+}
+
+function repr(value: unknown): string {
+  if (value instanceof Collected) return `(${value.items.map(repr).join(', ')}${value.items.length === 1 ? ',' : ''})`;
+  if (Array.isArray(value)) return `[${value.map(repr).join(', ')}]`;
+  return isMapping(value) ? dictRepr(dictEntries(value)) : (floatText(value) ?? pyRepr(value));
+}
+
+function dictRepr(entries: readonly [unknown, unknown][]): string {
+  return `{${entries.map(([key, item]) => `${repr(key)}: ${repr(item)}`).join(', ')}}`;
+}

@@ -1,0 +1,145 @@
+/**
+ * Sends tasks that have the `unique` option. Each call has a unique key, computed from its arguments, and locks that
+ * key in Redis when it is sent. Its message records the send time from the Redis clock. A retry or a replacement
+ * inherits the lock if its arguments produce the same key.
+ */
+import type { Push } from '../../../broker/routing/producer.ts';
+import type { OnDuplicate } from './scripts.ts';
+import type { UniqueSends } from './sends.ts';
+import { encodeEnvelope, readBody, type Envelope } from '../../../protocol/envelope.ts';
+import { parseIso8601 } from '../../../protocol/values/iso8601.ts';
+import { SAME_KEY_HEADER } from '../../../protocol/origin.ts';
+import { isIntermediateStep } from '../../../protocol/replaced-keys.ts';
+import { SENT_AT } from '../../../protocol/sent-at.ts';
+import { readTaskBody } from '../../../protocol/task-message.ts';
+import type { TaskMessage } from '../../../protocol/task-publish.ts';
+import type { RedisPort } from '../../../redis/base/port.ts';
+import type { KeyReader } from '../../../tasks/arguments/argument-key.ts';
+import { findCurrentTask } from '../../../tasks/context/context.ts';
+import type { TaskRegistry } from '../../../tasks/registry.ts';
+import type { TaskDefinition } from '../../../tasks/task.ts';
+import { uniqueReader } from './key.ts';
+
+type Headers = TaskMessage['headers'];
+
+export interface UniqueSendingPorts {
+  readonly registry: TaskRegistry;
+  /** Returns the task definition with `task_annotations` applied. */
+  readonly annotate: (definition: TaskDefinition) => TaskDefinition;
+  readonly redis: () => RedisPort;
+  readonly sends: () => UniqueSends;
+}
+
+export interface UniqueSending {
+  readonly push: Push;
+  /**
+   * Sets the header with the send time, without locking the task's unique key. Used for a message that is not pushed to
+   * exactly one Redis list; the worker that receives it locks the key instead.
+   */
+  readonly stamp: (headers: Headers) => Promise<void>;
+}
+
+/**
+ * Looks up the task named in a message's headers. If it has the `unique` option, returns the functions that send such a
+ * message; otherwise undefined.
+ */
+export type FindUnique = (headers: Headers) => UniqueSending | undefined;
+
+/**
+ * Marks the start of the headers in an encoded message. The first match is always the right one, because only the
+ * base64 body precedes it.
+ */
+const HEADERS = '"headers": {';
+
+/** Redis's maximum string size. */
+const MAX_STRING_BYTES = 512 * 1024 * 1024;
+
+export function uniqueSending({ registry, annotate, redis, sends }: UniqueSendingPorts): FindUnique {
+  const known = new WeakMap<TaskDefinition, UniqueSending>();
+  const stamp = async (headers: Headers): Promise<void> => {
+    if (inheritsKey(headers)) return;
+    const [seconds, microseconds] = (await redis().command('TIME')) as [string, string];
+    headers[SENT_AT] = `${seconds}.${microseconds.padStart(6, '0')}`;
+  };
+  const pushWith =
+    (read: KeyReader, onDuplicate: OnDuplicate | undefined): Push =>
+    async (envelope, [place, ...others]) => {
+      const { headers, properties } = envelope;
+      const key = await keyOf(envelope, read);
+      if (key !== null && replacesSameKey(headers, key, read)) headers[SAME_KEY_HEADER] = true;
+      if (key === null || place === undefined || others.length > 0) {
+        await stamp(headers);
+        return false;
+      }
+      const [id, tag] = [String(headers['id']), String(properties['delivery_tag'])];
+      await sends().add({
+        key,
+        id,
+        tag,
+        onDuplicate,
+        isIntermediate: isIntermediateStep(headers, id, key),
+        ...place,
+        text: textOf(envelope),
+        expiresAtMs: epochMsOf(headers['expires']),
+      });
+      return true;
+    };
+  return (headers) => {
+    const definition = registry.find(String(headers['task']));
+    if (definition === undefined) return undefined;
+    const annotated = annotate(definition);
+    if (annotated.options.unique === undefined) return undefined;
+    let sending = known.get(annotated);
+    if (sending === undefined) {
+      sending = { push: pushWith(uniqueReader(annotated), annotated.options.unique.onDuplicate), stamp };
+      known.set(annotated, sending);
+    }
+    return sending;
+  };
+}
+
+function inheritsKey(headers: Headers): boolean {
+  return Number(headers['retries'] ?? 0) > 0 || headers[SAME_KEY_HEADER] === true;
+}
+
+/** Returns true if the message replaces the running task, and that task has the same key. */
+function replacesSameKey(headers: Headers, key: string, read: KeyReader): boolean {
+  const request = findCurrentTask()?.request;
+  if (request === undefined || request.id !== headers['id'] || request.task !== headers['task']) return false;
+  return (
+    Number(headers['replaced_task_nesting']) > request.replacedTaskNesting && read(request.args, request.kwargs) === key
+  );
+}
+
+/**
+ * Encodes the message. For a new call, returns the text in two pieces, between which the Lua script inserts
+ * Redis's current time as the send time. A message that inherits its key also inherits the send time.
+ */
+function textOf(envelope: Envelope): readonly [head: string, tail?: string] {
+  if (inheritsKey(envelope.headers)) return [encodeEnvelope(envelope)];
+  // The lines below insert a new send-time header, so remove any existing one, or the JSON would have it twice. One can
+  // exist when a paused job is resumed, because the new message copies the original's headers.
+  delete envelope.headers[SENT_AT];
+  const text = encodeEnvelope(envelope);
+  const at = text.indexOf(HEADERS) + HEADERS.length;
+  return [`${text.slice(0, at)}"${SENT_AT}": "`, `", ${text.slice(at)}`];
+}
+
+/**
+ * Computes the unique key from the encoded message, as a worker will, because serialization can change values such as
+ * dates. Returns null if there is no key.
+ */
+async function keyOf(envelope: Envelope, read: KeyReader): Promise<string | null> {
+  const accept = new Set([String(envelope.contentType)]);
+  try {
+    const { args, kwargs } = readTaskBody(await readBody(envelope, { accept, maxBytes: MAX_STRING_BYTES }));
+    const key = read(args, kwargs);
+    return typeof key === 'string' ? key : null;
+  } catch {
+    return null;
+  }
+}
+
+function epochMsOf(expires: unknown): number | null {
+  return typeof expires === 'string' ? (parseIso8601(expires)?.epochMs ?? null) : null;
+}

@@ -1,0 +1,344 @@
+/**
+ * Enforces the limits shared by all workers, and fair scheduling (`fairBy`). For each limited message, it asks Redis
+ * for a permit: one task's share of its limits. If none is available, the message waits in Redis and is later delivered
+ * again with a permit (src/features/admission/limits).
+ *
+ * When the task leaves the worker, this class releases the permit. If the task did not run, its share of the rate limit
+ * is refunded too. With `keepOrder`, the task retains its permit as long as it will be delivered again or continues
+ * (request/continuation.ts). limits/README.md has the table of states.
+ */
+import type { Delivery } from '../../../broker/holding/delivery.ts';
+import type { WaitLists } from '../limits/wait-lists.ts';
+import type { Logger } from '../../../log.ts';
+import { PythonError } from '../../../protocol/exceptions.ts';
+import { BadKey, keyReader, type KeyNames, type KeyReader } from '../../../tasks/arguments/argument-key.ts';
+import { readMapCall } from '../../../tasks/map-steps.ts';
+import { limitName, type LimitOptions, type QueueLimitOptions } from '../limits/options.ts';
+import type { NextCall } from '../../../tasks/outcome/predicates.ts';
+import type { TaskDefinition } from '../../../tasks/task.ts';
+import { continuationOf, continuedIds, originOf } from '../../../worker/request/continuation.ts';
+import { LATER, type GateResult, type Resume } from '../../../worker/request/gate-result.ts';
+import type { Request } from '../../../worker/request/request.ts';
+import type { TaskType } from '../../../worker/request/task-type.ts';
+import type { CleanupHook } from '../../../worker/settling/cleanup-hooks.ts';
+
+export interface LimitGatePorts {
+  readonly waitLists: WaitLists;
+  /** The registered tasks, by name. */
+  readonly types: ReadonlyMap<string, TaskType>;
+  /** The `celeriac_queue_limits` setting. */
+  readonly queueLimits: ReadonlyMap<string, QueueLimitOptions>;
+  readonly resume: Resume<Request>;
+  readonly logger: Logger;
+  /** Fails a task without running it. */
+  readonly fail: (request: Request, error: Error) => Promise<void>;
+  /**
+   * Returns true for a broadcast message. Broadcasts are not stored in Redis, so they cannot wait there and bypass all
+   * limits.
+   */
+  readonly isBroadcast: (delivery: Delivery) => boolean;
+  /** Called when the message now waits in Redis for a limit, or this worker no longer owns it. */
+  readonly forget: (delivery: Delivery) => void;
+}
+
+/** A limit or a `fairBy` rule, as it applies to one task type in one queue. */
+interface Rule {
+  readonly name: string;
+  /**
+   * Extracts the value of `by` from a task's arguments; each value is limited separately. Null if the limit has no
+   * `by`.
+   */
+  readonly read: KeyReader | null;
+  readonly failsWithoutKey: boolean;
+  readonly limitsConcurrency: boolean;
+  readonly keepsOrder: boolean;
+  readonly isFairBy: boolean;
+}
+
+type LimitedCall = Pick<Request, 'args' | 'kwargs'> & { readonly definition: TaskDefinition };
+
+export class LimitGate implements CleanupHook {
+  readonly #ports: LimitGatePorts;
+  readonly #rules = new Map<TaskDefinition, Map<string, readonly Rule[]>>();
+  /** Names of the tasks for which a missing or invalid `by` argument has already been logged. */
+  readonly #warned = new Set<string>();
+
+  constructor(ports: LimitGatePorts) {
+    this.#ports = ports;
+  }
+
+  /** The number of messages whose limit check in Redis is in progress. */
+  get admitting(): number {
+    return this.#ports.waitLists.admitting;
+  }
+
+  /**
+   * True if a limited message recently had to wait in Redis because the worker had no free slot. Prefetching more is
+   * then pointless.
+   */
+  get isFull(): boolean {
+    return this.#ports.waitLists.isFull;
+  }
+
+  /** True if a message that waits in Redis for a limit may be ready to start. */
+  get hasDueWaiters(): boolean {
+    return this.#ports.waitLists.dueAt <= Date.now();
+  }
+
+  /** Returns true if a limit or fair scheduling applies to the request. */
+  appliesTo(request: Request): boolean {
+    return this.#rulesOf(request).length > 0 && !this.#ports.isBroadcast(request.delivery);
+  }
+
+  admit(request: Request): GateResult | typeof LATER {
+    const { waitLists, fail, forget, resume } = this.#ports;
+    const { delivery, type, id, expiresAtMs } = request;
+    if (delivery.permit !== null) {
+      waitLists.permits.add(delivery.permit);
+      return true;
+    }
+    if (!this.appliesTo(request)) return true;
+    const keys = this.#readKeys(request, this.#rulesOf(request));
+    if (keys instanceof Error) return fail(request, keys).then(() => false);
+    if (keys.limitKeys.length === 0) return true;
+    // A restart is a new call, so the job that it ends gives up its position.
+    if (keys.ordered !== null && originOf(request) === 'rerun') this.#releaseRetained(request.continues ?? []);
+    waitLists.admit({
+      delivery,
+      id,
+      expiresAtMs,
+      ...keys,
+      continuedIds: keys.ordered === null ? [] : continuedIds(request),
+      task: type.definition.name,
+      isFirst: request.deliveryInfo.redelivered || delivery.hadTurn,
+      onResult: (starts) => {
+        if (!starts) forget(delivery);
+        resume(request, starts);
+      },
+    });
+    return LATER;
+  }
+
+  /**
+   * For a request that has a slot, and whose arguments may have been replaced: exchanges its permit if that does not
+   * cover them. Returns false if it has joined a wait list or failed instead.
+   */
+  async exchangePermit(request: Request): Promise<boolean> {
+    const { waitLists, fail, forget } = this.#ports;
+    const { delivery, type, id, expiresAtMs } = request;
+    if (!this.appliesTo(request)) return true;
+    const keys = this.#readKeys(request, this.#rulesOf(request));
+    if (keys instanceof Error) {
+      await this.giveUpPermit(request);
+      return fail(request, keys).then(() => false);
+    }
+    const formerPermit = delivery.permit ?? '';
+    if (await waitLists.permits.covers(formerPermit, keys.limitKeys)) return true;
+    // The former permit is released last, so that no other task gets the turn at a limit that both permits cover.
+    delivery.permit = null;
+    const admission = { delivery, id, expiresAtMs, ...keys, formerPermit, task: type.definition.name };
+    const starts = await new Promise<boolean>((onResult) =>
+      waitLists.admit({ ...admission, continuedIds: [], isFirst: false, onResult }),
+    );
+    if (!starts && !delivery.isSettled) forget(delivery);
+    await this.#releaseUnused(formerPermit);
+    return starts;
+  }
+
+  /** Releases the permit of a request that has not run, and does not retain it under `keepOrder`. */
+  giveUpPermit({ delivery }: Pick<Request, 'delivery'>): Promise<void> {
+    const { permit } = delivery;
+    delivery.permit = null;
+    return this.#releaseUnused(permit ?? '');
+  }
+
+  /**
+   * With `keepOrder`, retains the permit of a task that continues as a retry or a replacement, so that no later task
+   * overtakes it. Does nothing if the next call has another limit or key.
+   */
+  ending(request: Request): Promise<void> | undefined {
+    const { delivery, type, args, kwargs } = request;
+    const { permit, queue } = delivery;
+    if (permit === null || permit === '' || !this.#keepsOrder(request)) return undefined;
+    const next = continuationOf(request)?.next ?? null;
+    if (next === null) return undefined;
+    if (this.#orderedKeyOf(next) !== this.#orderedKeyOf({ task: type.definition.name, args, kwargs, queue }))
+      return undefined;
+    delivery.permit = null;
+    return this.#ports.waitLists.permits.releaseAndWait(permit, { hasRun: true, comesAgain: true, queue: next.queue });
+  }
+
+  left(request: Request): void {
+    const { delivery, end, startedAt } = request;
+    const { permit } = delivery;
+    const comesAgain = !delivery.isGone || request.isShelved || request.isResumed;
+    delivery.permit = null;
+    if (permit !== null && permit !== '')
+      this.#ports.waitLists.permits.release(permit, { hasRun: startedAt !== null, comesAgain });
+    // A task that was discarded without running, for example because it was revoked, may still have the permit that an
+    // earlier attempt retained.
+    else if (!comesAgain && startedAt === null && end !== null && end.kind !== 'ignored' && this.#keepsOrder(request))
+      this.#releaseRetained([request.id, ...(request.continues ?? [])]);
+  }
+
+  limitsConcurrencyOf(request: Request): boolean {
+    return this.#rulesOf(request).some(({ limitsConcurrency }) => limitsConcurrency);
+  }
+
+  /** Checks whether messages that wait in Redis for a limit can start now. */
+  poll(): void {
+    this.#ports.waitLists.poll();
+  }
+
+  /** Resolves when Redis has answered all pending limit checks. */
+  idle(): Promise<void> {
+    return this.#ports.waitLists.idle();
+  }
+
+  /**
+   * Called during shutdown, after all tasks have stopped. Messages that wait for a limit stay in Redis for other
+   * workers.
+   */
+  async close(): Promise<void> {
+    await this.#ports.waitLists.close();
+  }
+
+  /** Like `close`, but immediate. Other workers free this worker's shares of the limits once they consider it dead. */
+  destroy(): void {
+    this.#ports.waitLists.destroy();
+  }
+
+  #keepsOrder(request: Request): boolean {
+    return this.#rulesOf(request).some(({ keepsOrder }) => keepsOrder);
+  }
+
+  async #releaseUnused(permit: string): Promise<void> {
+    if (permit !== '') await this.#ports.waitLists.permits.releaseAndWait(permit, { hasRun: false, comesAgain: false });
+  }
+
+  #releaseRetained(ids: readonly string[]): void {
+    // Errors can be ignored, because a periodic check also releases these permits.
+    for (const id of ids) this.#ports.waitLists.permits.releaseRetained(id).catch(() => undefined);
+  }
+
+  /** Returns the limit key under which a call keeps its order, or null if there is none. */
+  #orderedKeyOf(call: NextCall): string | null {
+    const { queue } = call;
+    const { definition, args, kwargs } = this.#nextItemOf(call.task, call.kwargs) ?? {
+      ...call,
+      definition: this.#ports.types.get(call.task)?.definition,
+    };
+    let ordered: string | null = null;
+    for (const { name, read, keepsOrder } of definition === undefined ? [] : this.#rulesIn(queue, definition)) {
+      const key = read === null ? null : read(args, kwargs);
+      if (keepsOrder && !(key instanceof BadKey)) ordered = limitKeyOf(name, key);
+    }
+    return ordered;
+  }
+
+  /** A `map` or `starmap` of a task with limits counts as a call with its next item. Returns null for all other calls. */
+  #nextItemOf(task: string, kwargs: Request['kwargs']): LimitedCall | null {
+    const map = readMapCall(task, kwargs);
+    const definition = map === null ? undefined : this.#ports.types.get(map.task)?.definition;
+    const args = definition?.options.limits === undefined ? null : (map?.argsAt(map.done.length) ?? null);
+    return definition === undefined || args === null ? null : { definition, args, kwargs: {} };
+  }
+
+  #rulesOf({ type, delivery, headers, kwargs }: Request): readonly Rule[] {
+    return this.#rulesIn(delivery.queue, (this.#nextItemOf(headers.task, kwargs) ?? type).definition);
+  }
+
+  #rulesIn(queue: string, definition: TaskDefinition): readonly Rule[] {
+    let byQueue = this.#rules.get(definition);
+    if (byQueue === undefined) this.#rules.set(definition, (byQueue = new Map<string, readonly Rule[]>()));
+    let rules = byQueue.get(queue);
+    if (rules === undefined)
+      byQueue.set(queue, (rules = rulesOf(definition, queue, this.#ports.queueLimits.get(queue))));
+    return rules;
+  }
+
+  /**
+   * Returns the counters that the request counts against (`<limit name>[:<value of by>]`), and the one among them that
+   * has `keepOrder`. If both the queue and the task set `keepOrder`, the task's limit wins.
+   */
+  #readKeys(request: Request, rules: readonly Rule[]): { limitKeys: string[]; ordered: string | null } | Error {
+    const { args, kwargs } = this.#nextItemOf(request.headers.task, request.kwargs) ?? request;
+    const limitKeys: string[] = [];
+    let ordered: string | null = null;
+    for (const { name, read, failsWithoutKey, keepsOrder, isFairBy } of rules) {
+      const key = read === null ? null : read(args, kwargs);
+      if (key instanceof BadKey) {
+        if (failsWithoutKey)
+          return new PythonError('ValueError', [`the message ${key.reason}, by which it is limited`]);
+        this.#warn(
+          request,
+          isFairBy ? 'shares one fairBy group with all tasks that have no key' : 'runs without its limit',
+          key,
+        );
+        if (isFairBy) limitKeys.push(name);
+        continue;
+      }
+      limitKeys.push(limitKeyOf(name, key));
+      if (keepsOrder) ordered = limitKeyOf(name, key);
+    }
+    return { limitKeys, ordered };
+  }
+
+  /**
+   * Warns about a missing or invalid `by` argument. Logs once per task name, because thousands of messages may be
+   * affected.
+   */
+  #warn({ name, id }: Request, consequence: string, { reason }: BadKey): void {
+    if (this.#warned.has(name)) return;
+    this.#warned.add(name);
+    this.#ports.logger.warn(
+      `Task ${name}[${id}] ${consequence}: the message ${reason}. Further occurrences are not logged`,
+    );
+  }
+}
+
+/**
+ * Returns the name under which Redis stores a queue's limit, or its `fairBy` rule (`turns`). A `fairBy` rule is treated
+ * like a limit without a concurrency or rate.
+ */
+export function queueLimitName(queue: string, kind: 'queue' | 'turns' = 'queue'): string {
+  return `${kind}/${limitName(queue)}`;
+}
+
+/**
+ * Builds the limits that apply to a task in a queue. `fairBy` comes first: a message that lacks only a free worker slot
+ * waits in the list of its first rule, and should then be scheduled fairly.
+ */
+function rulesOf(definition: TaskDefinition, queue: string, queueOptions: QueueLimitOptions = {}): readonly Rule[] {
+  const { limits } = definition.options;
+  const { fairBy, rate, concurrency, onBadKey } = queueOptions;
+  const rules: Rule[] = [];
+  if (fairBy !== undefined)
+    rules.push({ ...ruleOf(queueLimitName(queue, 'turns'), { by: fairBy, onBadKey }, definition), isFairBy: true });
+  if (rate !== undefined || concurrency !== undefined)
+    rules.push(ruleOf(queueLimitName(queue), queueOptions, definition));
+  if (limits !== undefined) rules.push(ruleOf(limitName(limits.name ?? definition.name), limits, definition));
+  return rules;
+}
+
+function limitKeyOf(name: string, key: string | null): string {
+  return key === null ? name : `${name}:${key}`;
+}
+
+function ruleOf(
+  name: string,
+  options: Pick<LimitOptions, 'concurrency' | 'keepOrder'> & {
+    readonly by?: KeyNames;
+    readonly onBadKey?: LimitOptions['onBadKey'] | undefined;
+  },
+  definition: TaskDefinition,
+): Rule {
+  return {
+    name,
+    read: options.by === undefined ? null : keyReader(options.by, definition),
+    failsWithoutKey: options.onBadKey === 'fail',
+    limitsConcurrency: options.concurrency !== undefined,
+    keepsOrder: options.keepOrder === true,
+    isFairBy: false,
+  };
+}

@@ -1,0 +1,52 @@
+/** Decides how many items of a `map` or `starmap` may run under the permit that its message has (tasks/map-steps.ts). */
+import type { Logger } from '../../../log.ts';
+import { keyReader, type KeyReader } from '../../../tasks/arguments/argument-key.ts';
+import { readMapCall, withProgress, type MapCall } from '../../../tasks/map-steps.ts';
+import type { TaskDefinition } from '../../../tasks/task.ts';
+import type { GateResult } from '../../../worker/request/gate-result.ts';
+import type { Request } from '../../../worker/request/request.ts';
+
+export interface MapGatePorts {
+  readonly definitionOf: (task: string) => TaskDefinition | undefined;
+  readonly hasPythonConsumer: (queue: string) => Promise<boolean>;
+  readonly logger: Logger;
+}
+
+/** The `keepOrder` tasks for which a map with several keys has been logged. */
+const warned = new WeakSet<TaskDefinition>();
+
+/** Always lets the request pass, after it has set the end of its step. */
+export function planMapStep(request: Request, ports: MapGatePorts): GateResult {
+  const map = readMapCall(request.headers.task, request.kwargs);
+  const definition = map === null ? undefined : ports.definitionOf(map.task);
+  if (map === null || definition === undefined) return true;
+  const { rate, by, keepOrder } = definition.options.limits ?? {};
+  const read = by === undefined ? null : keyReader(by, definition);
+  const first = map.done.length;
+  // A rate counts each item. A concurrency permit covers the items up to the next one with another key.
+  const end = endOfKey(map, read, rate === undefined ? map.count : first + 1);
+  if (end >= map.count) return true;
+  if (keepOrder === true && !warned.has(definition) && endOfKey(map, read, end + 1) === end) {
+    warned.add(definition);
+    ports.logger.warn(
+      `Task ${request.name}[${request.id}] calls ${definition.name}, which has keepOrder, with several keys. Only the items before the first change of key keep their position, so later calls can overtake the others. Send one map per key. Further occurrences are not logged`,
+    );
+  }
+  const { args, kwargs, delivery } = request;
+  // A Python worker would run the finished items again. It ignores limits anyway, so the map stays in one piece.
+  return ports.hasPythonConsumer(delivery.queue).then((isShared) => {
+    const task = withProgress(kwargs['task'], map.done, isShared ? null : { end, queue: delivery.queue });
+    request.replaceArguments({ args: [...args], kwargs: { ...kwargs, task } });
+    return true;
+  });
+}
+
+/** Returns the index of the first item whose key differs from that of the next item to run, but at most `max`. */
+function endOfKey(map: MapCall, read: KeyReader | null, max: number): number {
+  if (read === null) return max;
+  const first = map.done.length;
+  const key = read(map.argsAt(first) ?? [], {});
+  let end = first + 1;
+  while (end < max && read(map.argsAt(end) ?? [], {}) === key) end += 1;
+  return end;
+}

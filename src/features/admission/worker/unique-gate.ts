@@ -1,0 +1,368 @@
+/**
+ * Enforces the `unique` task option in the worker. Scripts in Redis make the decisions (limits/unique), and this class
+ * applies them.
+ *
+ * - `enter`: the request acquires its key, waits for it in Redis, or is discarded as a duplicate.
+ * - `begin`: the task starts. With `until: 'started'`, this releases the key.
+ * - `ending`: the key is released before the outcome is stored, so a caller that sees the outcome can send the next
+ *   task immediately.
+ * - `left`: the outcome is stored, and requests waiting for the key are woken.
+ *
+ * A retry or a replacement with the same key needs no step here, because sending it transfers the key to the new message
+ * (features/admission/unique/sending.ts).
+ */
+import type { Backend } from '../../../backend/backend.ts';
+import { shouldStore } from '../../../backend/should-store.ts';
+import { IdempotentCalls } from '../../../broker/holding/idempotent-calls.ts';
+import type { Channel } from '../../../broker/channel.ts';
+import { debounceNameOf, NOTE_UNIQUE_KEY, turnTimeOf } from '../debounce/debounced.ts';
+import { isDueBy } from '../../../broker/holding/position.ts';
+import type { Delivery } from '../../../broker/holding/delivery.ts';
+import type { PlaceSettings } from '../../../broker/places/place.ts';
+import type { EnteringCall, EnterResult, ParkDelay, ReleasingCall, UniqueCall } from '../unique/scripts.ts';
+import { Uniques } from '../unique/uniques.ts';
+import type { Logger } from '../../../log.ts';
+import { PythonError } from '../../../protocol/exceptions.ts';
+import { SAME_KEY_HEADER } from '../../../protocol/origin.ts';
+import { isIntermediateStep, replacesKey } from '../../../protocol/replaced-keys.ts';
+import { SENT_AT } from '../../../protocol/sent-at.ts';
+import { READY_STATES } from '../../../protocol/states.ts';
+import type { BadKey, KeyReader } from '../../../tasks/arguments/argument-key.ts';
+import type { TaskDefinition } from '../../../tasks/task.ts';
+import { uniqueReader } from '../unique/key.ts';
+import type { Background } from '../../../util/async/background.ts';
+import { periodic } from '../../../util/async/periodic.ts';
+import { continuationOf, originOf } from '../../../worker/request/continuation.ts';
+import type { RequestOutcome } from '../../../worker/request/end.ts';
+import type { GateResult } from '../../../worker/request/gate-result.ts';
+import type { Request } from '../../../worker/request/request.ts';
+import type { CleanupHook } from '../../../worker/settling/cleanup-hooks.ts';
+
+export interface UniqueGatePorts {
+  readonly channel: Pick<Channel, 'redis' | 'instance' | 'isBroadcast' | 'canTrustLeases' | 'wakeAt' | 'forget'>;
+  readonly broker: PlaceSettings;
+  readonly backend: Backend;
+  readonly background: Background;
+  readonly logger: Logger;
+  readonly settle: (request: Request, end: RequestOutcome) => Promise<void>;
+  readonly park: (delivery: Delivery, etaSeconds: number) => Promise<void>;
+}
+
+const SWEEP_SECONDS = 5;
+/**
+ * Outcomes after which the task may be retried or redelivered. That is decided only later, so its unique key must not
+ * be released yet.
+ */
+const REPEATABLE_OUTCOMES: ReadonlySet<RequestOutcome['kind']> = new Set(['retry', 'rejected', 'timeout', 'lost']);
+
+export class UniqueGate implements CleanupHook {
+  readonly #ports: UniqueGatePorts;
+  readonly #uniques: Uniques;
+  readonly #calls: IdempotentCalls;
+  readonly #closed = new AbortController();
+  readonly #readers = new Map<TaskDefinition, KeyReader>();
+  /** The requests that acquired their unique key in `enter`. */
+  readonly #holders = new WeakMap<Request, UniqueCall>();
+  /** The requests that have released their key. The value is true if waiting requests must be woken. */
+  readonly #released = new WeakMap<Request, boolean>();
+  /** Names of the tasks for which a missing key has already been logged. */
+  readonly #warned = new Set<string>();
+
+  constructor(ports: UniqueGatePorts) {
+    this.#ports = ports;
+    const { channel, broker, logger } = ports;
+    const { signal } = this.#closed;
+    const { redis, instance } = channel;
+    this.#uniques = new Uniques(redis, broker);
+    this.#calls = new IdempotentCalls({ redis, keys: broker.keys, logger, instance, closed: signal });
+    void periodic(
+      SWEEP_SECONDS,
+      signal,
+      () => this.#uniques.sweep(!channel.canTrustLeases),
+      (error) => logger.debug('Keys of unique tasks could not be swept', { error }),
+    );
+  }
+
+  close(): void {
+    this.#closed.abort();
+  }
+
+  /**
+   * Tries to acquire the request's unique key, and resolves to true if it may proceed now. A task with a future ETA
+   * goes back to Redis until then, and keeps its key while it waits.
+   */
+  async enter(request: Request): Promise<boolean> {
+    const { channel } = this.#ports;
+    const { delivery } = request;
+    const key = this.#keyOf(request);
+    const debounceName = debounceNameOf(request.envelope);
+    try {
+      if (debounceName !== null) await this.#giveUpFormerKey(request, debounceName, typeof key === 'string' ? key : '');
+      if (typeof key !== 'string') return await this.#enterWithoutKey(request, key);
+      if (delivery.arrivedWhileIdle && !(await delivery.whenHeld())) {
+        channel.forget(delivery);
+        return false;
+      }
+      return await this.#enter(request, callOf(request, key, channel.instance), false);
+    } catch (error) {
+      // The Redis call failed because this worker has shut down. Do not start the task: other workers will requeue its
+      // message.
+      if (this.#closed.signal.aborted) return false;
+      throw error;
+    }
+  }
+
+  /** Marks the unique task as started and returns true if it may run. Otherwise its message is requeued. */
+  begin(request: Request): GateResult {
+    const call = this.#holders.get(request);
+    // Other workers treat a unique key as taken while its task's message is in `unacked`. A late-ack message stays
+    // there during the run, so nothing has to be written to Redis, unless the key is to be released at the start
+    // (`until: 'started'`).
+    if (call === undefined || (request.acksLate && !call.isUntilStarted)) return true;
+    return this.#begin(request, call, !request.acksLate).then(async (mayStart) => {
+      if (!mayStart) await request.delivery.requeue();
+      return mayStart;
+    });
+  }
+
+  /**
+   * For a request that has passed `enter`, and whose arguments may have been replaced: exchanges its key if they have
+   * another one. Returns false if it waits for that key or has ended instead.
+   */
+  async exchangeKey(request: Request): Promise<boolean> {
+    if (request.type.definition.options.unique === undefined) return true;
+    const held = this.#holders.get(request);
+    if (held?.key === this.#keyOf(request)) return true;
+    this.#holders.delete(request);
+    if (held !== undefined) await this.#giveUp(held);
+    return this.enter(request);
+  }
+
+  ending(request: Request, end: RequestOutcome): Promise<void> | undefined {
+    if (request.type.definition.options.unique === undefined) return undefined;
+    const call = this.#holders.get(request);
+    // The task has timed out or was terminated, but its handler is still running (`overrun`). Its message is about to
+    // leave `unacked`, so other workers would take its unique key as free and start a duplicate. Record the task as
+    // running in Redis instead, so that it keeps the key until `left` is called.
+    if (call !== undefined && request.overrun !== null) return this.#begin(request, call, true).then(() => undefined);
+    // Release the unique key now, with two exceptions. A task that may be retried or redelivered keeps it. And a
+    // duplicate never had it: releasing would only delete the record of when the duplicate was sent, which is needed to
+    // recognize it if its message is redelivered before the ack.
+    const isDuplicate = call === undefined && !(end.kind === 'discarded' && end.reason !== 'duplicate');
+    return isDuplicate || REPEATABLE_OUTCOMES.has(end.kind) ? undefined : this.#release(request);
+  }
+
+  left(request: Request): void {
+    if (request.type.definition.options.unique === undefined) return;
+    if (request.delivery.isGone || this.#released.has(request))
+      this.#ports.background.run('releasing the key of a task', this.#releaseAndWake(request));
+  }
+
+  async #enterWithoutKey(request: Request, key: BadKey | null): Promise<boolean> {
+    const { settle, park, logger } = this.#ports;
+    const { name, id } = request;
+    if (key !== null && failsWithoutKey(request)) {
+      const error = new PythonError('ValueError', [`the message ${key.reason}, by which it is unique`]);
+      await settle(request, { kind: 'refused', error });
+      return false;
+    }
+    if (key !== null && !this.#warned.has(name)) {
+      this.#warned.add(name);
+      logger.warn(
+        `Task ${name}[${id}] runs without the key that makes it unique: the message ${key.reason}. This is logged once for each task`,
+      );
+    }
+    if (!request.hasFutureEta) return true;
+    await park(request.delivery, Number(request.etaMs) / 1000);
+    return false;
+  }
+
+  async #enter(request: Request, call: UniqueCall, hasNoOutcome: boolean): Promise<boolean> {
+    const { channel, park } = this.#ports;
+    const { delivery, etaMs } = request;
+    const decision = await this.#calls.retry('take a key', () =>
+      this.#uniques.enter({ ...enteringCallOf(request, call), hasNoOutcome, isUnsure: !channel.canTrustLeases }),
+    );
+    switch (decision.kind) {
+      case 'run':
+        this.#holders.set(request, call);
+        return true;
+      case 'later':
+        await park(delivery, Number(etaMs) / 1000);
+        return false;
+      case 'copy':
+        this.#log(request, 'another call with this id has the same key');
+        await delivery.ack();
+        return false;
+      case 'duplicate':
+        return this.#discardDuplicate(request, decision.of);
+      case 'wait':
+        return this.#wait(request, call, decision);
+      case 'ended':
+        return this.#join(request, call, decision);
+    }
+  }
+
+  async #discardDuplicate(request: Request, of: string): Promise<false> {
+    this.#log(request, `${of} has the same key`);
+    await this.#ports.settle(request, { kind: 'discarded', reason: 'duplicate' });
+    return false;
+  }
+
+  async #wait(request: Request, call: UniqueCall, pause: ParkDelay & { readonly hasWoken?: boolean }): Promise<false> {
+    const { channel, park } = this.#ports;
+    await park(request.delivery, pause.dueAt);
+    // The message now waits in Redis until `pause.dueAt`. If the unique key was released while the message was being
+    // stored, this call makes it due at once. Errors can be ignored, because the message is then still checked again at
+    // `pause.dueAt`.
+    const parked = await this.#uniques.parked(call).catch(() => null);
+    channel.wakeAt(Date.now() / 1000 + pause.seconds);
+    if (parked?.isWoken === true || pause.hasWoken === true) channel.wakeAt(Date.now() / 1000);
+    return false;
+  }
+
+  /** Completes a duplicate with the outcome of the original task that had the same key. */
+  async #join(request: Request, call: UniqueCall, ended: Extract<EnterResult, { kind: 'ended' }>): Promise<boolean> {
+    const { backend, settle } = this.#ports;
+    if (!ended.isStored) return this.#discardDuplicate(request, ended.of);
+    const outcome = await backend.fetch(ended.of).catch(() => null);
+    if (outcome === null || !READY_STATES.has(outcome.status))
+      return ended.seconds > 0 ? this.#wait(request, call, ended) : this.#enter(request, call, true);
+    this.#log(request, `it gets the outcome of ${ended.of}, which had the same key`);
+    await settle(request, { kind: 'joined', outcome });
+    return false;
+  }
+
+  async #begin(request: Request, call: UniqueCall, isAcknowledged: boolean): Promise<boolean> {
+    const beginning = { ...call, isAcknowledged, storesOutcome: this.#stores(request) };
+    const { mayStart, isAwaited } = await this.#calls.retry('begin a unique task', () =>
+      this.#uniques.begin(beginning),
+    );
+    if (isAwaited) this.#ports.background.run('waking the waiters of a key', this.#wake(call.key));
+    return mayStart;
+  }
+
+  async #release(request: Request): Promise<void> {
+    const call = this.#callOf(request);
+    if (call === null) return;
+    const releasing = { ...call, run: runOf(request), storesOutcome: this.#stores(request) };
+    const { isAwaited } = await this.#calls.retry('free a key', () => this.#uniques.release(releasing));
+    this.#released.set(request, isAwaited);
+  }
+
+  async #releaseAndWake(request: Request): Promise<void> {
+    if (!this.#released.has(request)) await this.#release(request);
+    const call = this.#released.get(request) === true ? this.#callOf(request) : null;
+    if (call === null) return;
+    // Make the messages that wait for this unique key due, so that they are checked again. With `until: 'started'`, the
+    // key was already released when the task started, so the end of the run matters only to the duplicates that wait
+    // for its outcome. Select those by passing its id.
+    const isRun = call.isUntilStarted && request.startedAt !== null;
+    await this.#wake(call.key, isRun ? call.id : '');
+  }
+
+  /** A debounced call may have overwritten a message that holds another key, or waits for it. Releases that key. */
+  async #giveUpFormerKey(request: Request, name: string, key: string): Promise<void> {
+    const { channel, broker } = this.#ports;
+    const note = (released: string): Promise<string | null> =>
+      this.#calls.retry('note a key', () =>
+        NOTE_UNIQUE_KEY.run(channel.redis, broker.keys, name, request.delivery.field, key, released),
+      );
+    for (let former = await note(''); former !== null; former = await note(former))
+      await this.#giveUp(callOf(request, former, ''));
+  }
+
+  /** Releases a key whose work the call will not do. */
+  async #giveUp(call: UniqueCall): Promise<void> {
+    await this.#calls.retry('free a key', () => this.#uniques.release({ ...call, run: null, storesOutcome: false }));
+    await this.#wake(call.key);
+  }
+
+  async #wake(key: string, joined?: string): Promise<void> {
+    // Make the messages that wait in Redis for this unique key due now. Errors can be ignored: each of them has its own
+    // recheck time, so it is only delayed.
+    await this.#uniques.wake(key, joined).catch(() => undefined);
+    this.#ports.channel.wakeAt(Date.now() / 1000);
+  }
+
+  /**
+   * Returns the request's unique key and options. Even a request that never went through `enter` may hold its key,
+   * acquired by its sender or an earlier delivery.
+   */
+  #callOf(request: Request): UniqueCall | null {
+    const call = this.#holders.get(request);
+    if (call !== undefined) return call;
+    const key = this.#keyOf(request);
+    return typeof key === 'string' ? callOf(request, key, '') : null;
+  }
+
+  /** Computes the request's unique key. Returns null for a broadcast, which every worker runs. */
+  #keyOf({ delivery, type: { definition }, args, kwargs }: Request): string | BadKey | null {
+    if (this.#ports.channel.isBroadcast(delivery)) return null;
+    const reader = this.#readers.get(definition) ?? uniqueReader(definition);
+    this.#readers.set(definition, reader);
+    return reader(args, kwargs);
+  }
+
+  /** Returns true if an outcome will be stored under the request's id. A run that has not ended is assumed to succeed. */
+  #stores({ ignoresResult, type, end }: Request): boolean {
+    if (!this.#ports.backend.isEnabled) return false;
+    if (end?.kind === 'ignored') return end.replacement?.ignoresResult === false;
+    const policy = { ignoreResult: ignoresResult, storeErrorsEvenIfIgnored: type.storeErrorsEvenIfIgnored };
+    return shouldStore(end === null || end.kind === 'success' ? 'SUCCESS' : 'FAILURE', policy);
+  }
+
+  #log({ name, id, logFields }: Request, why: string): void {
+    this.#ports.logger.info(`Task ${name}[${id}] does not run: ${why}`, logFields);
+  }
+}
+
+function failsWithoutKey({ type }: Request): boolean {
+  return type.definition.options.unique?.onBadKey === 'fail';
+}
+
+/** Returns how the request's run ended, or null if the task has not done its work. */
+function runOf(request: Request): ReleasingCall['run'] {
+  const kind = request.end?.kind;
+  if (kind === 'poison') return 'ended';
+  if (request.startedAt === null) return null;
+  const continuation = continuationOf(request);
+  if (continuation !== null) return continuation.kind === 'replace' ? 'replaced' : null;
+  // The key is released before the job is shelved, when it is not yet known whether the job will continue.
+  if (kind === 'paused') return null;
+  return kind === 'revoked' ? 'terminated' : 'ended';
+}
+
+/** Returns when the message left its list, which decides the call's age. Returns null if that is not known. */
+function arrivalOf({ delivery: { leftAt, position }, hasFutureEta, etaMs }: Request): number | null {
+  // With `keepOrder`, a future ETA is the position, which does not tell when the call was made.
+  return leftAt ?? (hasFutureEta && isDueBy((etaMs ?? 0) / 1000, position) ? null : position);
+}
+
+function enteringCallOf(request: Request, call: UniqueCall): EnteringCall {
+  const { delivery, deliveryInfo, headers, etaMs, expiresAtMs, continues } = request;
+  const sentAt = headers.custom[SENT_AT];
+  const origin = originOf(request);
+  return {
+    ...call,
+    queue: delivery.queue,
+    // A replacement with the same key inherits it exactly as a retry does.
+    origin: origin === 'replacement' && headers.custom[SAME_KEY_HEADER] === true ? 'retry' : origin,
+    isMarkedStep: replacesKey(headers.custom, call.key),
+    isIntermediate: isIntermediateStep(headers.custom, call.id, call.key),
+    predecessor: continues?.[0],
+    parentId: headers.parentId,
+    isRedelivered: deliveryInfo.redelivered,
+    sentAt: typeof sentAt === 'string' ? sentAt : undefined,
+    position: arrivalOf(request),
+    turnAt: turnTimeOf(request.envelope),
+    priority: deliveryInfo.priority,
+    etaMs,
+    expiresAtMs,
+  };
+}
+
+function callOf({ id, delivery, type }: Request, key: string, instance: string): UniqueCall {
+  const { onDuplicate = 'skip', until } = type.definition.options.unique ?? {};
+  return { key, id, tag: delivery.field, instance, onDuplicate, isUntilStarted: until === 'started' };
+}

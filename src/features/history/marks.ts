@@ -1,0 +1,32 @@
+/** Remembers what an operator did to a task, where its events and its result would suggest something else. */
+import type { RedisPort } from '../../redis/base/port.ts';
+import type { HistoryKeys } from './keys.ts';
+
+/**
+ * - `revoked`: its message was made to expire, so a worker reports the revoked task as expired
+ * - `lost-part`: it was lost, and its chord has counted it as failed. The value is the group's id.
+ */
+export type Mark = 'revoked' | 'lost-part';
+
+const MARK_SECONDS = 7 * 86_400;
+
+export class Marks {
+  readonly #redis: RedisPort;
+  readonly #keys: HistoryKeys;
+
+  constructor(redis: RedisPort, keys: HistoryKeys) {
+    this.#redis = redis;
+    this.#keys = keys;
+  }
+
+  async set(mark: Mark, taskId: string, value = ''): Promise<void> {
+    await this.#redis.command('SET', this.#keys.mark(mark, taskId), value, 'EX', MARK_SECONDS);
+  }
+
+  /** Returns the mark's value for each of the tasks that has it. */
+  async read(mark: Mark, taskIds: readonly string[]): Promise<Map<string, string>> {
+    if (taskIds.length === 0) return new Map();
+    const values = await this.#redis.pipeline(taskIds.map((id) => ['GET', this.#keys.mark(mark, id)]));
+    return new Map(taskIds.flatMap((id, at) => (typeof values[at] === 'string' ? [[id, values[at]]] : [])));
+  }
+}

@@ -1,0 +1,138 @@
+/**
+ * Builds an in-memory view of tasks from the two streams that a manager records. The stream of events has all tasks.
+ * The stream of failures has a copy of each failed task, and its own limits, so that successes cannot displace them.
+ */
+import type { RedisPort } from '../../redis/base/port.ts';
+import { BatchReader } from './batch-reader.ts';
+import type { Batch, Gap } from './batch.ts';
+import type { HistoryKeys } from './keys.ts';
+import { maskFacts } from './masking.ts';
+import { applyChange, type TaskRecord } from './record.ts';
+import type { SecretNames } from './secret-names.ts';
+
+/** Tasks by id, ordered by the latest stream entry that mentions each task. */
+type Tasks = Map<string, { readonly record: TaskRecord; readonly entryMs: number }>;
+
+export class RecordedTasks {
+  readonly #events: BatchReader;
+  readonly #failures: BatchReader;
+  readonly #secretNames: SecretNames;
+  readonly #tasks: Tasks = new Map();
+  readonly #failed: Tasks = new Map();
+  #gaps: readonly Gap[] = [];
+  #sinceMs: number | null = null;
+  #revision = 0;
+
+  /** @param aboutId - if given, the view has only the events that name this id */
+  constructor(redis: RedisPort, keys: HistoryKeys, secretNames: SecretNames, aboutId?: string) {
+    this.#events = new BatchReader(redis, keys.events, aboutId);
+    this.#failures = new BatchReader(redis, keys.recordedFailures, aboutId);
+    this.#secretNames = secretNames;
+  }
+
+  get gaps(): readonly Gap[] {
+    return this.#gaps;
+  }
+
+  /** Time of the oldest entry of the events in Unix milliseconds, or null if there is none. */
+  get sinceMs(): number | null {
+    return this.#sinceMs;
+  }
+
+  /** Time of the oldest copy of a failure in Unix milliseconds, or null if there is none. */
+  get failuresSinceMs(): number | null {
+    return this.#failed.values().next().value?.record.atMs ?? null;
+  }
+
+  /** Increases whenever the tasks change. */
+  get revision(): number {
+    return this.#revision;
+  }
+
+  get hasEvents(): boolean {
+    return this.#tasks.size > 0;
+  }
+
+  get(id: string): TaskRecord | undefined {
+    const [task, copy] = [this.#tasks.get(id)?.record, this.#failed.get(id)?.record];
+    // The copy has more steps if the first events of the task have been trimmed.
+    const isPartial = task?.state === 'FAILURE' && task.steps.length < (copy?.steps.length ?? 0);
+    return task === undefined || isPartial ? copy : task;
+  }
+
+  *[Symbol.iterator](): Generator<TaskRecord> {
+    for (const [id, { record }] of this.#tasks) yield record.state === 'FAILURE' ? (this.get(id) ?? record) : record;
+    for (const [id, { record }] of this.#failed) if (!this.#tasks.has(id)) yield record;
+  }
+
+  /**
+   * Returns what the stream of failures lacks, because a manager of an earlier release recorded only the events: newer
+   * failures, oldest first, and the ids of tasks that have run again.
+   */
+  uncopied(): { failed: TaskRecord[]; resolved: string[] } {
+    const copiedUntilMs = [...this.#failed.values()].at(-1)?.entryMs ?? 0;
+    const [failed, resolved]: [TaskRecord[], string[]] = [[], []];
+    for (const [id, { record, entryMs }] of this.#tasks) {
+      if (record.state === 'FAILURE' && entryMs > copiedUntilMs) failed.push(record);
+      else if (record.state !== 'FAILURE' && entryMs > (this.#failed.get(id)?.entryMs ?? Infinity)) resolved.push(id);
+    }
+    return { failed, resolved };
+  }
+
+  /** Reads the new stream entries. Must not be called concurrently. */
+  async refresh(): Promise<void> {
+    const [sinceMs, failuresSinceMs] = await Promise.all([this.#events.oldestMs(), this.#failures.oldestMs()]);
+    this.#sinceMs = sinceMs;
+    this.#revision += forgetBefore(this.#tasks, sinceMs) + forgetBefore(this.#failed, failuresSinceMs);
+    // Drop the gaps (periods without recording) that ended before the oldest remaining stream entry. Allow 10 s of
+    // slack: a gap is written shortly after it ends, so it is slightly older than the entry that contains it.
+    this.#gaps = this.#gaps.filter(({ toMs }) => sinceMs !== null && toMs >= sinceMs - 10_000);
+    if (sinceMs !== null) await this.#events.readNew((batch, entryMs) => this.#addEvents(batch, entryMs));
+    if (failuresSinceMs !== null) await this.#failures.readNew((batch, entryMs) => this.#addFailures(batch, entryMs));
+  }
+
+  #addEvents(batch: Batch, entryMs: number): void {
+    this.#revision += 1;
+    const isMasked = this.#isMasked(batch);
+    for (const change of batch.changes) {
+      const [id, , , , facts] = change;
+      if (!isMasked && facts !== undefined) maskFacts(facts, this.#secretNames);
+      const known = this.#tasks.get(id);
+      const record = applyChange(known?.record, change, entryMs);
+      if (known?.entryMs === entryMs) continue;
+      this.#tasks.delete(id);
+      this.#tasks.set(id, { record, entryMs });
+    }
+    if (batch.gaps.length > 0) this.#gaps = [...this.#gaps, ...batch.gaps];
+  }
+
+  #addFailures({ failed = [], resolved = [] }: Batch, entryMs: number): void {
+    this.#revision += 1;
+    for (const id of resolved) this.#failed.delete(id);
+    for (const record of failed) {
+      for (const texts of [record, ...record.steps]) maskFacts(texts, this.#secretNames);
+      record.recordedAtMs ??= entryMs;
+      this.#failed.delete(record.id);
+      this.#failed.set(record.id, { record, entryMs });
+    }
+  }
+
+  /** False if the batch was recorded by an earlier release, or before a name was added to `celeriac_secret_names`. */
+  #isMasked({ secretNames }: Batch): boolean {
+    return secretNames !== undefined && this.#secretNames.every((name) => secretNames.includes(name));
+  }
+}
+
+/**
+ * Drops the tasks that were trimmed from a stream, so that the stream's limits also bound memory use.
+ * @param sinceMs - time of the oldest stream entry, or null if the stream is empty
+ * @returns the number of tasks dropped
+ */
+function forgetBefore(tasks: Tasks, sinceMs: number | null): number {
+  const { size } = tasks;
+  for (const [id, { entryMs }] of tasks) {
+    if (sinceMs !== null && entryMs >= sinceMs) break;
+    tasks.delete(id);
+  }
+  return size - tasks.size;
+}

@@ -1,0 +1,50 @@
+/**
+ * Built-in maintenance tasks that can be scheduled with beat: `celery.cleanup_completed_jobs` and
+ * `celery.health_check`. The names match those used by Python job managers. No counterpart in Celery.
+ */
+import type { Backend } from '../../backend/backend.ts';
+import type { Config } from '../../config/config.ts';
+import { forgetOldJobs } from './store/forget.ts';
+import { jobsRedis } from './store/jobs-redis.ts';
+import { jobKeysAt } from './store/keys.ts';
+import { pruneIndex } from './store/pruning.ts';
+import { FINAL_STATUSES, readStatus, type JobStatus } from './store/status.ts';
+import { JobStore, nowIso } from './store/store.ts';
+
+const DAY_MS = 86_400_000;
+
+export interface MaintenanceApp {
+  readonly config: Config;
+  backend(): Promise<Backend>;
+  readonly control: { inspect(): { active(): Promise<unknown> } };
+}
+
+/** Deletes the jobs with these statuses that finished more than `days` days ago, and returns their number. */
+export async function cleanupCompletedJobs(
+  app: MaintenanceApp,
+  days: unknown = 7,
+  statuses: unknown = ['completed'],
+): Promise<{ readonly cleaned: number }> {
+  if (typeof days !== 'number' || !(days >= 0)) throw new TypeError('days must be a non-negative number');
+  const wanted = Array.isArray(statuses) ? statuses.map(readStatus) : [];
+  if (
+    wanted.length === 0 ||
+    !wanted.every((status): status is JobStatus => status !== null && FINAL_STATUSES.has(status))
+  ) {
+    throw new TypeError(`statuses must be one or more of ${[...FINAL_STATUSES].join(', ')}`);
+  }
+  const backend = await app.backend();
+  const redis = jobsRedis(backend);
+  const store = new JobStore(redis, await jobKeysAt(redis, app.config));
+  const cleaned = await forgetOldJobs(store, backend, { statuses: wanted, endedBeforeMs: Date.now() - days * DAY_MS });
+  await pruneIndex(store, backend);
+  return { cleaned };
+}
+
+/**
+ * Returns the same reply as the Python task `celery.health_check`. The fact that it ran shows that the broker and a
+ * worker are working.
+ */
+export async function healthCheck(app: MaintenanceApp): Promise<object> {
+  return { status: 'healthy', timestamp: nowIso(), workers: await app.control.inspect().active() };
+}

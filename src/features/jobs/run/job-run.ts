@@ -1,0 +1,116 @@
+/**
+ * The job features of a run: progress, pausing and the job log. It is created when a handler first uses one of them.
+ * Counterpart: the base classes of existing Python job managers (save_checkpoint, check_pause_signal,
+ * process_with_checkpoints), which use the same Redis keys.
+ */
+import type { KeyValue } from '../../../backend/key-value.ts';
+import { readMeta } from '../store/meta.ts';
+import type { JobKeys } from '../store/keys.ts';
+import { isJobMessage, readJobMessage, type JobMessageInfo } from '../store/message.ts';
+import type { Checkpoint } from './checkpoint.ts';
+import { JobLog } from './job-log.ts';
+import { Pause } from '../../../tasks/outcome/predicates.ts';
+import { CheckpointSchedule } from './process-items.ts';
+import type { TaskRequest } from '../../../tasks/outcome/request.ts';
+import type { TaskLogger } from '../../../tasks/outcome/task-logger.ts';
+
+export interface JobRunPorts {
+  readonly request: TaskRequest;
+  readonly keys: JobKeys;
+  readonly values: () => KeyValue | Promise<KeyValue>;
+  readonly checkpoint: Checkpoint;
+  readonly logger: TaskLogger;
+  /** The value of the task's `job` option. */
+  readonly isJobTask: boolean;
+  readonly throwIfAborted: () => void;
+}
+
+export class JobRun {
+  readonly #ports: JobRunPorts;
+  #log: JobLog | undefined;
+  #message: JobMessageInfo | undefined;
+  #schedule: CheckpointSchedule | undefined;
+
+  constructor(ports: JobRunPorts) {
+    this.#ports = ports;
+  }
+
+  /** True if the run is a job, because of either its message or the task's `job` option. */
+  get isJob(): boolean {
+    const { request, isJobTask } = this.#ports;
+    return isJobTask || isJobMessage(request.headers, request.kwargs);
+  }
+
+  get message(): JobMessageInfo {
+    this.#message ??= readJobMessage(this.#ports.request.headers, this.#ports.request.kwargs);
+    return this.#message;
+  }
+
+  /** The job's log, which is stored in Redis in addition to the worker's log. */
+  get log(): JobLog {
+    const { keys, request, values, logger } = this.#ports;
+    this.#log ??= new JobLog({ key: keys.log(request.id), keep: keys.settings, values, logger });
+    return this.#log;
+  }
+
+  /** Resolves when the job's log lines are written to Redis. Undefined if the log was never used. */
+  get logWritten(): Promise<void> | undefined {
+    return this.#log?.written();
+  }
+
+  /**
+   * Returns true if a pause was requested: `job:pause:<id>` is set, or an older Python job manager wrote `paused: true`
+   * to `job_meta:<id>`.
+   */
+  async isPauseAsked(): Promise<boolean> {
+    const { keys, request, values } = this.#ports;
+    const legacyKey = keys.legacyMeta(request.id);
+    const [flag, legacy = null] = await (await values()).getMany([keys.pause(request.id), legacyKey]);
+    if (flag === '1') return true;
+    try {
+      return readMeta(legacyKey, legacy)?.paused === true;
+    } catch {
+      return false; // Corrupt JSON is reported elsewhere: by the job manager, and by the worker.
+    }
+  }
+
+  /** @throws Pause if a pause was requested, or the signal's reason if the run was aborted. */
+  async pausePoint(data?: unknown): Promise<void> {
+    const { checkpoint, throwIfAborted } = this.#ports;
+    throwIfAborted();
+    if (!(await this.isPauseAsked())) {
+      throwIfAborted();
+      return;
+    }
+    if (data !== undefined) await checkpoint.save(data);
+    throw new Pause();
+  }
+
+  /**
+   * Saves a job's progress as its checkpoint every 10 steps or 5%. Does nothing if the handler saves its own
+   * checkpoints, which are more detailed.
+   */
+  async keepProgress(current: number, total: number, extra: Readonly<Record<string, unknown>>): Promise<void> {
+    const { checkpoint } = this.#ports;
+    if (checkpoint.isSavedByTask || !this.isJob) return;
+    this.#schedule ??= new CheckpointSchedule(10);
+    if (!this.#schedule.isDue(current, total)) return;
+    await checkpoint.saveProgress(progressData(current, total, extra));
+  }
+
+  /**
+   * Like `pausePoint`, for loops that only call `task.progress()`. If a pause was requested, saves the progress as the
+   * checkpoint and throws Pause. It assumes that the reported steps are complete.
+   */
+  async pauseAtProgress(current: number, total: number, extra: Readonly<Record<string, unknown>>): Promise<void> {
+    const { checkpoint, throwIfAborted } = this.#ports;
+    throwIfAborted();
+    if (!(await this.isPauseAsked())) return;
+    if (!checkpoint.isSavedByTask) await checkpoint.saveProgress(progressData(current, total, extra));
+    throw new Pause();
+  }
+}
+
+function progressData(current: number, total: number, extra: Readonly<Record<string, unknown>>): object {
+  return { ...extra, current, total, timestamp: new Date().toISOString() };
+}

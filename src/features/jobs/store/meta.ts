@@ -1,0 +1,105 @@
+/**
+ * Reads and writes a job's meta, the JSON with its description, status and timestamps: `job:meta:<id>` in the format of
+ * current Python job managers, and `job_meta:<id>` in the format of older ones. Other programs own some of the fields,
+ * so unknown fields are written back unchanged.
+ */
+import { DecodeError } from '../../../errors.ts';
+import { isoformat, parseIso8601 } from '../../../protocol/values/iso8601.ts';
+import { dumps, loads } from '../../../protocol/serializers/json.ts';
+import { textOrNull } from '../../../util/values/text-or-null.ts';
+import { isObjectNotArray } from '../../../util/values/objects.ts';
+
+/** A job's meta, with the field names of the stored JSON. Times are ISO 8601 strings in UTC. */
+export interface JobMeta {
+  readonly task_name?: string | null;
+  readonly created_at?: string | null;
+  readonly started_at?: string | null;
+  readonly completed_at?: string | null;
+  /** Arbitrary data that the job's creator stores with the job. */
+  readonly metadata?: Readonly<Record<string, unknown>>;
+  readonly status?: string | null;
+  readonly job_type?: string | null;
+  readonly user_id?: string | null;
+  /** Id of the earlier job that this job resumes. */
+  readonly original_job_id?: string | null;
+  readonly resumed_from?: string | null;
+  readonly resumed_at?: string | null;
+  /** Set by older Python managers to mark a job as paused. */
+  readonly paused?: boolean;
+  readonly paused_at?: string | null;
+  /** Id of the new job that resumed this job. */
+  readonly resumed_as?: string | null;
+  /**
+   * True if the meta is only a tombstone. The job was canceled and deleted, and a worker that receives its message must
+   * not start it.
+   */
+  readonly forgotten?: boolean;
+  readonly [further: string]: unknown;
+}
+
+/** Parses a stored meta. Returns null if nothing is stored. @throws DecodeError if the value is not a JSON object */
+export function readMeta(key: string, text: string | null): JobMeta | null {
+  if (text === null) return null;
+  let value: unknown;
+  try {
+    value = loads(text);
+  } catch (cause) {
+    throw new DecodeError(`${key} holds no JSON`, { cause });
+  }
+  if (!isObjectNotArray(value)) throw new DecodeError(`${key} holds no JSON object`);
+  return value;
+}
+
+export function writeMeta(meta: JobMeta): string {
+  return dumps(meta);
+}
+
+/**
+ * Merges `job:meta:<id>` with the older format `job_meta:<id>`, whose fields have lower priority. Older Python managers
+ * store the job's user and the id of the job that it resumes inside `metadata`, so those are copied to the top level.
+ */
+export function mergeMeta(meta: JobMeta | null, legacy: JobMeta | null): JobMeta {
+  const merged: JobMeta = { ...legacy, ...meta };
+  const metadata = { ...metadataOf(legacy), ...metadataOf(meta) };
+  const original =
+    textOrNull(merged.original_job_id) ??
+    textOrNull(merged.resumed_from) ??
+    textOrNull(metadata['resumed_from']) ??
+    textOrNull(metadata['original_job_id']);
+  return {
+    ...merged,
+    ...normalizeTimes(merged),
+    metadata,
+    user_id: userOf(merged.user_id) ?? userOf(metadata['user_id']),
+    job_type: textOrNull(merged.job_type) ?? textOrNull(metadata['job_type']),
+    original_job_id: original,
+    resumed_from: textOrNull(merged.resumed_from) ?? textOrNull(metadata['resumed_from']),
+    resumed_at: toUtc(textOrNull(merged.resumed_at) ?? textOrNull(metadata['resumed_at'])),
+  };
+}
+
+const TIMES = ['created_at', 'started_at', 'completed_at', 'paused_at'] as const;
+
+/**
+ * Returns the meta's timestamps with an explicit UTC offset. Python job managers write UTC times without a time zone.
+ */
+function normalizeTimes(meta: JobMeta): Partial<Record<(typeof TIMES)[number], string | null>> {
+  return Object.fromEntries(TIMES.flatMap((name) => (meta[name] == null ? [] : [[name, toUtc(meta[name])]])));
+}
+
+function toUtc(text: string | null): string | null {
+  const time = text === null ? null : parseIso8601(text);
+  return time === null ? text : isoformat(time.epochMs);
+}
+
+function metadataOf(meta: JobMeta | null): Readonly<Record<string, unknown>> {
+  return isObjectNotArray(meta?.metadata) ? meta.metadata : {};
+}
+
+/**
+ * Converts a user id to a string, or returns null if there is none. Python applications also use numeric ids, some
+ * larger than 2^53.
+ */
+export function userOf(value: unknown): string | null {
+  return typeof value === 'number' || typeof value === 'bigint' ? String(value) : textOrNull(value);
+}

@@ -1,0 +1,259 @@
+/**
+ * Typed wrappers for the Lua scripts of jobs. Each script is documented in its `.lua` file. All keys are in the result
+ * backend.
+ */
+import type { RedisArgument } from '../../../redis/base/port.ts';
+import * as reply from '../../../redis/scripting/reply.ts';
+import { defineScript } from '../../../redis/scripting/script.ts';
+import type { JobKeys } from './keys.ts';
+import { RECORD_FIELDS } from './record.ts';
+import { JOB_STATUSES, type JobStatus } from './status.ts';
+
+/**
+ * Result of starting a job. `copy` means that the job was already resumed under another id, so this message is
+ * obsolete.
+ */
+export type StartResult = 'started' | 'copy' | 'cancelled';
+
+/**
+ * Result of storing a paused job's message until it is resumed. `shelved`: stored. `copy`: the job was already resumed
+ * under another id. `runs on`: the pause request was canceled in the meantime.
+ */
+export type ShelveResult = 'shelved' | 'copy' | 'runs on' | 'cancelled';
+
+/** Size limits for one read, in bytes. 0 means no limit. */
+export interface ReadLimits {
+  /**
+   * Maximum size of the additional string key (such as the task's result) that the caller reads with each job. If its
+   * value is larger, only the first bytes are returned.
+   */
+  readonly maxExtraBytes: number;
+  readonly total: number;
+}
+
+const optionalBytes = reply.optional(reply.bytes);
+
+export const READ = defineScript({
+  file: 'features/jobs/store/lua/job-read.lua',
+  call: (keys: JobKeys, ids: readonly string[], extraKey: (id: string) => string, limits: ReadLimits) => ({
+    keys: ids.flatMap((id) => [keys.meta(id), keys.legacyMeta(id), keys.pause(id), keys.record(id), extraKey(id)]),
+    args: [limits.maxExtraBytes, limits.total, ...RECORD_FIELDS],
+  }),
+  binary: true,
+  reply: reply.rows({
+    strings: reply.record({
+      meta: optionalBytes,
+      legacyMeta: optionalBytes,
+      flag: reply.optional(reply.text),
+      further: optionalBytes,
+      furtherBytes: reply.optional(reply.integer),
+    }),
+    /** The values of RECORD_FIELDS, or Redis' error message. */
+    record: (found) => (Array.isArray(found) ? reply.list(reply.optional(reply.text))(found) : reply.text(found)),
+  }),
+});
+
+/** Creates a job. Returns false if the job already exists. */
+export const CREATE = defineScript({
+  file: 'features/jobs/store/lua/job-create.lua',
+  call: (keys: JobKeys, id: string, meta: string, seconds: number, fields: readonly RedisArgument[]) => ({
+    keys: [keys.meta(id), keys.record(id)],
+    args: [meta, seconds, ...fields],
+  }),
+  reply: reply.flag,
+});
+
+/** Compare-and-set. Returns false if the key does not have the expected value. */
+export const REPLACE = defineScript({
+  file: 'features/jobs/store/lua/job-replace.lua',
+  call: (key: string, expected: Buffer | null, value: string, seconds: number) => ({
+    keys: [key],
+    args: [expected ?? '', value, seconds],
+  }),
+  reply: reply.flag,
+});
+
+export const SET_FIELDS = defineScript({
+  file: 'features/jobs/store/lua/job-set-fields.lua',
+  call: (keys: JobKeys, id: string, fields: readonly string[]) => ({
+    keys: [keys.record(id)],
+    args: [keys.settings.metaSeconds, ...fields],
+  }),
+  reply: reply.ignored,
+});
+
+export const EXTEND_TTL = defineScript({
+  file: 'features/jobs/store/lua/job-extend-ttl.lua',
+  call: (keys: JobKeys, id: string, seconds: number) => ({
+    keys: [keys.meta(id), keys.record(id), keys.pause(id), keys.checkpoint(id), keys.results(id)],
+    args: [seconds],
+  }),
+  reply: reply.ignored,
+});
+
+export const START = defineScript({
+  file: 'features/jobs/store/lua/job-start.lua',
+  call: (keys: JobKeys, id: string, fields: readonly string[]) => ({
+    keys: [keys.record(id), keys.meta(id)],
+    args: [keys.settings.metaSeconds, ...fields],
+  }),
+  reply: reply.text as reply.Reader<StartResult>,
+});
+
+export const SHELVE = defineScript({
+  file: 'features/jobs/store/lua/job-shelve.lua',
+  call: (keys: JobKeys, id: string, job: Readonly<Record<'time' | 'message' | 'checkpoint', string>>) => ({
+    keys: [keys.record(id), keys.pause(id), keys.checkpoint(id), keys.meta(id), keys.results(id)],
+    args: [job.time, job.message, job.checkpoint],
+  }),
+  reply: reply.text as reply.Reader<ShelveResult>,
+});
+
+/** A new job that the caller proposes for resuming an old job. If several callers propose one, the first wins. */
+export interface Candidate {
+  readonly id: string;
+  /** Id of the worker process that was running the old job when the caller read it, or null if there was none. */
+  readonly seenInstance: string | null;
+  /**
+   * True if the new job gets a copy of the old job's checkpoint and item results, false if it starts from the
+   * beginning.
+   */
+  readonly takesProgress: boolean;
+  /** True if the new job's message has already been sent. */
+  readonly isSent: boolean;
+}
+
+export const NAME_SUCCESSOR = defineScript({
+  file: 'features/jobs/store/lua/job-name-successor.lua',
+  call: (keys: JobKeys, oldId: string, { id, seenInstance, takesProgress, isSent }: Candidate) => ({
+    keys: [
+      ...[keys.record(oldId), keys.pause(oldId), keys.meta(oldId)],
+      ...(takesProgress ? [keys.checkpoint(oldId), keys.results(oldId), keys.checkpoint(id), keys.results(id)] : []),
+    ],
+    args: [id, seenInstance ?? '', keys.settings.metaSeconds, keys.settings.checkpointSeconds, isSent ? '1' : ''],
+  }),
+  reply: reply.record({ id: reply.text, isSent: (sent) => reply.text(sent) === '1' }),
+});
+
+export const NAME_RERUN = defineScript({
+  file: 'features/jobs/store/lua/job-name-rerun.lua',
+  call: (keys: JobKeys, oldId: string, id: string, previous: string | null) => ({
+    keys: [keys.record(oldId)],
+    args: [id, previous ?? '', keys.settings.metaSeconds],
+  }),
+  reply: reply.text,
+});
+
+export const PAUSE = defineScript({
+  file: 'features/jobs/store/lua/job-pause.lua',
+  call: (keys: JobKeys, id: string, emptyCheckpoint: string) => ({
+    keys: [keys.record(id), keys.pause(id), keys.checkpoint(id)],
+    args: [keys.settings.pauseSeconds, emptyCheckpoint, keys.settings.checkpointSeconds],
+  }),
+  reply: reply.ignored,
+});
+
+/**
+ * Cancels a pause request. Returns false if it is too late: the job has already stopped and stored its message, or has
+ * been resumed as a new job.
+ */
+export const UNPAUSE = defineScript({
+  file: 'features/jobs/store/lua/job-unpause.lua',
+  call: (keys: JobKeys, id: string) => ({
+    keys: [keys.record(id), keys.pause(id)],
+    args: [keys.settings.metaSeconds],
+  }),
+  reply: reply.flag,
+});
+
+/** The attributes by which a job is indexed. */
+export interface IndexEntry {
+  readonly id: string;
+  readonly createdMs: number;
+  readonly status: JobStatus;
+  readonly jobType: string | null;
+  readonly userId: string | null;
+  readonly taskName: string | null;
+  /** True if the job was canceled, but its worker has not yet recorded that it stopped. @defaultValue false */
+  readonly isStopping?: boolean;
+}
+
+export const INDEX = defineScript({
+  file: 'features/jobs/store/lua/job-index.lua',
+  call: (keys: JobKeys, entries: readonly IndexEntry[]) => ({
+    keys: [
+      keys.index('all'),
+      ...(['status', 'type', 'user', 'task'] as const).map((by) => keys.index(by, '')),
+      keys.index('stopping'),
+    ],
+    args: [
+      JOB_STATUSES.length,
+      ...JOB_STATUSES,
+      ...entries.flatMap(({ id, createdMs, status, jobType, userId, taskName, isStopping }) => [
+        ...[id, createdMs, status],
+        ...[jobType ?? '', userId ?? '', taskName ?? '', isStopping === true ? '1' : ''],
+      ]),
+    ],
+  }),
+  reply: reply.ignored,
+});
+
+export interface IndexCursor {
+  readonly id: string;
+  /** The job's creation time in Unix milliseconds, as Redis returned it. */
+  readonly score: string;
+}
+
+export interface IndexWalk {
+  /** The page starts after this cursor. If the cursor has no id, the page starts below its score. */
+  readonly after: IndexCursor;
+  /** Earliest creation time to include, in Unix milliseconds. @defaultValue no limit */
+  readonly minScore?: number;
+  readonly pageSize: number;
+  /** Maximum number of ids to examine. This bounds the time for which the script blocks other Redis clients. */
+  readonly maxScanned: number;
+}
+
+const cursors = reply.rows<IndexCursor>({ id: reply.text, score: reply.text });
+
+export const PAGE = defineScript({
+  file: 'features/jobs/store/lua/job-page.lua',
+  call: (sets: readonly string[], { after, minScore, pageSize, maxScanned }: IndexWalk) => ({
+    keys: sets,
+    args: [after.score, after.id, minScore ?? '-inf', pageSize, maxScanned],
+  }),
+  reply: reply.record({ found: cursors, last: (last) => cursors(last)[0] ?? null }),
+});
+
+export const FORGET = defineScript({
+  file: 'features/jobs/store/lua/job-forget.lua',
+  call: (sets: readonly string[], ids: readonly string[]) => ({ keys: sets, args: ids }),
+  reply: reply.ignored,
+});
+
+export const READ_VALUES = defineScript({
+  file: 'features/jobs/store/lua/job-read-values.lua',
+  call: (keys: readonly string[]) => ({ keys }),
+  binary: true,
+  reply: reply.list(reply.record({ kind: reply.text, restMs: reply.integer, items: reply.list(reply.bytes) })),
+});
+
+export interface ImportedValue {
+  readonly key: string;
+  readonly kind: string;
+  readonly expiresAtMs: number | null;
+  readonly items: readonly RedisArgument[];
+}
+
+/** Writes the keys of an imported job. Returns false if any of the keys already exists. */
+export const WRITE_VALUES = defineScript({
+  file: 'features/jobs/store/lua/job-write-values.lua',
+  call: (keys: readonly string[], values: readonly ImportedValue[]) => ({
+    keys,
+    args: values.flatMap(({ key, kind, expiresAtMs, items }) => [
+      ...[keys.indexOf(key) + 1, kind, expiresAtMs ?? '', items.length],
+      ...items,
+    ]),
+  }),
+  reply: reply.flag,
+});

@@ -1,0 +1,253 @@
+/**
+ * The two checks that a job (a task that can be paused and resumed) passes before it runs; see consumer/gates.ts.
+ *
+ * - `complete` runs on arrival. It registers the job and drops obsolete messages. A job that resumes an old one
+ *   inherits its arguments and follow-up tasks (job-succession.ts), or waits in Redis until the old job has stopped.
+ * - `mayStart` runs once a slot is assigned. If the job is paused, it stores the message until the job is resumed.
+ *   Otherwise it records the job as running.
+ */
+import type { Backend } from '../../../backend/backend.ts';
+import type { Delivery } from '../../../broker/holding/delivery.ts';
+import { RedisReplyError, WorkerShutdownError } from '../../../errors.ts';
+import { currentJob } from '../store/current-job.ts';
+import { RESUMES_HEADER } from '../store/message.ts';
+import { writeJobStatus } from '../store/status-writer.ts';
+import { recordOf, type MessageRecord } from '../store/record.ts';
+import { readStatus } from '../store/status.ts';
+import type { Shelving, JobStore, Start, StoredJob } from '../store/store.ts';
+import type { Logger } from '../../../log.ts';
+import { isOutage } from '../../../redis/base/classify-error.ts';
+import { deferred } from '../../../util/async/deferred.ts';
+import type { LimitedSet } from '../../../util/values/limited-set.ts';
+import { sleep } from '../../../util/async/sleep.ts';
+import type { Request } from '../../../worker/request/request.ts';
+import { checkEarlierSuccess } from '../../../worker/canvas/dedup.ts';
+import type { FollowUps } from '../../../worker/canvas/follow-ups.ts';
+import { completeWithOutcome } from './job-already-done.ts';
+import { closeIfFailed, closeSucceededJob } from './job-closing.ts';
+import type { JobSuccession } from './job-succession.ts';
+import { jobStopMessage } from './job-log-messages.ts';
+
+export interface JobAdmissionPorts {
+  readonly store: JobStore;
+  readonly backend: Backend;
+  /** Sends or fails the follow-up tasks of a job that finishes without running here. */
+  readonly followUps: FollowUps;
+  /** Decides how to handle a job that resumes an earlier job. */
+  readonly succession: Pick<JobSuccession, 'of'>;
+  /** IDs of tasks that succeeded in this worker. */
+  readonly successful: LimitedSet;
+  /** Leaves a message in Redis, owned by no worker, until the given time in Unix seconds. */
+  readonly park: (delivery: Delivery, etaSeconds: number) => Promise<void>;
+  /** Requeues a message because the worker is stopping. */
+  readonly requeue: (request: Request) => Promise<void>;
+  readonly logger: Logger;
+  /** Aborted when the worker stops, which cancels pending waits. */
+  readonly signal: AbortSignal;
+  /** Records the job as running, unless it was cancelled or resumed under another ID. */
+  readonly start: (request: Request, stored: StoredJob) => Promise<Start>;
+  readonly shelve: (request: Request) => Promise<Shelving>;
+  /** Marks a job that is not running on any worker as cancelled. */
+  readonly cancel: (id: string, message: MessageRecord) => Promise<void>;
+  /** Removes the job from this worker's running jobs, because it will not start after all. */
+  readonly forget: (delivery: Delivery) => void;
+}
+
+/**
+ * Result of a check. `passes`: the job may proceed. `away`: the message was requeued, or postponed in Redis. `over`:
+ * the job does not run, and the message must be acknowledged.
+ */
+type Verdict = 'passes' | 'away' | 'over';
+
+/** Delay before retrying after a job's state could not be read or written. */
+const RETRY_MS = 1000;
+/**
+ * A job that resumes another must wait until that one has stopped. The delay between its checks is a quarter of the
+ * time waited so far, within these bounds.
+ */
+const POLL_MS = { min: 200, max: 10_000 };
+
+export class JobAdmission {
+  readonly #ports: JobAdmissionPorts;
+  /** The result of `complete` for the most recently received job. The next job's result waits for it. */
+  #lastResult: Promise<unknown> = Promise.resolve();
+
+  constructor(ports: JobAdmissionPorts) {
+    this.#ports = ports;
+  }
+
+  /**
+   * Runs the check for a newly received job. Checks run concurrently but resolve in arrival order, because the limit
+   * and uniqueness checks that follow depend on that order.
+   */
+  complete(request: Request): Promise<boolean> {
+    const passes = this.#decide(request, () => this.#complete(request));
+    const result = Promise.allSettled([this.#lastResult, passes]).then(() => passes);
+    this.#lastResult = result;
+    return result;
+  }
+
+  mayStart(request: Request): Promise<boolean> {
+    return this.#decide(request, () => this.#start(request));
+  }
+
+  /**
+   * Runs one of the two checks, retrying on recoverable Redis errors until the worker stops. Returns true if the job
+   * may proceed.
+   */
+  async #decide(request: Request, step: () => Promise<Verdict>): Promise<boolean> {
+    const { logger, signal, requeue, forget } = this.#ports;
+    const { id, name } = request;
+    for (;;) {
+      try {
+        const verdict = await step();
+        if (verdict !== 'over') return verdict === 'passes';
+        break;
+      } catch (error) {
+        if (!signal.aborted) {
+          if (!isRetryable(error)) throw error;
+          logger.warn(`Job ${name}[${id}] is delayed: its state cannot be read or written`, { error });
+          await sleep(RETRY_MS, signal);
+        }
+        if (!signal.aborted) continue;
+        forget(request.delivery);
+        await requeue(request);
+        return false;
+      }
+    }
+    await request.delivery.ack();
+    return false;
+  }
+
+  async #complete(request: Request): Promise<Verdict> {
+    const { store, succession, signal } = this.#ports;
+    const stored = await unlessAborted(store.readOne(request.id), signal);
+    if (stored.record?.resumedAs != null) return this.#drop(request, 'copy');
+    if (readStatus(stored.meta?.status) === 'cancelled') {
+      // The job was cancelled. Mark it as revoked and let it pass, so that the next check discards it like any revoked
+      // task.
+      request.isRevoked = true;
+      return 'passes';
+    }
+    const decision = await succession.of(request, stored);
+    const repeated = await this.#settleRepeated(request, stored, decision.kind === 'starts' ? decision.continues : []);
+    if (repeated !== null) return repeated;
+    if (decision.kind === 'ended') {
+      await completeWithOutcome(request, decision, this.#ports);
+      return 'over';
+    }
+    await this.#register(request, stored, decision.kind === 'starts');
+    if (decision.kind === 'waits') {
+      await this.#parkFor(request, stored);
+      return 'away';
+    }
+    if (request.headers.custom[RESUMES_HEADER] !== undefined) request.continues = decision.continues;
+    // A job that is resumed while it stops for a pause is requeued under its own id, after it has given up its unique key.
+    else if (request.deliveryInfo.redelivered && stored.record?.startedAt != null) request.continues = [];
+    return 'passes';
+  }
+
+  /**
+   * Handles a job whose worker died between its success and the ack: does whatever that worker left undone, instead of
+   * running or pausing the job. Returns null for any other job. A resumed job must have inherited its follow-up tasks.
+   */
+  async #settleRepeated(request: Request, stored: StoredJob, continues: readonly string[]): Promise<Verdict | null> {
+    const { record } = stored;
+    // A stored SUCCESS alone proves nothing, because an earlier call may have had the same id.
+    if (!request.deliveryInfo.redelivered || record === null || !(record.isSucceeding || record.hasEnded)) return null;
+    const earlier = await checkEarlierSuccess(request, this.#ports);
+    if (earlier === 'none') return null;
+    if (earlier === 'again') {
+      await request.delivery.requeue();
+      return 'away';
+    }
+    if (!record.hasEnded)
+      await closeSucceededJob({ id: request.id, continues, startedAt: record.startedAt }, this.#ports);
+    return 'over';
+  }
+
+  /**
+   * Registers the job so that it can be listed, paused and cancelled. Its message is stored only if `isComplete`: a job
+   * that resumes another may still have to inherit arguments from it.
+   */
+  async #register(request: Request, { record, meta }: StoredJob, isComplete: boolean): Promise<void> {
+    const { store, logger } = this.#ports;
+    const { id, headers, body, deliveryInfo, etaMs } = request;
+    if (record?.startedAt != null) return;
+    const message = recordOf(headers, body, deliveryInfo);
+    const eta = request.hasFutureEta && headers.retries === 0 ? etaMs : null;
+    const status = eta === null ? (readStatus(meta?.status) ?? 'pending') : 'scheduled';
+    try {
+      const isNew = record === null || (eta !== null && record.etaMs === null);
+      await Promise.all([
+        isComplete && store.storeMessage(id, message),
+        isNew && writeJobStatus(store, id, message, { status }),
+      ]);
+      if (!isNew) return;
+      await store.setRecord(id, { isSent: '1', ...(eta === null ? {} : { eta: String(eta) }) });
+      if (eta !== null) await store.extendTtl(id, eta);
+    } catch (error) {
+      if (isOutage(error)) throw error;
+      // Redis is reachable but refused a write, for example because another program has overwritten one of the job's
+      // Redis keys. Log the error and go on, because running the job matters more than recording its state.
+      logger.error(`Job ${id} was received, but its state could not be recorded`, { error });
+    }
+  }
+
+  async #start(request: Request): Promise<Verdict> {
+    const { store, logger, signal } = this.#ports;
+    const stored = await unlessAborted(store.readOne(request.id), signal);
+    for (const { message } of stored.problems) logger.warn(`Job ${request.name}[${request.id}]: ${message}`);
+    const { isFlagged, meta, record } = stored;
+    if (!isFlagged && meta?.paused !== true && record?.shelvedAt == null) {
+      const start = await this.#ports.start(request, stored);
+      return start === 'started' ? 'passes' : this.#drop(request, start);
+    }
+    const shelving = await this.#ports.shelve(request);
+    if (shelving === 'runs on') return this.#start(request);
+    if (shelving === 'copy') return this.#drop(request, shelving);
+    logger.info(jobStopMessage(shelving, request), request.logFields);
+    return 'over';
+  }
+
+  async #drop(request: Request, reason: 'cancelled' | 'copy'): Promise<'over'> {
+    const { id, headers, body, delivery, deliveryInfo, logFields } = request;
+    if (reason === 'cancelled') await this.#ports.cancel(id, recordOf(headers, body, deliveryInfo));
+    else {
+      await closeIfFailed(request, this.#ports);
+      // With `keepOrder`, the job that resumes this one inherits its permit, and may not have arrived yet.
+      if (delivery.permit !== null) request.isResumed = (await currentJob(this.#ports.store, id)) !== null;
+    }
+    this.#ports.logger.info(jobStopMessage(reason, request), logFields);
+    return 'over';
+  }
+
+  async #parkFor({ delivery, etaMs }: Request, { record }: StoredJob): Promise<void> {
+    const waitedMs = Date.now() - (record?.waitsSinceMs ?? Date.now());
+    const delayMs = Math.min(POLL_MS.max, Math.max(POLL_MS.min, waitedMs / 4));
+    // Store the message in Redis until the next check, but at least until the job's ETA. When such a message is
+    // delivered again, its ETA is taken to have passed, so an earlier time could start the job too soon.
+    await this.#ports.park(delivery, Math.max(Date.now() + delayMs, etaMs ?? 0) / 1000);
+  }
+}
+
+/** Waits for the promise, but rejects if the signal is aborted first, since Redis may never reply. */
+async function unlessAborted<T>(promise: Promise<T>, signal: AbortSignal): Promise<T> {
+  const aborted = deferred<never>();
+  const abort = (): void => aborted.reject(new WorkerShutdownError());
+  if (signal.aborted) abort();
+  signal.addEventListener('abort', abort);
+  try {
+    return await Promise.race([promise, aborted.promise]);
+  } finally {
+    signal.removeEventListener('abort', abort);
+  }
+}
+
+/**
+ * Returns true if retrying may help. Outages and errors such as missing permissions can be fixed, but WRONGTYPE (a key
+ * used by another program) persists.
+ */
+function isRetryable(error: unknown): boolean {
+  return isOutage(error) || (error instanceof RedisReplyError && error.reply !== 'WRONGTYPE');
+}

@@ -1,0 +1,38 @@
+/**
+ * Completes a job without running it, because another job already did the work: the job it was meant to resume, or one
+ * with the same unique key. Its callers and follow-up tasks receive that job's outcome.
+ */
+import type { Backend } from '../../../backend/backend.ts';
+import { closeJob, STATUS_OF_STATE } from '../store/ending.ts';
+import { recordOf } from '../store/record.ts';
+import { nowIso, type JobStore } from '../store/store.ts';
+import type { Logger } from '../../../log.ts';
+import type { Request } from '../../../worker/request/request.ts';
+import type { FollowUps } from '../../../worker/canvas/follow-ups.ts';
+import { writeJobStatus } from '../store/status-writer.ts';
+import type { Succession } from './job-succession.ts';
+import { mirrorOutcome } from '../../../worker/canvas/mirror-outcome.ts';
+
+export interface AlreadyDonePorts {
+  readonly store: JobStore;
+  readonly backend: Backend;
+  readonly followUps: FollowUps;
+  readonly logger: Logger;
+}
+
+export async function completeWithOutcome(
+  request: Request,
+  { outcome, continues }: Extract<Succession, { kind: 'ended' }>,
+  ports: AlreadyDonePorts,
+): Promise<void> {
+  const { store, logger } = ports;
+  const { id, name, headers, body } = request;
+  const status = STATUS_OF_STATE.get(outcome.status) ?? 'completed';
+  const message = recordOf(headers, body, request.deliveryInfo);
+  await store.storeMessage(id, message);
+  await mirrorOutcome(request, outcome, { ...ports, ids: [...continues, id] });
+  await writeJobStatus(store, id, message, { status });
+  const ending = { status, startedAt: null, completedAt: nowIso() };
+  for (const one of [...continues, id]) await closeJob(store, one, ending);
+  logger.info(`Job ${name}[${id}] does not run: it gets the outcome of a job that is ${status}`, request.logFields);
+}

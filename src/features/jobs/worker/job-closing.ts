@@ -1,0 +1,82 @@
+/**
+ * Ends a job whose outcome is stored under its own id. That takes several writes. If the worker dies between them, the
+ * message is delivered again, and the next worker makes the remaining ones.
+ */
+import type { Backend } from '../../../backend/backend.ts';
+import { continuedJobs, ownerOf } from '../store/continuation.ts';
+import { closeJob, type JobEnding } from '../store/ending.ts';
+import { resumedIds } from '../store/message.ts';
+import type { JobStatus } from '../store/status.ts';
+import { nowIso, type JobStore } from '../store/store.ts';
+import type { Logger } from '../../../log.ts';
+import { readWireException } from '../../../protocol/exceptions.ts';
+import type { ResultRecord, TaskMeta } from '../../../protocol/result-meta.ts';
+import { FAILURE } from '../../../protocol/states.ts';
+import type { FollowUps } from '../../../worker/canvas/follow-ups.ts';
+import type { Request } from '../../../worker/request/request.ts';
+
+export interface JobClosingPorts {
+  readonly store: JobStore;
+  readonly backend: Backend;
+  readonly followUps: FollowUps;
+  readonly logger: Logger;
+}
+
+export interface StartedJob {
+  readonly id: string;
+  /** IDs of the earlier jobs that this job resumes. They receive the same outcome. */
+  readonly continues: readonly string[];
+  readonly startedAt: string | null;
+}
+
+/** Copies a job's outcome to the jobs that it resumed, and records the final status of all of them. Never rejects. */
+export async function closeStartedJob(
+  { id, continues, startedAt }: StartedJob,
+  status: JobStatus,
+  outcome: Omit<ResultRecord, 'taskId'>,
+  { store, backend, logger }: JobClosingPorts,
+): Promise<void> {
+  const ending: JobEnding = { status, startedAt, completedAt: nowIso() };
+  for (const old of continues) {
+    try {
+      await backend.store({ ...outcome, taskId: old });
+      await closeJob(store, old, ending);
+    } catch (error) {
+      logger.error(`Job ${id}: its outcome could not be stored for ${old}, which it continues`, { error });
+    }
+  }
+  await closeJob(store, id, ending).catch((error: unknown) => {
+    logger.error(`Job ${id}: its final state could not be recorded`, { error });
+  });
+}
+
+/** Ends a job whose worker died after it had stored SUCCESS. */
+export async function closeSucceededJob(job: StartedJob, ports: JobClosingPorts): Promise<void> {
+  await closeStartedJob(job, 'completed', outcomeOf(await ports.backend.fetch(job.id)), ports);
+}
+
+/**
+ * Called before the message of a job that was resumed under another id is dropped. A job that resumes a failed one
+ * inherits neither its earlier ids nor its canvas. So if the failed job's worker died before it had passed the failure
+ * on to them, only this message can. Errbacks are not called, so that none is ever called twice.
+ */
+export async function closeIfFailed({ id, deliveryInfo }: Request, ports: JobClosingPorts): Promise<void> {
+  if (!deliveryInfo.redelivered) return;
+  const { store, backend, followUps } = ports;
+  const [task] = await backend.fetchMany([id]);
+  if (task === undefined || task instanceof Error || task.status !== FAILURE) return;
+  const [stored, message] = await Promise.all([store.readOne(id), store.messageIfValid(id)]);
+  const { record } = stored;
+  const exception = readWireException(task.result);
+  if (record?.resumedAs == null || message === null || exception === null) return;
+  // If the new job does continue this one, the stored failure is a copy of its own, and it has notified the canvas.
+  if (resumedIds((await store.messageIfValid(record.resumedAs))?.headers ?? {}).includes(id)) return;
+  await followUps.followCancelled({ id, ...message }, exception, FAILURE);
+  if (record.hasEnded) return;
+  const continues = await continuedJobs(store, id, message.headers, ownerOf(stored));
+  await closeStartedJob({ id, continues, startedAt: record.startedAt }, 'failed', outcomeOf(task), ports);
+}
+
+function outcomeOf({ status, result, traceback, groupId, parentId, children }: TaskMeta): Omit<ResultRecord, 'taskId'> {
+  return { state: status, result, traceback, groupId, parentId, children: children ?? [] };
+}

@@ -1,0 +1,313 @@
+/**
+ * Handles jobs (tasks that can be paused and resumed) in the worker: checks them before they start (job-admission.ts),
+ * stores the messages of paused jobs, and records each job's final status. A task that is not a job costs only one
+ * check.
+ *
+ * If the process dies between two steps, the message is redelivered, and the job's state in Redis determines how to
+ * continue.
+ */
+import type { Backend } from '../../../backend/backend.ts';
+import { brokerSettings } from '../../../broker/base/settings.ts';
+import { TaskRevokedError } from '../../../errors.ts';
+import { toWireException } from '../../../protocol/exceptions.ts';
+import type { ResultRecord, TaskMeta } from '../../../protocol/result-meta.ts';
+import { CANCELLED, finishIdleJob, STATUS_OF_STATE, type IdleJobPorts } from '../store/ending.ts';
+import { currentJob, type CurrentJob } from '../store/current-job.ts';
+import { checkpointFromKwargs, isJobMessage } from '../store/message.ts';
+import { Members } from '../store/members.ts';
+import { recordOf, type MessageRecord } from '../store/record.ts';
+import { JobStore, nowIso, type Shelving, type Start, type StoredJob } from '../store/store.ts';
+import { PAUSED } from '../store/status.ts';
+import type { Delivery } from '../../../broker/holding/delivery.ts';
+import type { Celeriac } from '../../../client/app.ts';
+import { jobKeys } from '../store/keys.ts';
+import { REVOKED } from '../../../protocol/states.ts';
+import { isOutage } from '../../../redis/base/classify-error.ts';
+import { JobAdmission, type JobAdmissionPorts } from './job-admission.ts';
+import { completeWithOutcome } from './job-already-done.ts';
+import { closeIfFailed, closeStartedJob, type StartedJob } from './job-closing.ts';
+import { writeJobStatus } from '../store/status-writer.ts';
+import { jobStopMessage } from './job-log-messages.ts';
+import { decideRevoked } from './job-revoked.ts';
+import { JobSuccession } from './job-succession.ts';
+import { prunePeriodically } from './job-pruning.ts';
+import type { DiscardReason } from '../../../worker/request/end.ts';
+import type { GateResult } from '../../../worker/request/gate-result.ts';
+import type { Request } from '../../../worker/request/request.ts';
+
+export interface JobGatePorts extends Omit<JobAdmissionPorts, 'start' | 'shelve' | 'cancel' | 'forget'> {
+  readonly nodename: string;
+  /** Returns the ID under which this worker process is currently registered in Redis. */
+  readonly instance: () => string;
+  /** Fetches the postponed message of a revoked job at the given time (Unix milliseconds), even if no slot is free. */
+  readonly recall: (id: string, atMs: number) => void;
+}
+
+interface RunningJob extends StartedJob {
+  readonly acksLate: boolean;
+}
+
+/**
+ * Creates the worker's handling of jobs. Returns undefined without a Redis result backend, where job state is stored.
+ */
+export function openJobGate(
+  app: Celeriac,
+  backend: Backend,
+  ports: Pick<
+    JobGatePorts,
+    'nodename' | 'instance' | 'signal' | 'followUps' | 'successful' | 'park' | 'recall' | 'requeue'
+  >,
+): JobGate | undefined {
+  if (backend.redis === null) return undefined;
+  const { config, logger } = app;
+  const store = new JobStore(backend.redis, jobKeys(config, backend.redis.clusterPrefix ?? ''));
+  let members: Members | undefined;
+  const succession = new JobSuccession({
+    store,
+    backend,
+    logger,
+    members: () =>
+      (members ??= new Members(app.broker, brokerSettings(config, 'write').keys, config.celeriacLeaseSeconds)),
+  });
+  return new JobGate({ ...ports, store, backend, succession, logger });
+}
+
+export class JobGate {
+  readonly #ports: JobGatePorts;
+  /**
+   * The jobs running in this worker. Keyed by delivery instead of ID, because a retry with the same ID can start while
+   * the previous attempt is still being finished.
+   */
+  readonly #running = new Map<Delivery, RunningJob>();
+
+  readonly #admission: JobAdmission;
+  /** Pruning of expired jobs starts with the first job, so that a worker without jobs sends no extra Redis commands. */
+  #isPruning = false;
+
+  constructor(ports: JobGatePorts) {
+    this.#ports = ports;
+    this.#admission = new JobAdmission({
+      ...ports,
+      start: (request, stored) => this.#start(request, stored),
+      shelve: (request) => this.shelve(request, null),
+      cancel: (id, message) => this.#cancel(id, message),
+      forget: (delivery) => this.forget(delivery),
+    });
+  }
+
+  isJob(request: Request): boolean {
+    return request.type.isJob || isJobMessage(request.headers.custom, request.kwargs);
+  }
+
+  isRunning(delivery: Delivery): boolean {
+    return this.#running.has(delivery);
+  }
+
+  /**
+   * The first check for every received request. Registers a job and decides whether it may proceed. Tasks that are not
+   * jobs pass immediately.
+   */
+  complete(request: Request): GateResult {
+    if (!this.isJob(request)) return true;
+    if (!this.#isPruning) void prunePeriodically(this.#ports);
+    this.#isPruning = true;
+    return this.#admission.complete(request);
+  }
+
+  /**
+   * Returns true if a job that has a slot may start. Otherwise its message has already been acknowledged or requeued.
+   */
+  mayStart(request: Request): Promise<boolean> {
+    return this.#admission.mayStart(request);
+  }
+
+  /**
+   * Saves a paused job's message and stores the PAUSED state. If the job was cancelled meanwhile, it is finalized
+   * instead. The result indicates what happened.
+   */
+  async shelve(request: Request, progress: unknown): Promise<Shelving> {
+    const { store, backend } = this.#ports;
+    const { id, headers, body, deliveryInfo } = request;
+    this.#running.delete(request.delivery);
+    const checkpoint = checkpointFromKwargs(request.kwargs) ?? null;
+    const message = recordOf(headers, body, deliveryInfo);
+    const shelving = await store.shelve(id, message, checkpoint);
+    if (shelving === 'cancelled') await this.#cancel(id, message);
+    if (shelving !== 'shelved') return shelving;
+    request.isShelved = true;
+    await backend.store(
+      {
+        taskId: id,
+        state: PAUSED,
+        result: progress,
+        groupId: headers.group,
+        parentId: headers.parentId,
+        traceback: null,
+      },
+      // Store the state without a TTL, because a job can stay paused for longer than results are normally kept.
+      { expiresSeconds: 0 },
+    );
+    await writeJobStatus(store, id, message, {
+      status: 'paused',
+      change: (meta) => ({ paused_at: meta.paused_at ?? nowIso() }),
+      isPersistent: true,
+    });
+    return 'shelved';
+  }
+
+  /**
+   * Called before a run's SUCCESS is stored. If this process dies before the job has ended, the worker that receives
+   * the message again ends it. Never rejects, because storing the result matters more.
+   */
+  async succeeding(id: string): Promise<void> {
+    const { store, logger } = this.#ports;
+    await store.setRecord(id, { isSucceeding: '1' }).catch((error: unknown) => {
+      logger.debug(`Job ${id}: the end of its run could not be recorded`, { error });
+    });
+  }
+
+  /**
+   * Called after a run's outcome is stored. Records the final status under the job's ID and the IDs of all jobs that it
+   * resumed.
+   */
+  async ended(delivery: Delivery, record: ResultRecord): Promise<void> {
+    const { store } = this.#ports;
+    const running = this.#running.get(delivery);
+    if (running === undefined) return;
+    const { id } = running;
+    const status = STATUS_OF_STATE.get(record.state);
+    if (status === undefined) {
+      // The state is not final (such as RETRY), so only clear the record of which worker runs the job: the next attempt
+      // may run elsewhere. Keep the job in `#running`, because this method is called again with a failure if the retry
+      // cannot be sent.
+      await store.clearWorker(id).catch((error: unknown) => this.#report(id, error));
+      return;
+    }
+    this.#running.delete(delivery);
+    await closeStartedJob(running, status, record, this.#ports);
+  }
+
+  /** Completes a duplicate job with the outcome of the job that had the same unique key. */
+  completeWithOutcome(request: Request, outcome: TaskMeta): Promise<void> {
+    return completeWithOutcome(request, { kind: 'ended', outcome, continues: [] }, this.#ports);
+  }
+
+  /**
+   * Called when this worker was considered dead and has registered under a new ID. Writes that ID to its running jobs,
+   * so that they are not considered lost. Late-ack jobs are skipped, because their messages were requeued for other
+   * workers.
+   */
+  async rejoined(): Promise<void> {
+    const { store, instance } = this.#ports;
+    const own = [...this.#running.values()].filter(({ acksLate }) => !acksLate);
+    await Promise.all(own.map(({ id }) => store.setRecord(id, { instance: instance() })));
+  }
+
+  /** Returns the job that now carries on the work of job `id`, or null if none does. */
+  current(id: string): Promise<CurrentJob | null> {
+    return currentJob(this.#ports.store, id);
+  }
+
+  /** Stops tracking a run in memory, without changing Redis. */
+  forget(delivery: Delivery): void {
+    this.#running.delete(delivery);
+  }
+
+  /** Undoes the running record of a job that was about to start but will not. */
+  async withdraw({ id, delivery }: Request): Promise<void> {
+    this.#running.delete(delivery);
+    await this.#ports.store.clearWorker(id).catch((error: unknown) => this.#report(id, error));
+  }
+
+  /**
+   * Handles a job that is revoked, expired or a duplicate before it starts. Returns false if the job must not be
+   * discarded now, for example because the revoke is or may be part of a pause. Its message has then already been
+   * acknowledged or postponed.
+   */
+  async mayDiscard(request: Request, reason: DiscardReason): Promise<boolean> {
+    const { store, backend, logger, park, recall } = this.#ports;
+    const { id, headers, body, deliveryInfo, delivery } = request;
+    const message = recordOf(headers, body, deliveryInfo);
+    try {
+      const decision = await decideRevoked(store, request, message, reason);
+      if (decision.kind === 'undecided') {
+        await park(delivery, decision.untilMs / 1000);
+        recall(id, decision.untilMs);
+        return false;
+      }
+      if (decision.kind === 'paused' || decision.kind === 'copy') {
+        const shelving = await this.shelve(request, null);
+        if (shelving === 'runs on') return await this.mayDiscard(request, reason);
+        if (shelving === 'copy') await closeIfFailed(request, this.#ports);
+        logger.info(jobStopMessage(shelving, request), request.logFields);
+        await delivery.ack();
+        return false;
+      }
+      if (decision.kind === 'revoked') {
+        // Store REVOKED even if the task ignores results. Otherwise the job would appear to be pending forever.
+        await backend.store({ taskId: id, state: REVOKED, result: CANCELLED.exception, traceback: null, children: [] });
+      } else {
+        await store.storeMessage(id, message);
+        await this.#cancel(id, message, reason);
+      }
+    } catch (error) {
+      this.#report(id, error);
+    }
+    return !delivery.isSettled;
+  }
+
+  /**
+   * Cancels the paused jobs among these revoked IDs. Their messages are stored outside any queue or worker, so nothing
+   * else would finalize them. Never rejects.
+   */
+  async cancelShelved(ids: readonly string[]): Promise<void> {
+    const { store, logger } = this.#ports;
+    try {
+      for (const { id, record, meta } of await store.read(ids)) {
+        if (record?.shelvedAt == null || record.resumedAs !== null || meta?.paused === true) continue;
+        await this.#cancel(id, await store.messageIfValid(id));
+      }
+    } catch (error) {
+      logger.error('Paused jobs that were revoked could not be cancelled', { error });
+    }
+  }
+
+  /** Marks a job that is not running as cancelled, and fails the chain or chord in its message. */
+  async #cancel(id: string, message: MessageRecord | null, reason: DiscardReason = 'revoked'): Promise<void> {
+    const { store, backend, followUps } = this.#ports;
+    const follow: IdleJobPorts['follow'] = (...of) => followUps.followCancelled(...of);
+    const exception = toWireException(new TaskRevokedError(reason));
+    await finishIdleJob({ store, backend, follow }, id, message, { state: REVOKED, exception });
+  }
+
+  async #start(request: Request, stored: StoredJob): Promise<Start> {
+    const { store, nodename, instance, logger } = this.#ports;
+    const { id, headers, body, deliveryInfo, acksLate } = request;
+    const startedAt = stored.record?.startedAt ?? nowIso();
+    this.#running.set(request.delivery, { id, continues: request.continues ?? [], startedAt, acksLate });
+    try {
+      const fields = { instance: instance(), worker: nodename, acksLate: acksLate ? '1' : '0', startedAt };
+      const start = await store.start(id, fields);
+      if (start !== 'started') {
+        this.#running.delete(request.delivery);
+        return start;
+      }
+      const message = recordOf(headers, body, deliveryInfo);
+      await store.storeMessage(id, message);
+      await writeJobStatus(store, id, message, {
+        status: 'running',
+        change: (meta) => ({ created_at: meta.created_at ?? startedAt, started_at: startedAt }),
+      });
+    } catch (error) {
+      if (isOutage(error)) throw error;
+      // Redis is reachable but refused a write, for example because another program has overwritten one of the job's
+      // Redis keys. Log the error and start the job anyway, because running it matters more than recording its state.
+      logger.error(`Job ${id} is running, but its state could not be recorded`, { error });
+    }
+    return 'started';
+  }
+
+  #report(id: string, error: unknown): void {
+    this.#ports.logger.error(`Job ${id}: its final state could not be recorded`, { error });
+  }
+}

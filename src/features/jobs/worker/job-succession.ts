@@ -1,0 +1,283 @@
+/**
+ * Fills in the message of a resumed job. Python job managers resume a job by sending a new message that only references
+ * the old job. The new job's behavior depends on the old job's state:
+ *
+ * - Paused: the new job takes over its work (features/jobs/store/succession.ts) and inherits its checkpoint, missing arguments and
+ *   follow-up tasks.
+ * - Running: the new job asks it to stop at its next pause point, and waits without using a slot.
+ * - Not received yet: the new job waits until a worker receives it, because only its message lists its follow-up tasks.
+ * - Finished: the new job copies its outcome without running. A job that failed before the resume is continued instead.
+ * - Already resumed: the new job continues the job that resumed it.
+ *
+ * A message that references another job but has no checkpoint is an independent job, unless the other job is paused
+ * before the new one has started.
+ */
+import type { Backend } from '../../../backend/backend.ts';
+import {
+  continuedJobs,
+  copiesMetadata,
+  mergeArguments,
+  mayContinue,
+  namedJob,
+  ownerOf,
+} from '../store/continuation.ts';
+import { factsOf } from '../store/facts.ts';
+import type { Members } from '../store/members.ts';
+import { resumedIds, RESUMES_HEADER } from '../store/message.ts';
+import { mergeMeta } from '../store/meta.ts';
+import { FINAL_STATUSES, isLost, statusOf, type JobStatus } from '../store/status.ts';
+import type { JobStore, StoredJob } from '../store/store.ts';
+import { inheritedMessage, nameSuccessor, markResumed, savedCheckpoint, withCheckpoint } from '../store/succession.ts';
+import type { Logger } from '../../../log.ts';
+import { readWireException } from '../../../protocol/exceptions.ts';
+import type { TaskMeta } from '../../../protocol/result-meta.ts';
+import { FAILURE, PENDING, REVOKED } from '../../../protocol/states.ts';
+import type { Request } from '../../../worker/request/request.ts';
+
+export type Succession =
+  /** The job starts. `continues` lists the earlier jobs that also receive its outcome. */
+  | { readonly kind: 'starts'; readonly continues: readonly string[] }
+  | { readonly kind: 'waits'; readonly forId: string }
+  /** The old job has already finished, so nothing runs. The jobs in `continues` also receive its outcome. */
+  | { readonly kind: 'ended'; readonly outcome: TaskMeta; readonly continues: readonly string[] };
+
+export interface JobSuccessionPorts {
+  readonly store: JobStore;
+  readonly backend: Backend;
+  readonly members: () => Members;
+  readonly logger: Logger;
+}
+
+interface OldJob {
+  readonly stored: StoredJob;
+  readonly status: JobStatus | null;
+  readonly task: TaskMeta | Error;
+  readonly hasEnded: boolean;
+  /** Jobs that were sent earlier to resume this same job, but were themselves paused before they took over its work. */
+  readonly skipped: readonly StoredJob[];
+}
+
+const INDEPENDENT: Succession = { kind: 'starts', continues: [] };
+/**
+ * How long a job waits for the message of the job that it resumes to reach a worker. Unacknowledged messages are
+ * requeued within this time, so after it that message is considered lost.
+ */
+const MAX_UNSEEN_MS = 3600_000;
+/** Maximum length of a chain of resumed jobs. A longer chain is assumed to be a cycle. */
+const MAX_CHAIN_LENGTH = 1000;
+
+export class JobSuccession {
+  readonly #ports: JobSuccessionPorts;
+
+  constructor(ports: JobSuccessionPorts) {
+    this.#ports = ports;
+  }
+
+  /** Decides whether the job starts, waits or copies an outcome. Safe to repeat on any worker after a failure. */
+  async of(request: Request, own: StoredJob): Promise<Succession> {
+    const { store } = this.#ports;
+    const { id, kwargs } = request;
+    const headers = request.headers.custom;
+    const owner = ownerOf(own, headers, kwargs);
+    if (headers[RESUMES_HEADER] !== undefined) {
+      await this.#refreshCheckpoint(request);
+      return { kind: 'starts', continues: await continuedJobs(store, id, headers, owner) };
+    }
+    const named = namedJob(headers, kwargs);
+    if (named === null) return INDEPENDENT;
+    const old = await this.#latest(named.id, id, owner, (other) => copiesMetadata(other, headers, kwargs));
+    if (old === null) return INDEPENDENT;
+    if (old.stored.record?.resumedAs === id) return this.#takeOverAgain(request, old);
+    const isResume = named.isResume || (old.status === 'paused' && own.record?.startedAt == null);
+    return isResume ? this.#resume(request, own, old) : INDEPENDENT;
+  }
+
+  /**
+   * Returns the job to resume: the job `name` or, if that was already resumed, the latest job that continues it.
+   * Returns null if the job does not exist or belongs to another user, or if the message mentions it only because it
+   * copied the metadata of a job that resumed it.
+   */
+  async #latest(
+    name: string,
+    id: string,
+    owner: string | null,
+    isCopied: (other: StoredJob) => boolean,
+  ): Promise<OldJob | null> {
+    const { store, logger } = this.#ports;
+    const skipped: StoredJob[] = [];
+    let found: OldJob | null = null;
+    for (let [next, steps] = [name, 0]; steps < MAX_CHAIN_LENGTH && next !== id; steps += 1) {
+      const old = { ...(await this.#read(next)), skipped: [...skipped] };
+      const { stored } = old;
+      if (old.status === null) return found;
+      if (isCopied(stored)) return null;
+      if (!mayContinue(owner, stored)) {
+        logger.warn(`Job ${id} names ${next}, which belongs to another user: that job is not resumed`);
+        return found;
+      }
+      const resumedAs = stored.record?.resumedAs ?? null;
+      if (resumedAs !== null && resumedAs !== id) {
+        next = resumedAs;
+        continue;
+      }
+      found = old;
+      const message = stored.record?.startedAt == null ? await store.messageIfValid(next) : null;
+      const named = message === null ? null : namedJob(message.headers, message.kwargs);
+      if (message?.headers[RESUMES_HEADER] !== undefined || named?.isResume !== true) return old;
+      skipped.push(stored);
+      next = named.id;
+    }
+    return found;
+  }
+
+  async #read(id: string): Promise<Omit<OldJob, 'skipped'>> {
+    const { store, backend, members } = this.#ports;
+    const [stored] = (await store.read([id], backend.metas.key)) as [StoredJob];
+    const task = await backend.metas.read(id, stored.further).catch((error: unknown) => error as Error);
+    const instance = stored.record?.instance ?? null;
+    const living = instance === null ? null : await members().liveInstances([instance]);
+    const facts = factsOf(stored, task, living);
+    const status = statusOf(facts, Date.now());
+    return { stored, task, status, hasEnded: status !== null && FINAL_STATUSES.has(status) && !isLost(facts, status) };
+  }
+
+  async #resume(request: Request, own: StoredJob, old: OldJob): Promise<Succession> {
+    const { stored, status, task } = old;
+    const waitsSinceMs = own.record?.waitsSinceMs ?? null;
+    if (own.record?.resumes == null) await this.#ports.store.setRecord(request.id, { resumes: stored.id });
+    switch (status) {
+      case 'completed':
+      case 'cancelled':
+        return {
+          kind: 'ended',
+          outcome: outcomeOf(task, status),
+          continues: await this.#resumeSkipped(request, old.skipped),
+        };
+      case 'running':
+        return this.#wait(request, stored, waitsSinceMs);
+      case 'failed': {
+        const takeover = await this.#takeOver(request, old);
+        if (takeover.kind !== 'starts' || waitsSinceMs === null || !hasFailedItself(task)) return takeover;
+        return { kind: 'ended', outcome: task as TaskMeta, continues: takeover.continues };
+      }
+      default: {
+        // The job to be resumed is neither running nor finished. If no worker has stored its message yet, wait for
+        // that (up to MAX_UNSEEN_MS). The new job inherits the old one's follow-up tasks and missing arguments, and
+        // only that message contains them.
+        const isUnseen =
+          stored.record?.shelvedAt == null && (await this.#ports.store.messageIfValid(stored.id)) === null;
+        if (isUnseen && mayStillArrive(old) && Date.now() - (waitsSinceMs ?? Date.now()) < MAX_UNSEEN_MS) {
+          return this.#wait(request, stored, waitsSinceMs);
+        }
+        return this.#takeOver(request, old);
+      }
+    }
+  }
+
+  /** Sets the old job's pause flag so that it stops on whichever worker runs it, and makes the new job wait. */
+  async #wait({ id, name, headers }: Request, old: StoredJob, waitsSinceMs: number | null): Promise<Succession> {
+    const { store, logger } = this.#ports;
+    if (!old.isFlagged) await store.setPause(old.id, headers.task);
+    if (waitsSinceMs === null) {
+      await store.setRecord(id, { waitsSince: String(Date.now()) });
+      logger.info(`Job ${name}[${id}] waits for ${old.id} to stop before resuming it`);
+    }
+    return { kind: 'waits', forId: old.id };
+  }
+
+  /**
+   * Records that the request resumes the old job, and fills in its arguments and follow-up tasks from the old job's
+   * message.
+   */
+  async #takeOver(request: Request, { stored, hasEnded, skipped }: OldJob): Promise<Succession> {
+    const { store } = this.#ports;
+    const old = { stored, hasEnded, message: await store.messageIfValid(stored.id) };
+    const successor = await nameSuccessor(store, old, { id: request.id, takesProgress: true, isSent: true });
+    // Redis did not record this job as the one that resumes the old job: since its state was read, the old job has
+    // started running or another job has resumed it. Postpone this job. It is checked again when its message comes
+    // back.
+    if (successor?.id !== request.id) return { kind: 'waits', forId: stored.id };
+    const continues = [...(await this.#resumeSkipped(request, skipped)), ...successor.continues];
+    await markResumed(store, old, request.headers.task, request.id);
+    await this.#inherit(request.id, stored);
+    const first = old.message === null ? null : inheritedMessage(old.message, hasEnded);
+    if (first?.task === request.headers.task) {
+      const { parameters } = request.type.definition;
+      const names = parameters.flatMap(({ kind, name }) => (kind === 'positional' ? [name] : []));
+      const { args, kwargs } = mergeArguments(request.body, first, names);
+      request.replaceArguments({ args: [...args], kwargs: { ...kwargs } });
+    }
+    await this.#refreshCheckpoint(request);
+    if (first !== null && !hasEnded) request.adopt(first);
+    request.headers = { ...request.headers, custom: { ...request.headers.custom, [RESUMES_HEADER]: continues } };
+    return { kind: 'starts', continues };
+  }
+
+  /**
+   * Repeats the takeover for a message that is delivered again. The old job may have received this job's outcome since,
+   * so only this job's stored message shows whether it had finished by itself.
+   */
+  async #takeOverAgain(request: Request, old: OldJob): Promise<Succession> {
+    const message = await this.#ports.store.messageIfValid(request.id);
+    const isContinued = resumedIds(message?.headers ?? {}).includes(old.stored.id);
+    return this.#takeOver(request, { ...old, hasEnded: old.hasEnded && !isContinued });
+  }
+
+  async #resumeSkipped({ id }: Request, skipped: readonly StoredJob[]): Promise<readonly string[]> {
+    const continued: string[] = [];
+    for (const stored of skipped) {
+      const old = { stored, message: null, hasEnded: false };
+      const successor = await nameSuccessor(this.#ports.store, old, { id, takesProgress: false, isSent: true });
+      if (successor?.id === id) continued.push(stored.id);
+    }
+    return continued;
+  }
+
+  /**
+   * Copies `user_id` and `job_type` from the old job if they are missing, because the manager that resumed it may not
+   * have known them.
+   */
+  async #inherit(id: string, { meta: old }: StoredJob): Promise<void> {
+    await this.#ports.store.changeMeta(id, (meta) => {
+      const { user_id: userId, job_type: jobType } = mergeMeta(meta, null);
+      return { ...meta, user_id: userId ?? old?.user_id ?? null, job_type: jobType ?? old?.job_type ?? null };
+    });
+  }
+
+  /**
+   * Replaces the message's checkpoint with the one in Redis. That one is newer if the old job made more progress or
+   * this job has run before.
+   */
+  async #refreshCheckpoint(request: Request): Promise<void> {
+    const saved = await savedCheckpoint(this.#ports.store, request.id);
+    if (saved === undefined) return;
+    const { args, kwargs } = request.body;
+    request.replaceArguments({ args, kwargs: withCheckpoint(kwargs, saved, request.type.definition.parameters) });
+  }
+}
+
+/**
+ * Returns true if a worker may still store the old job's message. A task state normally shows that a Python worker has
+ * consumed it. But a revoke stores REVOKED wherever the message is, also while a celeriac worker is filling it in.
+ */
+function mayStillArrive({ task, stored }: OldJob): boolean {
+  if (task instanceof Error || task.status === PENDING) return true;
+  return task.status === REVOKED && stored.record?.resumes != null;
+}
+
+/**
+ * Returns the old job's outcome. If its task result has expired, builds an empty outcome from the status in the job
+ * metadata.
+ */
+function outcomeOf(task: TaskMeta | Error, status: 'completed' | 'cancelled'): TaskMeta {
+  const state = status === 'completed' ? 'SUCCESS' : 'REVOKED';
+  if (!(task instanceof Error) && task.status === state) return task;
+  const nothing = { taskId: null, result: null, traceback: null, children: null, dateDone: null };
+  return { ...nothing, status: state, groupId: null, parentId: null, extra: {} };
+}
+
+/** Returns true if the job failed with its own error. WorkerLostError does not count, so such a job is resumed. */
+function hasFailedItself(task: TaskMeta | Error): boolean {
+  if (task instanceof Error || task.status !== FAILURE) return false;
+  return readWireException(task.result)?.exc_type !== 'WorkerLostError';
+}

@@ -1,0 +1,146 @@
+/** Describes the workers that have left, and what became of their tasks. */
+import type { TaskRecord, TaskStep } from '../../features/history/record.ts';
+import { senderOf, type Departure, type UnfinishedTask, type WorkerProcess } from '../../features/history/roster.ts';
+import type { Past } from '../past.ts';
+import type { Unknown } from '../workflow-types.ts';
+
+/** A worker process that has stopped, died or no longer replies, with the tasks that it had not finished. */
+export interface DepartedWorker {
+  /** Identifies one process. A worker that restarts under the same name gets another id. */
+  readonly id: string;
+  /** The worker's node name, such as `celery@host`. */
+  readonly name: string;
+  /** `node` for a celeriac worker, `python` for a Celery worker, or null if it is not known. */
+  readonly language: 'node' | 'python' | null;
+  /** The id of the worker's main process on its host. */
+  readonly pid: number;
+  /**
+   * How the worker left: it died (`lost`), shut down (`stopped`), left unobserved (`gone`), or may only be busy in
+   * Python's `solo` pool (`silent`).
+   */
+  readonly status: Departure;
+  /** Time of its last sign of life, in Unix milliseconds. */
+  readonly sinceMs: number;
+  /** True if a worker with this name runs now. */
+  readonly isBack: boolean;
+  /** Number of running tasks in its last heartbeat, or null if it sent none. */
+  readonly active: number | null;
+  /** The tasks that it was running or had prefetched. */
+  readonly tasks: readonly UnfinishedTask[];
+  /** The information that is missing from this report, and the settings that would provide it. */
+  readonly unknowns: readonly Unknown[];
+}
+
+/** Maximum number of tasks that are kept for a worker. Running tasks come before prefetched ones. */
+const MAX_TASKS = 200;
+/** A worker and its successor can seem to overlap for this long, because start times are derived from uptimes. */
+const MAX_OVERLAP_MS = 5000;
+
+const SHARED_NAME: Unknown = {
+  text: 'Another worker had the same name, and events do not say which of them had a task. So tasks may be missing here, or be those of the other one.',
+  setting: null,
+};
+
+/** Returns the workers that have left and were not dismissed, the latest first. */
+export function departedWorkers(past: Past): DepartedWorker[] {
+  const online = new Set(past.workers.filter(({ status }) => status === 'online').map(({ name }) => name));
+  const departed = past.workers.filter(({ status, isDismissed }) => status !== 'online' && isDismissed !== true);
+  return [...unfinishedTasks(departed, past.workers, past)]
+    .map(([process, tasks]) => {
+      const { id, name, language, pid, status, lastSeenMs: sinceMs, active } = process;
+      const isShared = past.workers.some((other) => ranBeside(process, other));
+      return {
+        ...{ id, name, language, pid, sinceMs, active, tasks },
+        status: status as Departure,
+        isBack: online.has(name),
+        unknowns: status === 'stopped' ? [] : isShared ? [SHARED_NAME] : unknownsOf(active, tasks),
+      };
+    })
+    .sort((a, b) => b.sinceMs - a.sinceMs);
+}
+
+/**
+ * Returns the tasks that each of the departed processes had not finished, with their present states.
+ * @param processes - all processes, in the order in which they came online
+ */
+export function unfinishedTasks(
+  departed: readonly WorkerProcess[],
+  processes: readonly WorkerProcess[],
+  past: Past,
+): Map<WorkerProcess, UnfinishedTask[]> {
+  const byProcess = new Map(departed.map((process) => [process, [...(process.tasks ?? [])]]));
+  const names = new Set(departed.filter(({ tasks }) => tasks === null).map(({ name }) => name));
+  for (const task of names.size === 0 ? [] : past.tasks()) {
+    for (const [at, step] of task.steps.entries()) {
+      if (!names.has(step.worker) || !isLeftOpen(step, task.steps[at + 1])) continue;
+      const process = senderOf(processes, step);
+      if (process?.tasks !== null || !wasInterrupted(process, step, task.steps[at + 1])) continue;
+      const { id, name = null } = task;
+      byProcess
+        .get(process)
+        ?.push({ id, name, wasRunning: step.state === 'STARTED', atMs: step.atMs, ...stateOf(task) });
+    }
+  }
+  const updated = (known: UnfinishedTask): UnfinishedTask => {
+    const task = past.task(known.id);
+    return task === undefined ? known : { ...known, ...stateOf(task) };
+  };
+  for (const [process, tasks] of byProcess) {
+    tasks.sort((a, b) => Number(b.wasRunning) - Number(a.wasRunning));
+    byProcess.set(process, tasks.slice(0, MAX_TASKS).map(updated));
+  }
+  return byProcess;
+}
+
+/** Returns what the roster knows of a task whose events have left the history. */
+export function taskInRoster(processes: readonly WorkerProcess[], taskId: string): TaskRecord | undefined {
+  for (const { name: runner, tasks, lastSeenMs: atMs } of processes.toReversed()) {
+    const task = tasks?.find(({ id }) => id === taskId);
+    if (task === undefined) continue;
+    const { name, state, worker, note } = task;
+    const steps: TaskStep[] = [{ state: task.wasRunning ? 'STARTED' : 'RECEIVED', atMs: task.atMs, worker: runner }];
+    if (state !== steps[0]?.state) steps.push({ state, atMs, worker: worker ?? '', isDerived: true });
+    const facts = { ...(name !== null && { name }), ...(note !== null && { note }) };
+    return { id: taskId, state, atMs, recordedAtMs: atMs, worker, steps, ...facts };
+  }
+  return undefined;
+}
+
+const stateOf = ({ state, worker, note }: TaskRecord): Pick<UnfinishedTask, 'state' | 'worker' | 'note'> => ({
+  state,
+  worker,
+  note: note ?? null,
+});
+
+/** True if a worker had the task, and has not reported what followed. */
+function isLeftOpen(step: TaskStep, next: TaskStep | undefined): boolean {
+  if (step.state !== 'STARTED' && step.state !== 'RECEIVED') return false;
+  if (next === undefined || next.worker !== step.worker || next.isDerived === true) return true;
+  return next.state === 'RECEIVED' || next.state === 'PENDING' || next.state === step.state;
+}
+
+function wasInterrupted(process: WorkerProcess, step: TaskStep, next: TaskStep | undefined): boolean {
+  // A celeriac worker leaves waiting tasks in Redis, and a worker that shuts down requeues those it has prefetched.
+  if (step.state === 'RECEIVED' && (process.language === 'node' || process.status === 'stopped')) return false;
+  return next === undefined || next.atMs > process.lastSeenMs;
+}
+
+/** True if two processes had the same name at the same time. */
+function ranBeside(one: WorkerProcess, other: WorkerProcess): boolean {
+  if (one === other || one.name !== other.name || one.startedMs === null || other.startedMs === null) return false;
+  return Math.min(one.lastSeenMs, other.lastSeenMs) - Math.max(one.startedMs, other.startedMs) > MAX_OVERLAP_MS;
+}
+
+function unknownsOf(active: number | null, tasks: readonly UnfinishedTask[]): Unknown[] {
+  if (tasks.length >= MAX_TASKS)
+    return [{ text: `Only the first ${MAX_TASKS} of its tasks are listed.`, setting: null }];
+  const setting = 'worker_send_task_events';
+  if (active === null && tasks.length === 0)
+    return [{ text: 'It sent no heartbeats, and no event shows a task that it had not finished.', setting }];
+  const named = tasks.filter(({ wasRunning }) => wasRunning).length;
+  if (active === null || active <= named) return [];
+  const text =
+    `Its last heartbeat counted ${active} running ${active === 1 ? 'task' : 'tasks'}, and events name ${named}. ` +
+    'The others finished just before it left, or their events were not sent or not kept.';
+  return [{ text, setting }];
+}

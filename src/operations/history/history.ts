@@ -1,0 +1,447 @@
+/**
+ * The task history (`app.history`). It combines two sources in Redis: the failures that celeriac workers store, and the
+ * task events of all workers, which the manager (celeriac's HTTP server) records.
+ */
+import { InputError } from '../../errors.ts';
+import { readCounters, type MinuteCounts } from '../../features/history/counters.ts';
+import { readCoverage, type Coverage } from '../../features/history/coverage.ts';
+import { groupFailures, type FailureGroup } from '../../features/history/error-groups.ts';
+import { Failures } from '../../features/history/failures.ts';
+import { HistoryKeys } from '../../features/history/keys.ts';
+import { Marks } from '../../features/history/marks.ts';
+import {
+  groupByError,
+  matcherOf,
+  pageOf,
+  stepCounterOf,
+  type ErrorGroup,
+  type TaskFilter,
+} from '../../features/history/query.ts';
+import type { HistoryState, TaskRecord } from '../../features/history/record.ts';
+import { RecordedTasks } from '../../features/history/recorded-tasks.ts';
+import {
+  readQueueStatistics,
+  type QueueStatistics,
+  type QueueStatisticsQuery,
+} from '../../features/history/statistics/queue-statistics.ts';
+import {
+  TaskStatisticsReader,
+  type TaskStatistics,
+  type TaskStatisticsQuery,
+} from '../../features/history/statistics/task-statistics.ts';
+import { suggestionsOf, type SuggestionQuery, type Suggestions } from '../../features/history/suggestions.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
+import { TokenBucket } from '../../util/async/token-bucket.ts';
+import type { Past } from '../past.ts';
+import { argumentMaskOf } from '../secret-arguments.ts';
+import { WorkflowGraph } from '../workflow-graph.ts';
+import type { Workflow } from '../workflow-types.ts';
+import { departedWorkers, type DepartedWorker } from './departed-workers.ts';
+import { storedResult, type HistoryPorts } from './ports.ts';
+import { rerun, type Rerun, type RerunOptions } from './rerun.ts';
+import { SourceQueues } from './source-queues.ts';
+import { TaskStates, type WatchPorts } from './task-states.ts';
+
+/** A task in the history, with its state, details and state changes. */
+export type PastTask = Readonly<TaskRecord>;
+
+/** A filter for the history, with paging options. */
+export interface TaskQuery extends TaskFilter {
+  /** Maximum number of tasks per page. @defaultValue 100 */
+  readonly limit?: number | undefined;
+  /** The `nextCursor` of the previous page. */
+  readonly cursor?: string | null | undefined;
+}
+
+/** One page of the tasks that match a `TaskQuery`. */
+export interface TaskPage {
+  /** The tasks on this page, newest first. */
+  readonly tasks: readonly PastTask[];
+  /** Total number of matching tasks across all pages. */
+  readonly total: number;
+  /** The numbers of these tasks by their present state. */
+  readonly totalByState: Readonly<Partial<Record<HistoryState, number>>>;
+  /** With the filter `step`, the number of matching steps of these tasks. Otherwise null. */
+  readonly totalSteps: number | null;
+  /** The cursor of the next page, or null on the last page. */
+  readonly nextCursor: string | null;
+  /** The number of tasks whose queue is not known, and that match the rest of the filter. */
+  readonly withoutQueue: number;
+}
+
+/** The outcome of rerunning several tasks. */
+export interface RerunReport {
+  /** The tasks that were sent again. */
+  readonly sent: readonly Rerun[];
+  /** The tasks that were not sent, each with the reason. */
+  readonly refused: readonly { readonly taskId: string; readonly reason: string }[];
+}
+
+interface Sources {
+  readonly redis: RedisPort;
+  readonly keys: HistoryKeys;
+  readonly recorded: RecordedTasks;
+  readonly failures: Failures;
+  readonly states: TaskStates;
+  readonly statistics: TaskStatisticsReader;
+}
+
+const RESENT = { state: 'PENDING', note: 'It was sent again.' } as const;
+const GIVEN_UP = { state: 'REVOKED', note: 'It was lost with its worker, and then revoked.' } as const;
+
+const MAX_RELATIVES = 500;
+/** Time within which a worker reports a failure and marks the rest of its chain as failed. */
+const SAME_FAILURE_MS = 5000;
+/** The check of a lost task waits for the workers' replies. A dry run sends nothing, so its checks need no order. */
+const DRY_RUNS_AT_ONCE = 10;
+/** An excerpt transfers all events again, so a process that needs more than this is better off with a whole copy. */
+const EXCERPTS_PER_MINUTE = 10;
+
+/**
+ * Lists past tasks and reruns failed ones, as `app.history`.
+ * @example
+ * ```ts
+ * import { app } from './tasks.js';
+ *
+ * const { tasks } = await app.history.list({ state: 'FAILURE', name: 'mails.*' });
+ * for (const { id } of tasks) await app.history.rerun(id);
+ * ```
+ */
+export class TaskHistory {
+  readonly #ports: () => HistoryPorts;
+  /** Set in an excerpt, which has only what the history says about this id. */
+  readonly #aboutId: string | undefined;
+  readonly #excerpts = new TokenBucket(EXCERPTS_PER_MINUTE / 60, performance.now(), EXCERPTS_PER_MINUTE);
+  #isLoaded = false;
+  #opened: Sources | undefined;
+  #refreshing: Promise<unknown> = Promise.resolve();
+
+  /** @internal */
+  constructor(ports: () => HistoryPorts, aboutId?: string) {
+    this.#ports = ports;
+    this.#aboutId = aboutId;
+  }
+
+  /**
+   * Returns one page of the tasks that match the query, newest first. If events are recorded but no manager checks the
+   * unfinished tasks, it first searches the queues and asks the workers for them, for at most 10 seconds.
+   * @throws InputError if the state or cursor is invalid
+   */
+  async list({ limit = 100, cursor = null, queue, ...filter }: TaskQuery = {}): Promise<TaskPage> {
+    const ofAnyQueue = await this.#select(matcherOf(filter));
+    const matching = queue === undefined ? ofAnyQueue : ofAnyQueue.filter(matcherOf({ ...filter, queue }));
+    const withoutQueue = ofAnyQueue.reduce((count, task) => count + Number(task.queue === undefined), 0);
+    const { tasks, nextCursor } = pageOf(matching, limit, cursor);
+    const totalByState: Partial<Record<HistoryState, number>> = {};
+    for (const { state } of matching) totalByState[state] = (totalByState[state] ?? 0) + 1;
+    const countSteps = stepCounterOf({ ...filter, queue });
+    const totalSteps = countSteps && matching.reduce((count, task) => count + countSteps(task), 0);
+    return {
+      tasks: structuredClone(tasks),
+      total: matching.length,
+      totalByState,
+      totalSteps,
+      nextCursor,
+      withoutQueue,
+    };
+  }
+
+  /** Returns the failed tasks that match the filter, grouped by error. */
+  async errors(filter: TaskFilter = {}): Promise<ErrorGroup[]> {
+    return groupByError(await this.#select(matcherOf({ ...filter, state: 'FAILURE' })));
+  }
+
+  /** Returns the failed tasks that match the filter, grouped by the type and origin of their error. */
+  async failureGroups(filter: TaskFilter = {}): Promise<FailureGroup[]> {
+    const matches = matcherOf({ ...filter, state: 'FAILURE' });
+    return groupFailures(await this.#select(({ state }) => state === 'FAILURE'), matches);
+  }
+
+  /** Returns the task names, queues and workers in the history. */
+  async suggestions(query: SuggestionQuery = {}): Promise<Suggestions> {
+    return suggestionsOf(await this.#select(() => true), query);
+  }
+
+  /** Returns a task by id, or null if it is not in the history. */
+  async get(taskId: string): Promise<PastTask | null> {
+    const { states } = await this.#refresh();
+    await states.checkOne(taskId);
+    const task = states.get(taskId);
+    return task === undefined ? null : this.#completed(task);
+  }
+
+  /** Like `get`, but also finds a task that has only a stored state, such as the body of a failed chord. */
+  async find(taskId: string): Promise<PastTask | null> {
+    const recorded = await this.get(taskId);
+    if (recorded !== null || taskId === '') return recorded;
+    const { unrecordedTask } = await import('../on-demand.ts');
+    const task = await unrecordedTask(this.#ports().operations(), taskId);
+    return task && this.#completed(task);
+  }
+
+  /** Returns up to 500 tasks in the history that belong to the same workflow as the given one, oldest first. */
+  async relatives({ id, groupId }: PastTask): Promise<PastTask[]> {
+    const { states } = await this.#refresh();
+    const graph = new WorkflowGraph();
+    graph.add({ id, groupId: groupId ?? null });
+    graph.addRecorded(() => states);
+    const tasks = await this.#select((task) => graph.nodes.has(task.id));
+    const firstAt = ({ steps }: PastTask): number => steps[0]?.atMs ?? 0;
+    return structuredClone(tasks.sort((a, b) => firstAt(a) - firstAt(b)).slice(0, MAX_RELATIVES));
+  }
+
+  /**
+   * Returns the tasks of a workflow, including those that wait or were not sent yet, and says which ones block it.
+   * Like `app.why()`, it searches the queues and asks the workers.
+   *
+   * @param id - of any task of the workflow, or of the group that is a chord's header
+   */
+  async workflow(id: string): Promise<Workflow> {
+    const { workflow } = await import('../on-demand.ts');
+    return workflow(this.#ports().operations(), id);
+  }
+
+  /** Returns the workers that a manager has seen die or shut down in the last 7 days, the latest first. */
+  async departedWorkers(): Promise<DepartedWorker[]> {
+    return departedWorkers(await this.past());
+  }
+
+  /** Removes an entry from `departedWorkers`, and returns it. Returns null if there is none with this id. */
+  async dismissWorker(id: string): Promise<DepartedWorker | null> {
+    const worker = (await this.departedWorkers()).find((each) => each.id === id);
+    if (worker !== undefined) await this.#sources().states.roster.setDismissed(id, true);
+    return worker ?? null;
+  }
+
+  /** @internal */
+  async past(): Promise<Past> {
+    const { isRecording } = await this.coverage();
+    return this.#sources().states.past(isRecording);
+  }
+
+  /**
+   * Returns a function like `past` for one operation. Unless this process has a copy of the history, the function reads
+   * only the task with this id and the events that name it, so that no copy stays in memory.
+   * @internal
+   */
+  pastAbout(id: string): () => Promise<Past> {
+    let source: TaskHistory | undefined;
+    return () => {
+      source ??= !this.#isLoaded && this.#excerpts.take(performance.now()) ? new TaskHistory(this.#ports, id) : this;
+      return source.past();
+    };
+  }
+
+  /**
+   * Returns what a manager needs to check the quiet tasks for all readers, until the signal aborts.
+   * @internal
+   */
+  watchPorts(signal: AbortSignal): WatchPorts {
+    return this.#sources().states.watchPorts(signal);
+  }
+
+  /** Returns per-minute task counts and timings for the last `minutes` minutes, up to one day. */
+  counts(minutes = 60): Promise<MinuteCounts[]> {
+    const { redis, keys } = this.#sources();
+    const now = Date.now();
+    return readCounters(redis, keys, now - (Math.min(minutes, 1440) - 1) * 60_000, now);
+  }
+
+  /**
+   * Returns counts, failure rates and run times by task name or queue, for a period of up to 30 days and the one before.
+   * @throws InputError if the period is unknown
+   */
+  taskStatistics(query: TaskStatisticsQuery = {}): Promise<TaskStatistics> {
+    return this.#sources().statistics.read(query);
+  }
+
+  /**
+   * Returns the depth of each queue over time, its rates in and out, and the time until it is empty.
+   * @throws InputError if the period is unknown
+   */
+  queueStatistics(query: QueueStatisticsQuery = {}): Promise<QueueStatistics> {
+    const { redis, keys } = this.#sources();
+    return readQueueStatistics(redis, keys, query);
+  }
+
+  /** Returns the periods that the events, failures and statistics cover, including any gaps. */
+  async coverage(): Promise<Coverage> {
+    return readCoverage(await this.#refresh());
+  }
+
+  /**
+   * Returns the up-to-date view of the recorded events, which the recorder shares.
+   * @internal
+   */
+  async recorded(): Promise<RecordedTasks> {
+    return (await this.#refresh()).recorded;
+  }
+
+  /**
+   * Runs a task again with the same id, if it has failed or its worker died with it.
+   *
+   * @throws InputError with the reason if the task cannot be rerun
+   */
+  async rerun(taskId: string, options: RerunOptions = {}): Promise<Rerun> {
+    await this.#refresh();
+    return this.#rerun(taskId, options, new SourceQueues(this.#ports()));
+  }
+
+  /** Reruns the tasks with the given ids, or all failed tasks that match a filter (oldest first). */
+  async rerunAll(choice: readonly string[] | TaskFilter, options: RerunOptions = {}): Promise<RerunReport> {
+    const ids = Array.isArray(choice) ? (choice as string[]) : await this.#failedIds(choice as TaskFilter);
+    await this.#refresh();
+    const sent: Rerun[] = [];
+    const refused: { taskId: string; reason: string }[] = [];
+    const sourceQueues = new SourceQueues(this.#ports());
+    const attempt = (taskId: string): Promise<Rerun | (typeof refused)[number]> =>
+      this.#rerun(taskId, options, sourceQueues).catch((error: unknown) => {
+        if (!(error instanceof InputError)) throw error;
+        return { taskId, reason: error.message };
+      });
+    const atOnce = options.dryRun === true ? DRY_RUNS_AT_ONCE : 1;
+    for (let at = 0; at < ids.length; at += atOnce) {
+      for (const outcome of await Promise.all(ids.slice(at, at + atOnce).map(attempt))) {
+        if ('reason' in outcome) refused.push(outcome);
+        else sent.push(outcome);
+      }
+    }
+    return { sent, refused };
+  }
+
+  /**
+   * Calls `revoke`, and then ends those of the tasks that were lost, which no worker would report, and fails their chords.
+   * @internal
+   */
+  async whileRevoking<T>(taskIds: readonly string[], revoke: () => Promise<T>): Promise<T> {
+    const ports = this.#ports().operations();
+    const { revokeLost, storedGroupIds } = await import('../on-demand.ts');
+    const groupIds = await storedGroupIds(ports, taskIds);
+    const revoked = await revoke();
+    const past = await this.past();
+    for (const id of taskIds.filter((each) => past.task(each)?.state === 'LOST'))
+      await this.#sources().states.noteAction(id, GIVEN_UP, () => revokeLost(ports, id, groupIds.get(id) ?? null));
+    return revoked;
+  }
+
+  /**
+   * Makes the messages of revoked tasks expire, as `app.control.revokeWaiting` does. Tasks that are known to run or to
+   * have ended are left out, because the search for them would read every queue to its end.
+   * @internal
+   */
+  async expireMessages(taskIds: readonly string[]): Promise<void> {
+    const operations = this.#ports().operations();
+    const { states } = await this.#refresh();
+    const waiting = taskIds.filter((id) => !['STARTED', 'SUCCESS', 'FAILURE'].includes(states.get(id)?.state ?? ''));
+    if (waiting.length === 0) return;
+    const { expireWaiting } = await import('../waiting-actions.ts');
+    await expireWaiting(operations, waiting);
+  }
+
+  /**
+   * Tells the recorder that this task is about to be sent, so that its wait and queue are known on any worker.
+   * @internal
+   */
+  announceSend(taskId: string, queue?: string): Promise<void> {
+    return this.#ports().announceSend(taskId, queue);
+  }
+
+  /**
+   * Returns the id of the chord of each of these tasks that was lost, and that the chord has counted as failed.
+   * @internal
+   */
+  failedLostParts(taskIds: readonly string[]): Promise<Map<string, string>> {
+    const { redis, keys } = this.#sources();
+    return new Marks(redis, keys).read('lost-part', taskIds);
+  }
+
+  #rerun(taskId: string, options: RerunOptions, sourceQueues: SourceQueues): Promise<Rerun> {
+    const { keys, failures, recorded: known, states } = this.#sources();
+    const recorded = async (id: string): Promise<TaskRecord | undefined> =>
+      known.get(id) ?? (await this.#refresh()).recorded.get(id);
+    const failedAround = (atMs: number): string[] => {
+      const distance = (task: TaskRecord): number => Math.abs(task.atMs - atMs);
+      const near = [...states].filter((task) => task.state === 'FAILURE' && distance(task) <= SAME_FAILURE_MS);
+      return near.sort((a, b) => distance(a) - distance(b)).map(({ id }) => id);
+    };
+    const send = (): Promise<Rerun> =>
+      rerun({ ...this.#ports(), historyKeys: keys, failures, recorded, failedAround, sourceQueues }, taskId, options);
+    return options.dryRun === true ? send() : states.noteAction(taskId, RESENT, send);
+  }
+
+  /** Returns a copy of the task, with its traceback or result from the result backend if no event had it. */
+  async #completed(task: TaskRecord): Promise<PastTask> {
+    const ports = this.#ports();
+    const copy = structuredClone(this.#masker()(task));
+    const isLacking =
+      task.state === 'FAILURE' ? task.traceback === undefined : task.state === 'SUCCESS' && task.note !== undefined;
+    if (!isLacking) return copy;
+    const { withStoredOutcome } = await import('../on-demand.ts');
+    return withStoredOutcome(copy, await storedResult(ports, task.id), ports.config);
+  }
+
+  async #failedIds(filter: TaskFilter): Promise<string[]> {
+    const tasks = await this.#select(matcherOf({ ...filter, state: 'FAILURE' }));
+    return tasks.sort((a, b) => a.atMs - b.atMs).map(({ id }) => id);
+  }
+
+  async #select(matches: (task: TaskRecord) => boolean): Promise<TaskRecord[]> {
+    const { states } = await this.#refresh();
+    await states.checkAll();
+    const masked = this.#masker();
+    const selected: TaskRecord[] = [];
+    for (const task of states) {
+      const shown = masked(task);
+      if (matches(shown)) selected.push(shown);
+    }
+    return selected;
+  }
+
+  /** Returns a function that hides what this app knows to be secret, and the recorded texts still have. */
+  #masker(): (task: TaskRecord) => TaskRecord {
+    const { config, tasks } = this.#ports().operations();
+    if (config.celeriacHideArguments) return withoutArguments;
+    const mask = argumentMaskOf(config, tasks);
+    return (task) => {
+      const args = task.args && mask(task.name, task.args);
+      return args === undefined || args === task.args ? task : { ...task, args };
+    };
+  }
+
+  /** Loads new events and failures from Redis. Concurrent refreshes run one after another. */
+  async #refresh(): Promise<Sources> {
+    const sources = this.#sources();
+    const { celeriacFailedMaxAge } = this.#ports().config;
+    const refreshed = this.#refreshing.then(async () => {
+      await sources.recorded.refresh();
+      await sources.failures.refresh(celeriacFailedMaxAge);
+      await sources.states.refresh();
+    });
+    this.#refreshing = refreshed.catch(() => undefined);
+    await refreshed;
+    this.#isLoaded = true;
+    return sources;
+  }
+
+  /**
+   * Returns the cached readers. They are recreated if the connection has changed, which happens when an app is reused
+   * after `close()`.
+   */
+  #sources(): Sources {
+    const { redis, keys: brokerKeys, config } = this.#ports();
+    if (this.#opened?.redis === redis) return this.#opened;
+    const keys = new HistoryKeys(brokerKeys);
+    const readers = {
+      redis,
+      keys,
+      recorded: new RecordedTasks(redis, keys, config.celeriacSecretNames, this.#aboutId),
+      failures: new Failures(redis, keys, config.celeriacSecretNames, this.#aboutId),
+    };
+    const states = new TaskStates(this.#ports, readers);
+    return (this.#opened = { ...readers, states, statistics: new TaskStatisticsReader(redis, keys) });
+  }
+}
+
+function withoutArguments({ args: _args, kwargs: _kwargs, result: _result, ...task }: TaskRecord): TaskRecord {
+  return task;
+}

@@ -1,0 +1,91 @@
+/**
+ * Reruns a failed or lost task with the same id. The result backend and the broker cannot be changed in one step, so the order
+ * of the steps makes sure that the task is either sent or can still be rerun:
+ *
+ *   step                                          if the client dies after it
+ *   1 take the rerun lock, and plan the rerun     the lock expires
+ *   2 fail the chord of a lost part               the same
+ *   3 mark a rerun from a result as unsent        the same
+ *   4 reset the results to PENDING                the kept message, or the mark, shows that it can still be rerun
+ *   5 push, and delete the kept message or mark   it is sent; this step is one script
+ */
+import { RedisReplyError } from '../../errors.ts';
+import { RerunLock } from '../../features/history/rerun-lock.ts';
+import type { RerunReply } from '../../features/history/scripts.ts';
+import { FailedResults } from './pending-result.ts';
+import type { ArgumentChanges } from './rerun-arguments.ts';
+import { planRerun, refuse, type RequeuePlan, type RerunPlan, type RerunPorts } from './rerun-plan.ts';
+
+/** Options for rerunning a failed or lost task, including changes to its arguments. */
+export interface RerunOptions extends ArgumentChanges {
+  /** Called with the task's name before anything is changed. Throw an error to cancel the rerun. */
+  readonly check?: ((taskName: string) => void) | undefined;
+  /** If true, only checks that the task can be rerun and returns the notes. Nothing is changed or sent. */
+  readonly dryRun?: boolean | undefined;
+}
+
+/** A failed or lost task that was sent again under its id. */
+export interface Rerun {
+  /** The task's id, as in `AsyncResult.id`. */
+  readonly taskId: string;
+  /** The task's registered name. */
+  readonly taskName: string;
+  /** Caveats about this rerun, such as that a chord's body or callbacks will not run. */
+  readonly notes: readonly string[];
+}
+
+const SENT_BY_ANOTHER = 'another client has just sent it';
+const NOT_REQUEUED = 'its message could not be requeued. It may have just been recovered';
+
+export async function rerun(ports: RerunPorts, taskId: string, options: RerunOptions): Promise<Rerun> {
+  const prepare = async (): Promise<RerunPlan | RequeuePlan> => {
+    const plan = await planRerun(ports, taskId, options);
+    options.check?.(plan.taskName);
+    return plan;
+  };
+  const { taskName, notes } = await (options.dryRun === true ? prepare() : prepareAndSend(ports, taskId, prepare));
+  return { taskId, taskName, notes };
+}
+
+async function prepareAndSend(
+  ports: RerunPorts,
+  taskId: string,
+  prepare: () => Promise<RerunPlan | RequeuePlan>,
+): Promise<RerunPlan | RequeuePlan> {
+  const lock = new RerunLock(ports.redis, ports.historyKeys, taskId);
+  try {
+    const waited = await lock.acquire();
+    if (waited !== 'acquired') refuse(taskId, waited === 'sent' ? SENT_BY_ANOTHER : 'another client is sending it now');
+    const plan = await prepare();
+    await ports.announceSend(taskId);
+    if ('requeue' in plan) return (await plan.requeue()) ? plan : refuse(taskId, NOT_REQUEUED);
+    await plan.failChord?.();
+    const results = await FailedResults.read(await ports.backend(), [taskId, ...plan.following], plan.lostState);
+    await plan.publish(async (message) => {
+      const unsentSeconds = plan.source.kind === 'result' ? ports.config.celeriacFailedMaxAge : 0;
+      if (!(await lock.begin(unsentSeconds))) refuse(taskId, 'reading its failure took too long. Try again');
+      const reply = await sendAsPending(results, () => lock.send(message));
+      if (reply !== 'sent') refuse(taskId, reply === 'dropped' ? 'its message has just been dropped' : SENT_BY_ANOTHER);
+    });
+    return plan;
+  } finally {
+    await lock.release();
+  }
+}
+
+/**
+ * Resets the results and sends the rerun. The failures are restored only if it is certain that no rerun is on its way.
+ * If the connection to Redis is lost, that is unknown, and the results stay PENDING.
+ */
+async function sendAsPending(results: FailedResults, send: () => Promise<RerunReply>): Promise<RerunReply> {
+  await results.reset().catch(async (error: unknown) => {
+    await results.restore();
+    throw error;
+  });
+  const reply = await send().catch(async (error: unknown) => {
+    if (error instanceof RedisReplyError) await results.restore();
+    throw error;
+  });
+  if (reply === 'dropped') await results.restore();
+  return reply;
+}

@@ -1,0 +1,375 @@
+/** After `maxWait`, a debounced call takes over the turn of the call that it replaces. Records do not pile up. */
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
+import { CLOSE_DEBOUNCED } from '../../../../src/features/admission/debounce/debounced.ts';
+import { Celeriac, type AsyncResult, type SendOptions } from '../../../../src/index.ts';
+import { ADMIT } from '../../../../src/features/admission/limits/scripts.ts';
+import { ENTER_UNIQUE } from '../../../../src/features/admission/unique/scripts.ts';
+import { deferred, type Deferred } from '../../../../src/util/async/deferred.ts';
+import type { Worker } from '../../../../src/worker/worker.ts';
+import { calls, Proxy } from '../../../support/proxy.ts';
+import { keepingLogger } from '../../../support/quiet-logger.ts';
+import { testRedis, type TestRedis } from '../../../support/redis.ts';
+import { until } from '../../../support/until.ts';
+import { testWorker } from '../../../support/worker.ts';
+
+type Settings = ConstructorParameters<typeof Celeriac>[1];
+
+const OVERDUE = { key: 'k', wait: 0.001, maxWait: 0.001 };
+const FOR_AN_HOUR = { debounce: { key: 'k', wait: 3600 } };
+let server: TestRedis;
+let url: string;
+let proxy: Proxy;
+let client: Celeriac;
+let worker: Worker | undefined;
+let ran: string[];
+let gates: Map<string, Deferred<undefined>>;
+
+beforeAll(async () => {
+  server = await testRedis();
+});
+beforeEach(async () => {
+  url = server.freshDb();
+  proxy = await Proxy.start(url);
+  client = new Celeriac('client', { brokerUrl: url, resultBackend: url });
+  [ran, gates, worker] = [[], new Map<string, Deferred<undefined>>(), undefined];
+});
+afterEach(async () => {
+  for (const gate of gates.values()) gate.resolve(undefined);
+  await worker?.stop();
+  await Promise.all([client.close(), proxy.close()]);
+});
+afterAll(() => server.stop());
+
+async function start(concurrency: number, settings: Settings = {}): Promise<void> {
+  const app = new Celeriac('test', {
+    brokerUrl: proxy.url,
+    resultBackend: url,
+    celeriacRecoveryInterval: 0.2,
+    ...settings,
+  });
+  app.configure({ logger: keepingLogger() });
+  const run = async (name: string, _key: string): Promise<string> => {
+    ran.push(name);
+    await gates.get(name)?.promise;
+    return name;
+  };
+  const params = ['name', 'key'];
+  const ordered = { concurrency: 1, by: 'key', keepOrder: true };
+  app.task('plain', run);
+  app.task('late', { acksLate: true }, run);
+  app.task('limited', { params, limits: { concurrency: 1, by: 'key' } }, run);
+  app.task('ordered', { params, limits: { ...ordered, name: 'docs' } }, run);
+  app.task('rated', { params, limits: { ...ordered, name: 'docs' }, rateLimit: '1/h' }, run);
+  app.task('unique', { params, unique: { by: 'key' } }, run);
+  app.task('after', { params, unique: { by: 'key', onDuplicate: 'after' } }, run);
+  app.task('skip', { params, limits: { concurrency: 1 }, unique: { by: 'key' } }, run);
+  app.task('both', { params, limits: { concurrency: 1 }, unique: { by: 'key', onDuplicate: 'after' } }, run);
+  worker = testWorker(app, { nodename: 'w@h', concurrency, prefetchMultiplier: 8 });
+  await worker.start();
+}
+
+const redis = (name: string, ...args: (string | number)[]): Promise<unknown> => client.broker.command(name, ...args);
+const send = (task: string, name: string, key = 'a'): Promise<AsyncResult> =>
+  client.sendTask(task, { args: [name, key] });
+const call = (task: string, name: string, key = 'a', more: SendOptions = {}): Promise<AsyncResult> =>
+  client.sendTask(task, { args: [name, key], debounce: OVERDUE, ...more });
+const outcomes = (...results: AsyncResult[]): Promise<unknown[]> =>
+  Promise.all(results.map((each) => each.get({ timeout: 60 })));
+
+async function block(task: string, name = 'blocks', key = 'a'): Promise<() => void> {
+  gates.set(name, deferred());
+  await send(task, name, key);
+  await until(`${name} to run`, () => ran.includes(name));
+  return () => gates.get(name)?.resolve(undefined);
+}
+
+/** Waits until the call is in a wait list, or waits for a slot in the worker. */
+async function waiting(sending: Promise<AsyncResult>): Promise<AsyncResult> {
+  const result = await sending;
+  await until('it to wait', async () => {
+    const fields = (await redis('ZRANGE', 'celeriac:waiting:celery', 0, -1)) as string[];
+    const limited = fields.length === 0 ? [] : await redis('HMGET', 'unacked', ...fields);
+    const reserved = await client.control.inspect({ limit: 1, timeout: 60 }).reserved();
+    return JSON.stringify([limited, reserved]).includes(result.id);
+  });
+  return result;
+}
+
+describe('after maxWait, the newest call runs in the turn of the first', () => {
+  test.each([
+    ['a limit', 'limited', 'limited', 2],
+    ['a keepOrder limit', 'ordered', 'ordered', 2],
+    ['a slot', 'plain', 'plain', 1],
+    ['a slot, with a late ack', 'late', 'plain', 1],
+  ])('if that waits for %s', async (_, task, blocker, concurrency) => {
+    await start(concurrency);
+    const release = await block(blocker);
+    const first = await waiting(call(task, 'first'));
+    const behind = await waiting(send(task, 'behind'));
+    const later = [await call(task, 'second'), await call(task, 'third')];
+    release();
+    expect(await outcomes(first, ...later, behind)).toEqual(['third', 'third', 'third', 'behind']);
+    expect(ran).toEqual(['blocks', 'third', 'behind']);
+  });
+
+  test('if that is in the list of its queue', async () => {
+    await start(1);
+    const first = await call('plain', 'first', 'a', FOR_AN_HOUR);
+    await worker?.stop();
+    const behind = await send('plain', 'behind');
+    await call('plain', 'second');
+    await start(1);
+    expect([await outcomes(first, behind), ran]).toEqual([
+      ['second', 'behind'],
+      ['second', 'behind'],
+    ]);
+  });
+
+  test('even if a requeue has written the first call back', async () => {
+    await start(1);
+    const release = await block('plain');
+    const first = await waiting(call('plain', 'first'));
+    const entry = (await redis('HGETALL', 'unacked')) as string[];
+    await call('plain', 'second');
+    await redis('HSET', 'unacked', ...entry);
+    release();
+    expect(await outcomes(first)).toEqual(['second']);
+  });
+
+  test('even if the reply that brings it to the worker is lost, and another series has begun', async () => {
+    await start(1);
+    await redis('SCRIPT', 'LOAD', CLOSE_DEBOUNCED.lua);
+    const release = await block('plain');
+    const first = await waiting(call('plain', 'first'));
+    await call('plain', 'second');
+    const closing = proxy.hold('reply', calls(CLOSE_DEBOUNCED));
+    release();
+    const held = await closing;
+    const next = await call('plain', 'next');
+    held.cut();
+    expect(await outcomes(first, next)).toEqual(['second', 'next']);
+  });
+
+  test('even if the first call has expired meanwhile', async () => {
+    await start(1);
+    const release = await block('plain');
+    const expires = new Date(Date.now() + 3000);
+    const first = await waiting(call('plain', 'first', 'a', { expires }));
+    await call('plain', 'second');
+    await until('it to expire', () => Date.now() > expires.getTime());
+    release();
+    expect(await outcomes(first)).toEqual(['second']);
+  });
+});
+
+test('calls without a pause do not starve behind a limit that always has other tasks', async () => {
+  await start(2);
+  const release = await block('limited');
+  for (let i = 0; i < 20; i += 1) await send('limited', 'ahead');
+  const first = await waiting(call('limited', 'call 0'));
+  release();
+  for (let i = 1; !ran.some((name) => name.startsWith('call')); i += 1)
+    await Promise.all([call('limited', `call ${i}`), send('limited', 'other')]);
+  expect(await outcomes(first)).toEqual([ran[21]]);
+});
+
+describe('a call with another key does not run under the key of the first', () => {
+  test.each(['limited', 'ordered'])('of the %s task', async (task) => {
+    await start(3);
+    const [releaseA, releaseB] = [await block(task, 'a', 'a'), await block(task, 'b', 'b')];
+    const first = await waiting(call(task, 'first', 'a'));
+    const behind = await waiting(send(task, 'behind', 'a'));
+    await call(task, 'second', 'b');
+    releaseA();
+    await outcomes(behind);
+    await waiting(Promise.resolve(first));
+    expect(ran).toEqual(['a', 'b', 'behind']);
+    releaseB();
+    expect(await outcomes(first)).toEqual(['second']);
+  });
+
+  test('of a unique task', async () => {
+    await start(2);
+    await block('unique', 'b', 'b');
+    const release = await block('plain');
+    const first = await waiting(call('unique', 'first', 'a'));
+    await call('unique', 'second', 'b');
+    release();
+    await expect(outcomes(first)).rejects.toThrow('duplicate');
+    expect(await redis('HKEYS', 'celeriac:uniques')).toEqual(['unique:b']);
+  });
+});
+
+/** Waits until the call waits for this unique key. */
+const waitingForKey = ({ id }: AsyncResult, key: string): Promise<void> =>
+  until(`it to wait for ${key}`, () => redis('HEXISTS', `celeriac:waiting-unique:${key}`, id));
+
+describe('a call that waits again, under its own key, can still be replaced', () => {
+  test.each(['limited', 'ordered'])('in the wait list of the %s task', async (task) => {
+    await start(3);
+    const [releaseA, releaseB] = [await block(task, 'a', 'a'), await block(task, 'b', 'b')];
+    const first = await waiting(call(task, 'first', 'a'));
+    const behind = await waiting(send(task, 'behind', 'a'));
+    await call(task, 'second', 'b');
+    releaseA();
+    await outcomes(behind);
+    await waiting(Promise.resolve(first));
+    const third = await call(task, 'third', 'b');
+    releaseB();
+    expect([await outcomes(first, third), ran]).toEqual([
+      ['third', 'third'],
+      ['a', 'b', 'behind', 'third'],
+    ]);
+  });
+
+  test.each([
+    ['the same key', 'b'],
+    ['a third key', 'c'],
+  ])('while it waits for a unique key, by a call with %s', async (_, key) => {
+    await start(2);
+    const [releaseB, release] = [await block('after', 'b', 'b'), await block('plain')];
+    const first = await waiting(call('after', 'first', 'a'));
+    await call('after', 'second', 'b');
+    release();
+    await waitingForKey(first, 'after:b');
+    const third = await call('after', 'third', key);
+    releaseB();
+    expect([await outcomes(first, third), ran]).toEqual([
+      ['third', 'third'],
+      ['b', 'blocks', 'third'],
+    ]);
+  });
+
+  test('while its worker finds out that it must wait', async () => {
+    await start(3);
+    const [releaseA, releaseB] = [await block('limited', 'a', 'a'), await block('limited', 'b', 'b')];
+    const first = await waiting(call('limited', 'first', 'a'));
+    await call('limited', 'second', 'b');
+    const admitting = proxy.hold('command', calls(ADMIT));
+    releaseA();
+    const held = await admitting;
+    const third = await call('limited', 'third', 'b');
+    held.pass();
+    releaseB();
+    expect(await outcomes(first, third)).toEqual(['third', 'third']);
+  });
+});
+
+test.each<[string, string, number, Settings]>([
+  ['a slot, with keepOrder', 'ordered', 1, {}],
+  ['a slot, as a unique task', 'after', 1, {}],
+  ['a limit of their queue', 'limited', 2, { celeriacQueueLimits: { celery: { concurrency: 1 } } }],
+])('calls with ever new keys start in the first turn at %s', async (_, task, concurrency, settings) => {
+  await start(concurrency, settings);
+  const release = await block('plain');
+  const first = await waiting(call(task, 'call 0', 'key 0'));
+  gates.set('behind', deferred());
+  await waiting(send(task, 'behind', 'other'));
+  await call(task, 'call 1', 'key 1');
+  release();
+  let shared = 'call 1';
+  for (let i = 2; ran.length === 1; i += 1) {
+    const { id } = await call(task, `call ${i}`, `key ${i}`);
+    if (id === first.id) shared = `call ${i}`;
+  }
+  expect(ran[1]).toBe(shared);
+  expect(await outcomes(first)).toEqual([shared]);
+});
+
+describe('a call with another unique key gives up the key of the call that it replaces', () => {
+  test('if that waited for the key', async () => {
+    await start(3);
+    const [releaseA] = [await block('after', 'a', 'a'), await block('after', 'b', 'b')];
+    const first = await call('after', 'first', 'a');
+    await waitingForKey(first, 'after:a');
+    await call('after', 'second', 'b');
+    await waitingForKey(first, 'after:b');
+    expect(await redis('EXISTS', 'celeriac:waiting-unique:after:a')).toBe(0);
+    releaseA();
+    expect(await outcomes(await send('after', 'later', 'a'))).toEqual(['later']);
+  });
+
+  test('also before maxWait, while it waits for its time', async () => {
+    await start(2);
+    const release = await block('skip', 'blocks', 'c');
+    await waiting(call('skip', 'first', 'a'));
+    await call('skip', 'second', 'b', FOR_AN_HOUR);
+    const later = await send('skip', 'later', 'a');
+    release();
+    expect(await outcomes(later)).toEqual(['later']);
+  });
+
+  test('and is as new as its own call, not as its turn', async () => {
+    await start(3);
+    const release = await block('both', 'blocks', 'c');
+    const first = await waiting(call('both', 'first', 'a'));
+    const between = await waiting(send('both', 'between', 'b'));
+    await call('both', 'second', 'b');
+    release();
+    expect([await outcomes(between, first), ran]).toEqual([
+      ['between', 'second'],
+      ['blocks', 'between', 'second'],
+    ]);
+  });
+
+  test('so two calls that swap their keys do not wait for each other', async () => {
+    await start(2);
+    const release = await block('both', 'blocks', 'c');
+    const other = { debounce: { ...OVERDUE, key: 'other' } };
+    const sent = [await waiting(call('both', 'a', 'a')), await waiting(call('both', 'b', 'b', other))];
+    await call('both', 'now b', 'b');
+    await call('both', 'now a', 'a', other);
+    release();
+    expect(await outcomes(...sent)).toEqual(['now b', 'now a']);
+  });
+});
+
+test.each([
+  ['before', { debounce: { key: 'k', wait: 0.001 } }],
+  ['after', {}],
+])('a call that is replaced %s maxWait, while it is found to be a duplicate, stores no outcome', async (_, more) => {
+  await start(2);
+  await block('unique');
+  const entering = proxy.hold('reply', calls(ENTER_UNIQUE));
+  const first = await call('unique', 'first', 'a');
+  const held = await entering;
+  await call('unique', 'second', 'b', more);
+  const outcome = outcomes(first);
+  held.pass();
+  expect(await outcome).toEqual(['second']);
+});
+
+test('the ETA of a call respects maxWait', async () => {
+  await call('plain', 'first', 'a', FOR_AN_HOUR);
+  await redis('HINCRBYFLOAT', 'celeriac:debounce:plain:k', 'since', -3000);
+  await call('plain', 'third', 'a', { debounce: { key: 'k', wait: 3600, maxWait: 3600 } });
+  const [, eta = ''] = /"eta": "([^"]+)"/u.exec(String(await redis('HVALS', 'unacked'))) ?? [];
+  expect(Date.parse(eta) - Date.now()).toBeLessThanOrEqual(600_000);
+});
+
+test('a replaced call does not keep the keepOrder permit that it had reserved', async () => {
+  await start(2);
+  await outcomes(await send('rated', 'uses the token'));
+  await waiting(call('rated', 'first'));
+  await call('rated', 'second', 'a', FOR_AN_HOUR);
+  expect(await outcomes(await send('ordered', 'other'))).toEqual(['other']);
+});
+
+test('beyond 50,000 due calls, the oldest records go, unless their message is in unacked', async () => {
+  const keyOf = (key: string): string => `celeriac:debounce:plain:${key}`;
+  const debounced = (key: string) => call('plain', key, 'a', { debounce: { key, wait: 0.001 } });
+  const waits = await debounced('waits');
+  await debounced('run by Python');
+  await redis('HDEL', 'unacked', String(await redis('HGET', keyOf('run by Python'), 'tag')));
+  await debounced('within the bound');
+  await redis('HDEL', 'unacked', String(await redis('HGET', keyOf('within the bound'), 'tag')));
+  const fill = `local now = redis.call('TIME')[1]
+    for i = 1, 3 do redis.call('ZADD', KEYS[1], 'XX', now - 100 + i, ARGV[i]) end
+    for i = 1, 49999 do redis.call('ZADD', KEYS[1], now - 10, i) end`;
+  const names = ['waits', 'run by Python', 'within the bound'].map(keyOf);
+  await redis('EVAL', fill, 1, 'celeriac:debounced', ...names);
+  await call('plain', 'any', 'a', FOR_AN_HOUR);
+  expect(await Promise.all(names.map((name) => redis('EXISTS', name)))).toEqual([1, 0, 1]);
+  expect(await redis('ZSCORE', 'celeriac:expiry', keyOf('run by Python'))).toBeNull();
+  expect((await debounced('waits')).id).toBe(waits.id);
+});

@@ -1,0 +1,100 @@
+/** The limit configuration that workers write to Redis at startup. */
+import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
+import { Celeriac } from '../../../../src/client/app.ts';
+import { inspectLimits } from '../../../../src/features/admission/limits/inspect-limits.ts';
+import {
+  declareLimits,
+  readLimitConfig,
+  restoreLimits,
+} from '../../../../src/features/admission/limits/limit-config.ts';
+import { startTestWorker } from '../../../../src/testing/index.ts';
+import { testPort } from '../../../support/channel.ts';
+import { openLines, stand } from '../../../support/lines.ts';
+import { keepingLogger } from '../../../support/quiet-logger.ts';
+import { testRedis, type TestRedis } from '../../../support/redis.ts';
+import { until } from '../../../support/until.ts';
+
+const keys = new BrokerKeys();
+let server: TestRedis;
+beforeAll(async () => {
+  server = await testRedis();
+});
+afterAll(() => server.stop());
+
+const allowance = { concurrency: 5 };
+const given = JSON.stringify(allowance);
+test.each([
+  ['nothing', undefined, 5],
+  ['damaged JSON', '{"concurrency":', 5],
+  ['a number', '7', 5],
+  ['what older code said', '{"concurrency":2,"given":"{}"}', 5],
+  ['what was changed at run time', JSON.stringify({ concurrency: 9, given }), 9],
+])('where Redis has %s', async (_what, before, concurrency) => {
+  const redis = testPort(server.freshDb());
+  if (before !== undefined) await redis.command('HSET', keys.limits, 'api', before);
+  await declareLimits(redis, keys, new Map([['api', allowance]]));
+  expect(await readLimitConfig(redis, keys, 'api')).toEqual({ concurrency, given });
+  await redis.close();
+});
+
+test.each<[string, readonly [string, ...string[]], number]>([
+  ['a limit written by hand, its number as a text', ['HSET', keys.limits, 'api', '{"concurrency":"1"}'], 1],
+  ['a limit that is no number', ['HSET', keys.limits, 'api', '{"concurrency":"many","interval":"?"}'], 3],
+  ['no JSON', ['HSET', keys.limits, 'api', '{'], 3],
+  ['a count that is none', ['SET', keys.running('api'), 'many'], 3],
+  ['a time that is none', ['SET', keys.rate('api'), 'soon later'], 3],
+])('%s keeps no task for ever', async (_what, damage, expected) => {
+  const url = server.freshDb();
+  const redis = testPort(url);
+  await redis.command('HSET', keys.member('w'), 'node', 'w');
+  await declareLimits(redis, keys, new Map([['api', { concurrency: 3, interval: 0.0001, tolerance: 1 }]]));
+  await redis.command(...damage);
+  const lines = openLines(url, redis);
+  let started = 0;
+  const answer = (starts: boolean): number => (started += Number(starts));
+  for (const field of ['first', 'second', 'third']) await stand(lines, redis, field, 'api', false, '{}', answer);
+  await lines.idle();
+  expect(started).toBe(expected);
+  expect(await redis.command('ZCARD', keys.waiting('celery'))).toBe(3 - expected);
+  expect(Object.keys(await inspectLimits(redis, keys, ['celery'], () => false))).toEqual(['api']);
+  lines.destroy();
+  await redis.close();
+});
+
+test('what Redis has lost is restored, and what was changed at run time stays', async () => {
+  const redis = testPort(server.freshDb());
+  const changed = JSON.stringify({ concurrency: 9, given });
+  await redis.command('HSET', keys.limits, 'changed', changed);
+  await restoreLimits(
+    redis,
+    keys,
+    new Map([
+      ['lost', allowance],
+      ['changed', allowance],
+    ]),
+  );
+  expect(await readLimitConfig(redis, keys, 'lost')).toEqual({ concurrency: 5, given });
+  expect(await readLimitConfig(redis, keys, 'changed')).toEqual({ concurrency: 9, given });
+  await redis.close();
+});
+
+test('after Redis has lost its data, the limits of a worker that runs hold again', async () => {
+  const url = server.freshDb();
+  const redis = testPort(url);
+  const app = new Celeriac('limited', { brokerUrl: url, resultBackend: url, celeriacLeaseSeconds: 1 });
+  app.configure({ logger: keepingLogger() });
+  let running = 0;
+  const add = app.task('limited', { limits: { concurrency: 1 } }, async () => {
+    running += 1;
+    await new Promise((resolve) => setImmediate(resolve));
+    return running--;
+  });
+  const worker = await startTestWorker(app);
+  await redis.command('FLUSHDB');
+  await until('the limit to be written again', async () => (await redis.command('HLEN', keys.limits)) === 1);
+  const sent = await Promise.all(Array.from({ length: 20 }, () => add.delay()));
+  expect(await Promise.all(sent.map((result) => result.get({ timeout: 60 })))).toEqual(sent.map(() => 1));
+  await worker.stop();
+  await Promise.all([app.close(), redis.close()]);
+});

@@ -1,0 +1,116 @@
+/** Rate limits are paced by Redis' clock, however irregularly workers request permits. */
+import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { randomUUID } from 'node:crypto';
+import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
+import {
+  declareLimits,
+  changeLimitConfig,
+  reopenWaitLists,
+} from '../../../../src/features/admission/limits/limit-config.ts';
+import type { RedisPort } from '../../../../src/redis/base/port.ts';
+import { parseLimitConfig } from '../../../../src/features/admission/limits/options.ts';
+import { testPort } from '../../../support/channel.ts';
+import { openLines, stand } from '../../../support/lines.ts';
+import { seededRandom } from '../../../support/random.ts';
+import { testRedis, type TestRedis } from '../../../support/redis.ts';
+import { until } from '../../../support/until.ts';
+
+const keys = new BrokerKeys();
+let server: TestRedis;
+beforeAll(async () => {
+  server = await testRedis();
+});
+afterAll(() => server.stop());
+
+test('10/s lets at most 11 start in any second', async () => {
+  const url = server.freshDb();
+  const redis = testPort(url);
+  const allowance = parseLimitConfig('limits', { rate: '10/s', concurrency: 1000 });
+  await redis.command('HSET', keys.limits, 'api', JSON.stringify(allowance));
+  await redis.command('HSET', keys.member('w'), 'node', 'w');
+  const lines = openLines(url, redis);
+  const fields = Array.from({ length: 60 }, (_, i) => `m${i}`);
+  for (const field of fields) await stand(lines, redis, field, 'api');
+  await lines.idle();
+  const random = seededRandom(11);
+  const starts: number[] = [];
+  while (starts.length < 45) {
+    // A slot's name begins with the moment in which Redis gave it.
+    for (const { permit } of await lines.take('w', ['celery'], 100, 1e6))
+      starts.push(Number(/\/([\d.]+):/u.exec(permit ?? '')?.[1]));
+    await new Promise((resolve) => setTimeout(resolve, random.below(40)));
+  }
+  const inASecondFrom = (from: number): number => starts.filter((at) => at >= from && at < from + 1).length;
+  expect(Math.max(...starts.map(inASecondFrom))).toBeLessThanOrEqual(11);
+  expect((starts.at(-1) as number) - (starts[0] as number)).toBeGreaterThan(4.1);
+  lines.destroy();
+  await redis.close();
+});
+
+test('a limit that is damaged while workers run allows everything, and holds up no other', async () => {
+  const url = server.freshDb();
+  const redis = testPort(url);
+  await redis.command('HSET', keys.limits, 'whole', '{"concurrency":1}', 'damaged', '{"concurrency":');
+  await redis.command('HSET', keys.member('w'), 'node', 'w');
+  const lines = openLines(url, redis);
+  for (const limit of ['whole', 'whole', 'damaged', 'damaged']) await stand(lines, redis, randomUUID(), limit);
+  await lines.idle();
+  const started = [...(await lines.take('w', ['celery'], 100, 1e6)), ...(await lines.take('w', ['celery'], 100, 1e6))];
+  expect(started).toHaveLength(3);
+  expect(await redis.command('ZCARD', keys.held('w'))).toBe(3);
+  lines.destroy();
+  await redis.close();
+});
+
+const perHour = parseLimitConfig('limits', { rate: '1/h' });
+const often = parseLimitConfig('limits', { rate: '1000/s' });
+test.each<[string, readonly string[], (redis: RedisPort) => Promise<unknown>]>([
+  ['changed while workers run', [], (redis) => changeLimitConfig(redis, keys, ['celery'], 'api', often)],
+  [
+    'changed in the code',
+    [],
+    async (redis) =>
+      reopenWaitLists(redis, keys, ['celery'], await declareLimits(redis, keys, new Map([['api', often]]))),
+  ],
+  ['removed from the code', ['api'], (redis) => reopenWaitLists(redis, keys, ['celery'], [], ['api'])],
+])('what waits for a limit that is %s does not wait for the old one', async (_what, ended, change) => {
+  const url = server.freshDb();
+  const redis = testPort(url);
+  await declareLimits(redis, keys, new Map([['api', perHour]]));
+  await redis.command('HSET', keys.member('w'), 'node', 'w');
+  const before = openLines(url, redis);
+  const after = openLines(url, redis, { ended });
+  for (const key of ['a', 'a', 'a', 'b']) await stand(before, redis, randomUUID(), `api:${key}`);
+  await before.idle();
+  expect(await before.take('w', ['celery'], 100, 1e6)).toHaveLength(2);
+  expect(await before.take('w', ['celery'], 100, 1e6)).toHaveLength(0);
+  await change(redis);
+  let started = 0;
+  await until(
+    'the others to start',
+    async () => (started += (await after.take('w', ['celery'], 100, 1e6)).length) === 2,
+  );
+  // Nothing waits for this key, and its next one needs not wait for an hour either.
+  await stand(after, redis, randomUUID(), 'api:b');
+  await after.idle();
+  // As a worker does from time to time: others may still know a limit that is gone.
+  await after.maintain();
+  await until('the next to start', async () => (await after.take('w', ['celery'], 100, 1e6)).length === 1);
+  for (const lines of [before, after]) lines.destroy();
+  await redis.close();
+});
+
+test('one at a time is in order: nobody overtakes who waits, though the slot is free', async () => {
+  const url = server.freshDb();
+  const redis = testPort(url);
+  await declareLimits(redis, keys, new Map([['api', parseLimitConfig('limits', { concurrency: 1 })]]));
+  await redis.command('HSET', keys.member('w'), 'node', 'w');
+  const lines = openLines(url, redis);
+  await stand(lines, redis, 'first', 'api');
+  await lines.idle();
+  await stand(lines, redis, 'second', 'api', false);
+  await lines.idle();
+  expect((await lines.take('w', ['celery'], 100, 1e6)).map(({ field }) => field)).toEqual(['first']);
+  lines.destroy();
+  await redis.close();
+});

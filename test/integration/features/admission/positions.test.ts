@@ -1,0 +1,170 @@
+/** How the scripts give positions, and keep a wait list in their order. No worker runs. */
+import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
+import { repeatable } from '../../../../src/broker/base/once.ts';
+import { Sources } from '../../../../src/broker/base/sources.ts';
+import { Numbering } from '../../../../src/broker/fetching/numbering.ts';
+import { TAKE } from '../../../../src/broker/fetching/scripts.ts';
+import { splitPosition } from '../../../../src/broker/holding/position.ts';
+import { PARK } from '../../../../src/broker/holding/scripts.ts';
+import { readWaitLists } from '../../../../src/broker/holding/wait-list-reader.ts';
+import { declareLimits } from '../../../../src/features/admission/limits/limit-config.ts';
+import { ADMIT } from '../../../../src/features/admission/limits/scripts.ts';
+import type { RedisPort } from '../../../../src/redis/base/port.ts';
+import { testPort } from '../../../support/channel.ts';
+import { seededRandom } from '../../../support/random.ts';
+import { testRedis, type TestRedis } from '../../../support/redis.ts';
+
+const keys = new BrokerKeys();
+const sources = new Sources(keys, [0], 'round_robin', ['celery']);
+let server: TestRedis;
+let redis: RedisPort;
+let numbering: Numbering;
+
+beforeAll(async () => {
+  server = await testRedis();
+});
+beforeEach(async () => {
+  redis = testPort(server.freshDb());
+  await redis.command('HSET', keys.member('w'), 'node', 'w');
+  const tasks = new Map([
+    ['ordered', 'ordered'],
+    ['unique', 'numbered'],
+  ] as const);
+  numbering = new Numbering(redis, keys, sources, { tasks, orderedQueues: new Set(), memorySeconds: 600 });
+});
+afterEach(() => redis.close());
+afterAll(() => server.stop());
+
+const messageOf = (tag: string, headers: object): string =>
+  JSON.stringify({ headers, properties: { delivery_tag: tag } });
+const unsorted = async (): Promise<unknown> => redis.command('ZRANGE', keys.unsorted('celery'), 0, -1);
+
+async function take(...messages: string[]) {
+  if (messages.length > 0) await redis.command('LPUSH', 'celery', ...messages);
+  const request = { free: 10_000, room: 0, ahead: 0, maxBytes: 1e8, maxMessageBytes: 1000, served: 1 };
+  const filters = { skipped: '', marks: '', limited: '', numbering: numbering.requestFor('w') };
+  const { taken } = await TAKE.run(redis, keys, 'w', sources.withInboxes([]), request, filters);
+  return taken.map(({ field, message }) => ({ field, stored: message as Buffer, ...splitPosition(message as Buffer) }));
+}
+
+async function giveUp(field: string): Promise<void> {
+  await redis.pipeline([
+    ['HDEL', keys.unacked, field],
+    ['ZREM', keys.held('w'), field],
+  ]);
+}
+
+test('only messages that may need a position get one, and only those that may be ordered are unsorted', async () => {
+  const sent = [
+    messageOf('plain', { task: 'plain' }),
+    messageOf('unique', { task: 'unique' }),
+    messageOf('ordered', { task: 'ordered' }),
+    messageOf('second key', { stamps: { task: 'plain' }, task: 'ordered' }),
+    messageOf('protocol 1', {}),
+    messageOf('unique, not due', { task: 'unique', eta: new Date(Date.now() + 60_000).toISOString() }),
+    messageOf('never due', { task: 'ordered', eta: '9999-12-31T00:00:00+00:00' }),
+  ];
+  const taken = await take(...sent);
+  expect(taken.map(({ message }) => String(message))).toEqual(sent);
+  expect(taken.map(({ position }) => position !== null)).toEqual([false, true, true, true, true, true, false]);
+  expect(await unsorted()).toEqual(['w ordered', 'w second key', 'w protocol 1']);
+});
+
+test('positions grow even if the clock is set back, and a message that is taken again keeps its own', async () => {
+  const ahead = (Date.now() + 3_600_000) * 1000;
+  await redis.command('SET', keys.position, ahead);
+  const [first] = await take(messageOf('1', { task: 'ordered' }));
+  await giveUp('1');
+  const again = await take(String(first?.stored), messageOf('2', { task: 'ordered' }));
+  expect(again.map(({ position }) => position)).toEqual([ahead + 1, ahead + 2]);
+  expect(await unsorted()).toEqual(['w 1', 'w 2']);
+});
+
+test('after the clock was set back, a message that waits for its ETA holds up no other', async () => {
+  await redis.command('SET', keys.position, (Date.now() + 3_600_000) * 1000);
+  await take(messageOf('delayed', { task: 'ordered', eta: new Date(Date.now() + 60_000).toISOString() }));
+  expect(await unsorted()).toEqual([]);
+});
+
+test('a message stays unsorted while it is held or back in its list, and no longer once it is gone', async () => {
+  const [, returned] = await take(...['held', 'returned', 'purged'].map((tag) => messageOf(tag, { task: 'ordered' })));
+  await Promise.all([giveUp('returned'), giveUp('purged')]);
+  await redis.command('RPUSH', 'celery', String(returned?.stored), ...Array.from({ length: 50 }, () => '{}'));
+  await numbering.maintain();
+  expect(await unsorted()).toEqual(['w held', 'w returned']);
+});
+
+test('the position of a message with a future ETA is that time, and equal ETAs keep the order of the queue', async () => {
+  const etaMs = Date.now() + 60_000;
+  const delayed = (tag: string, ms: number): string =>
+    messageOf(tag, { task: 'ordered', eta: new Date(ms).toISOString() });
+  const same = Array.from({ length: 3500 }, (_, i) => delayed(`same ${i}`, etaMs));
+  const sent = [
+    delayed('later', etaMs + 1000),
+    ...same.slice(0, 9),
+    delayed('earlier', etaMs - 1000),
+    ...same.slice(9),
+  ];
+  const positions = new Map((await take(...sent)).map(({ field, position }) => [field, position]));
+  expect([positions.get('earlier'), positions.get('later')]).toEqual([(etaMs - 1000) * 1000, (etaMs + 1000) * 1000]);
+  expect(same.map((_, i) => positions.get(`same ${i}`))).toEqual(same.map((_, i) => etaMs * 1000 + i));
+});
+
+test('a message whose ETA is moved to the present gets a new position, and leaves no record behind', async () => {
+  const eta = new Date(Date.now() + 60_000).toISOString();
+  const [first] = await take(messageOf('1', { task: 'ordered', eta }));
+  await giveUp('1');
+  const [again] = await take(String(first?.stored).replace(eta, new Date(0).toISOString()));
+  expect(again?.position).toBeLessThan((Date.now() + 1000) * 1000);
+  expect(await redis.command('ZRANGE', keys.unsorted('celery'), 0, -1, 'WITHSCORES')).toEqual([
+    'w 1',
+    String(again?.position),
+  ]);
+});
+
+test('a parked message stays unsorted only if it is due by its position', async () => {
+  const etaMs = Date.now() + 60_000;
+  const eta = new Date(etaMs).toISOString();
+  await take(...['parked', 'postponed', 'revoked'].map((tag) => messageOf(tag, { task: 'ordered', eta })));
+  await PARK.run(redis, repeatable(keys), keys, 'w', [
+    { field: 'parked', queue: 'celery', etaSeconds: etaMs / 1000 },
+    { field: 'postponed', queue: 'celery', etaSeconds: etaMs / 1000 + 1 },
+  ]);
+  await giveUp('revoked');
+  await numbering.maintain();
+  expect(await unsorted()).toEqual(['w parked']);
+});
+
+test('an idle worker only peeks at a queue, unless a Python worker consumes it', async () => {
+  const peeksAfter = async (key: string, seconds: number, member: string): Promise<boolean> => {
+    await redis.command('ZADD', key, Date.now() / 1000 + seconds, member);
+    await numbering.maintain();
+    return numbering.mustPeek('celery');
+  };
+  // Without a recent reply from Python, this name is that of a celeriac worker that was killed.
+  expect(await peeksAfter(keys.workers('celery'), 60, 'celery@h')).toBe(true);
+  expect(await peeksAfter(keys.pythonQueues, -3600, 'celery')).toBe(true);
+  expect(await peeksAfter(keys.pythonQueues, 0, 'celery')).toBe(false);
+});
+
+test('a long wait list is in the order of positions, in whichever order the batches arrive', async () => {
+  await declareLimits(redis, keys, new Map([['doc', { concurrency: 1 }]]));
+  const taken = await take(...Array.from({ length: 2000 }, (_, i) => messageOf(String(i), { task: 'ordered' })));
+  const random = seededRandom(1);
+  const worker = { instance: 'w', free: 0, ahead: 0, shownQueues: [], tokens: new Map<string, number>() };
+  const same = { task: 'ordered', queue: 'celery', limitKeys: ['doc'], ordered: 'doc', continuedIds: [] };
+  const rest = taken.map(({ field, position }) => ({
+    ...same,
+    field,
+    position,
+    id: field,
+    permit: field,
+    isFirst: false,
+    expiresAtMs: null,
+  }));
+  while (rest.length > 0) await ADMIT.run(redis, keys, worker, rest.splice(random.below(rest.length), 20).toReversed());
+  const fields: string[] = [];
+  for await (const page of readWaitLists(redis, keys, 'celery', 'first')) fields.push(...page);
+  expect([fields, await unsorted()]).toEqual([taken.map(({ field }) => field), []]);
+});

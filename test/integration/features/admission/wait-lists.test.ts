@@ -1,0 +1,188 @@
+/** The order in which wait lists release messages, and the cost of a message that does not run. */
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
+import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
+import { Places } from '../../../../src/broker/places/places.ts';
+import { inspectLimits } from '../../../../src/features/admission/limits/inspect-limits.ts';
+import { declareLimits, type LimitConfig } from '../../../../src/features/admission/limits/limit-config.ts';
+import type { WaitLists, WaitListsOptions } from '../../../../src/features/admission/limits/wait-lists.ts';
+import type { RedisPort } from '../../../../src/redis/base/port.ts';
+import { parseLimitConfig } from '../../../../src/features/admission/limits/options.ts';
+import { testPort } from '../../../support/channel.ts';
+import { openLines, stand } from '../../../support/lines.ts';
+import { seededRandom } from '../../../support/random.ts';
+import { testRedis, type TestRedis } from '../../../support/redis.ts';
+import { until } from '../../../support/until.ts';
+
+const keys = new BrokerKeys();
+const RAN = { hasRun: true, comesAgain: false };
+let server: TestRedis;
+let url: string;
+let redis: RedisPort;
+let opened: WaitLists[];
+
+beforeAll(async () => {
+  server = await testRedis();
+});
+beforeEach(async () => {
+  url = server.freshDb();
+  redis = testPort(url);
+  opened = [];
+  await redis.command('HSET', keys.member('w'), 'node', 'w');
+});
+afterEach(async () => {
+  for (const lines of opened) lines.destroy();
+  await redis.close();
+});
+afterAll(() => server.stop());
+
+async function open(limits: Record<string, LimitConfig>, options: Partial<WaitListsOptions> = {}): Promise<WaitLists> {
+  await declareLimits(redis, keys, new Map(Object.entries(limits)));
+  opened.push(openLines(url, redis, options));
+  return opened.at(-1) as WaitLists;
+}
+
+const take = (lines: WaitLists) => lines.take('w', ['celery'], 100, 1e6);
+const takeFields = async (lines: WaitLists): Promise<string[]> => (await take(lines)).map(({ field }) => field);
+const leftovers = async (): Promise<string[]> =>
+  ((await redis.command('KEYS', 'celeriac:*')) as string[]).filter((key) =>
+    /:(?:lines?|queues|running|kept|waiting|slots)\b/u.test(key),
+  );
+
+/** Runs what waits, and returns the fields in the order of their starts. */
+async function drain(lines: WaitLists, most = Infinity): Promise<string[]> {
+  const order: string[] = [];
+  for (let started; order.length < most && (started = await take(lines)).length > 0;) {
+    order.push(...started.map(({ field }) => field));
+    for (const { permit } of started) if (permit) await lines.permits.releaseAndWait(permit, RAN);
+  }
+  return order;
+}
+
+describe('turns under a limit', () => {
+  const of = (customer: string) => ({ limitKeys: [`turns/celery:${customer}`, 'api'] });
+
+  test('each customer starts one task in turn, in its own order, and nothing stays in Redis', async () => {
+    const lines = await open({ api: { concurrency: 1 } });
+    for (const field of ['a1', 'a2', 'a3', 'a4', 'a5']) await stand(lines, redis, field, of('a'));
+    expect(await drain(lines, 1)).toEqual(['a1']);
+    for (const field of ['b1', 'b2', 'c1']) await stand(lines, redis, field, of(field.charAt(0)), false);
+    expect((await inspectLimits(redis, keys, ['celery'], () => false))['api']?.waiting).toEqual({ '*': 7 });
+    expect(await drain(lines)).toEqual(['a2', 'b1', 'c1', 'a3', 'b2', 'a4', 'a5']);
+    expect(await leftovers()).toEqual([]);
+  });
+
+  test('a customer goes on after a worker of an earlier release has taken its first task', async () => {
+    const lines = await open({ api: { concurrency: 1 } });
+    for (const field of ['a1', 'a2', 'a3', 'a4']) await stand(lines, redis, field, of('a'));
+    await drain(lines, 1);
+    await redis.command('LPOP', keys.waitList('celery', 'api'));
+    await lines.maintain();
+    expect(await drain(lines)).toEqual(['a3', 'a4']);
+  });
+});
+
+describe('a rate counts runs', () => {
+  const hourly = { api: parseLimitConfig('limits', { rate: '1/h' }) };
+
+  test('an expired message leaves its line without a permit', async () => {
+    const lines = await open(hourly);
+    const expiresAtMs = Date.now() + 1500;
+    await stand(lines, redis, 'expires', { limitKeys: ['api'], expiresAtMs });
+    await stand(lines, redis, 'lives', 'api');
+    await until('it to expire', () => Date.now() > expiresAtMs);
+    const started = await take(lines);
+    expect(started.map(({ field, permit }) => [field, permit !== null])).toEqual([
+      ['expires', false],
+      ['lives', true],
+    ]);
+  });
+
+  test.each([
+    [false, ['second']],
+    [true, []],
+  ])('a permit is given back, and its task has run: %s', async (hasRun, next) => {
+    const lines = await open(hourly);
+    for (const field of ['first', 'second', 'third']) await stand(lines, redis, field, 'api');
+    const [first] = await take(lines);
+    await lines.permits.releaseAndWait(first?.permit as string, { hasRun, comesAgain: false });
+    expect(await takeFields(lines)).toEqual(next);
+  });
+
+  test('a worker looks past a task that it does not know, and leaves it its place', async () => {
+    const limits = { api: { concurrency: 2 } };
+    const [lines, other] = [await open(limits), await open(limits, { tasks: ['other'] })];
+    for (const field of ['o1', 'o2']) await stand(other, redis, field, { limitKeys: ['api'], task: 'other' });
+    await stand(lines, redis, 'own', 'api');
+    expect(await drain(lines)).toEqual(['own']);
+    expect(await drain(other)).toEqual(['o1', 'o2']);
+  });
+
+  test('a task that nobody runs is taken to be refused, and uses no rate', async () => {
+    const lines = await open(hourly, { isUnknownEverywhere: () => true });
+    await stand(lines, redis, 'removed', { limitKeys: ['api'], task: 'removed' });
+    expect(await take(lines)).toEqual([]);
+    expect(await take(lines)).toMatchObject([{ field: 'removed', permit: null }]);
+    expect(await redis.command('EXISTS', keys.rate('api'))).toBe(0);
+  });
+});
+
+describe('keepOrder', () => {
+  const change = (id: string, limitKeys = ['doc:d']) => ({ id, limitKeys, ordered: limitKeys.at(-1) as string });
+
+  test('the place of a retry is freed when its message is gone', async () => {
+    const lines = await open({ doc: { concurrency: 1 } });
+    for (const id of ['1', '2']) await stand(lines, redis, id, change(id));
+    const [first] = await take(lines);
+    await lines.permits.releaseAndWait(first?.permit as string, { hasRun: true, comesAgain: true });
+    expect(await take(lines)).toEqual([]);
+    await redis.command('ZADD', keys.retainedChecks, 0, '1');
+    await lines.maintain();
+    expect(await drain(lines)).toEqual(['2']);
+    expect(await leftovers()).toEqual([]);
+  });
+
+  test("a dead worker's task comes back to its place, though the line is looked at first", async () => {
+    const lines = await open({ doc: { concurrency: 1 } });
+    for (const id of ['1', '2']) await stand(lines, redis, id, change(id));
+    await take(lines);
+    await (await open({}, { instance: () => 'survivor' })).maintain();
+    expect(await take(lines)).toEqual([]);
+    await stand(lines, redis, '1 again', change('1'));
+    expect(await drain(lines)).toEqual(['1 again', '2']);
+  });
+
+  test.each([1, 2, 3])('holds beside turns, a second limit, retries and a purge (seed %i)', async (seed) => {
+    const random = seededRandom(seed);
+    const lines = await open({ doc: { concurrency: 1 }, shared: { concurrency: 2 } });
+    const docOf = (id: string): number => Number(id) % 4;
+    const send = async (field: string): Promise<void> => {
+      const id = field.replace(/\++$/u, '');
+      await stand(lines, redis, field, change(id, [`turns/celery:${docOf(id) % 3}`, 'shared', `doc:${docOf(id)}`]));
+    };
+    const running: { field: string; permit: string | null }[] = [];
+    const [retries, done]: [string[], string[]] = [[], []];
+    for (let sent = 0, step = 0; done.length < 40; step += 1) {
+      expect(step).toBeLessThan(2000);
+      const move = random.below(4);
+      if (move === 0 && sent < 40) await send(String(sent++));
+      if (move === 1) running.push(...(await lines.take('w', ['celery'], 1 + random.below(3), 1e6)));
+      if (move === 2 && retries.length > 0) await send(retries.shift() as string);
+      expect(running.length).toBeLessThanOrEqual(2);
+      const ended = move === 3 ? running.shift() : undefined;
+      if (ended === undefined) continue;
+      const comesAgain = random.below(3) === 0;
+      await lines.permits.releaseAndWait(ended.permit as string, { hasRun: true, comesAgain });
+      if (comesAgain) retries.push(`${ended.field}+`);
+      else done.push(ended.field.replace(/\++$/u, ''));
+    }
+    for (const doc of [0, 1, 2, 3]) {
+      const own = done.filter((id) => docOf(id) === doc).map(Number);
+      expect(own).toEqual(own.toSorted((a, b) => a - b));
+    }
+    for (const id of ['40', '41', '44']) await send(id);
+    await new Places(redis, { keys, prioritySteps: [0] }).purge(['celery']);
+    for (const id of ['40', '41']) await redis.command('ZADD', keys.retainedChecks, 0, id);
+    await lines.maintain();
+    expect([await drain(lines), await leftovers()]).toEqual([[], []]);
+  });
+});

@@ -1,0 +1,64 @@
+/** `why` reads an excerpt of the history, so that a program that calls it keeps no copy of all tasks. */
+import { afterAll, afterEach, beforeAll, beforeEach, expect, jest, test } from '@jest/globals';
+import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
+import { encodeBatch, type Batch } from '../../../../src/features/history/batch.ts';
+import { storeFailure } from '../../../../src/features/history/failures.ts';
+import { HistoryKeys } from '../../../../src/features/history/keys.ts';
+import { Celeriac } from '../../../../src/index.ts';
+import { testRedis, type TestRedis } from '../../../support/redis.ts';
+
+const keys = new HistoryKeys(new BrokerKeys());
+const now = Date.now();
+let server: TestRedis;
+let app: Celeriac;
+
+const record = (batch: Partial<Batch>): Promise<unknown> =>
+  app.broker.command('XADD', keys.events, '*', 'tasks', 0, 'batch', encodeBatch(batch));
+
+beforeAll(async () => {
+  server = await testRedis();
+});
+beforeEach(async () => {
+  app = new Celeriac('shop', { brokerUrl: server.freshDb() });
+  await record({
+    changes: [
+      ['mail', 'RECEIVED', now, 'w', { name: 'mails.send' }],
+      ['other', 'SUCCESS', now, 'w', {}],
+      ['part', 'RECEIVED', now, 'w', { groupId: 'header', bodyId: 'body' }],
+    ],
+  });
+  await record({
+    changes: [['third', 'SUCCESS', now, 'w', {}]],
+    gaps: [{ fromMs: now, toMs: Date.now(), reason: 'disconnected' }],
+  });
+  await record({ changes: [['mail', 'FAILURE', now, 'w', { exception: "KeyError(token='abc')" }]] });
+  const facts = { name: 'charge', queue: 'celery', worker: 'w' };
+  for (const id of ['kept', 'kept too'])
+    await storeFailure(app.broker, keys, { seconds: 600, tasks: 10, bytes: 100_000 }, { id, facts, message: '{}' });
+});
+afterEach(() => app.close());
+afterAll(() => server.stop());
+
+test('an excerpt has the gaps, the task as the whole history has it, and the tasks that name it', async () => {
+  const [mail, kept, body] = await Promise.all(['mail', 'kept', 'body'].map((id) => app.history.pastAbout(id)()));
+  const whole = await app.history.past();
+  expect([...(mail?.tasks() ?? [])]).toEqual([whole.task('mail')]);
+  expect([...(kept?.tasks() ?? [])]).toEqual([whole.task('kept')]);
+  expect([...(body?.tasks() ?? [])].map(({ id }) => id)).toEqual(['part']);
+  expect(mail?.hasGap(now, now)).toBe(true);
+});
+
+test('why loads the whole history only for a workflow', async () => {
+  const loads = jest.spyOn(app.history, 'past');
+  expect(await app.why('mail')).toMatchObject({ taskName: 'mails.send', exception: "KeyError(token='********')" });
+  expect(await app.why('kept')).toMatchObject({ taskName: 'charge', taskState: 'FAILURE' });
+  expect(await app.why('typo')).toMatchObject({ place: 'unknown', taskState: null });
+  expect(loads).not.toHaveBeenCalled();
+  expect((await app.why('body')).waitsFor).toMatchObject({ kind: 'chord', missing: [{ taskId: 'part' }] });
+});
+
+test('a program that asks often gets a whole copy, which transfers only the new events', async () => {
+  const loads = jest.spyOn(app.history, 'past');
+  await Promise.all(Array.from({ length: 12 }, () => app.history.pastAbout('mail')()));
+  expect(loads).toHaveBeenCalledTimes(2);
+});

@@ -1,0 +1,119 @@
+/** The cost of keeping the history up to date, in a manager and in a program without one. */
+import { afterAll, afterEach, beforeAll, beforeEach, expect, jest, test } from '@jest/globals';
+import { once } from 'node:events';
+import { createServer, type AddressInfo, type Socket } from 'node:net';
+import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
+import { TaskStates } from '../../../../src/operations/history/task-states.ts';
+import { EventReceiver } from '../../../../src/events/receiver.ts';
+import { encodeBatch } from '../../../../src/features/history/batch.ts';
+import { Failures, storeFailure } from '../../../../src/features/history/failures.ts';
+import { HistoryKeys } from '../../../../src/features/history/keys.ts';
+import type { HistoryState } from '../../../../src/features/history/record.ts';
+import { Celeriac } from '../../../../src/index.ts';
+import { EventSenders } from '../../../../src/manager/api/event-senders.ts';
+import { startTestWorker } from '../../../../src/testing/index.ts';
+import { startJobApi } from '../../../support/job-api.ts';
+import { keepingLogger } from '../../../support/quiet-logger.ts';
+import { testRedis, type TestRedis } from '../../../support/redis.ts';
+import { until } from '../../../support/until.ts';
+
+const keys = new HistoryKeys(new BrokerKeys({}));
+const closers: (() => unknown)[] = [];
+let redis: TestRedis;
+let url: string;
+let app: Celeriac;
+
+function open(settings = {}, lines: string[] = []): Celeriac {
+  const opened = new Celeriac('shop', { brokerUrl: url, ...settings });
+  opened.configure({ logger: keepingLogger(lines) });
+  closers.push(() => opened.close());
+  return opened;
+}
+
+beforeAll(async () => {
+  redis = await testRedis();
+});
+beforeEach(() => {
+  url = redis.freshDb();
+  app = open();
+});
+afterEach(async () => {
+  for (const close of closers.splice(0).reverse()) await close();
+  jest.restoreAllMocks();
+});
+afterAll(() => redis.stop());
+
+function record(id: string, state: HistoryState, entryId = '*'): Promise<unknown> {
+  const batch = encodeBatch({ changes: [[id, state, Date.now() - 60_000, 'w@h', { name: 'mail' }]], gaps: [] });
+  return app.broker.command('XADD', keys.events, entryId, 'tasks', 1, 'batch', batch);
+}
+
+test('the index of failures is read again only after it has changed', async () => {
+  const facts = { name: 'mail', queue: 'celery', worker: 'w@h' };
+  const fail = (id: string) =>
+    storeFailure(app.broker, keys, { seconds: 600, tasks: 2, bytes: 1e6 }, { id, facts, message: '' });
+  const failures = new Failures(app.broker, keys, []);
+  const refreshed = async (maxAge = 600): Promise<unknown> => {
+    const { revision } = failures;
+    await failures.refresh(maxAge);
+    return failures.revision === revision ? 'unchanged' : [...failures.all.keys()].sort();
+  };
+  expect(await refreshed()).toBe('unchanged');
+  for (const id of ['a', 'b']) await fail(id);
+  expect([await refreshed(), await refreshed()]).toEqual([['a', 'b'], 'unchanged']);
+  await fail('c');
+  expect(await refreshed()).toEqual(['b', 'c']);
+  await app.broker.command('ZREM', keys.failedIndex, 'b');
+  expect([await refreshed(), await refreshed(), await refreshed(-60)]).toEqual([['c'], 'unchanged', []]);
+});
+
+test('an idle manager does not walk through its tasks, and still checks a new one', async () => {
+  await record('done', 'SUCCESS');
+  const walks = jest.spyOn(TaskStates.prototype, Symbol.iterator);
+  const rounds = jest.spyOn(TaskStates.prototype, 'past');
+  const api = await startJobApi(url);
+  closers.push(() => api.stop());
+  await until('three rounds of checks', () => rounds.mock.calls.length >= 3);
+  expect(walks).toHaveBeenCalledTimes(1);
+  await record('vanished', 'PENDING');
+  await until('the finding', async () => (await app.broker.command('EXISTS', keys.findings)) === 1);
+});
+
+test('each manager decodes a task event once, whether it records or not', async () => {
+  const [starts, stops] = [jest.spyOn(EventReceiver.prototype, 'start'), jest.spyOn(EventReceiver.prototype, 'stop')];
+  const observed = jest.spyOn(EventSenders.prototype, 'observe');
+  const fed = jest.spyOn(EventSenders.prototype, 'setFed');
+  for (let count = 0; count < 2; count += 1) {
+    const api = await startJobApi(url);
+    closers.push(() => api.stop());
+    await until('a manager to record', () => fed.mock.calls.length > 0);
+  }
+  await Promise.allSettled(starts.mock.results.map(({ value }) => value));
+  // Each has two subscriptions to the events of workers, and one to those of tasks.
+  expect(starts.mock.contexts.filter((receiver) => !stops.mock.contexts.includes(receiver))).toHaveLength(6);
+
+  const sender = open({ workerSendTaskEvents: true });
+  const task = sender.task('mail', () => null);
+  const worker = await startTestWorker(sender);
+  closers.push(() => worker.stop());
+  await task.delay();
+  const observers = () =>
+    observed.mock.contexts.filter((_, i) => observed.mock.calls[i]?.[0].type === 'task-succeeded');
+  await until('both managers to see the task', () => new Set(observers()).size === 2);
+  expect(observers()).toHaveLength(2);
+});
+
+test('without a manager, a listing gives up on a check that does not end', async () => {
+  const sockets: Socket[] = [];
+  const silent = createServer((socket) => sockets.push(socket.on('error', () => undefined))).listen(0, '127.0.0.1');
+  await once(silent, 'listening');
+  const lines: string[] = [];
+  const reader = open({ resultBackend: `redis://127.0.0.1:${(silent.address() as AddressInfo).port}/0` }, lines);
+  closers.push(() => {
+    silent.close();
+    for (const socket of sockets) socket.destroy();
+  });
+  await record('open', 'PENDING', `${Date.now() - 60_000}-0`);
+  expect((await reader.history.list()).tasks).toMatchObject([{ id: 'open', state: 'PENDING' }]);
+  expect(lines).toContainEqual(expect.stringContaining('outdated states: checking them took more than 10 seconds'));
+}, 60_000);

@@ -1,0 +1,62 @@
+/** Failing the chord of a lost part, at the moments at which a worker or the client can die. No worker runs. */
+import { afterAll, afterEach, beforeAll, beforeEach, expect, jest, test } from '@jest/globals';
+import type { Chords } from '../../../src/backend/chords.ts';
+import { chordAwaiting, failLostPart } from '../../../src/operations/history/lost-part.ts';
+import type { OperationsPorts } from '../../../src/operations/ports.ts';
+import { Celeriac } from '../../../src/index.ts';
+import { testRedis, type TestRedis } from '../../support/redis.ts';
+
+let server: TestRedis;
+let app: Celeriac;
+let ports: OperationsPorts;
+let chords: Chords;
+
+beforeAll(async () => {
+  server = await testRedis();
+});
+beforeEach(async () => {
+  const url = server.freshDb();
+  app = new Celeriac('shop', { brokerUrl: url, resultBackend: url, celeriacLeaseSeconds: 1 });
+  ports = app.history.watchPorts(new AbortController().signal).operations;
+  ({ chords } = await app.backend());
+  await chords.setSize('group', 2);
+});
+afterEach(() => app.close());
+afterAll(() => server.stop());
+
+const fail = (id: string): Promise<void> => failLostPart(ports, id, { groupId: 'group', bodyId: 'body' });
+const finish = (taskId: string, groupIndex: number, state = 'SUCCESS'): Promise<string> =>
+  chords.add({ groupId: 'group', groupIndex, taskId, state, result: 1 }, taskId);
+const progress = async (): Promise<unknown[]> => [await chords.size('group'), await app.asyncResult('body').state()];
+
+test('a part counts once, and the last of several lost parts fails the body', async () => {
+  await Promise.all([fail('a'), fail('a')]);
+  await fail('a');
+  expect(await progress()).toEqual([2, 'PENDING']);
+  await fail('b');
+  expect(await progress()).toEqual([null, 'FAILURE']);
+  expect(await chordAwaiting(ports, 'b', 'group')).toBeNull();
+});
+
+test('a part whose failure its worker has counted is not counted again', async () => {
+  await finish('a', 0, 'FAILURE');
+  await fail('a');
+  expect(await progress()).toEqual([2, 'PENDING']);
+  expect(await finish('b', 1)).toBe('complete');
+});
+
+test('a call that was interrupted before it stored the failure can be repeated', async () => {
+  await finish('a', 0);
+  jest.spyOn(await app.backend(), 'store').mockRejectedValueOnce(new Error('gone'));
+  await expect(fail('b')).rejects.toThrow('gone');
+  await fail('b');
+  expect(await progress()).toEqual([null, 'FAILURE']);
+});
+
+test('a chord does not wait for a part whose result it has', async () => {
+  await finish('a', 0);
+  expect([await chordAwaiting(ports, 'a', 'group'), await chordAwaiting(ports, 'b', 'group')]).toEqual([
+    null,
+    { groupId: 'group' },
+  ]);
+});

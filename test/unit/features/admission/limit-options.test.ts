@@ -1,0 +1,60 @@
+import { describe, expect, test } from '@jest/globals';
+import { ConfigError } from '../../../../src/errors.ts';
+import { parseLimitConfig, limitName } from '../../../../src/features/admission/limits/options.ts';
+import { defineTask } from '../../../../src/tasks/task.ts';
+
+const define = (options: object) => () => defineTask('tasks.export', options, (tenant_id: string) => tenant_id);
+
+describe('limits are refused at registration', () => {
+  test.each<[what: string, limits: unknown, words: string]>([
+    ['that limit nothing', {}, 'limits limit nothing: give a rate, a concurrency, or both'],
+    ['with only a key', { by: 'tenant_id' }, 'limits limit nothing'],
+    ['of 0 at once', { concurrency: 0 }, 'limits.concurrency must be a whole number from 1, not 0; to stop tasks'],
+    ['of half a task', { concurrency: 0.5 }, 'limits.concurrency must be a whole number from 1, not 0.5'],
+    [
+      'at a rate of 0',
+      { rate: '0/m' },
+      "limits.rate must be a number per second, or a string such as '10/s', '10/m' or '10/h', not \"0/m\"; to stop tasks",
+    ],
+    ['at no rate', { rate: '9 per hour' }, 'not "9 per hour"; write 9/h'],
+    ['at a negative rate', { rate: -1 }, 'limits.rate must be a number per second'],
+    [
+      'by an argument that the task has not',
+      { concurrency: 1, by: 'tenant' },
+      'limits.by names "tenant", which is not one of its arguments',
+    ],
+    ['by no name', { concurrency: 1, by: -1 }, 'limits.by must be the name of an argument'],
+    ['that keep order without a concurrency', { rate: '1/s', keepOrder: true }, 'add concurrency: 1'],
+    ['with a keepOrder that is no boolean', { concurrency: 1, keepOrder: 'yes' }, 'keepOrder must be true or false'],
+    ['with a word on keys and no key', { concurrency: 1, onBadKey: 'fail' }, 'has no effect without "by"'],
+    [
+      'with another word on keys',
+      { concurrency: 1, by: 'tenant_id', onBadKey: 'drop' },
+      "onBadKey must be 'run' or 'fail'",
+    ],
+    ['with an option mistyped', { concurency: 1 }, 'unknown option "concurency" (did you mean "concurrency"?)'],
+    ['that are no object', 5, 'the option limits must be an object such as'],
+  ])('%s', (_what, limits, words) => {
+    expect(define({ limits })).toThrow(ConfigError);
+    expect(define({ limits })).toThrow(words);
+  });
+
+  test('beside a rate that each worker counts for itself', () => {
+    expect(define({ rateLimit: '10/m', limits: { rate: '10/m' } })).toThrow('set only one of them');
+    expect(define({ rateLimit: '10/m', limits: { concurrency: 1 } })).not.toThrow();
+  });
+});
+
+test.each([
+  ['100/m', 0.6, 0.12],
+  [10, 0.1, 0.02],
+  ['1000/s', 0.001, 0.02],
+  ['0.5/s', 2, 0.4],
+])('%s is one each %s seconds', (rate, interval, tolerance) => {
+  expect(parseLimitConfig('limits', { rate })).toMatchObject({ interval, tolerance });
+});
+
+test('a name ends at the first colon of what it counts', () => {
+  expect(limitName('tasks.export')).toBe('tasks.export');
+  expect(limitName('a:b%')).toBe('a%3Ab%25');
+});

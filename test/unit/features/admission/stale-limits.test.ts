@@ -1,0 +1,26 @@
+import { expect, test } from '@jest/globals';
+import { defineTask } from '../../../../src/tasks/task.ts';
+import { isStaleLimit } from '../../../../src/features/admission/worker/stale-limits.ts';
+
+const tasks = {
+  'a.plain': {},
+  'a.limited': { limits: { concurrency: 1 } },
+  'a.shares': { limits: { concurrency: 1, name: 'a.lends' } },
+  'a.lends': {},
+  'a.renamed': { limits: { concurrency: 1, name: 'api' } },
+};
+const types = new Map(
+  Object.entries(tasks).map(([name, options]) => [name, { definition: defineTask(name, options, () => null) }]),
+);
+
+test.each([
+  ['of a task that has none any more', 'a.plain', true],
+  ['of a task that has one', 'a.limited', false],
+  ['that another task has', 'a.lends', false],
+  ['of a task that has another one now', 'a.renamed', false],
+  ['of tasks of other workers', 'b.limited', false],
+  ['of a queue that has none any more', 'queue/mails', true],
+  ['of a queue that has one', 'queue/reports%3Abig', false],
+])('the limit %s', (_what, name, isEnded) => {
+  expect(isStaleLimit(name, types, new Map([['reports:big', {}]]))).toBe(isEnded);
+});

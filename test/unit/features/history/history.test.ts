@@ -1,0 +1,168 @@
+import { expect, test } from '@jest/globals';
+import fc from 'fast-check';
+import type { ReceivedEvent } from '../../../../src/events/receiver.ts';
+import { changeOf, maskedTraceback } from '../../../../src/features/history/changes.ts';
+import { incrementsOf } from '../../../../src/features/history/counters.ts';
+import { maskedText } from '../../../../src/features/history/masking.ts';
+import {
+  groupByError,
+  matcherOf,
+  pageOf,
+  stepCounterOf,
+  type TaskFilter,
+} from '../../../../src/features/history/query.ts';
+import { applyChange, type Change, type TaskRecord } from '../../../../src/features/history/record.ts';
+import { Tracker } from '../../../../src/features/history/tracker.ts';
+import { pyRepr } from '../../../../src/protocol/values/python-repr.ts';
+
+const fold = (changes: readonly Change[]): TaskRecord =>
+  changes.reduce<TaskRecord | undefined>((task, change) => applyChange(task, change), undefined) as TaskRecord;
+
+test.each([
+  ["{'to': 'ann', 'password': 'a, b}', 'n': 1}", "{'to': 'ann', 'password': '********', 'n': 1}"],
+  ["({'login': {'api_key': ['a', ('b',)]}},)", "({'login': {'api_key': '********'}},)"],
+  ["(Login(user='ann', token='it\\'s'),)", "(Login(user='ann', token='********'),)"],
+  ["{'secret': 'cut in the mid", "{'secret': '********'"],
+  ["('postgres://ann:hunter2@db/shop',)", "('postgres://ann:**@db/shop',)"],
+  ["('redis://:hun@ter2@db/0',)", "('redis://:**@db/0',)"],
+  ["{'url': '/a?token=abc', 'password': 'hun,ter2'}", "{'url': '/a?token=********', 'password': '********'}"],
+  ["no login with password: 'a, b'", "no login with password: '********'"],
+  ["{ to: 'ann', apiKey: `a, '\"`, token: 12, n: 1 }", "{ to: 'ann', apiKey: '********', token: '********', n: 1 }"],
+  ["Error('bad { password: \\'a, b\\' }')", "Error('bad { password: '********'}')"],
+  ["KeyError: 'order'", "KeyError: 'order'"],
+  ['bad token: expired\n    at read (/app/keys.js:1:2)', 'bad token: expired\n    at read (/app/keys.js:1:2)'],
+  ["{'routing_key': 'mails'}", "{'routing_key': 'mails'}"],
+])('%s is kept as %s', (text, masked) => {
+  expect(maskedText(text, 1024, [])).toBe(masked);
+});
+
+test('a truncated text is marked, also inside a secret', () => {
+  expect(maskedText('0123456789', 10, [])).toBe('0123456789');
+  expect(maskedText('0123456789a', 10, [])).toBe('0123456...');
+  expect(maskedText("{'password': 'hunter2 hunter2'}", 24, [])).toBe("{'password': '********'...");
+});
+
+test('a secret of any shape is hidden, wherever the text is cut', () => {
+  fc.assert(
+    fc.property(fc.jsonValue(), fc.string(), fc.nat(200), (other, noise, most) => {
+      const text = pyRepr({ other: JSON.stringify(other).length, password: [noise, other, 'hunter2'], after: 1 });
+      expect(maskedText(text, most, [])).not.toContain('hunter');
+    }),
+    { seed: 39 },
+  );
+});
+
+test('a secret in a long traceback is hidden wherever the end part begins, and the last line is kept', () => {
+  const frames = '    at run (/app/tasks.js:1:2)\n'.repeat(200);
+  for (let padding = 2000; padding < 2060; padding += 1) {
+    for (const secret of ["password='hunter2'", "private_key='BEGIN\nhunter2\nEND'"]) {
+      const masked = maskedTraceback(`${frames}Error: ${secret}, ${'x'.repeat(padding)} the end`, []);
+      expect(masked).not.toContain('ter2');
+      expect(masked).toMatch(/^ {4}at run[^]*\n\.\.\.[^]* the end$/u);
+    }
+  }
+});
+
+test('an event with fields of any type is stored or dropped, and never throws', () => {
+  const fields = [
+    'uuid',
+    'name',
+    'args',
+    'kwargs',
+    'result',
+    'runtime',
+    'retries',
+    'eta',
+    'traceback',
+    'root_id',
+    'celeriac_sent_at',
+  ];
+  const noise = fc.dictionary(fc.constantFrom(...fields), fc.anything());
+  fc.assert(
+    fc.property(
+      noise,
+      fc.constantFrom('task-received', 'task-succeeded'),
+      fc.double({ noNaN: true }),
+      (more, type, timestamp) => {
+        const change = changeOf(
+          { uuid: 'a', ...more, type, hostname: 'w', timestamp, local_received: 1e9 } as unknown as ReceivedEvent,
+          false,
+          [],
+        );
+        if (change === null) return;
+        expect(new Date(change[2]).getTime()).not.toBeNaN();
+        const { occurrences } = new Tracker(() => undefined).observe([change], 1e12);
+        expect(incrementsOf(occurrences).every(({ by }) => Number.isSafeInteger(by))).toBe(true);
+      },
+    ),
+    { seed: 39 },
+  );
+});
+
+const failed = (id: string, atMs: number, exception: string): TaskRecord =>
+  fold([[id, 'FAILURE', atMs, 'w', { name: 'mail', exception }]]);
+
+test('errors that differ only in numbers and ids are one group, which a filter selects', () => {
+  const tasks = [
+    failed('a', 1, "KeyError('order 17')"),
+    failed('b', 2, "KeyError('order 9f8e7d6c5b')"),
+    failed('c', 3, 'OSError()'),
+  ];
+  expect(groupByError(tasks)[0]).toEqual({ error: "KeyError('order #')", count: 2, names: ['mail'], lastAtMs: 2 });
+  expect(tasks.filter(matcherOf({ error: "KeyError('order #')", state: 'Failed' }))).toHaveLength(2);
+  expect(tasks.filter(matcherOf({ search: 'oserror(' }))).toHaveLength(1);
+  expect(() => matcherOf({ state: 'broken' })).toThrow(/must be one of PENDING/);
+});
+
+test('pages have each task once, also among tasks of one millisecond', () => {
+  const tasks = ['a', 'b', 'c', 'd', 'é'].map((id, at) => failed(id, at >> 2, ''));
+  const seen: string[] = [];
+  let cursor: string | null = null;
+  do {
+    const page: ReturnType<typeof pageOf<TaskRecord>> = pageOf(tasks, 2, cursor);
+    seen.push(...page.tasks.map(({ id }) => id));
+    cursor = page.nextCursor;
+  } while (cursor !== null);
+  expect(seen).toEqual(['é', 'a', 'b', 'c', 'd']);
+});
+
+test('the filter step finds the runs that the statistics count, whatever became of the task', () => {
+  const task = fold([
+    ['t', 'RECEIVED', 1, 'a@host', { name: 'charge', queue: 'orders' }],
+    ['t', 'STARTED', 2, 'a@host'],
+    ['t', 'FAILURE', 3, 'a@host'],
+    ['t', 'RECEIVED', 7, 'b@host', { name: 'charge', queue: 'urgent' }],
+    ['t', 'STARTED', 8, 'b@host'],
+    ['t', 'SUCCESS', 9, 'b@host'],
+  ]);
+  const steps = (filter: TaskFilter) => stepCounterOf(filter)?.(task);
+  expect([matcherOf({ state: 'FAILURE' })(task), matcherOf({ step: 'FAILURE' })(task)]).toEqual([false, true]);
+  expect(steps({ step: 'FINISHED', name: 'charge' })).toBe(2);
+  expect(steps({ step: 'FINISHED', since: new Date(4) })).toBe(1);
+  expect(steps({ step: 'STARTED', worker: 'a@host' })).toBe(1);
+  expect(['orders', 'urgent'].map((queue) => steps({ step: 'FAILURE', queue }))).toEqual([1, 0]);
+  expect(() => steps({ step: 'DONE' })).toThrow('the step "DONE" must be one of');
+});
+
+test.each(['first', 'last'])(
+  'a task that replaced itself is found under both names, if its sender reports %s',
+  (when) => {
+    const sent: Change = ['t', 'PENDING', 0, 'sender', { name: 'report.plan' }];
+    const runs: Change[] = [
+      ['t', 'RECEIVED', 1, 'w', { name: 'report.plan' }],
+      ['t', 'STARTED', 2, 'w'],
+      ['t', 'PENDING', 3, 'w', { name: 'report.print' }],
+      ['t', 'RECEIVED', 4, 'w', { name: 'report.print' }],
+      ['t', 'STARTED', 5, 'w'],
+      ['t', 'SUCCESS', 6, 'w'],
+    ];
+    const task = fold(when === 'first' ? [sent, ...runs] : [...runs, sent]);
+    expect(task.name).toBe('report.print');
+    for (const filter of [{ name: 'report.plan' }, { name: '*.print' }, { search: 'PLAN' }])
+      expect(matcherOf(filter)(task)).toBe(true);
+    expect(['report.plan', 'report.print'].map((name) => matcherOf({ name, step: 'SUCCESS' })(task))).toEqual([
+      false,
+      true,
+    ]);
+  },
+);

@@ -1,0 +1,32 @@
+/** A job's worker counts as dead if it is not a live member. A worker that has only just joined does not. */
+import { expect, test } from '@jest/globals';
+import { BrokerKeys } from '../../../../../src/broker/base/keys.ts';
+import { Members } from '../../../../../src/features/jobs/store/members.ts';
+import type { RedisPort } from '../../../../../src/redis/base/port.ts';
+
+function open(): { readonly members: Members; readonly leases: Map<string, number>; readonly reads: () => number } {
+  const leases = new Map<string, number>();
+  let reads = 0;
+  const pipeline = ([first]: readonly string[][]): Promise<unknown[]> => {
+    if (first?.[0] === 'INFO') return Promise.resolve(['uptime_in_seconds:100000']);
+    reads += 1;
+    return Promise.resolve([['1000', '0'], [...leases].flatMap(([instance, until]) => [instance, String(until)])]);
+  };
+  const port = { isReady: true, on: () => undefined, pipeline } as unknown as RedisPort;
+  return { members: new Members(port, new BrokerKeys(), 60), leases, reads: () => reads };
+}
+
+test('a worker that joined since the living were read is one of them', async () => {
+  const { members, leases } = open();
+  leases.set('old', 2000);
+  expect(await members.liveInstances(['old'])).toEqual(new Set(['old']));
+  leases.set('new', 2000);
+  expect(await members.liveInstances(['new'])).toEqual(new Set(['old', 'new']));
+});
+
+test('the dead are looked for once, however many ask', async () => {
+  const { members, leases, reads } = open();
+  leases.set('old', 2000).set('dead', 500);
+  for (let i = 0; i < 5; i += 1) expect(await members.liveInstances(['dead', 'gone'])).toEqual(new Set(['old']));
+  expect(reads()).toBe(2);
+});

@@ -1,0 +1,69 @@
+import { expect, test } from '@jest/globals';
+import { RedisReplyError } from '../../../../../src/errors.ts';
+import type { StoredJob } from '../../../../../src/features/jobs/store/store.ts';
+import { JobGate, type JobGatePorts } from '../../../../../src/features/jobs/worker/job-gate.ts';
+import { keepingLogger } from '../../../../support/quiet-logger.ts';
+import { makeRequest } from '../../../worker/requests.ts';
+
+const NOTHING: StoredJob = { id: '', meta: null, record: null, isFlagged: false, further: null, problems: [] };
+
+/** Returns a gate with an empty job store. `store` overrides its methods. */
+function gateOn(store: object, instance = (): string => 'i'): JobGate {
+  const empty = {
+    readOne: async () => NOTHING,
+    setRecord: async () => undefined,
+    start: async () => 'started',
+    storeMessage: async () => undefined,
+    changeMeta: async (_id: string, change: (meta: object) => unknown) => change({}) !== undefined,
+    index: { put: async () => undefined, drop: async () => undefined },
+  };
+  const { signal } = new AbortController();
+  const succession = { of: async () => ({ kind: 'starts', continues: [] }) };
+  const ports = {
+    store: { ...empty, ...store },
+    succession,
+    instance,
+    nodename: 'node@h',
+    logger: keepingLogger(),
+    signal,
+  };
+  return new JobGate(ports as unknown as JobGatePorts);
+}
+
+test('a worker that joins anew says so of the jobs that only it can run, not of those that went to others', async () => {
+  const told: [id: string, instance: string | undefined][] = [];
+  const setRecord = async (id: string, fields: { readonly instance?: string }): Promise<void> => {
+    told.push([id, fields.instance]);
+  };
+  let instance = 'old';
+  const gate = gateOn({ setRecord }, () => instance);
+  for (const [id, acksLate] of [
+    ['early', false],
+    ['late', true],
+  ] as const) {
+    const { request } = makeRequest({ message: { id }, options: { acksLate } });
+    expect(await gate.mayStart(request)).toBe(true);
+  }
+  told.length = 0;
+  instance = 'new';
+  await gate.rejoined();
+  expect(told).toEqual([['early', 'new']]);
+});
+
+test('a job that was resumed between the look and its start does not start', async () => {
+  const { request, ends } = makeRequest({ options: { acksLate: true } });
+  expect(await gateOn({ start: async () => 'copy' }).mayStart(request)).toBe(false);
+  expect(ends).toEqual(['ack']);
+});
+
+test('a job waits for the right to read what is stored of it, which may be granted while the worker runs', async () => {
+  const answers = [new RedisReplyError('NOPERM', 'NOPERM ...')];
+  const gate = gateOn({
+    readOne: async () => {
+      const refusal = answers.pop();
+      if (refusal !== undefined) throw refusal;
+      return NOTHING;
+    },
+  });
+  expect(await gate.mayStart(makeRequest().request)).toBe(true);
+});

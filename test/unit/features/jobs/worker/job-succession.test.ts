@@ -1,0 +1,167 @@
+import { expect, test } from '@jest/globals';
+import type { Members } from '../../../../../src/features/jobs/store/members.ts';
+import { mergeMeta, type JobMeta } from '../../../../../src/features/jobs/store/meta.ts';
+import type { JobRecord, MessageRecord } from '../../../../../src/features/jobs/store/record.ts';
+import { STANDARD_KEYS } from '../../../../../src/features/jobs/store/keys.ts';
+import type { Candidate } from '../../../../../src/features/jobs/store/scripts.ts';
+import type { StoredJob } from '../../../../../src/features/jobs/store/store.ts';
+import { JobSuccession, type JobSuccessionPorts } from '../../../../../src/features/jobs/worker/job-succession.ts';
+import { keepingLogger } from '../../../../support/quiet-logger.ts';
+import { makeRequest } from '../../../worker/requests.ts';
+
+const NOTHING: StoredJob = { id: '', meta: null, record: null, isFlagged: false, further: null, problems: [] };
+
+interface Known {
+  readonly meta?: JobMeta;
+  readonly record?: Partial<JobRecord>;
+  readonly state?: string;
+  readonly result?: unknown;
+  readonly message?: Partial<MessageRecord>;
+}
+
+/** The old jobs that are known; the log of what was done to them. */
+function successionOf(known: Readonly<Record<string, Known>>) {
+  const done: string[] = [];
+  const stored = (id: string): StoredJob => {
+    const { meta = null, record = null } = known[id] ?? {};
+    return { ...NOTHING, id, meta, record: record as JobRecord | null };
+  };
+  const store = {
+    keys: STANDARD_KEYS,
+    redis: { command: async () => null },
+    read: async (ids: readonly string[]) => ids.map(stored),
+    readOne: async (id: string) => stored(id),
+    setPause: async (id: string) => void done.push(`asked ${id}`),
+    setRecord: async () => undefined,
+    changeMeta: async () => true,
+    index: { put: async () => undefined, drop: async () => undefined },
+    messageIfValid: async (id: string) => known[id]?.message ?? null,
+    nameSuccessor: async (id: string, { id: newId, seenInstance }: Candidate) => {
+      const { resumedAs = null, instance = null } = known[id]?.record ?? {};
+      if (resumedAs === null && instance !== seenInstance) return null;
+      if (resumedAs === null) done.push(`claimed ${id}`);
+      return { id: resumedAs ?? newId, isSent: true };
+    },
+  };
+  const metaOf = async (id: string) => ({
+    status: known[id]?.state ?? 'PENDING',
+    result: known[id]?.result ?? null,
+  });
+  const backend = { metas: { key: (id: string) => id, read: metaOf }, fetch: metaOf };
+  const members = (): Members => ({ liveInstances: async () => new Set(['alive']) }) as unknown as Members;
+  const ports = { store, backend, members, logger: keepingLogger() } as unknown as JobSuccessionPorts;
+  return { succession: new JobSuccession(ports), done };
+}
+
+const HELD: Known = {
+  meta: { user_id: 'ann' },
+  record: { shelvedAt: 'then', startedAt: 'before' },
+  state: 'PAUSED',
+  message: {
+    task: 't.t',
+    args: [1, 2],
+    kwargs: {},
+    headers: {},
+    callbacks: null,
+    errbacks: null,
+    chain: [{ task: 'after' }],
+  },
+};
+const resuming = (kwargs: object = {}) =>
+  makeRequest({ message: { id: 'next', kwargs: { resume_from: { at: 1 }, original_job_id: 'old', ...kwargs } } })
+    .request;
+
+test('a job goes on with one that stands still: with its arguments and what was to follow it', async () => {
+  const { succession, done } = successionOf({ old: HELD });
+  const request = resuming();
+  expect(await succession.of(request, NOTHING)).toEqual({ kind: 'starts', continues: ['old'] });
+  expect(done).toEqual(['claimed old']);
+  expect(request.args).toEqual([1, 2]);
+  expect(request.body.embed.chain).toEqual([{ task: 'after' }]);
+});
+
+test("a job does not go on with another user's, whatever its message says", async () => {
+  const { succession, done } = successionOf({ old: HELD });
+  const request = resuming({ _job_metadata: { user_id: 'ann' } });
+  const own = { ...NOTHING, id: 'next', meta: { user_id: 'eve' } };
+  expect(await succession.of(request, own)).toEqual({ kind: 'starts', continues: [] });
+  expect(done).toEqual([]);
+  expect(request.args).toEqual([]);
+  // Nor by the header that managers of ours write.
+  const forged = makeRequest({ message: { id: 'next', headers: { celeriac_resumes: ['old'] } } }).request;
+  expect(await succession.of(forged, own)).toEqual({ kind: 'starts', continues: [] });
+});
+
+test.each<[string, Known, unknown, string[]]>([
+  ['runs', { record: { instance: 'alive' }, state: 'PROGRESS' }, { kind: 'waits', forId: 'old' }, ['asked old']],
+  [
+    'runs, revoked',
+    { record: { instance: 'alive' }, state: 'REVOKED' },
+    { kind: 'waits', forId: 'old' },
+    ['asked old'],
+  ],
+  ['has not been seen by any worker', { meta: {} }, { kind: 'waits', forId: 'old' }, ['asked old']],
+  [
+    'is revoked while a worker fills in its message',
+    { meta: { paused: true }, record: { resumes: 'older' }, state: 'REVOKED' },
+    { kind: 'waits', forId: 'old' },
+    ['asked old'],
+  ],
+  [
+    'was revoked on a Python worker',
+    { meta: { paused: true }, state: 'REVOKED' },
+    { kind: 'starts', continues: ['old'] },
+    ['claimed old'],
+  ],
+  ['has succeeded', { state: 'SUCCESS', result: 7 }, { kind: 'ended', outcome: { status: 'SUCCESS', result: 7 } }, []],
+  [
+    'died with its worker',
+    { record: { instance: 'dead' }, state: 'STARTED' },
+    { kind: 'starts', continues: ['old'] },
+    ['claimed old'],
+  ],
+  ['has failed before', { state: 'FAILURE', result: null }, { kind: 'starts', continues: [] }, ['claimed old']],
+])('a job that is to go on with one that %s', async (_what, old, expected, done) => {
+  const tried = successionOf({ old });
+  expect(await tried.succession.of(resuming(), NOTHING)).toMatchObject(expected as object);
+  expect(tried.done).toEqual(done);
+});
+
+test('a job follows the one it names to what that went on as', async () => {
+  const { succession, done } = successionOf({ old: { ...HELD, record: { resumedAs: 'second' } }, second: HELD });
+  expect(await succession.of(resuming(), NOTHING)).toMatchObject({ kind: 'starts', continues: ['second'] });
+  expect(done).toEqual(['claimed second']);
+});
+
+test('a job that was resumed is run again from its start with its metadata: it is a job of its own', async () => {
+  const metadata = { resumed_from: 'old', resumed_at: '2026-01-02T03:04:05.678901' };
+  const known = {
+    old: { ...HELD, record: { resumedAs: 'second' }, state: 'SUCCESS' },
+    second: { meta: mergeMeta({ metadata }, null), state: 'SUCCESS' },
+  };
+  const again = (kwargs: Record<string, unknown>, resumedAt = metadata.resumed_at) =>
+    makeRequest({ message: { id: 'next', headers: { metadata: { ...metadata, resumed_at: resumedAt } }, kwargs } })
+      .request;
+  const { succession } = successionOf(known);
+  expect(await succession.of(again({}), NOTHING)).toEqual({ kind: 'starts', continues: [] });
+  // One that is resumed a second time has a checkpoint, or another moment.
+  expect(await succession.of(again({ resume_from: { at: 1 } }), NOTHING)).toMatchObject({ kind: 'ended' });
+  expect(await succession.of(again({}, '2026-01-02T03:04:06'), NOTHING)).toMatchObject({ kind: 'ended' });
+});
+
+test('a claim that was made before a worker died is taken up again', async () => {
+  const { succession, done } = successionOf({ old: { ...HELD, record: { resumedAs: 'next' } } });
+  const request = resuming();
+  expect(await succession.of(request, NOTHING)).toEqual({ kind: 'starts', continues: ['old'] });
+  expect(done).toEqual([]);
+  expect(request.body.embed.chain).toEqual([{ task: 'after' }]);
+});
+
+test('a job that only mentions another stays independent once it has started, though the other is paused', async () => {
+  const { succession, done } = successionOf({ old: HELD });
+  const { request } = makeRequest({ message: { id: 'next', kwargs: { original_job_id: 'old' } } });
+  const started = { ...NOTHING, record: { startedAt: 'before' } as JobRecord };
+  expect(await succession.of(request, started)).toEqual({ kind: 'starts', continues: [] });
+  expect(done).toEqual([]);
+  expect(await succession.of(request, NOTHING)).toEqual({ kind: 'starts', continues: ['old'] });
+});

@@ -1,0 +1,12 @@
+import { expect, test } from '@jest/globals';
+import type { Facts } from '../../../src/operations/task-location.ts';
+import { advice } from '../../../src/operations/why-advice.ts';
+
+const adviceFor = (needs: 'python' | 'other', more = {}): string | null =>
+  advice({ queue: 'node', consumers: ['node@h'], waitsFor: { kind: 'consumer', needs, ...more } } as unknown as Facts);
+
+test('a task that waits for a Python worker may be a moved task that is not registered yet', () => {
+  expect(adviceFor('python')).toMatch(/-Q node\. .*If you have moved the task, .* set isWritten/u);
+  expect(adviceFor('python', { isUnreadable: true })).not.toContain('isWritten');
+  expect(adviceFor('other')).toBe('Start such a worker with -Q node. If one runs, it is too busy to reply');
+});
