@@ -5,7 +5,7 @@ import { keepingLogger } from '../../support/quiet-logger.ts';
 
 const app = new Celeriac('advice', { brokerUrl: 'redis://localhost:1/0' });
 
-test('an optional parameter without a default', async () => {
+test('omitting an optional parameter that has no default throws a TypeError with a hint', async () => {
   const send = app.task('mails.send', (to: string, subject?: string) => `${to} ${subject}`);
   const message =
     'send() missing 1 required positional argument: \'subject\' (if it is optional, give it a default, at least "= undefined": TypeScript\'s "?" is gone at run time)';
@@ -14,12 +14,12 @@ test('an optional parameter without a default', async () => {
   await expect(send.run('a')).rejects.toHaveProperty('stack', expect.stringContaining(message));
 });
 
-test('a running task without the option bind', async () => {
+test('a handler with a task parameter but no bind option throws an error that suggests bind: true', async () => {
   const send = app.task('mails.send', (task: unknown, to: string) => [task, to]);
   await expect(send.applyAsync({ args: ['a'] })).rejects.toThrow('only with the option bind: true is "task"');
 });
 
-test('other errors are left alone', async () => {
+test('other TypeErrors get no hint', async () => {
   const fails = app.task('mails.fail', (to: string) => {
     throw new TypeError(to);
   });
@@ -27,7 +27,7 @@ test('other errors are left alone', async () => {
   await expect(fails.applyAsync({ args: ['a', 'b'] as never })).rejects.toThrow(/but 2 were given$/u);
 });
 
-test('get(10) does not wait for ever', async () => {
+test('get(10) throws a TypeError instead of waiting forever', async () => {
   const message = 'get() takes its options as an object: get({ timeout: 10 }), in seconds';
   await expect(app.asyncResult('x').get(10 as never)).rejects.toThrow(new TypeError(message));
   await expect(
@@ -43,11 +43,11 @@ test.each([
   [{ timeoutMs: 5 }, 'get() has no option "timeoutMs"; write timeout, in seconds'],
   [{ timeOut: 5 }, 'get() has no option "timeOut"; write timeout, in seconds'],
   [{ timeout: 5, propogate: false }, 'get() has no option "propogate"; write propagate'],
-])('get(%j) is no wait for ever either', async (options, message) => {
+])('get(%j) rejects the unknown option instead of waiting forever', async (options, message) => {
   await expect(app.asyncResult('x').get(options as object)).rejects.toThrow(new TypeError(message));
 });
 
-test('iterate(10) does not wait forever', async () => {
+test('iterate(10) throws a TypeError instead of waiting forever', async () => {
   const task = app.task('iterated', () => 1);
   const results = group(task.s(), task.s()).freeze();
   await expect(results.iterate(10 as never).next()).rejects.toThrow(
@@ -68,7 +68,7 @@ test('a task name that is registered twice is logged, unless the handler is the 
   expect(lines).toEqual([expect.stringMatching(/^WARNING Task "mails.send" is registered twice/u)]);
 });
 
-test('settings in the place of the name are warned of', () => {
+test('the app logs a warning if settings are passed instead of its name', () => {
   const lines: string[] = [];
   const named = new Celeriac({ brokerUrl: 'redis://localhost:1/0' } as never);
   named.configure({ logger: keepingLogger(lines) });
@@ -78,7 +78,7 @@ test('settings in the place of the name are warned of', () => {
   ]);
 });
 
-test('a URL as the name of an app is warned of, and shown to nobody', () => {
+test('the app logs a warning, without the URL, if a URL is passed as its name', () => {
   const lines: string[] = [];
   const named = new Celeriac('redis://:secret@localhost:1/0');
   named.configure({ logger: keepingLogger(lines) });

@@ -34,20 +34,20 @@ test.each<[string, Route, string, string, string]>([
   ['a topic queue with a routing key', { queue: 'm', routingKey: 'video.mp4' }, 'media', 'video.mp4', 'm'],
   ['a topic queue with another exchange', { queue: 'm', exchange: 'x' }, 'x', '', 'm'],
   ['a broadcast', { queue: 'news' }, 'news', 'celery', 'n1'],
-])('%s', (_case, route, exchange, routingKey, queue) => {
+])('destinationOf picks the exchange, routing key and queue: %s', (_case, route, exchange, routingKey, queue) => {
   const { queue: declared, ...destination } = destinationOf(queues, route);
   expect({ ...destination, queue: declared?.name }).toEqual({ exchange, routingKey, queue });
 });
 
-describe('where missing queues must not be made', () => {
+describe('with task_create_missing_queues off', () => {
   const strict = new Queues(resolveConfig({ explicit: { task_queues: ['a'], task_create_missing_queues: false } }));
 
-  test('an unknown queue is refused, the default one too', () => {
+  test('an undeclared queue is rejected, even the default queue', () => {
     expect(() => destinationOf(strict, { queue: 'x' })).toThrow('unknown queue "x" (known: a)');
     expect(() => destinationOf(strict, {})).toThrow('unknown queue "celery" (known: a)');
   });
 
-  test('an exchange needs no queue', () => {
+  test('a route to an exchange needs no queue', () => {
     expect(destinationOf(strict, { exchange: 'x', routingKey: 'k' })).toEqual({ exchange: 'x', routingKey: 'k' });
   });
 });

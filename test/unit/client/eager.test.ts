@@ -20,13 +20,13 @@ describe('task.apply', () => {
     ['a failure', throws(error), 'FAILURE', error],
     ['Ignore', throws(new Ignore()), 'IGNORED', expect.any(Ignore)],
     ['Reject', throws(new Reject('r')), 'REJECTED', expect.any(Reject)],
-  ])('gives a result that has %s', async (_what, handler, state, info) => {
+  ])('returns an EagerResult with the matching state for %s', async (_what, handler, state, info) => {
     const result = await eagerApp().task('t', handler).apply();
     expect(result).toBeInstanceOf(EagerResult);
     expect([await result.state(), await result.info(), await result.ready()]).toEqual([state, info, true]);
   });
 
-  test('throws from get() what the task threw, the same error', async () => {
+  test("returns a result whose get() rethrows the task's original error", async () => {
     const result = await eagerApp().task('t', throws(error)).apply();
     await expect(result.get()).rejects.toBe(error);
     expect(await result.get({ propagate: false })).toBe(error);
@@ -38,7 +38,7 @@ describe('task.apply', () => {
     });
   });
 
-  test('runs without settings for it; what a task is told: eager, its ids, its parent', async () => {
+  test('works without eager settings, and sets isEager and the task, root and parent ids on the request', async () => {
     const app = new Celeriac('lazy', { brokerUrl: nowhere });
     const child = app.task('child', { bind: true }, (task) => task.request);
     const parent = app.task('parent', { bind: true }, async (task) => [
@@ -53,7 +53,7 @@ describe('task.apply', () => {
     expect(childs).toMatchObject({ rootId: 'p', parentId: 'p', isEager: true });
   });
 
-  test('retries at once, under the same id, with the arguments of the retry, until none is left', async () => {
+  test('retries immediately with the same id and the new arguments, up to maxRetries', async () => {
     const app = eagerApp();
     const seen: unknown[] = [];
     const flaky = app.task('flaky', { bind: true }, (task: TaskContext, x: number) => {
@@ -74,7 +74,7 @@ describe('task.apply', () => {
   test.each<[setting: object, options: object]>([
     [{}, { throw: true }],
     [{ taskEagerPropagates: true }, {}],
-  ])('throws failures and retries under %j %j, before any hook', async (settings, options) => {
+  ])('throws failures and retries before any hook runs, with settings %j and options %j', async (settings, options) => {
     const app = eagerApp(settings);
     const calls: string[] = [];
     const hooks = { onFailure: () => calls.push('onFailure'), onRetry: () => calls.push('onRetry') };
@@ -84,7 +84,7 @@ describe('task.apply', () => {
     expect(calls).toEqual([]);
   });
 
-  test('calls the hooks; one that throws fails the call', async () => {
+  test('calls the hooks, and rejects if a hook throws', async () => {
     const app = eagerApp();
     const calls: unknown[] = [];
     const hooks = {
@@ -99,7 +99,7 @@ describe('task.apply', () => {
 });
 
 describe('task_always_eager', () => {
-  test('runs what is linked to the task, by each of its ways', async () => {
+  test('runs the linked callbacks and errbacks of a task', async () => {
     const app = eagerApp();
     const seen: unknown[] = [];
     const note = app.task('note', { bind: true, params: ['value'] }, (task: TaskContext, value: unknown) => {
@@ -126,7 +126,7 @@ describe('task_always_eager', () => {
     ]);
   });
 
-  test('runs what is linked to a task that is replaced once', async () => {
+  test('runs the callbacks of a replaced task only once', async () => {
     const app = eagerApp();
     const seen: unknown[] = [];
     const note = app.task('note', (value: unknown) => void seen.push(value));
@@ -145,7 +145,7 @@ describe('task_always_eager', () => {
     expect(seen).toEqual([8]);
   });
 
-  test('runs delay and applyAsync in place, on arguments as a message would bring them', async () => {
+  test('runs delay and applyAsync in-process, on serialized copies of the arguments', async () => {
     const app = eagerApp();
     const given = { when: new Date(0), list: [1, 2] };
     const look = app.task('look', (value: unknown) => value !== given && value);
@@ -157,14 +157,14 @@ describe('task_always_eager', () => {
     await expect(add.delay(1)).rejects.toThrow("add() missing 1 required positional argument: 'y'");
   });
 
-  test('gives the one object of a schema task as keywords', async () => {
+  test('passes the input object of a schema task as keyword arguments', async () => {
     const app = eagerApp();
     const options = { bind: true, args: z.object({ x: z.number(), y: z.number().default(5) }) } as const;
     const task = app.task('schema', options, (self, { x, y }) => [self.request.args, self.request.kwargs, x + y]);
     expect(await (await task.delay({ x: 1 })).get()).toEqual([[], { x: 1 }, 6]);
   });
 
-  test('has no effect on sendTask, which says so', async () => {
+  test('has no effect on sendTask, which logs a warning', async () => {
     const app = eagerApp({ brokerTransportOptions: { socket_connect_timeout: 0.1 } });
     const lines: string[] = [];
     app.configure({ logger: keepingLogger(lines) });
@@ -174,7 +174,7 @@ describe('task_always_eager', () => {
     await app.close();
   });
 
-  test('keeps checkpoints and states in the process', async () => {
+  test('keeps checkpoints and states in memory', async () => {
     const app = eagerApp();
     const task = app.task('t', { bind: true }, async (self) => {
       if (self.request.retries === 0) {

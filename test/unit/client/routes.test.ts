@@ -28,14 +28,14 @@ describe('task_routes', () => {
       { exchange: 'e', routingKey: 'k', priority: 3, serializer: 'yaml', deliveryMode: 1 },
     ],
     ['nothing', null, 'a', {}],
-  ])('%s', (_what, setting, name, expected) => {
+  ])('resolves the route: %s', (_what, setting, name, expected) => {
     const routes = new Routes(setting);
     expect(routes.apply(name, {})).toEqual(expected);
-    // Again, from memory.
+    // The second lookup uses the cache.
     expect(routes.apply(name, {})).toEqual(expected);
   });
 
-  test('blanks around names are left out, and a priority may be a text', () => {
+  test('queue names are trimmed, and a priority may be a string', () => {
     const routes = new Routes({ a: ' mails ', b: { queue: 'mails\u00A0', priority: '3' } });
     expect([routes.apply('a', {}), routes.apply('b', {})]).toEqual([
       { queue: 'mails' },
@@ -43,7 +43,7 @@ describe('task_routes', () => {
     ]);
   });
 
-  test('what the caller says holds, what it leaves open does not', () => {
+  test("the caller's options override the route, unless they are undefined", () => {
     expect(routed({ a: { queue: 'q', priority: 3 } }, 'a', { queue: 'mine', priority: undefined, args: [1] })).toEqual({
       queue: 'mine',
       priority: 3,
@@ -51,7 +51,7 @@ describe('task_routes', () => {
     });
   });
 
-  test('a function is asked for each message, with what is sent', () => {
+  test('a router function is called for each message, with its name, arguments and options', () => {
     const calls: unknown[] = [];
     const routes = new Routes([
       (...given: unknown[]) => {
@@ -69,7 +69,7 @@ describe('task_routes', () => {
     ]);
   });
 
-  test('what a function throws reaches the caller', () => {
+  test('an error thrown by a router function reaches the caller', () => {
     expect(() =>
       routed(() => {
         throw new RangeError('no such tenant');
@@ -89,11 +89,11 @@ describe('task_routes', () => {
     expect(() => new Routes(setting)).toThrow(new ConfigError(message));
   });
 
-  test('an answer of a function that is no route is refused', () => {
+  test('a router function that returns an invalid route causes an error', () => {
     expect(() => routed(() => 5, 'a')).toThrow('the router for task "a": a route is');
   });
 
-  test('names made up as one goes do not fill the memory', () => {
+  test('routing still works after 25,000 distinct task names', () => {
     const routes = new Routes({ '*': 'q' });
     for (let i = 0; i < 25_000; i++) routes.apply(`task.${i}`, {});
     expect(routes.apply('task.1', {})).toEqual({ queue: 'q' });

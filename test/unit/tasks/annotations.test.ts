@@ -6,7 +6,7 @@ import { defineTask } from '../../../src/tasks/task.ts';
 const task = defineTask('a', { rateLimit: '9/s', acksLate: true }, (x: number) => x);
 
 describe('task_annotations', () => {
-  // The first two are what Celery 5.6.3 gives for the same settings.
+  // The first two cases match Celery 5.6.3 with the same settings.
   test.each([
     [
       'the star overrides the name',
@@ -29,7 +29,7 @@ describe('task_annotations', () => {
     expect(Object.fromEntries(Object.keys(expected).map((name) => [name, options[name as never]]))).toEqual(expected);
   });
 
-  test('a hook takes the place of that one, the others of the class stay', () => {
+  test('an annotated hook replaces only the class hook of the same name', () => {
     class Job {
       run(): number {
         return 1;
@@ -49,7 +49,7 @@ describe('task_annotations', () => {
     ]);
   });
 
-  test('a cache and a circuit breaker work as if the task had them', async () => {
+  test('an annotated circuit breaker takes effect, and an annotated cache is validated', async () => {
     let runs = 0;
     const fails = (x: number): never => {
       runs += 1;
@@ -62,7 +62,7 @@ describe('task_annotations', () => {
     expect(() => annotated(task, { a: { cache: { key: '{y}' } } })).toThrow(/^task_annotations: .*\{y\}/u);
   });
 
-  test('limits of all tasks spare those of Celery itself', () => {
+  test('limits and unique under "*" do not apply to Celery\'s built-in tasks', () => {
     const setting = { '*': { limits: { concurrency: 1, by: 'x' }, unique: { by: 'x' }, max_retries: 7 } };
     expect(annotated(task, setting).options.limits).toEqual({ concurrency: 1, by: 'x' });
     const { options } = annotated(
@@ -73,7 +73,7 @@ describe('task_annotations', () => {
     expect([options.limits, options.unique]).toEqual([undefined, undefined]);
   });
 
-  test('names that look like mistyped ones', () => {
+  test('misspelledAnnotations reports names that are close to a registered task name', () => {
     const setting = { 'legacy.imprt': {}, 'legacy.import': {}, 'mails.send': {}, '*': {} };
     expect(misspelledAnnotations(setting, ['legacy.import', 'a'])).toEqual([
       { name: 'legacy.imprt', nearest: 'legacy.import' },
@@ -81,12 +81,12 @@ describe('task_annotations', () => {
     expect(misspelledAnnotations(null, ['a'])).toEqual([]);
   });
 
-  test('a task nobody speaks of stays as it is', () => {
+  test('a task with no matching annotation is unchanged', () => {
     expect(annotated(task, { b: { rate_limit: '1/s' } })).toBe(task);
     expect(annotated(task, null)).toBe(task);
   });
 
-  test('the task still runs, and may have hooks', () => {
+  test('an annotated task gets the hook and still binds its arguments', () => {
     const onFailure = (): void => undefined;
     const changed = annotated(task, { a: { on_failure: onFailure } });
     expect(changed.options.onFailure).toBe(onFailure);

@@ -5,7 +5,7 @@ import { Ignore, Reject } from '../../../src/tasks/outcome/predicates.ts';
 import { runTask } from '../../../src/tasks/trace.ts';
 import { bench } from './runtime.ts';
 
-/** A task whose hooks leave a line each; those named in `bad` then throw. */
+/** Returns a task whose hooks record their calls. The hooks named in `bad` then throw. */
 function hooked(handler: (...args: never[]) => unknown, bad: readonly string[] = [], options: object = {}) {
   const calls: unknown[] = [];
   const note = (name: string, isAsync = false) => {
@@ -53,7 +53,7 @@ const fails = (): never => {
   throw error;
 };
 
-describe('hooks are called in the order and with the values Celery 5.7.0 was seen to call them', () => {
+describe('task hooks', () => {
   test.each<[what: string, handler: (task: TaskContext) => unknown, calls: unknown[]]>([
     ['a success', () => 1, [['beforeStart'], ['onSuccess', 1], ['afterReturn', 'SUCCESS', 1]]],
     ['a failure', fails, [['beforeStart'], ['onFailure', error], ['afterReturn', 'FAILURE', error]]],
@@ -77,7 +77,7 @@ describe('hooks are called in the order and with the values Celery 5.7.0 was see
       },
       [['beforeStart']],
     ],
-  ])('%s', async (_what, handler, calls) => {
+  ])('get the same order and arguments as in Celery 5.7.0 after %s', async (_what, handler, calls) => {
     const task = hooked(handler, [], { bind: true });
     expect((await runWhole(task)).failed).toEqual([]);
     expect(task.calls).toEqual(calls);
@@ -90,13 +90,13 @@ describe('hooks are called in the order and with the values Celery 5.7.0 was see
     [['afterReturn'], () => 1, ['beforeStart', 'onSuccess', 'afterReturn'], []],
     [['onFailure'], fails, ['beforeStart', 'onFailure', 'onFailure'], ['onFailure', 'onFailure']],
     [['afterReturn'], fails, ['beforeStart', 'onFailure', 'afterReturn'], []],
-  ])('when %j throws', async (bad, handler, calls, failed) => {
+  ])('run in the expected order when %j throws', async (bad, handler, calls, failed) => {
     const task = hooked(handler, bad);
     expect((await runWhole(task)).failed).toEqual(failed);
     expect(task.calls.map((call) => (call as string[])[0])).toEqual(calls);
   });
 
-  test('beforeStart comes before the arguments are bound, and may end the run as the handler would', async () => {
+  test('beforeStart runs before the arguments are bound, and can end the run by throwing Ignore', async () => {
     const badArguments = hooked((x: number) => x);
     expect(await runTask(badArguments.definition, badArguments.context, [], {})).toMatchObject({
       kind: 'failure',
@@ -111,7 +111,7 @@ describe('hooks are called in the order and with the values Celery 5.7.0 was see
     expect(await runWhole(ignoring)).toEqual({ kind: 'ignored', failed: [] });
   });
 
-  test('a failing hook is told as plain data', async () => {
+  test('a hook failure is returned as cloneable data', async () => {
     const { definition, context } = hooked(fails, ['onFailure'], { throws: [RangeError] });
     await runTask(definition, context, [], {});
     const failure = await runEndHooks(definition, context, { kind: 'failure' });
@@ -123,7 +123,7 @@ describe('hooks are called in the order and with the values Celery 5.7.0 was see
     });
   });
 
-  test('a task without hooks has none to look for', () => {
+  test('hasEndHooks is false for a task with no hooks, or with only beforeStart', () => {
     const { definition } = bench(() => 1);
     expect(definition.hasEndHooks).toBe(false);
     expect(definition.hooks.beforeStart).toBeUndefined();

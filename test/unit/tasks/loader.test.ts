@@ -164,24 +164,24 @@ test.each(specs)('-A %s finds the app: %s', (spec, label) => {
   expect(answers.get(spec)).toMatchObject({ app: label });
 });
 
-test('-A takes an absolute path and the address of a file', () => {
+test('-A accepts an absolute path or a file URL', () => {
   const file = join(directory, 'cwd/esm.mjs');
   expect(answers.get(file)).toEqual({ app: 'esm.app', file });
   expect(answers.get(`file://${file}:app`)).toEqual({ app: 'esm.app', file });
 });
 
-test('loadModule gives the exports of a module without an app', () => {
+test('loadModule returns the exports of a module that has no app', () => {
   expect(answers.get('loadModule')).toEqual({ app: 'add,x' });
 });
 
-describe('says what is wrong', () => {
+describe('the app loader throws a ConfigError', () => {
   const message = (spec: string): string => {
     const answer = answers.get(spec);
     expect(answer).toMatchObject({ error: 'ConfigError' });
     return answer?.message ?? '';
   };
 
-  test('when there is no such module, listing what it tried', () => {
+  test('that lists the paths it tried if the module does not exist', () => {
     const path = join(directory, 'cwd/nowhere');
     expect(message('./nowhere')).toBe(
       `-A ./nowhere: there is no such module; tried ${['', '.mjs', '.js', '.cjs', '.ts', '.mts', '.cts', '/index.*']
@@ -195,7 +195,7 @@ describe('says what is wrong', () => {
     expect(message('file:///%00')).toMatch(/not a valid file URL|there is no such module/u);
   });
 
-  test('when there is no app in it, listing its exports', () => {
+  test('that lists the exports if the module has no app', () => {
     const file = (name: string) => join(directory, 'cwd', name);
     expect(message('empty')).toBe(
       `-A empty: ${file('empty.mjs')} exports no Celeriac app named "app" or as default (it exports nothing). Name the module that does, and let the worker load this one too, with -I empty`,
@@ -217,7 +217,7 @@ describe('says what is wrong', () => {
     expect(message('imports-nothing')).toMatch(/Cannot find module .*not-there\.mjs/u);
   });
 
-  test.each(['typescript.ts', 'typescript.mts'])('when Node cannot run %s, naming tsx', (spec) => {
+  test.each(['typescript.ts', 'typescript.mts'])('that suggests tsx if Node.js cannot run %s', (spec) => {
     if (Reflect.get(process.features, 'typescript') !== undefined) return; // newer Node runs it
     expect(message(spec)).toMatch(/does not run TypeScript by itself; install tsx in the project/u);
   });

@@ -4,7 +4,7 @@ import { Celeriac } from '../../../src/client/app.ts';
 import { pythonTasks } from '../../../src/tasks/python-tasks.ts';
 import { settingsWarnings } from '../../../src/worker/settings-warnings.ts';
 
-test('a call wins over the decorator, and the decorator over the routes', () => {
+test("call options override the Python decorator's options, which override the routes", () => {
   const { sender } = new Celeriac('shop', {
     taskRoutes: { '*': { queue: 'routed', priority: 9 } },
     celeriacPythonTasks: { mail: { queue: 'web', time_limit: 5 } },
@@ -21,11 +21,11 @@ test.each([
   [{ max_retries: 1 }, 'maxRetries belongs in task_annotations'],
   [{ python_lock: { library: 'once' } }, 'the option pythonLock.library must be'],
   [{ python_lock: { library: 'celery-once', key: ['a'] } }, 'pythonLock: unknown option "key" (did you mean "keys"?)'],
-])('%j is refused', (options, error) => {
+])('celeriac_python_tasks rejects the options %j', (options, error) => {
   expect(() => pythonTasks({ mail: options })).toThrow(`celeriac_python_tasks: task "mail": ${error}`);
 });
 
-test('a worker warns of a variable that adopt has left to the environment, while it is not set', async () => {
+test('a worker warns if a variable listed in celeriacRequiredVariables is not set', async () => {
   const app = new Celeriac('shop', { celeriacRequiredVariables: ['PATH', 'SHOP_UNSET'] });
   app.configure({ env: {} });
   expect(await settingsWarnings(app)).toEqual([expect.stringContaining('the variable SHOP_UNSET is not set')]);

@@ -23,13 +23,13 @@ async function run(handler: (...args: never[]) => unknown, options: object, retr
 
 const countdownOf = (outcome: RunOutcome): number | null => (outcome as RetryOutcome).plan.countdownSeconds;
 
-test('a retry with what YAML alone can hold is one: the sender knows how it is written', async () => {
+test('a task can retry with arguments that only YAML can serialize', async () => {
   const args = [new Set(['a'])];
   const { definition, context } = bench((task: TaskContext, _given: unknown) => task.retry(), { bind: true }, { args });
   expect(await runTask(definition, context, args, {})).toMatchObject({ kind: 'retry' });
 });
 
-describe('a retry whose arguments no worker could read fails the task', () => {
+describe('a retry with unserializable arguments fails the task', () => {
   const cat = { __type__: 'cat', __value__: 1 };
   test.each<[options: object, args: unknown[], why: string]>([
     [{ args: [1, () => 1] }, [], 'cannot encode args[1]: a function is not serializable'],
@@ -47,8 +47,8 @@ describe('a retry whose arguments no worker could read fails the task', () => {
   });
 });
 
-describe('an error that autoretryFor lists', () => {
-  test('is a retry with the error as its cause, after defaultRetryDelay', async () => {
+describe('autoretryFor', () => {
+  test('retries a listed error after defaultRetryDelay, with that error as the cause', async () => {
     expect(await run(throws(new Flaky('x')), { autoretryFor: [Flaky] })).toMatchObject({
       kind: 'retry',
       cause: { excType: 'Flaky', excArgs: ['x'] },
@@ -57,7 +57,7 @@ describe('an error that autoretryFor lists', () => {
     });
   });
 
-  test('may be of a subclass, or named as Python names it', async () => {
+  test('matches subclasses and Python exception names', async () => {
     expect(await run(throws(new VeryFlaky('x')), { autoretryFor: [Flaky] })).toMatchObject({ kind: 'retry' });
     expect(await run(throws(new PythonError('KeyError')), { autoretryFor: ['KeyError'] })).toMatchObject({
       kind: 'retry',
@@ -65,7 +65,7 @@ describe('an error that autoretryFor lists', () => {
     expect(await run(throws('text'), { autoretryFor: [Error] })).toMatchObject({ kind: 'failure' });
   });
 
-  test('is matched by the name of a base class, as in dontAutoretryFor and throws', async () => {
+  test('matches the name of a base class, as dontAutoretryFor and throws do', async () => {
     const handler = throws(new VeryFlaky('x'));
     expect(await run(handler, { autoretryFor: ['Flaky'] })).toMatchObject({ kind: 'retry' });
     expect(
@@ -73,7 +73,7 @@ describe('an error that autoretryFor lists', () => {
     ).toMatchObject({ kind: 'failure', isExpected: true });
   });
 
-  test('is shown as an error even if it has toJSON, also as the argument of another', async () => {
+  test('ignores toJSON when it formats an error, including a nested error', async () => {
     class RequestError extends Error {
       toJSON(): object {
         return { message: this.message, headers: { authorization: 'secret' } };
@@ -90,7 +90,7 @@ describe('an error that autoretryFor lists', () => {
     });
   });
 
-  test('fails the task when no retry is left, as itself', async () => {
+  test('fails the task with the original error when the retries are exhausted', async () => {
     const options = { autoretryFor: [Flaky], maxRetries: 2, throws: [Flaky] };
     expect(await run(throws(new Flaky('x')), options, 1)).toMatchObject({ kind: 'retry', plan: { retries: 2 } });
     expect(await run(throws(new Flaky('x')), options, 2)).toMatchObject({
@@ -101,7 +101,7 @@ describe('an error that autoretryFor lists', () => {
     expect(await run(throws(new Flaky('x')), { ...options, maxRetries: null }, 1e6)).toMatchObject({ kind: 'retry' });
   });
 
-  test('is also what its circuit breaker throws meanwhile, unless that is ruled out', async () => {
+  test('also retries CircuitOpenError, unless dontAutoretryFor lists it', async () => {
     const options = { autoretryFor: [Flaky] };
     expect(await run(throws(new CircuitOpenError('x')), options)).toMatchObject({ kind: 'retry' });
     const ruledOut = { ...options, dontAutoretryFor: [CircuitOpenError] };
@@ -109,7 +109,7 @@ describe('an error that autoretryFor lists', () => {
     expect(await run(throws(new CircuitOpenError('x')), {})).toMatchObject({ kind: 'failure' });
   });
 
-  test('comes from wrong arguments too, and from an abort', async () => {
+  test('also applies to argument errors and abort reasons', async () => {
     expect(await run((x: number) => x, { autoretryFor: [TypeError] })).toMatchObject({ kind: 'retry' });
     const { definition, context, controller } = bench(
       () => {
@@ -121,7 +121,7 @@ describe('an error that autoretryFor lists', () => {
     expect(await runTask(definition, context, [], {})).toMatchObject({ kind: 'retry', cause: { excType: 'Flaky' } });
   });
 
-  test('keeps to the maxRetries that the handler gave to its own retry()', async () => {
+  test('respects the maxRetries that the handler passed to retry()', async () => {
     const handler = (task: TaskContext) => task.retry({ exc: new Flaky('x'), maxRetries: 1 });
     const options = { bind: true, autoretryFor: [Flaky], maxRetries: 5 };
     expect(await run(handler, options, 0)).toMatchObject({ kind: 'retry' });
@@ -134,7 +134,7 @@ test.each<[what: string, thrown: unknown, kind: string]>([
   ['one that dontAutoretryFor lists', new VeryFlaky('x'), 'failure'],
   ['Ignore', new Ignore(), 'ignored'],
   ['Reject', new Reject('x'), 'rejected'],
-])('%s is no automatic retry', async (_what, thrown, kind) => {
+])('autoretryFor does not retry %s', async (_what, thrown, kind) => {
   const autoretryFor = kind === 'failure' ? [Flaky] : [Error];
   const outcome = await run(throws(thrown), { autoretryFor, dontAutoretryFor: [VeryFlaky] });
   expect(outcome.kind).toBe(kind);
@@ -150,12 +150,12 @@ describe('the delay of automatic retries', () => {
     [{ retryBackoff: true, retryJitter: false, retryBackoffMax: 10.9 }, 5000, 10],
     [{ retryBackoff: false, defaultRetryDelay: 7 }, 5, 7],
     [{ retryBackoff: 0, defaultRetryDelay: 7 }, 5, 7],
-  ])('of %j at retry %i is %i s', async (options, retries, seconds) => {
+  ])('with %j at retry %i is %i s', async (options, retries, seconds) => {
     const all = { autoretryFor: [Flaky], maxRetries: null, ...options };
     expect(countdownOf(await run(throws(new Flaky('x')), all, retries))).toBe(seconds);
   });
 
-  test('with jitter is any whole number up to that, 0 and itself included', () => {
+  test('with jitter is a random integer from 0 to the backoff, inclusive', () => {
     const backoff = { factor: 1, maximum: 600, jitter: true };
     expect(backoffSeconds(backoff, 2, () => 0)).toBe(0);
     expect(backoffSeconds(backoff, 2, () => 0.999_999)).toBe(4);
@@ -164,14 +164,14 @@ describe('the delay of automatic retries', () => {
   });
 });
 
-test('throwIfAborted throws the reason, once there is one', async () => {
+test('throwIfAborted throws the abort reason only after an abort', async () => {
   const { context, controller } = bench(() => 1);
   expect(() => context.throwIfAborted()).not.toThrow();
   controller.abort(new Flaky('stop'));
   expect(() => context.throwIfAborted()).toThrow(Flaky);
 });
 
-describe('the next attempt is given', () => {
+describe('the arguments of a retry', () => {
   const parameters = ['a', 'b', 'c'].map((name) => ({ name, kind: 'positional' as const, required: false }));
   // The expected arguments were observed with Celery 5.7.0.
   test.each<[what: string, plan: Partial<Arguments>, request: Arguments, next: Arguments]>([
@@ -220,7 +220,7 @@ describe('the next attempt is given', () => {
     });
   });
 
-  test("what makes its message a job's, though the handler has not seen it", () => {
+  test('keep the job keywords that were hidden from the handler', () => {
     const job = { _job_metadata: { job_type: 'import' }, original_job_id: 'old', resume_from: { at: 3 } };
     const plan = { args: null, kwargs: { a: 2 } };
     expect(nextArguments(plan, { args: [], kwargs: { ...job, a: 1 } }, parameters).kwargs).toEqual({ ...job, a: 2 });

@@ -40,7 +40,7 @@ export interface Bench {
   readonly runtime: TaskRuntime & Recorded;
 }
 
-/** A task of the handler, with a context for one run of it. */
+/** Defines a task for the handler, and creates a context for one run. */
 export function bench(
   handler: (...args: never[]) => unknown,
   options: object = {},

@@ -4,7 +4,7 @@ import { ConfigError, NotRegisteredError } from '../../../src/errors.ts';
 import { TaskRegistry } from '../../../src/tasks/registry.ts';
 import { defineTask } from '../../../src/tasks/task.ts';
 
-describe('a definition', () => {
+describe('a task definition', () => {
   test('binds and runs a plain handler', () => {
     const task = defineTask('tasks.add', {}, (x: number, y: number, z = 0) => x + y + z);
     expect(task).toMatchObject({ name: 'tasks.add', functionName: 'add', kind: 'function' });
@@ -18,7 +18,7 @@ describe('a definition', () => {
     expect(task.run(context as never, task.bind([1], {}) as unknown[])).toEqual([context, 1]);
   });
 
-  test('gives a handler with a schema its one object', async () => {
+  test('passes one validated object to a handler with a schema', async () => {
     const task = defineTask('tasks.t', { args: z.object({ x: z.number() }) }, (input: { x: number }) => input.x);
     expect(task).toMatchObject({ kind: 'schema', parameters: [{ name: 'x', kind: 'key', required: false }] });
     expect(task.run(null as never, task.bind([5], {}) as unknown[])).toBe(5);
@@ -54,9 +54,12 @@ describe('a definition', () => {
       'tasks.',
     ],
     ['tasks.add', Object.defineProperty(() => 0, 'name', { value: 'default' }), 'add'],
-  ])('of %s speaks in the name of its function, or the last part of its own', (name, handler, functionName) => {
-    expect(defineTask(name, {}, handler).functionName).toBe(functionName);
-  });
+  ])(
+    'for %s takes functionName from the handler, or else from the last part of the task name',
+    (name, handler, functionName) => {
+      expect(defineTask(name, {}, handler).functionName).toBe(functionName);
+    },
+  );
 
   test.each<[name: unknown, options: unknown, handler: unknown, message: string]>([
     ['', {}, () => 0, 'a task needs a name'],
@@ -77,17 +80,17 @@ describe('a definition', () => {
       },
       'task "t": the class Task has no method run',
     ],
-  ])('cannot be made of %p, %p, %p', (name, options, handler, message) => {
+  ])('is rejected for the name %p, options %p and handler %p', (name, options, handler, message) => {
     const define = () => defineTask(name, options, handler);
     expect(define).toThrow(ConfigError);
     expect(define).toThrow(message);
   });
 });
 
-describe('the registry', () => {
+describe('the task registry', () => {
   const task = (name: string, handler: () => unknown = () => 0) => defineTask(name, {}, handler);
 
-  test('finds tasks by name, whatever the name', () => {
+  test('handles task names such as __proto__ and constructor', () => {
     const registry = new TaskRegistry();
     expect(registry.find('__proto__')).toBeUndefined();
     expect(registry.has('constructor')).toBe(false);
@@ -96,7 +99,7 @@ describe('the registry', () => {
     expect(registry.get('__proto__')).toBe(odd);
   });
 
-  test('keeps the last registration of a name and tells of it', () => {
+  test('keeps the last registration of a name and reports the replacement', () => {
     const replaced: string[] = [];
     const registry = new TaskRegistry((name) => replaced.push(name));
     const handler = () => 1;
@@ -105,11 +108,11 @@ describe('the registry', () => {
     registry.register(second);
     expect(registry.get('t')).toBe(second);
     expect(replaced).toEqual(['t']);
-    registry.register(task('t', handler)); // a module imported twice says nothing new
+    registry.register(task('t', handler)); // the same handler, as from a module imported twice, is not reported
     expect(replaced).toEqual(['t']);
   });
 
-  test("lists names sorted, Celery's own only when asked", () => {
+  test('lists names in sorted order, and includes built-in tasks only on request', () => {
     const registry = new TaskRegistry();
     for (const name of ['t.b', 'celery.chain', 't.a']) registry.register(task(name));
     expect(registry.names()).toEqual(['t.a', 't.b']);
@@ -119,7 +122,7 @@ describe('the registry', () => {
     expect(registry.names()).toEqual(['t.b']);
   });
 
-  test('names what is near when it knows no task of a name', () => {
+  test('suggests similar names for an unknown task', () => {
     const registry = new TaskRegistry();
     for (const name of ['tasks.add', 'proj.mail.send', 'other.mul']) registry.register(task(name));
     const missing = (name: string): unknown => {

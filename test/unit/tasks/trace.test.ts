@@ -39,7 +39,7 @@ describe('a handler that returns', () => {
     expect(await run(handler)).toMatchObject({ kind: 'success', value });
   });
 
-  test('tells its runtime in seconds', async () => {
+  test('reports its runtime in seconds', async () => {
     const startedAt = performance.now();
     const outcome = await run(async () => sleep(50));
     const tookSeconds = (performance.now() - startedAt) / 1000;
@@ -49,7 +49,7 @@ describe('a handler that returns', () => {
     expect(runtimeSeconds).toBeLessThan(tookSeconds + 0.01);
   });
 
-  test('is the current task below its handler, also after an await', async () => {
+  test('exposes its context to nested calls through currentTask(), even after an await', async () => {
     const below = async (): Promise<string> => {
       await sleep(1);
       return currentTask().request.id;
@@ -57,7 +57,7 @@ describe('a handler that returns', () => {
     expect(await run(async () => below())).toMatchObject({ value: 'id-1' });
   });
 
-  test('gets its context and its arguments bound', async () => {
+  test('receives its context and its bound arguments', async () => {
     const handler = (task: TaskContext, x: number, y = 2) => [task.name, x, y];
     expect(await run(handler, { bind: true }, [], { x: 1 })).toMatchObject({ value: ['tasks.t', 1, 2] });
   });
@@ -82,7 +82,7 @@ describe('a handler that throws', () => {
       'celeriac.errors',
       ['x', new Date(0), "RangeError('r')", '<function <lambda>>', { deep: [1n] }, NaN],
     ],
-  ])('%s fails under its name', async (_what, thrown, excType, excModule, excArgs) => {
+  ])('%s fails with the matching exception type', async (_what, thrown, excType, excModule, excArgs) => {
     for (const handler of [throws(thrown), async () => throws(thrown)()]) {
       expect(await run(handler)).toMatchObject({
         kind: 'failure',
@@ -92,7 +92,7 @@ describe('a handler that throws', () => {
     }
   });
 
-  test('something that cannot be looked at fails all the same', async () => {
+  test('a proxy that throws on every access still produces a failure', async () => {
     const evil = new Proxy(
       {},
       {
@@ -109,14 +109,14 @@ describe('a handler that throws', () => {
     expect(await run(throws(carrier))).toMatchObject({ exception: { excArgs: ['<unrepresentable object>'] } });
   });
 
-  test('what readers would take for a value of another type is stored as its repr', async () => {
+  test('an error whose argument looks like a __type__ marker stores that argument as its repr', async () => {
     const args = [{ id: 1, of: { __type__: 'cat', __value__: 1 } }, { __type__: 'cat' }];
     expect(await run(throws(Object.assign(new Error('x'), { excArgs: args })))).toMatchObject({
       exception: { excArgs: ["{'id': 1, 'of': {'__type__': 'cat', '__value__': 1}}", { __type__: 'cat' }] },
     });
   });
 
-  test('a cycle in its arguments fails with its repr', async () => {
+  test('an error with a circular argument stores that argument as its repr', async () => {
     const cycle: unknown[] = [];
     cycle.push(cycle);
     expect(await run(throws(Object.assign(new Error('x'), { excArgs: [cycle] })))).toMatchObject({
@@ -129,7 +129,7 @@ describe('a handler that throws', () => {
     expect(await run(deep)).toMatchObject({ kind: 'failure', exception: { excType: 'RangeError' } });
   });
 
-  test('tells the stacks of the error and its causes', async () => {
+  test('an error gets a traceback with the stacks of that error and its causes', async () => {
     const outcome = await run(throws(new Error('outer', { cause: new TypeError('inner') })));
     expect((outcome as { traceback: string }).traceback).toMatch(
       /^Error: outer\n {4}at [^]*\n\nCaused by: TypeError: inner\n {4}at /u,
@@ -145,13 +145,13 @@ describe('a handler that throws', () => {
     [[Error], true],
     [['TypeError'], true],
     [[RangeError, 'KeyError'], false],
-  ])('is expected when %p lists it', async (kinds, isExpected) => {
+  ])('an error marks it as expected only if it matches throws: %p', async (kinds, isExpected) => {
     expect(await run(throws(new TypeError('x')), { throws: kinds })).toMatchObject({ isExpected });
   });
 });
 
-describe('arguments that do not fit', () => {
-  test('fail the task as TypeError, in the words of Python', async () => {
+describe('invalid arguments', () => {
+  test("fail the task with Python's TypeError message", async () => {
     const add = (x: number, y: number) => x + y;
     expect(await run(add, {}, [5], { wrong_arg: 5 })).toMatchObject({
       kind: 'failure',
@@ -179,7 +179,7 @@ describe('arguments that do not fit', () => {
 });
 
 describe('control flow', () => {
-  test('retry gives its plan and its cause', async () => {
+  test('retry() produces a retry outcome with its plan and cause', async () => {
     const handler = async (task: TaskContext) => {
       throw task.retry({ countdown: 5, exc: new TypeError('x') });
     };
@@ -197,7 +197,7 @@ describe('control flow', () => {
     });
   });
 
-  test('Ignore and Reject give what they say', async () => {
+  test('Ignore and Reject produce the outcomes ignored and rejected', async () => {
     expect(await run(throws(new Ignore()))).toMatchObject({ kind: 'ignored' });
     expect(await run(throws(new Reject()))).toMatchObject({ kind: 'rejected', requeue: false, reason: null });
     expect(await run(throws(new Reject(new Error('busy'), { requeue: true })))).toMatchObject({
@@ -207,7 +207,7 @@ describe('control flow', () => {
     });
   });
 
-  test('is known by its code when it comes from another copy of the package', async () => {
+  test('a Reject from another copy of the package is recognized by its code', async () => {
     const foreign = Object.assign(new Error('reject'), { code: 'CELERIAC_REJECT', requeue: true, reason: 5 });
     expect(await run(throws(foreign))).toMatchObject({ kind: 'rejected', requeue: true, reason: '5' });
   });
@@ -216,7 +216,7 @@ describe('control flow', () => {
 describe('a run that is aborted', () => {
   const waits = async (task: TaskContext) => sleep(10_000, null, { signal: task.signal });
 
-  test('fails with the reason, also where Node made an AbortError of it', async () => {
+  test('fails with the abort reason, even if Node.js wrapped it in an AbortError', async () => {
     const bed = bench(waits, { bind: true });
     const outcome = runBench(bed);
     bed.controller.abort(Object.assign(new Error('soft'), { excType: 'SoftTimeLimitExceeded', excArgs: [] }));
@@ -232,20 +232,20 @@ describe('a run that is aborted', () => {
     ['axios', Object.assign(new Error('canceled'), { name: 'CanceledError', code: 'ERR_CANCELED' })],
     ['execa', Object.assign(new Error('Command was canceled: ffmpeg'), { name: 'ExecaError', isCanceled: true })],
     ["OpenAI's client", new APIUserAbortError('Request was aborted.')],
-  ])('fails with the reason where %s throws an error of its own', async (_library, thrown) => {
+  ])('fails with the abort reason when %s throws its own cancellation error', async (_library, thrown) => {
     const bed = bench(throws(thrown));
     bed.controller.abort(Object.assign(new Error('soft'), { excType: 'SoftTimeLimitExceeded', excArgs: [] }));
     expect(await runBench(bed)).toMatchObject({ exception: { excType: 'SoftTimeLimitExceeded' } });
   });
 
-  test('succeeds when the handler takes it well', async () => {
+  test('succeeds if the handler catches the abort and returns', async () => {
     const bed = bench(async (task: TaskContext) => waits(task).catch(() => 0), { bind: true });
     const outcome = runBench(bed);
     bed.controller.abort(new Error('soft'));
     expect(await outcome).toMatchObject({ kind: 'success', value: 0 });
   });
 
-  test('is revoked whatever the handler throws, a retry above all', async () => {
+  test('by a revoke ends as revoked, even if the handler throws a retry', async () => {
     const handler = async (task: TaskContext) =>
       waits(task).catch((exc: unknown) => {
         throw task.retry({ exc });
@@ -256,7 +256,7 @@ describe('a run that is aborted', () => {
     expect(await outcome).toEqual({ kind: 'revoked', reason: 'terminated', signum: null });
   });
 
-  test('keeps an error that is its own', async () => {
+  test("fails with the handler's error if that is unrelated to the abort", async () => {
     const bed = bench(throws(new TypeError('own')));
     bed.controller.abort(new Error('soft'));
     expect(await runBench(bed)).toMatchObject({ kind: 'failure', exception: { excType: 'TypeError' } });

@@ -27,7 +27,7 @@ interface Written {
 }
 
 const spans: Written[] = [];
-/** Its propagator writes a header of its own. */
+/** If true, the propagator also writes Sentry's header. */
 let isSentry = false;
 const storage = new AsyncLocalStorage<Context>();
 
@@ -99,7 +99,7 @@ afterAll(() => {
 
 const traceparent = `00-${'a'.repeat(32)}-${'b'.repeat(16)}-01`;
 
-test('a task runs in a span of the trace its message brought, and what it sends carries that on', async () => {
+test("a task's span continues the trace of its message, and the tasks that it sends inherit the trace", async () => {
   const headers: Record<string, unknown> = { task: 'tasks.next', id: 'id-2' };
   const send = async (): Promise<void> => {
     await instrumentSend(headers, 'mails', () => Promise.resolve());
@@ -127,7 +127,7 @@ test('a task runs in a span of the trace its message brought, and what it sends 
   expect(headers['traceparent']).toBe(`00-${'a'.repeat(32)}-0000000000000002-01`);
 });
 
-test('a failure is an error of its span, an expected one is none', async () => {
+test('a failure marks the span as an error, unless the throws option lists it', async () => {
   const fail = (): never => {
     throw new RangeError('no');
   };
@@ -141,7 +141,7 @@ test('a failure is an error of its span, an expected one is none', async () => {
   ]);
 });
 
-test('a message that cannot be sent ends its span with the error, and is told', async () => {
+test('a failed send ends its span with the error and rethrows it', async () => {
   const sending = instrumentSend({ task: 't', id: '1' }, 'q', () => Promise.reject(new Error('away')));
   await expect(sending).rejects.toThrow('away');
   expect(spans).toMatchObject([{ isEnded: true, status: { message: 'away' } }]);
@@ -154,7 +154,7 @@ test('outside of any span, a message stays in the trace that its headers name', 
   expect(headers.traceparent).not.toBe(traceparent);
 });
 
-test("Sentry's Python workers find the trace in a header called headers, with all others of the sender", async () => {
+test('the Sentry trace and custom headers are copied into the nested headers field that Python workers read', async () => {
   isSentry = true;
   const outside = { tenant: 'acme', traceparent };
   const headers: Record<string, unknown> = {

@@ -12,7 +12,7 @@ import { compileTaskType } from '../../../src/worker/request/task-type.ts';
 
 export interface Made {
   readonly request: Request;
-  /** The calls that ended the hold, such as `ack` or `requeue`. */
+  /** The calls that settled the delivery, such as `ack` or `requeue`. */
   readonly ends: string[];
 }
 
@@ -65,7 +65,7 @@ export function makeRequest(
     expiresAtMs: null,
     hostname: 'node@h',
   });
-  // As the worker does when a slot takes it.
+  // Accept the request, as the worker does when it assigns a slot.
   request.advance('accept');
   if (!type.acksLate) request.takeAck();
   return { request, ends };

@@ -45,11 +45,11 @@ test.each<[Record<string, unknown>, string]>([
   [{ task_compression: 'gzp' }, 'task_compression (the app): unknown compression "gzp"'],
   [{ task_default_rate_limit: '10/min' }, 'task_default_rate_limit (the app): a rate limit must be'],
   [{ task_default_rate_limit: '10 per hour' }, 'write 10/h'],
-])('%j', async (settings, message) => {
+])('the settings %j produce a warning', async (settings, message) => {
   expect(await warningsOf(settings)).toEqual([expect.stringContaining(message)]);
 });
 
-test('sound settings, and routers, are not warned of', async () => {
+test('valid settings and router functions produce no warnings', async () => {
   const settings: Settings = {
     task_routes: [
       () => {
@@ -67,7 +67,7 @@ test('sound settings, and routers, are not warned of', async () => {
   expect(await warningsOf(settings)).toEqual([]);
 });
 
-test('what the settings themselves warn of comes first', async () => {
+test('warnings from loading the settings come before those about lazily read settings', async () => {
   const settings = { broker_transport_options: { visibility_timeot: 1 }, task_serializer: 'jsno' };
   expect(await warningsOf(settings)).toEqual([
     expect.stringContaining('did you mean "visibility_timeout"?'),
@@ -75,7 +75,7 @@ test('what the settings themselves warn of comes first', async () => {
   ]);
 });
 
-test("unknown fields of queues, and Python's modules in imports, get one warning each and stop nothing", async () => {
+test('unknown queue fields and Python modules in imports each produce one warning and no error', async () => {
   const settings = {
     task_queues: [
       { name: 'a', priority: 1 },

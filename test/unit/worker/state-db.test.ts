@@ -15,7 +15,7 @@ afterAll(() => rmSync(folder, { recursive: true }));
 
 const revokes = (seconds = 1000): LimitedSet => new LimitedSet(100, seconds, uptime);
 
-test('revoked ids outlive the worker, with their times', () => {
+test('revoked ids and their timestamps survive a worker restart', () => {
   const path = join(folder, 'state');
   const before = revokes();
   const db = new StateDb(path, before, keepingLogger());
@@ -35,10 +35,10 @@ test('revoked ids outlive the worker, with their times', () => {
   expect(readdirSync(folder)).toEqual(['state']);
 });
 
-test('what has expired meanwhile is forgotten, also over a restart of the machine', () => {
+test('revoked ids that expired while the worker was down are dropped, even across a reboot', () => {
   const path = join(folder, 'aged');
   const now = Date.now() / 1000;
-  // Kept for longer than the machine runs.
+  // The expiry is longer than the machine's uptime.
   const seconds = uptime() + 1000;
   writeFileSync(
     path,
@@ -60,14 +60,14 @@ test('what has expired meanwhile is forgotten, also over a restart of the machin
 test.each([
   ['Python’s', '\x80\x04\x95 pickled'],
   ['another program’s', '{"revoked": []}'],
-])('a file of %s format is refused and stays as it is', (_what, text) => {
+])('a state file of %s format is rejected and left unchanged', (_what, text) => {
   const path = join(folder, 'foreign');
   writeFileSync(path, text);
   expect(() => new StateDb(path, revokes(), keepingLogger()).start()).toThrow(ConfigError);
   expect(readFileSync(path, 'utf8')).toBe(text);
 });
 
-test('a file that cannot be written is told once and stops nothing', () => {
+test('a failure to write the state file is logged once and does not throw', () => {
   const lines: string[] = [];
   const path = join(folder, 'gone', 'state');
   const set = revokes();
@@ -78,7 +78,7 @@ test('a file that cannot be written is told once and stops nothing', () => {
   expect(lines).toEqual([`ERROR statedb: cannot write ${path}`]);
 });
 
-test('a file that cannot be written is told of before the worker starts', () => {
+test('an unwritable state file causes a ConfigError at startup', () => {
   const path = join(folder, 'no-such-folder', 'state');
   const start = (): void => new StateDb(path, revokes(), keepingLogger()).start();
   expect(start).toThrow(ConfigError);

@@ -3,7 +3,7 @@ import { Celeriac } from '../../../../src/client/app.ts';
 import { COMMANDS } from '../../../../src/client/control/commands.ts';
 import { ConfigError } from '../../../../src/errors.ts';
 
-test('an app adds commands of its own to those of Celery', () => {
+test("an app can add custom inspect and control commands to Celery's", () => {
   const app = new Celeriac('commands');
   app.inspectCommand('queue_age', { alias: 'age', help: 'Age of the oldest.' }, () => 5);
   app.controlCommand('flush_cache', () => 'ok');
@@ -15,7 +15,7 @@ test('an app adds commands of its own to those of Celery', () => {
   expect([...app.commands.own.keys()]).toEqual(['queue_age', 'age', 'flush_cache']);
 });
 
-test.each(['ping', 'dump_active', 'no spaces', ''])('%p is no name for a command of its own', (name) => {
+test.each(['ping', 'dump_active', 'no spaces', ''])('%p is rejected as the name of a custom command', (name) => {
   const app = new Celeriac('commands');
   expect(() => app.controlCommand(name, () => null)).toThrow(ConfigError);
 });

@@ -5,7 +5,7 @@ import { defineTask } from '../../../../src/tasks/task.ts';
 
 const define = (options: object) => () => defineTask('tasks.export', options, (tenant_id: string) => tenant_id);
 
-describe('limits are refused at registration', () => {
+describe('task registration rejects limits', () => {
   test.each<[what: string, limits: unknown, words: string]>([
     ['that limit nothing', {}, 'limits limit nothing: give a rate, a concurrency, or both'],
     ['with only a key', { by: 'tenant_id' }, 'limits limit nothing'],
@@ -39,7 +39,7 @@ describe('limits are refused at registration', () => {
     expect(define({ limits })).toThrow(words);
   });
 
-  test('beside a rate that each worker counts for itself', () => {
+  test('with a rate if the per-worker rateLimit is also set', () => {
     expect(define({ rateLimit: '10/m', limits: { rate: '10/m' } })).toThrow('set only one of them');
     expect(define({ rateLimit: '10/m', limits: { concurrency: 1 } })).not.toThrow();
   });
@@ -50,11 +50,11 @@ test.each([
   [10, 0.1, 0.02],
   ['1000/s', 0.001, 0.02],
   ['0.5/s', 2, 0.4],
-])('%s is one each %s seconds', (rate, interval, tolerance) => {
+])('the rate %s allows one task every %s seconds', (rate, interval, tolerance) => {
   expect(parseLimitConfig('limits', { rate })).toMatchObject({ interval, tolerance });
 });
 
-test('a name ends at the first colon of what it counts', () => {
+test('limitName escapes colons and percent signs', () => {
   expect(limitName('tasks.export')).toBe('tasks.export');
   expect(limitName('a:b%')).toBe('a%3Ab%25');
 });

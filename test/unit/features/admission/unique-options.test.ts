@@ -16,18 +16,18 @@ test.each([
   [{ onDuplicate: 'wait' }, "unique.onDuplicate must be 'skip' or 'join' or 'after'"],
   [{ until: 'end' }, "unique.until must be 'done' or 'started'"],
   [{ onBadKey: 'fail' }, 'has no effect without "by"'],
-])('%j is refused in words', (unique, words) => {
+])('the unique option %j is rejected with an explanation', (unique, words) => {
   expect(() => define({ unique })).toThrow(ConfigError);
   expect(() => define({ unique })).toThrow(words);
 });
 
-test('who joins needs a result', () => {
+test("onDuplicate: 'join' cannot be combined with ignoreResult", () => {
   expect(() => define({ unique: { onDuplicate: 'join' }, ignoreResult: true })).toThrow(
     'cannot be combined with ignoreResult',
   );
 });
 
-test('a key begins with the name of the task, and settings can say what it is', () => {
+test('a unique key starts with the task name, and task_annotations can choose its arguments', () => {
   expect(uniqueReader(define({ unique: {} }))(['a', 'b'], {})).toBe('imports.run');
   const setting = { 'imports.run': { unique: { by: ['shopId', 'since'] } } };
   const read = uniqueReader(annotated(define({}), setting));

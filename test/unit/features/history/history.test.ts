@@ -32,11 +32,11 @@ test.each([
   ["KeyError: 'order'", "KeyError: 'order'"],
   ['bad token: expired\n    at read (/app/keys.js:1:2)', 'bad token: expired\n    at read (/app/keys.js:1:2)'],
   ["{'routing_key': 'mails'}", "{'routing_key': 'mails'}"],
-])('%s is kept as %s', (text, masked) => {
+])('%s is stored as %s', (text, masked) => {
   expect(maskedText(text, 1024, [])).toBe(masked);
 });
 
-test('a truncated text is marked, also inside a secret', () => {
+test('truncated text ends with an ellipsis, even if the cut is inside a secret', () => {
   expect(maskedText('0123456789', 10, [])).toBe('0123456789');
   expect(maskedText('0123456789a', 10, [])).toBe('0123456...');
   expect(maskedText("{'password': 'hunter2 hunter2'}", 24, [])).toBe("{'password': '********'...");
@@ -52,7 +52,7 @@ test('a secret of any shape is hidden, wherever the text is cut', () => {
   );
 });
 
-test('a secret in a long traceback is hidden wherever the end part begins, and the last line is kept', () => {
+test('a secret in a long traceback is masked wherever the traceback is cut, and the last line is kept', () => {
   const frames = '    at run (/app/tasks.js:1:2)\n'.repeat(200);
   for (let padding = 2000; padding < 2060; padding += 1) {
     for (const secret of ["password='hunter2'", "private_key='BEGIN\nhunter2\nEND'"]) {
@@ -114,7 +114,7 @@ test('errors that differ only in numbers and ids are one group, which a filter s
   expect(() => matcherOf({ state: 'broken' })).toThrow(/must be one of PENDING/);
 });
 
-test('pages have each task once, also among tasks of one millisecond', () => {
+test('pagination returns each task once, even if tasks have the same timestamp', () => {
   const tasks = ['a', 'b', 'c', 'd', 'é'].map((id, at) => failed(id, at >> 2, ''));
   const seen: string[] = [];
   let cursor: string | null = null;
@@ -126,7 +126,7 @@ test('pages have each task once, also among tasks of one millisecond', () => {
   expect(seen).toEqual(['é', 'a', 'b', 'c', 'd']);
 });
 
-test('the filter step finds the runs that the statistics count, whatever became of the task', () => {
+test("the step filter matches the runs that the statistics count, regardless of the task's final state", () => {
   const task = fold([
     ['t', 'RECEIVED', 1, 'a@host', { name: 'charge', queue: 'orders' }],
     ['t', 'STARTED', 2, 'a@host'],
@@ -144,25 +144,22 @@ test('the filter step finds the runs that the statistics count, whatever became 
   expect(() => steps({ step: 'DONE' })).toThrow('the step "DONE" must be one of');
 });
 
-test.each(['first', 'last'])(
-  'a task that replaced itself is found under both names, if its sender reports %s',
-  (when) => {
-    const sent: Change = ['t', 'PENDING', 0, 'sender', { name: 'report.plan' }];
-    const runs: Change[] = [
-      ['t', 'RECEIVED', 1, 'w', { name: 'report.plan' }],
-      ['t', 'STARTED', 2, 'w'],
-      ['t', 'PENDING', 3, 'w', { name: 'report.print' }],
-      ['t', 'RECEIVED', 4, 'w', { name: 'report.print' }],
-      ['t', 'STARTED', 5, 'w'],
-      ['t', 'SUCCESS', 6, 'w'],
-    ];
-    const task = fold(when === 'first' ? [sent, ...runs] : [...runs, sent]);
-    expect(task.name).toBe('report.print');
-    for (const filter of [{ name: 'report.plan' }, { name: '*.print' }, { search: 'PLAN' }])
-      expect(matcherOf(filter)(task)).toBe(true);
-    expect(['report.plan', 'report.print'].map((name) => matcherOf({ name, step: 'SUCCESS' })(task))).toEqual([
-      false,
-      true,
-    ]);
-  },
-);
+test.each(['first', 'last'])('a replaced task is found under both names when its sent event arrives %s', (when) => {
+  const sent: Change = ['t', 'PENDING', 0, 'sender', { name: 'report.plan' }];
+  const runs: Change[] = [
+    ['t', 'RECEIVED', 1, 'w', { name: 'report.plan' }],
+    ['t', 'STARTED', 2, 'w'],
+    ['t', 'PENDING', 3, 'w', { name: 'report.print' }],
+    ['t', 'RECEIVED', 4, 'w', { name: 'report.print' }],
+    ['t', 'STARTED', 5, 'w'],
+    ['t', 'SUCCESS', 6, 'w'],
+  ];
+  const task = fold(when === 'first' ? [sent, ...runs] : [...runs, sent]);
+  expect(task.name).toBe('report.print');
+  for (const filter of [{ name: 'report.plan' }, { name: '*.print' }, { search: 'PLAN' }])
+    expect(matcherOf(filter)(task)).toBe(true);
+  expect(['report.plan', 'report.print'].map((name) => matcherOf({ name, step: 'SUCCESS' })(task))).toEqual([
+    false,
+    true,
+  ]);
+});

@@ -56,7 +56,7 @@ test('adding encoded rows gives the same sum as adding the rows', () => {
   );
 });
 
-describe('the wait of a task', () => {
+describe("a task's queue wait time", () => {
   const eta = new Date(15_000).toISOString();
   const sent = (atMs: number, facts: TaskFacts = {}): Change => ['a', 'PENDING', atMs, 'client', facts];
   const received = (atMs: number, facts: TaskFacts = {}): Change => ['a', 'RECEIVED', atMs, 'w', facts];
@@ -101,7 +101,7 @@ describe('the wait of a task', () => {
     expect(occurrences.filter(({ kind }) => kind === 'waited').map(({ seconds }) => seconds)).toEqual(waits);
   });
 
-  test('is known, with its name, to a manager that takes over before it starts', () => {
+  test('is still measured if another manager takes over before the task starts', () => {
     const recorded = applyChange(undefined, sent(10_000, { name: 'mail' }));
     const { occurrences } = new Tracker(() => recorded).observe([received(19_000), started], 20_000);
     expect(occurrences.at(-1)).toMatchObject({ kind: 'waited', seconds: 10, task: { name: 'mail' } });
@@ -164,7 +164,7 @@ describe('the origin of an error', () => {
   const failed = (id: string, atMs: number, exception: string, traceback = ''): TaskRecord =>
     applyChange(undefined, [id, 'FAILURE', atMs, 'w', { name: `task.${id}`, exception, traceback }]);
 
-  test('groups errors across deployments and messages, and tells types and places apart', () => {
+  test('groups errors by type and source location, ignoring the deployment path and the message', () => {
     const tasks = [
       failed('a', 1, "KeyError('ann')", python('"/releases/17/shop/bank.py", line 9, in pay')),
       failed('b', 5, "KeyError('bob')", python('"/releases/18/shop/bank.py", line 12, in pay')),
@@ -188,8 +188,8 @@ test.each([
   [{ change: -50 }, { in: null, out: null, source: 'unknown' }, -5],
   [{ change: 20, started: 30 }, { in: 5, out: 3, source: 'events' }, 2],
   [{ change: 20, countedMs: 10_000, countedIn: 30, countedOut: 10 }, { in: 3, out: 1, source: 'queue' }, 2],
-  // The backlog of one priority stands still, while the tasks of another pass between the samples.
+  // The backlog of one priority is unchanged, while tasks of another priority come and go between samples.
   [{ started: 500, countedMs: 10_000 }, { in: 50, out: 50, source: 'events' }, 0],
-])('ten seconds of %j have the rates %j', (flow, rates, growth) => {
+])('ratesOf turns ten seconds of queue activity %j into the rates %j', (flow, rates, growth) => {
   expect(ratesOf({ ...FLOW.empty(), sampledMs: 10_000, ...flow }, 0)).toEqual({ rates, growth });
 });

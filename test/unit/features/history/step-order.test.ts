@@ -57,17 +57,20 @@ test.each<[string, Story, Partial<TaskRecord>]>([
   ['a retry that succeeds', ['client PENDING', ...retried, 'two SUCCESS'], { state: 'SUCCESS', worker: 'two' }],
   ['a retry that fails', [...retried, 'two FAILURE'], { state: 'FAILURE', exception: 'FAILURE on two' }],
   ['a retry that waits', retried.slice(0, 4), { state: 'RETRY', worker: 'one' }],
-])('%s has its steps in order, whatever the clocks and the order of arrival', (_name, story, expected) => {
-  fc.assert(
-    fc.property(arrivals(story), (changes) => {
-      const task = fold(changes);
-      expect(storyOf(task)).toEqual(story);
-      expect(task).toMatchObject(expected);
-      if (task.state === 'SUCCESS') expect(task.exception).toBeUndefined();
-    }),
-    { seed: 39, numRuns: 500 },
-  );
-});
+])(
+  'the history orders the steps of %s correctly, despite clock skew and out-of-order events',
+  (_name, story, expected) => {
+    fc.assert(
+      fc.property(arrivals(story), (changes) => {
+        const task = fold(changes);
+        expect(storyOf(task)).toEqual(story);
+        expect(task).toMatchObject(expected);
+        if (task.state === 'SUCCESS') expect(task.exception).toBeUndefined();
+      }),
+      { seed: 39, numRuns: 500 },
+    );
+  },
+);
 
 test.each<[string, Story, HistoryState]>([
   ['a rerun after retries', [...retried, 'two FAILURE', 'one RECEIVED', 'one STARTED', 'one RETRY'], 'RETRY'],
@@ -80,7 +83,7 @@ test.each<[string, Story, HistoryState]>([
   ['a replacement', ['one RECEIVED', 'one STARTED', 'one RECEIVED', 'one REVOKED'], 'REVOKED'],
   ['a requeue', ['one RECEIVED', 'one STARTED', 'one REJECTED', 'two RECEIVED'], 'RECEIVED'],
   ['a failure whose message is dropped', ['one RECEIVED', 'one STARTED', 'one FAILURE', 'one REJECTED'], 'FAILURE'],
-])('%s keeps the order of arrival, although the clocks run backwards', (_name, story, state) => {
+])('the steps of %s stay in arrival order when timestamps run backwards', (_name, story, state) => {
   const task = fold(
     story.map((text, at) => changeOf(text, 1000 - at)),
     60_000,
@@ -88,7 +91,7 @@ test.each<[string, Story, HistoryState]>([
   expect([storyOf(task), task.state]).toEqual([story, state]);
 });
 
-test('a delayed retry that its sender reports early still follows the attempt that caused it', () => {
+test('the RECEIVED step of a retry is ordered after the RETRY step, even if it is reported first', () => {
   const task = fold(['one RECEIVED', 'one STARTED', 'one RECEIVED 1', 'one RETRY'].map(changeOf));
   expect(storyOf(task)).toEqual(['one RECEIVED', 'one STARTED', 'one RETRY', 'one RECEIVED 1']);
   expect(task).toMatchObject({ state: 'RETRY', retries: 1 });

@@ -21,7 +21,7 @@ import { recordingRuntime } from '../../tasks/runtime.ts';
 
 const app = (): Celeriac => new Celeriac('features');
 
-test('a result is returned from the cache by the arguments that its key names', async () => {
+test('a cached task runs its handler on a cache miss and returns the result', async () => {
   const made = app();
   let runs = 0;
   const task = made.task(
@@ -54,7 +54,7 @@ test.each<[what: string, key: string, options: object, handler: (...args: never[
       [2, 0],
     ],
   ],
-])('arguments that differ have a cached result each: %s', async (_, key, options, handler, calls) => {
+])('different arguments get separate cache entries: %s', async (_, key, options, handler, calls) => {
   const definition = defineTask('t', { ...options, cache: { key } }, handler);
   const runtime = recordingRuntime();
   const run = (args: readonly unknown[]): Promise<unknown> =>
@@ -70,7 +70,7 @@ test('a cache whose key names no argument is refused when the task is registered
   expect(() => app().task('t', { cache: { key: '' } }, (x: number) => x)).toThrow('the option cache');
 });
 
-test('a breaker opens after failures in a row, and lets nothing through then', async () => {
+test('a circuit breaker opens after consecutive failures and then rejects calls', async () => {
   let calls = 0;
   const breaker = circuitBreaker('service', { failures: 2, resetAfter: 60 });
   const fail = (): Promise<never> => {
@@ -83,7 +83,7 @@ test('a breaker opens after failures in a row, and lets nothing through then', a
   expect(calls).toBe(2);
 });
 
-test('a task with a breaker fails with its error when it is open', async () => {
+test('a task fails with CircuitOpenError while its circuit breaker is open', async () => {
   const task = app().task('t', { circuitBreaker: { failures: 1 } }, () => {
     throw new Error('down');
   });
@@ -96,7 +96,7 @@ test.each([
   ['60/m', { limit: 60, perSeconds: 60 }],
   ['10', { limit: 10, perSeconds: 1 }],
   [0.5, { limit: 1, perSeconds: 2 }],
-])('the rate %s', (rate, turns) => {
+])('parseThrottleRate converts %s to a limit and a period', (rate, turns) => {
   expect(parseThrottleRate(rate)).toEqual(turns);
 });
 
@@ -104,19 +104,22 @@ test.each([
   [{}, [1, 1]],
   [{ burst: 60 }, [60, 60]],
   [{ burst: 6 }, [6, 6]],
-])('turns at 60/m with %j come one a second, after a rest as many at once as may burst', async (options, asked) => {
-  const calls: unknown[] = [];
-  const values = new MemoryKeyValue();
-  values.takeTurn = async (...args: unknown[]) => (calls.push(args.slice(1)), 0);
-  await waitForPermit(values, STANDARD_KEYS, 'x', '60/m', options, new AbortController().signal);
-  expect(calls).toEqual([asked]);
-});
+])(
+  'a throttle of 60/m with %j allows one call per second, in bursts of the configured size',
+  async (options, asked) => {
+    const calls: unknown[] = [];
+    const values = new MemoryKeyValue();
+    values.takeTurn = async (...args: unknown[]) => (calls.push(args.slice(1)), 0);
+    await waitForPermit(values, STANDARD_KEYS, 'x', '60/m', options, new AbortController().signal);
+    expect(calls).toEqual([asked]);
+  },
+);
 
-test('a rate that is none is refused', () => {
+test('parseThrottleRate rejects an invalid rate', () => {
   expect(() => parseThrottleRate('often')).toThrow(TypeError);
 });
 
-test('classes in the manner of Python: items with checkpoints', async () => {
+test('CheckpointableTask resumes processing its items from a checkpoint', async () => {
   class Rules extends CheckpointableTask<{ id: string }> {
     readonly done: string[] = [];
     override readonly checkpointInterval = 1;
@@ -137,7 +140,7 @@ test('classes in the manner of Python: items with checkpoints', async () => {
   expect(rules.done).toEqual(['b', 'c']);
 });
 
-test('a loop that only tells its progress pauses there, where its option says so', async () => {
+test('with pauseOnProgress, a job pauses when it reports progress', async () => {
   const loop = (options: object) =>
     app().task('loop', { bind: true, job: true, ...options }, async (self, count: number) => {
       for (let i = 1; i <= count; i += 1) {
@@ -152,7 +155,7 @@ test('a loop that only tells its progress pauses there, where its option says so
   expect((await runTask(loop({}), { args: [5] })).result).toBe(5);
 });
 
-test('classes: progress that is a checkpoint too, unless the handler saves its own', async () => {
+test('ResumableTask saves its progress as a checkpoint', async () => {
   class Steps extends ResumableTask {
     async run(total: number) {
       for (let step = 1; step <= total; step += 1) await this.updateProgress(step, total, 'on it', { step });
@@ -163,7 +166,7 @@ test('classes: progress that is a checkpoint too, unless the handler saves its o
   expect(own.progress.at(-1)).toMatchObject({ percentage: 100, progress_percentage: 100, step: 40 });
 });
 
-test('classes: a session that is committed or rolled back, with arguments by name', async () => {
+test('DatabaseTask accepts keyword arguments, and commits or rolls back its session', async () => {
   const calls: string[] = [];
   class Query extends DatabaseTask<{ commit(): void; rollback(): void }> {
     openSession() {
@@ -180,7 +183,7 @@ test('classes: a session that is committed or rolled back, with arguments by nam
   expect(calls).toEqual(['commit', 'rollback']);
 });
 
-test('a base class keeps a log of its own', async () => {
+test('BaseTask writes to the task log through this.log', async () => {
   class Logs extends BaseTask {
     run() {
       this.log.warn('careful', { step: 1 });

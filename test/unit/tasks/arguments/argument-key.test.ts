@@ -31,7 +31,7 @@ test.each<[handler: (...args: never[]) => unknown, by: string, key: string]>([
   expect(read([null], {})).toBeInstanceOf(BadKey);
 });
 
-describe('a key is read', () => {
+describe('keyReader reads a key', () => {
   test.each([
     ['by keyword', 'tenant_id', [], { tenant_id: 'acme' }, 'acme'],
     ['by position', 'tenant_id', ['acme'], {}, 'acme'],
@@ -62,26 +62,26 @@ describe('a key is read', () => {
     expect(keyReader(by, task)(args, kwargs)).toBe(key);
   });
 
-  test('whichever way a task with a schema is called', () => {
+  test('from a schema task that is called by position, by keyword or with one object', () => {
     const read = keyReader('tenant_id', withSchema);
     expect(read(['acme', 1], {})).toBe('acme');
     expect(read([], { tenant_id: 'acme' })).toBe('acme');
     expect(read([{ tenant_id: 'acme', page: 1 }], {})).toBe('acme');
   });
 
-  test.each(['tenantId', 'tenant_id'])('of a parameter in either language, named as %s', (by) => {
+  test.each(['tenantId', 'tenant_id'])('from a camelCase or snake_case keyword when the key is named %s', (by) => {
     const own = defineTask('tasks.own', { limits: { concurrency: 1, by } }, (tenantId: string) => tenantId);
     for (const kwargs of [{ tenantId: 'acme' }, { tenant_id: 'acme' }])
       expect(keyReader(by, own)([], kwargs)).toBe('acme');
     expect(keyReader(by, own)(['acme'], {})).toBe('acme');
   });
 
-  test('by keyword alone, where nobody knows the parameters', () => {
+  test("only from keywords if the task's parameters are unknown", () => {
     expect(keyReader('tenant_id')([], { tenant_id: 'acme' })).toBe('acme');
     expect(keyReader('tenant_id')(['acme'], {})).toBeInstanceOf(BadKey);
   });
 
-  test('and no two lists of values give the same', () => {
+  test('with commas escaped, so that different values never collide', () => {
     const read = keyReader(['tenant_id', 'order'], task);
     expect(read(['a,b', 'c'], {})).not.toBe(read(['a', 'b,c'], {}));
     expect(read(['a%2Cb', 'c'], {})).not.toBe(read(['a,b', 'c'], {}));
@@ -98,16 +98,16 @@ test.each([
     { tenant_id: 'x'.repeat(MAX_KEY_LENGTH + 1) },
     'has a key of 257 characters in tenant_id, but the maximum is 256',
   ],
-])('a value that is %s is no key, and that is said', (_what, kwargs, reason) => {
+])('keyReader rejects a value that is %s, and gives the reason', (_what, kwargs, reason) => {
   expect(reasonOf(keyReader('tenant_id', task)([], kwargs))).toBe(reason);
 });
 
-test('what is no own field is not looked at', () => {
+test('keyReader ignores inherited properties', () => {
   expect(keyReader('constructor', task)([], {})).toBeInstanceOf(BadKey);
   expect(keyReader('order.length.constructor', task)(['a', []], {})).toBeInstanceOf(BadKey);
 });
 
-test('names that the task has not are refused with the nearest it has', () => {
+test('checkKeyNames rejects an unknown argument name and suggests the closest one', () => {
   expect(() => checkKeyNames('tasks.export', 'limits.by', 'tenant', task)).toThrow(
     new ConfigError(
       'task "tasks.export": limits.by names "tenant", which is not one of its arguments (its arguments are tenant_id, order, page)',
@@ -132,6 +132,6 @@ test.each([
   [-1, false],
   [1.5, false],
   [['a', null], false],
-])('%j names a key: %s', (value, is) => {
+])('isKeyNames(%j) returns %s', (value, is) => {
   expect(isKeyNames(value)).toBe(is);
 });

@@ -17,7 +17,7 @@ const refuses = (name: string, handler: (...args: never[]) => unknown, cases: Ca
 
 const x = (): undefined => undefined;
 
-describe('refuses what Python refuses, in its words', () => {
+describe("argument binding rejects invalid calls with Python's error messages", () => {
   refuses('add', (_a: unknown, _b: unknown) => x(), [
     [[], {}, "missing 2 required positional arguments: '_a' and '_b'"],
     [[1], {}, "missing 1 required positional argument: '_b'"],
@@ -78,19 +78,19 @@ describe('counts the context of a bound task as Python counts self', () => {
   );
 });
 
-describe('binds', () => {
+describe('argument binding', () => {
   const add = (_x: unknown, _y: unknown, _z: unknown = 0) => x();
 
-  test('positional arguments of a fitting number without copying them', () => {
+  test('returns the same array if the number of positional arguments fits', () => {
     const args = [1, 2];
     expect(binder('add', add)(args, {})).toBe(args);
   });
 
-  test('keywords by name, wherever they stand', () => {
+  test('matches keywords by name, in any order', () => {
     expect(binder('add', add)([1], { _z: 3, _y: 2 })).toEqual([1, 2, 3]);
   });
 
-  test('keywords as Python writes them to parameters as JavaScript writes them', () => {
+  test('matches snake_case keywords to camelCase parameters', () => {
     const handler = (_versionId: unknown, _maxRows = 10) => x();
     const bind = binder('profile', handler);
     expect(bind([], { _version_id: 'v1', _max_rows: 5 })).toEqual(['v1', 5]);
@@ -103,45 +103,45 @@ describe('binds', () => {
     );
   });
 
-  test('each to its own parameter where both names are there', () => {
+  test('matches exact names if a handler has both a snake_case and a camelCase parameter', () => {
     const handler = (_aB: unknown, _a_b: unknown) => x();
     expect(binder('both', handler)([], { _a_b: 1, _aB: 2 })).toEqual([2, 1]);
   });
 
-  test('keywords as they are where the handler takes any', () => {
+  test('leaves keyword names unchanged if the handler accepts **kwargs', () => {
     const handler = (_versionId: unknown, _rest: unknown) => x();
     const bind = binder('any', handler, false, ['versionId?', '**rest']);
     expect(bind([], { version_id: 'v1' })).toEqual([undefined, { version_id: 'v1' }]);
   });
 
-  test('undefined for what is left out, so that the default of the handler holds', () => {
+  test("passes undefined for omitted arguments, so that the handler's defaults apply", () => {
     const handler = (a = 'a', b = 'b', c = 'c') => [a, b, c];
     const bound = binder('opt', handler)([], { b: 1 });
     expect(handler(...(bound as []))).toEqual(['a', 1, 'c']);
   });
 
-  test('null as a value, which no default replaces', () => {
+  test('passes null as a value instead of using the default', () => {
     expect(binder('add', add)([1], { _y: null, _z: null })).toEqual([1, null, null]);
   });
 
-  test('a required parameter that follows an optional one', () => {
+  test('supports a required parameter after an optional one', () => {
     const bind = binder('odd', (_a = 1, _b: unknown) => x());
     expect(bind([], { _b: 2 })).toEqual([undefined, 2]);
     expect(() => bind([5], {})).toThrow("odd() missing 1 required positional argument: '_b'");
   });
 
-  test('what is left over to a rest parameter, also beside keywords', () => {
+  test('passes extra arguments to a rest parameter, and still accepts keywords', () => {
     const bind = binder('rest', (_a: unknown, _b = 1, ..._more: unknown[]) => x());
     expect(bind([1, 2, 3, 4], {})).toEqual([1, 2, 3, 4]);
     expect(bind([1], { _b: 2 })).toEqual([1, 2]);
     expect(bind([], { _a: 1 })).toEqual([1, undefined]);
   });
 
-  test('a bound handler that is all rest', () => {
+  test('supports a bound handler that has only a rest parameter', () => {
     expect(binder('any', (..._all: unknown[]) => x(), true)([1, 2], {})).toEqual([1, 2]);
   });
 
-  test('`*` and `**` of params as one array and one object', () => {
+  test('collects `*` params into an array and `**` params into an object', () => {
     const bind = binder('any', (_a: unknown, _more: unknown, _options: unknown) => x(), false, [
       'a',
       '*more',
@@ -154,7 +154,7 @@ describe('binds', () => {
     expect(Object.keys(options)).toEqual(['__proto__']);
   });
 
-  test('parameters named like members of Object.prototype', () => {
+  test('supports parameters named like members of Object.prototype', () => {
     const bind = binder('odd', (_a: unknown, _b: unknown) => x(), false, ['__proto__', 'constructor']);
     const kwargs = JSON.parse('{"__proto__": 1, "constructor": 2}') as Kwargs;
     expect(bind([], kwargs)).toEqual([1, 2]);
@@ -162,7 +162,7 @@ describe('binds', () => {
   });
 });
 
-test('a name that a minifier has replaced: the error says what to do', () => {
+test('an unknown keyword for a minified handler throws an error that suggests the params option', () => {
   const advice = ' (its parameters are called o, t; if the code was minified, name them with the option params)';
   for (const source of ['(o,t)=>o+t', 'async(o,t=1e3)=>o+t', '(function(o,t){return o+t})']) {
     const handler = runInThisContext(source) as (...args: never[]) => unknown;

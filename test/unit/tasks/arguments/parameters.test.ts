@@ -15,10 +15,10 @@ const heads = (handler: AnyFunction, options: Parameters<typeof readParameters>[
     })
     .join(' ');
 
-/** A function made from text alone, so that no compiler of the tests changes it. */
+/** Evaluates a function from a string, so that the test compiler cannot transform it. */
 const compiled = (text: string): AnyFunction => runInNewContext(`(${text})`) as AnyFunction;
 
-describe('reads the parameters of', () => {
+describe('readParameters parses', () => {
   test.each<[text: string, expected: string]>([
     ['function add(x, y) {}', 'x y'],
     ['function (x) {}', 'x'],
@@ -43,11 +43,11 @@ describe('reads the parameters of', () => {
     expect(heads(compiled(text))).toBe(expected);
   });
 
-  test('functions that only a module can hold', () => {
+  test('functions that use module-only syntax', () => {
     expect(heads((a: number, b = import.meta.url) => [a, b])).toBe('a b?');
   });
 
-  test('methods, with whatever stands before their name', () => {
+  test('methods with any modifier or kind of name', () => {
     const key = 'computed';
     class Tasks {
       static shared(x: number) {
@@ -100,45 +100,45 @@ describe('reads the parameters of', () => {
   });
 });
 
-describe('takes the first parameter of a bound handler for its context', () => {
-  test('and tells its name', () => {
+describe('for a bound handler, readParameters', () => {
+  test('returns the first parameter as the name of the context', () => {
     expect(readParameters('t', compiled('(task, x) => 0'), { bind: true })).toEqual({
       context: 'task',
       parameters: [{ name: 'x', kind: 'positional', required: true }],
     });
   });
-  test('without a name where a pattern stands, and counting arguments from 0 after it', () => {
+  test('returns no name for a destructured context, and numbers the other parameters from 0', () => {
     expect(readParameters('t', compiled('({ request }, { x }) => 0'), { bind: true })).toMatchObject({
       context: null,
       parameters: [{ name: 'arg0' }],
     });
   });
-  test('or leaves a rest parameter to take the context and all else', () => {
+  test('keeps a rest parameter that also receives the context', () => {
     expect(heads(compiled('(...all) => 0'), { bind: true })).toBe('...all');
   });
-  test('and accepts a handler without parameters', () => {
+  test('accepts an empty parameter list', () => {
     expect(heads(compiled('() => 0'), { bind: true })).toBe('');
   });
 });
 
-describe('params', () => {
-  test('gives the names, the source the defaults and the rest', () => {
+describe('the params option', () => {
+  test('supplies the names, while defaults and rest parameters come from the source', () => {
     expect(heads(compiled('(a,b=1,...c)=>0'), { params: ['x', 'y', 'more'] })).toBe('x y? ...more');
     expect(heads(compiled('(t,a,b)=>0'), { bind: true, params: ['x', 'y?'] })).toBe('x y?');
   });
-  test('may name more than the handler looks at', () => {
+  test('may list more parameters than the handler declares', () => {
     expect(heads(compiled('(a)=>0'), { params: ['x', 'y', 'z?'] })).toBe('x y z?');
   });
-  test('takes stars as Python does', () => {
+  test('accepts *args and **kwargs, as Python does', () => {
     expect(heads(compiled('(a,b,c)=>0'), { params: ['x', '*args', '**kwargs'] })).toBe('x *args **kwargs');
     expect(heads(compiled('(a,...b)=>0'), { params: ['x', '*args'] })).toBe('x ...args');
   });
-  test('says what a wrapper takes, which is all rest itself', () => {
+  test('declares the parameters of a wrapper that has only a rest parameter', () => {
     expect(heads(compiled('(...a)=>f(...a)'), { params: ['x', 'y?'] })).toBe('x y?');
     expect(heads(compiled('(t,...a)=>f(t,...a)'), { bind: true, params: ['x'] })).toBe('x');
     expect(heads(compiled('(...a)=>f(...a)'), { params: ['x', '**options'] })).toBe('x **options');
   });
-  test('describes functions whose source is out of reach, by their length', () => {
+  test('uses Function.length to find the required parameters of bound and native functions', () => {
     const bound = ((_t: unknown, _x: unknown, _y = 1) => 0).bind(null) as AnyFunction;
     expect(heads(bound, { params: ['x', 'y', 'z'] })).toBe('x y z?');
     expect(heads(bound, { bind: true, params: ['x', 'y'] })).toBe('x y?');
@@ -152,12 +152,12 @@ describe('params', () => {
     ['(a, ...b) => 0', ['x', 'more', '**y'], 'task "tasks.t": in params, "y" cannot come after "more"'],
     ['(a) => 0', ['**'], 'task "tasks.t": params has an entry without a name: "**"'],
     ['(a) => 0', ['?'], 'task "tasks.t": params has an entry without a name: "?"'],
-  ])('of %s cannot be %j', (text, params, message) => {
+  ])('is rejected for the handler %s if it is %j', (text, params, message) => {
     expect(() => heads(compiled(text), { params })).toThrow(new ConfigError(message));
   });
 });
 
-describe('refuses', () => {
+describe('readParameters rejects', () => {
   const bound = compiled('function add(x, y) {}').bind(null);
   test.each<[what: string, handler: AnyFunction, message: RegExp]>([
     ['a bound function', bound, /task "tasks.t": the parameters of its handler cannot be read.*params: \['x', 'y'\]/u],

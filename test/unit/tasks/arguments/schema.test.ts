@@ -14,7 +14,7 @@ const profile = z.object({
 const check = compileSchema('app.generate_rules', 'generate_rules', profile);
 const good = { version_id: 'v1', attributes: [{ id: 'a' }] };
 
-describe('gives one object, however the producer passed the arguments', () => {
+describe('a schema builds one input object from the arguments', () => {
   test.each<[how: string, args: unknown[], kwargs: Kwargs]>([
     ['by keyword', [], good],
     ['by position, in the order of the keys', ['v1', [{ id: 'a' }]], {}],
@@ -24,7 +24,7 @@ describe('gives one object, however the producer passed the arguments', () => {
     expect(check(args, kwargs)).toEqual({ ...good, limit: 10 });
   });
 
-  test('under the names that Python uses', () => {
+  test('with snake_case keywords mapped to camelCase keys', () => {
     const camel = compileSchema('t', 't', z.object({ versionId: z.string(), dryRun: z.boolean().default(false) }));
     const expected = { versionId: 'v1', dryRun: true };
     expect(camel([], { version_id: 'v1', dry_run: true })).toEqual(expected);
@@ -34,12 +34,12 @@ describe('gives one object, however the producer passed the arguments', () => {
     expect(both([], { a_b: 1 })).toEqual({ a_b: 1 });
   });
 
-  test('an object that fits as the first argument is that argument', () => {
+  test('treating a single object as the first argument if it is valid as such', () => {
     const options = compileSchema('t', 't', z.object({ options: z.object({}).loose(), x: z.number().optional() }));
     expect(options([{ options: 1 }], {})).toEqual({ options: { options: 1 } });
   });
 
-  test('by the names of params where the schema does not tell its keys', () => {
+  test('using the names in params if the schema does not expose its keys', () => {
     const union = z.union([z.object({ x: z.number() }), z.object({ y: z.number() })]);
     expect(compileSchema('t', 't', union, ['x'])([1], {})).toEqual({ x: 1 });
     expect(compileSchema('t', 't', union)([{ y: 1 }], {})).toEqual({ y: 1 });
@@ -48,13 +48,13 @@ describe('gives one object, however the producer passed the arguments', () => {
     );
   });
 
-  test('after its transforms', () => {
+  test('and applies its transforms', () => {
     const doubled = compileSchema('t', 't', z.object({ x: z.coerce.number().transform((x) => x * 2) }));
     expect(doubled(['21'], {})).toEqual({ x: 42 });
   });
 });
 
-describe('a schema that checks asynchronously', () => {
+describe('an asynchronous schema', () => {
   const asynchronous: StandardSchema<unknown, unknown> = {
     '~standard': {
       version: 1,
@@ -65,12 +65,12 @@ describe('a schema that checks asynchronously', () => {
   };
   const bind = compileSchema('t', 't', asynchronous, ['x']);
 
-  test('gives a promise of its value', async () => {
+  test('resolves with the validated value', async () => {
     await expect(bind([1], {})).resolves.toBe('checked');
     await expect(bind([{ x: 1 }], {})).resolves.toBe('checked');
   });
 
-  test('gives a promise that rejects with the failure', async () => {
+  test('rejects with a ValidationError for invalid input', async () => {
     await expect(bind([2], {})).rejects.toThrow(new ValidationError('1 validation error for t\nx: no', []));
   });
 
@@ -81,7 +81,7 @@ describe('a schema that checks asynchronously', () => {
   });
 });
 
-describe('refuses with ValidationError', () => {
+describe('a schema throws ValidationError', () => {
   const failure = (args: unknown[], kwargs: Kwargs, bind = check): ValidationError => {
     try {
       bind(args, kwargs);
@@ -92,7 +92,7 @@ describe('refuses with ValidationError', () => {
     throw new Error('it did not refuse');
   };
 
-  test('what does not fit, naming every path', () => {
+  test('for invalid arguments, and lists every invalid path', () => {
     const error = failure([], { version_id: 5, attributes: [{ id: 'a' }, { id: 1 }] });
     expect(error.issues).toEqual([
       { path: 'version_id', message: 'Invalid input: expected string, received number' },
@@ -106,23 +106,23 @@ describe('refuses with ValidationError', () => {
     expect(error.excArgs).toEqual([error.message]);
   });
 
-  test('one object that does not fit, reporting on its own keys', () => {
+  test('for a single invalid input object, with paths relative to that object', () => {
     expect(failure([{ version_id: 5, attributes: [] }], {}).issues.map(({ path }) => path)).toEqual(['version_id']);
   });
 
-  test('an object with keys of which the schema knows nothing', () => {
+  test('for an object that has only unknown keys', () => {
     const lax = compileSchema('t', 't', z.object({ a: z.string().optional() }));
     expect(failure([{ b: 1 }], {}, lax).issues).toEqual([
       { path: 'a', message: 'Invalid input: expected string, received object' },
     ]);
   });
 
-  test('unknown keywords, where the schema is strict', () => {
+  test('for unknown keywords if the schema is strict', () => {
     const strict = compileSchema('t', 't', z.strictObject({ x: z.number() }));
     expect(failure([1], { y: 1 }, strict).issues).toEqual([{ path: '', message: 'Unrecognized key: "y"' }]);
   });
 
-  test('thousands of bad rows, of which it lists fifty', () => {
+  test('for thousands of invalid rows, and lists only fifty', () => {
     const rows = compileSchema('t', 't', z.object({ rows: z.array(z.number()) }));
     const error = failure([Array.from({ length: 5000 }, () => 'x')], {}, rows);
     expect(error.issues).toHaveLength(50);
@@ -131,16 +131,16 @@ describe('refuses with ValidationError', () => {
   });
 });
 
-describe('refuses with TypeError, in the words of Python', () => {
+describe("a schema throws TypeError with Python's message", () => {
   test.each<[args: unknown[], kwargs: string, message: string]>([
     [['v', [], 1, 2, 3], '{}', 'takes from 0 to 4 positional arguments but 5 were given'],
     [['v'], '{"version_id": "w"}', "got multiple values for argument 'version_id'"],
     [['v'], '{"__proto__": {"x": 1}}', "got an unexpected keyword argument '__proto__'"],
-  ])('%j with %s', (args, kwargs, message) => {
+  ])('for args %j and kwargs %s', (args, kwargs, message) => {
     expect(() => check(args, JSON.parse(kwargs) as Kwargs)).toThrow(new TypeError(`generate_rules() ${message}`));
   });
 });
 
-test.each([{}, 5, () => 0, { '~standard': {} }])('%p is no schema', (value) => {
+test.each([{}, 5, () => 0, { '~standard': {} }])('compileSchema rejects %p as a schema', (value) => {
   expect(() => compileSchema('tasks.t', 't', value)).toThrow(ConfigError);
 });

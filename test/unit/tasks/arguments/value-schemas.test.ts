@@ -9,7 +9,7 @@ test.each([
   ['time', new PlainTime('03:04:05'), '03:04:05'],
   ['decimal', new Decimal('1.10'), '1.10'],
   ['uuid', new Uuid('12345678123456781234567812345678'), '12345678-1234-5678-1234-567812345678'],
-] as const)('%s takes the value and its text, and gives the value', (name, value, text) => {
+] as const)('valueSchemas.%s parses both an instance and its string form', (name, value, text) => {
   const schema = z.object({ value: valueSchemas[name] });
   expect(schema.parse({ value }).value).toBe(value);
   const read = schema.parse({ value: text }).value;
@@ -18,7 +18,7 @@ test.each([
   for (const wrong of ['nonsense', 1, null, {}]) expect(schema.safeParse({ value: wrong }).success).toBe(false);
 });
 
-test('says what is wrong', () => {
+test('valueSchemas.decimal explains why a value is invalid', () => {
   const why = (value?: unknown): string | undefined =>
     z.object({ value: valueSchemas.decimal }).safeParse({ value }).error?.issues[0]?.message;
   expect(why('abc')).toBe('"abc" is not a decimal number');
@@ -26,7 +26,7 @@ test('says what is wrong', () => {
   expect(why()).toBe('expected Decimal, or its string form, received undefined');
 });
 
-test('integer takes integers of any size', () => {
+test('valueSchemas.integer accepts integers of any size', () => {
   for (const value of [42, 2n ** 63n]) expect(valueSchemas.integer.parse(value)).toBe(value);
   expect(valueSchemas.integer.safeParse(1.5).success).toBe(false);
 });

@@ -23,12 +23,12 @@ const thrownBy = (options: RetryOptions, request?: Partial<TaskRequest>, taskOpt
   }
 };
 
-describe('retry', () => {
-  test('throws by itself, so that a forgotten throw does no harm', () => {
+describe('task.retry()', () => {
+  test('throws Retry itself, so the handler may omit the throw keyword', () => {
     expect(thrownBy({})).toBeInstanceOf(Retry);
   });
 
-  test('returns with throw: false', () => {
+  test('returns Retry instead of throwing it if throw is false', () => {
     expect(context().retry({ throw: false })).toBeInstanceOf(Retry);
   });
 
@@ -43,7 +43,7 @@ describe('retry', () => {
     });
   });
 
-  test('carries new arguments and options of the message', () => {
+  test('accepts new arguments and send options for the next attempt', () => {
     const { plan } = context().retry({
       throw: false,
       countdown: 0,
@@ -62,7 +62,7 @@ describe('retry', () => {
     });
   });
 
-  test('goes by the eta where one is given', () => {
+  test('prefers eta to countdown', () => {
     const { plan, message } = context().retry({ throw: false, eta: new Date(0), countdown: 5 });
     expect(plan).toMatchObject({ countdownSeconds: null, eta: '1970-01-01T00:00:00.000Z' });
     expect(message).toBe('Retry at 1970-01-01T00:00:00.000Z');
@@ -74,17 +74,17 @@ describe('retry', () => {
     [undefined, 'Retry in 5s'],
     [new TypeError('x'), "Retry in 5s: TypeError('x')"],
     ['why', "Retry in 5s: 'why'"],
-  ])('says when and why: %p', (exc, text) => {
+  ])('puts the delay and the cause %p in its message', (exc, text) => {
     expect(context().retry({ throw: false, countdown: 5, exc }).message).toBe(text);
   });
 
-  test('throws the error it was given once no retry is left', () => {
+  test('throws the given error when the retries are exhausted', () => {
     const exc = new Error('down');
     expect(thrownBy({ exc }, { retries: 2 })).toBeInstanceOf(Retry);
     expect(thrownBy({ exc }, { retries: 3 })).toBe(exc);
   });
 
-  test("throws MaxRetriesExceededError in Celery's words where it was given none", () => {
+  test("throws MaxRetriesExceededError with Celery's message if no error was given", () => {
     const request = { retries: 3, args: [1, 'a', null, true, 1.5, [1], { a: "it's\n" }], kwargs: { k: [1, 2] } };
     const error = thrownBy({}, request);
     expect(error).toBeInstanceOf(MaxRetriesExceededError);
@@ -102,10 +102,15 @@ describe('retry', () => {
     [0, 5, 0, false],
     [5, 1, 4, true],
     [undefined, 0, 0, false],
-  ])('counts against maxRetries %p of the call, %p of the task, after %p: %p', (call, task, retries, left) => {
-    const options = call === undefined ? {} : { maxRetries: call };
-    expect(thrownBy(options, { retries }, { maxRetries: task })).toBeInstanceOf(left ? Retry : MaxRetriesExceededError);
-  });
+  ])(
+    'with maxRetries %p in the call and %p on the task, after %p retries, allows another: %p',
+    (call, task, retries, left) => {
+      const options = call === undefined ? {} : { maxRetries: call };
+      expect(thrownBy(options, { retries }, { maxRetries: task })).toBeInstanceOf(
+        left ? Retry : MaxRetriesExceededError,
+      );
+    },
+  );
 
   test('throws the error at once when the handler was called directly', () => {
     const exc = new Error('down');
@@ -124,7 +129,7 @@ describe('retry', () => {
   });
 });
 
-/** How far, under the names that monitors and progress bars read. */
+/** The progress fields, under the names that monitors and progress bars read. */
 const told = (percentage: number, message: string): object => ({
   percentage,
   progress_percentage: percentage,
@@ -134,7 +139,7 @@ const told = (percentage: number, message: string): object => ({
 });
 
 describe('a running task', () => {
-  test('stores states of its own', async () => {
+  test('stores custom states with updateState', async () => {
     const { context: task, runtime } = bench(() => 0);
     await task.updateState({ state: 'HALF', meta: { done: 1 } });
     await task.updateState({ state: 'HALF', taskId: 'other' });
@@ -145,7 +150,7 @@ describe('a running task', () => {
     await expect(task.updateState({ state: '' })).rejects.toThrow(TypeError);
   });
 
-  test('tells its progress in whole percent under all names, extras beside it', async () => {
+  test('reports progress as a whole percentage under every field alias, with any extra fields', async () => {
     const { context: task, runtime } = bench(() => 0);
     await task.progress(2, 3, 'two thirds', { phase: 'copy', current: 'never' });
     await task.progress(0, 0);
@@ -170,7 +175,7 @@ describe('a running task', () => {
     expect(task.logger).toBe(task.logger);
   });
 
-  test('sees the abort of its controller', () => {
+  test("exposes its controller's abort signal, its app and its name", () => {
     const { context: task, controller } = bench(() => 0);
     expect(task.signal.aborted).toBe(false);
     const reason = new Error('soft limit');
@@ -182,7 +187,7 @@ describe('a running task', () => {
 });
 
 describe('currentTask', () => {
-  test('gives each of several tasks at once its own context, across awaits', async () => {
+  test("returns each concurrent task's own context, across awaits", async () => {
     const tasks = [context({ id: 'a' }), context({ id: 'b' })];
     const seen = await Promise.all(
       tasks.map(async (task) =>

@@ -17,7 +17,7 @@ function runOf(handler: unknown, args: unknown[] = [], options: object = {}) {
 }
 
 class Counter {
-  #made = 0; // private: `this` is the instance itself, no stand-in
+  #made = 0; // a private field proves that `this` is the real instance, not a proxy
   run(step: number, times = 1): number {
     this.#made += step * times;
     return this.#made;
@@ -25,7 +25,7 @@ class Counter {
 }
 
 describe('a class as handler', () => {
-  test('is one instance for all runs, its method bound as Python binds one', async () => {
+  test('uses one instance for all runs, and binds the arguments of run() as Python does', async () => {
     const { definition, context, outcome } = runOf(Counter, [2]);
     expect(await outcome).toMatchObject({ kind: 'success', value: 2 });
     expect(await runTask(definition, context, [], { step: 3, times: 2 })).toMatchObject({ value: 8 });
@@ -52,7 +52,7 @@ describe('a class as handler', () => {
     expect(await runOf({ run: (x: number) => x + 1 }, [1]).outcome).toMatchObject({ value: 2 });
   });
 
-  test('has hooks as methods, inherited ones too, called on the instance; those of the options come first', async () => {
+  test('uses its own and inherited methods as hooks, unless the task options override them', async () => {
     const calls: unknown[] = [];
     abstract class WithHooks {
       readonly prefix = 'p';
@@ -77,7 +77,7 @@ describe('a class as handler', () => {
     expect(calls).toEqual([['p', 'onSuccess', 1, 1], 'the options']);
   });
 
-  test('bound, gets the context first', async () => {
+  test('receives the context as its first argument with bind: true', async () => {
     class Bound {
       run(task: TaskContext, x: number): unknown[] {
         return [task.request.id, x, this instanceof Bound];
@@ -86,7 +86,7 @@ describe('a class as handler', () => {
     expect(await runOf(Bound, [5], { bind: true }).outcome).toMatchObject({ value: ['id-1', 5, true] });
   });
 
-  test('that extends TaskHandler sees the run it is in, also when runs overlap', async () => {
+  test('sees the current request through TaskHandler, even when runs overlap', async () => {
     class Job extends TaskHandler {
       async run(): Promise<string[]> {
         const before = this.request.id;

@@ -7,7 +7,7 @@ import { runTask } from '../../../../src/testing/index.ts';
 
 const eagerApp = (settings = {}): Celeriac => new Celeriac('shop', { taskAlwaysEager: true, ...settings });
 
-/** Notes the steps of a transaction. */
+/** Returns middleware that records each commit and rollback. */
 function transaction(steps: string[]): Middleware {
   return async (_task, next) => {
     try {
@@ -20,7 +20,7 @@ function transaction(steps: string[]): Middleware {
   };
 }
 
-test("the app's middleware is outside the task's, also where it is added later, and calls by keyword work", async () => {
+test('app middleware wraps task middleware even if it is added later, and keyword calls still work', async () => {
   const steps: string[] = [];
   const noting =
     (name: string): Middleware =>
@@ -69,7 +69,7 @@ test('a middleware may call next again', async () => {
   expect((await runTask(task)).result).toBe(2);
 });
 
-test('a middleware that neither calls next nor returns a result fails the task, and is named', async () => {
+test('a middleware that neither calls next nor returns a result fails the task with an error that names it', async () => {
   const app = eagerApp().use(function audit() {
     return undefined;
   });
@@ -77,7 +77,7 @@ test('a middleware that neither calls next nor returns a result fails the task, 
   expect(String(error)).toMatch(/task "one": the middleware audit returned nothing and did not call next\(\)/u);
 });
 
-test('what is no function is refused where it is given', () => {
+test('a middleware that is not a function is rejected at registration', () => {
   expect(() => eagerApp().use({} as never)).toThrow('app.use() needs a function');
   expect(() => eagerApp().task('one', { middleware: ['x'] as never }, () => 1)).toThrow(/middleware/u);
 });
@@ -120,7 +120,7 @@ test('eager calls, their hooks and the items of a map run in the context of the 
   expect(await who.run(1)).toBeUndefined();
 });
 
-test('passed headers go to what a task sends, unless the call has its own', async () => {
+test('headers listed in celeriacPassedHeaders propagate to child tasks, unless the call overrides them', async () => {
   const app = new Celeriac('shop', { celeriacPassedHeaders: ['tenant', 'absent', 'constructor'] });
   const task = app.task('parent', async () => {
     await app.sendTask('plain');

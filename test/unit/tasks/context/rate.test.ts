@@ -17,12 +17,12 @@ test.each<[rate: unknown, perSecond: number]>([
   ['', 0],
   [null, 0],
   [1e-7, 1e-7],
-])('%j is a rate', (rate, perSecond) => {
+])('parseRate accepts %j', (rate, perSecond) => {
   expect(parseRate(rate)).toBeCloseTo(perSecond, 12);
 });
 
 test.each(['1/d', 'abc', '-1', '1__0', '10/ m', '10/m ', '10/M', '/m', 'inf', '1e999', -1, NaN, Infinity, {}, true])(
-  '%p is no rate',
+  'parseRate rejects %p',
   (rate) => {
     expect(readRate(rate)).toBeUndefined();
     expect(() => parseRate(rate)).toThrow(ConfigError);
@@ -34,7 +34,7 @@ test.each<[who: string, read: (rate: string) => unknown]>([
   ['the option rateLimit', (rateLimit) => resolveTaskOptions('t', { rateLimit })],
   ['the option limits', (rate) => parseLimitConfig('limits', { rate })],
   ['throttle', parseThrottleRate],
-])('%s says what to write', (_who, read) => {
+])('an invalid rate in %s throws an error that suggests the correct form', (_who, read) => {
   expect(() => read('10/min')).toThrow(
     "must be a number per second, or a string such as '10/s', '10/m' or '10/h', not \"10/min\"; write 10/m",
   );

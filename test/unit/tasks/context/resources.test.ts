@@ -8,7 +8,7 @@ import { callDirectly, runTask } from '../../../../src/tasks/trace.ts';
 import { deferred } from '../../../../src/util/async/deferred.ts';
 import { bench } from '../runtime.ts';
 
-/** A resource that writes down what becomes of it; `bad` steps throw. */
+/** Returns a resource that logs each lifecycle step. The steps in `bad` throw. */
 function traced(log: string[], name = 'db', bad: readonly string[] = []): Resource<string> {
   const step = (what: string) => async (): Promise<void> => {
     await sleep(1);
@@ -35,7 +35,7 @@ const run = async (handler: (task: TaskContext) => unknown) => {
   return { outcome: await runTask(definition, context, [], {}), lines: runtime.lines };
 };
 
-describe('what a run borrows', () => {
+describe('a task resource', () => {
   test('is opened once, committed in order when the handler has returned, then closed', async () => {
     const log: string[] = [];
     const [a, b] = [traced(log, 'a'), traced(log, 'b')];
@@ -87,7 +87,7 @@ describe('what a run borrows', () => {
     ]);
   });
 
-  test('fails the task when it cannot be committed; what follows is rolled back', async () => {
+  test('fails the task and is rolled back if its commit fails', async () => {
     const log: string[] = [];
     const { outcome, lines } = await run(async (task) => {
       await task.resource(traced(log, 'a'));
@@ -106,7 +106,7 @@ describe('what a run borrows', () => {
     expect(lines).toEqual([expect.objectContaining({ level: 'error', message: 'could not close b', task_id: 'id-1' })]);
   });
 
-  test('is not opened after the run, and closed though the handler did not wait for it', async () => {
+  test('is closed even if the handler did not await it, and cannot be opened after the run', async () => {
     const log: string[] = [];
     let late: TaskContext | undefined;
     await run((task) => {
@@ -118,7 +118,7 @@ describe('what a run borrows', () => {
     await expect(late?.resource(traced(log, 'x'))).rejects.toThrow('x cannot be opened: the run of the task has ended');
   });
 
-  test('may be tried again when it cannot be opened', async () => {
+  test('can be requested again after it failed to open', async () => {
     let tries = 0;
     const flaky = defineResource({
       open: () => {
@@ -134,7 +134,7 @@ describe('what a run borrows', () => {
     expect(outcome).toMatchObject({ kind: 'success', value: 2 });
   });
 
-  test('is not committed for a revoked task whose handler returned all the same', async () => {
+  test('is rolled back if the task was revoked, even though the handler returned', async () => {
     const log: string[] = [];
     const { definition, context, controller } = bench(
       async (task: TaskContext) => {
@@ -148,7 +148,7 @@ describe('what a run borrows', () => {
     expect(log).toEqual(['open db', 'because terminated', 'roll back db', 'close db']);
   });
 
-  test('is given back at the hard time limit, though the handler runs on', async () => {
+  test('is released at the hard time limit, while the handler is still running', async () => {
     const log: string[] = [];
     const [opened, givenBack] = [deferred<undefined>(), deferred<undefined>()];
     const { definition, context } = bench(

@@ -2,7 +2,7 @@ import { describe, expect, test } from '@jest/globals';
 import { ConfigError } from '../../../../src/errors.ts';
 import { resolveTaskOptions } from '../../../../src/tasks/options/options.ts';
 
-test("what is left out has Celery's default, and is undefined where a setting decides", () => {
+test("omitted task options get Celery's defaults, or stay undefined if a setting supplies them", () => {
   expect(resolveTaskOptions('tasks.t', {})).toEqual({
     bind: false,
     typing: true,
@@ -17,7 +17,7 @@ test("what is left out has Celery's default, and is undefined where a setting de
   });
 });
 
-test('undefined counts as left out, null does not', () => {
+test('an undefined task option gets its default, but null is kept', () => {
   expect(resolveTaskOptions('tasks.t', { maxRetries: undefined, rateLimit: null })).toMatchObject({
     maxRetries: 3,
     rateLimit: null,
@@ -25,17 +25,17 @@ test('undefined counts as left out, null does not', () => {
   expect(resolveTaskOptions('tasks.t', { maxRetries: null }).maxRetries).toBeNull();
 });
 
-test('the result cannot be changed', () => {
+test('resolved task options are frozen', () => {
   const options = resolveTaskOptions('tasks.t', { acksLate: true });
   expect(() => Object.assign(options, { acksLate: false })).toThrow(TypeError);
 });
 
 // The client refuses to send such a task; a worker that has it registered must still start.
-test('a soft time limit above the hard one is no error here, as in Celery', () => {
+test('a soft time limit above the hard limit is accepted at registration, as in Celery', () => {
   expect(resolveTaskOptions('tasks.t', { softTimeLimit: 2, timeLimit: 1 })).toMatchObject({ softTimeLimit: 2 });
 });
 
-describe('accepts', () => {
+describe('resolveTaskOptions accepts', () => {
   test.each<[option: string, value: unknown]>([
     ['rateLimit', '10/m'],
     ['rateLimit', '0.5/h'],
@@ -55,7 +55,7 @@ describe('accepts', () => {
   });
 });
 
-describe('refuses', () => {
+describe('resolveTaskOptions rejects', () => {
   test.each<[option: string, value: unknown, expected: string]>([
     ['bind', 1, 'true or false, not 1'],
     ['acksLate', 'yes', 'true or false, not "yes"'],
@@ -107,7 +107,7 @@ describe('refuses', () => {
     [{ cache: { key: 'a', ttl: 0.5 } }, 'the option cache.ttl must be a whole number of seconds from 1, not 0.5'],
     [{ circuitBreaker: { failure: 2 } }, 'circuitBreaker: unknown option "failure" (did you mean "failures"?)'],
     [{ circuitBreaker: { failures: 0 } }, 'the option circuitBreaker.failures must be a whole number from 1, not 0'],
-  ])('%j names the wrong field', (options, message) => {
+  ])('%j and names the invalid field', (options, message) => {
     expect(() => resolveTaskOptions('t', options)).toThrow(new ConfigError(`task "t": ${message}`));
   });
 

@@ -13,7 +13,7 @@ test.each([
   [268_435_456, null],
   ['many', null],
   [NaN, null],
-])('%j is %j MiB', (memory, mebibytes) => {
+])('parseMemory reads %j as %j MiB', (memory, mebibytes) => {
   expect(parseMemory(memory)).toBe(mebibytes);
 });
 

@@ -66,13 +66,13 @@ test.each<[what: string, thrown: unknown, matches: string[], misses: string[]]>(
   ['a wrapper', new Error('x', { cause: coded('ECONNRESET') }), [], ['OSError']],
   ['a text', 'text', ['Error'], ['String']],
   ['null', null, ['Error'], []],
-])('%s', (_, thrown, matches, misses) => {
+])('isOneOf matches an error by name: %s', (_, thrown, matches, misses) => {
   const always = ['Exception', 'BaseException'];
   const names = [...always, ...matches, ...misses];
   expect(names.filter((name) => isOneOf(thrown, [name]))).toEqual([...always, ...matches]);
 });
 
-test('a value that throws at each access, or whose prototypes never end, is an Exception and no more', () => {
+test('a revoked proxy or an endless prototype chain matches Exception, but not a specific error name', () => {
   const { proxy: revoked, revoke } = Proxy.revocable({}, {});
   revoke();
   const endless = (): object => new Proxy({}, { getPrototypeOf: endless });

@@ -16,7 +16,7 @@ test.each([
   expect(withoutOwnFrames(failed + users + inside, own)).toBe(failed + users);
 });
 
-test('a traceback without user code is kept: the fault is here', () => {
+test('a traceback with only internal frames is kept whole', () => {
   expect(withoutOwnFrames(failed + inside, own)).toBe(failed + inside);
   expect(withoutOwnFrames(failed, own)).toBe(failed);
 });

@@ -54,7 +54,7 @@ function rig(concurrency: number, prefetchMultiplier: number, more: Partial<Disp
 
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-test('requests that wait for their rate take prefetch, not slots', () => {
+test('rate-limited requests count against the prefetch limit, but use no slots', () => {
   const subject = rig(2, 4);
   expect(subject.dispatcher.demand()).toEqual({ free: 2, room: 6, ahead: 0 });
   subject.limited = 3;
@@ -65,7 +65,7 @@ test('requests that wait for their rate take prefetch, not slots', () => {
   expect(subject.dispatcher.demand()).toMatchObject({ free: 0, room: 0 });
 });
 
-test('alone on its queues it wants all it may hold, and of what runs only what acknowledges late counts', () => {
+test('a sole consumer fetches up to its prefetch limit, and running tasks count only if they use acksLate', () => {
   const subject = rig(2, 4);
   subject.isAlone = true;
   expect(subject.dispatcher.demand()).toEqual({ free: 8, room: 0, ahead: 0 });
@@ -76,20 +76,20 @@ test('alone on its queues it wants all it may hold, and of what runs only what a
   expect(subject.dispatcher.demand()).toMatchObject({ free: 0, room: 0 });
 });
 
-test('alone with a multiplier of 1 it takes what it can start', () => {
+test('a sole consumer with a prefetch multiplier of 1 fetches only as many tasks as it can start', () => {
   const subject = rig(2, 1);
   subject.isAlone = true;
   expect(subject.dispatcher.demand()).toEqual({ free: 2, room: 0, ahead: 0 });
 });
 
-test('without a prefetch limit there is one all the same for what waits', () => {
+test('the dispatcher caps waiting requests even if prefetch is unlimited', () => {
   const subject = rig(2, 0);
   subject.limited = 20_000;
   expect(subject.dispatcher.demand()).toMatchObject({ free: 0, room: 0 });
 });
 
 test.each([true, false])(
-  'what waits is limited by its bytes too, and slots are filled all the same; alone: %s',
+  'the dispatcher limits prefetch by bytes, but still fills free slots (sole consumer: %s)',
   async (isAlone) => {
     const state = new WorkerState(resolveConfig({}));
     const bytes = makeRequest().request.delivery.raw.length;
@@ -110,12 +110,12 @@ test.each([true, false])(
   },
 );
 
-test('the bytes that may wait follow the memory of a small container', () => {
+test('the prefetch byte limit is lower in a container with little memory', () => {
   const MiB = 2 ** 20;
   expect([192 * MiB, 8192 * MiB, null].map((memory) => prefetchBytes(memory) / MiB)).toEqual([3, 16, 16]);
 });
 
-test('abandoned, it settles nothing more', async () => {
+test('an abandoned dispatcher neither settles nor starts tasks', async () => {
   const subject = rig(2, 4);
   subject.dispatcher.reserve(makeRequest().request);
   subject.dispatcher.reserve(makeRequest().request);
@@ -130,7 +130,7 @@ test('abandoned, it settles nothing more', async () => {
   expect(subject.finish).toHaveLength(2);
 });
 
-test('one whose acknowledgement is answered in the moment of a cold stop does not start', async () => {
+test('a task does not start if its acknowledgement completes during a cold shutdown', async () => {
   const ran: Request[] = [];
   const pool = fakePool({ run: (request) => new Promise(() => void ran.push(request)) });
   const { dispatcher } = rig(2, 4, { pool, consumer: roadWith({ accept: () => Promise.resolve(true) }) });
@@ -141,7 +141,7 @@ test('one whose acknowledgement is answered in the moment of a cold stop does no
   expect(ran).toEqual([]);
 });
 
-test('the successor of one that acknowledges late is wanted while its result is on the way', async () => {
+test('the dispatcher asks for the next task while the result of an acksLate task is being stored', async () => {
   const subject = rig(2, 4, {
     isAlone: () => true,
     consumer: roadWith({ settle: () => new Promise(() => undefined) }),
@@ -153,7 +153,7 @@ test('the successor of one that acknowledges late is wanted while its result is 
   expect(subject.dispatcher.demand().free).toBe(8);
 });
 
-test('an accepted task starts only when the pool gives it a turn', async () => {
+test('an accepted task starts only after pool.turn() resolves', async () => {
   let giveTurn: (value: unknown) => void = () => undefined;
   const started: string[] = [];
   const pool = fakePool({ turn: () => new Promise((resolve) => (giveTurn = resolve)) });
@@ -166,7 +166,7 @@ test('an accepted task starts only when the pool gives it a turn', async () => {
   expect(started).toEqual(['first']);
 });
 
-test('one that was terminated while it was being accepted does not run', async () => {
+test('a task that is terminated while it is being accepted does not run', async () => {
   let accept: (isAccepted: boolean) => void = () => undefined;
   const outcomes: unknown[] = [];
   const subject = new Dispatcher({
@@ -191,7 +191,7 @@ test('one that was terminated while it was being accepted does not run', async (
   expect(outcomes).toEqual([{ kind: 'revoked', reason: 'terminated', signum: 15 }]);
 });
 
-test('it starts no more than the pool can run just now, and more when the pool says so', async () => {
+test("the dispatcher starts tasks up to the pool's current capacity, and more when the capacity grows", async () => {
   const finish: (() => void)[] = [];
   const size = { concurrency: 2, capacity: 1 };
   const pool = fakePool({ run: () => new Promise((resolve) => finish.push(() => resolve(DONE))) });
@@ -222,7 +222,7 @@ test('it starts no more than the pool can run just now, and more when the pool s
   expect(subject.prefetchCount).toBe(12);
 });
 
-test('of the last slots every second one is left for what waits in Redis', () => {
+test('the last free slot alternates between prefetched tasks and tasks that wait in Redis', () => {
   let hasDueWaiters = false;
   const state = new WorkerState(resolveConfig({}));
   const dispatcher = new Dispatcher({

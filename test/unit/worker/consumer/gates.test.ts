@@ -46,14 +46,14 @@ function rig(more: Partial<GatesPorts> = {}, steps: string[] = []) {
 
 const requestWith = (fields: Partial<Request>): Request => Object.assign(makeRequest().request, fields);
 
-test('a task without options reaches its slot and its start without a promise', () => {
+test('a task without options passes all gates synchronously', () => {
   const { gates, steps } = rig();
   const { request } = makeRequest();
   expect([gates.admit(request), gates.mayStart(request)]).toEqual([undefined, true]);
   expect(steps).toEqual(['limits', 'rate limit', 'slot']);
 });
 
-test('a dead task is not parked, and a parked one meets no limit', async () => {
+test('the gates check revocation first, then expiry, then the ETA, and only then the limits', async () => {
   const { admit, state } = rig();
   const etaMs = Date.now() + 60_000;
   expect(await admit(requestWith({ etaMs }))).toEqual(['parked', 'left']);
@@ -70,7 +70,7 @@ test('a task that is revoked while it waits for a slot does not start', async ()
   expect([await gates.mayStart(request), ...steps]).toEqual([false, 'revoked']);
 });
 
-test('a request counts as asking while a gate waits for Redis, and leaves if that gate fails', async () => {
+test('a request counts as pending while a gate waits for Redis, and is released if the gate throws', async () => {
   const { gates, steps } = rig({
     limits: () => ({ appliesTo: () => false, admit: () => Promise.reject(new Error('refused')) }) as never,
   });
@@ -80,7 +80,7 @@ test('a request counts as asking while a gate waits for Redis, and leaves if tha
   expect([gates.pending, ...steps]).toEqual([0, 'left']);
 });
 
-test('a message that came at once and had expired makes the worker warn that a clock may be wrong', async () => {
+test('the worker warns about clock skew if a message is already expired on immediate delivery', async () => {
   const { admit, lines } = rig();
   const warnings = (): string[] => lines.filter((line) => line.includes('the clock of its sender'));
   // A message that waited in its queue says nothing about clocks.
@@ -99,13 +99,13 @@ async function startAfterDeaths(alone: string[], living: string[], maxCrashes = 
   return [await gates.mayStart(request), ...ends];
 }
 
-test('a task runs again until more processes died with it than celeriac_max_crashes allows', async () => {
+test('a task is rerun until its crash count exceeds celeriac_max_crashes', async () => {
   expect(await startAfterDeaths(['a', 'b', 'c'], [])).toEqual([true]);
   expect(await startAfterDeaths(['a', 'b', 'c', 'd'], [])).toEqual([false, 'poison']);
   expect(await startAfterDeaths(['a', 'b', 'c', 'd'], [], 0)).toEqual([true]);
 });
 
-test('a worker that lost its lease and lives did not die: the message goes back without that death', async () => {
+test('a message is requeued with a lower crash count if a worker that was presumed dead is alive', async () => {
   expect(await startAfterDeaths(['a', 'b', 'c', 'd'], ['b'])).toEqual([
     false,
     'requeue',

@@ -23,7 +23,7 @@ let state: WorkerState;
 let notes: (IsolationRun | null)[];
 let left: (Request | undefined)[];
 let active: Set<Request>;
-/** Of what runs, in the order it began: ends it. */
+/** For each running task, in start order, a function that finishes it. */
 let running: Map<string, () => void>;
 let dispatcher: Dispatcher;
 
@@ -83,7 +83,7 @@ async function end(name: string): Promise<void> {
 
 const names = (): string[] => [...running.keys()];
 
-test('suspects run one at a time, alone, and Redis knows of each before it begins', async () => {
+test('crash suspects run one at a time in isolation, and each run is recorded before it starts', async () => {
   await reserve('s1', ONCE);
   await reserve('s2', ONCE);
   await reserve('other');
@@ -101,7 +101,7 @@ test('suspects run one at a time, alone, and Redis knows of each before it begin
   expect(clock.pending).toBe(0);
 });
 
-test('it waits for what runs, but not for long, and is not alone then', async () => {
+test('a crash suspect waits a limited time for running tasks, and then runs alongside them', async () => {
   await reserve('long');
   await reserve('short');
   const suspect = await reserve('s', ONCE);
@@ -114,7 +114,7 @@ test('it waits for what runs, but not for long, and is not alone then', async ()
   clock.advance(899);
   await turn();
   expect(names()).toEqual(['long']);
-  // Meanwhile others may have what waits.
+  // Meanwhile, other workers may take the waiting tasks.
   expect(left).toEqual([suspect]);
   clock.advance(1);
   await turn();
@@ -122,7 +122,7 @@ test('it waits for what runs, but not for long, and is not alone then', async ()
   expect(notes).toEqual([BESIDE]);
 });
 
-test('the worker fetches again if the suspect that it was draining for is taken away', async () => {
+test('the worker resumes fetching if the crash suspect that it was draining for is removed', async () => {
   await reserve('long');
   await reserve('s', ONCE);
   expect(dispatcher.demand().free).toBe(0);
@@ -132,7 +132,7 @@ test('the worker fetches again if the suspect that it was draining for is taken 
   expect(clock.pending).toBe(0);
 });
 
-test('one that runs on lets others begin, and nobody waits for it a second time', async () => {
+test('a long-running crash suspect blocks other tasks only once, for a limited time', async () => {
   await reserve('s1', ONCE);
   await reserve('s2', ONCE);
   await reserve('other');
@@ -145,7 +145,7 @@ test('one that runs on lets others begin, and nobody waits for it a second time'
   expect(names()).toEqual(['s1', 's2', 'other']);
 });
 
-test('it is noted as alone for as long as it is', async () => {
+test('a crash suspect stays recorded as isolated until another task starts', async () => {
   await reserve('s', ONCE);
   clock.advance(600_000);
   await turn();
@@ -156,7 +156,7 @@ test('it is noted as alone for as long as it is', async () => {
   expect(names()).toEqual(['s', 'other']);
 });
 
-test('the more workers died with it, the longer it is alone', async () => {
+test('the isolation time of a task grows with its crash count', async () => {
   await reserve('s', { ...ONCE, among: 3 });
   await reserve('other');
   clock.advance(49_999);
@@ -176,14 +176,14 @@ test.each<Case>([
   ['that acknowledges early', false, ONCE, { acksLate: () => false }],
   ['where nobody is to be suspected', false, ONCE, { maxCrashes: 0 }],
   ['that will not run any more', false, { ...ONCE, alone: ['1', '2', '3', '4'] }],
-])('a task %s: alone is %s', async (...[, isIsolated, crashes, given]) => {
+])('a task %s is isolated: %s', async (...[, isIsolated, crashes, given]) => {
   start(given);
   await reserve('s', crashes);
   await reserve('other');
   expect(names()).toEqual(isIsolated ? ['s'] : ['s', 'other']);
 });
 
-test('where Redis takes no note, the task runs all the same', async () => {
+test('a crash suspect still runs if its isolation run cannot be recorded in Redis', async () => {
   start({ recordRun: () => Promise.reject(new Error('away')) });
   await reserve('s', ONCE);
   await end('s');
@@ -191,7 +191,7 @@ test('where Redis takes no note, the task runs all the same', async () => {
   expect(names()).toEqual(['other']);
 });
 
-test('a stop leaves no timer behind', async () => {
+test('stopping the dispatcher clears the isolation timers', async () => {
   await reserve('long');
   await reserve('s', ONCE);
   void dispatcher.stop();

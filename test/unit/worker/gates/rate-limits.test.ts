@@ -27,8 +27,8 @@ function limits(rate: unknown, isDisabled = false) {
   return { clock, started, throttled, all, admit };
 }
 
-describe('a rate-limited task', () => {
-  test('starts first at once, then in order at its rate', () => {
+describe('the per-worker rate limiter', () => {
+  test('starts the first task immediately, and the others in order at the configured rate', () => {
     const { clock, all, admit, started } = limits('2/s');
     admit(['a', 'b', 'c']);
     expect([started, all.size]).toEqual([['a'], 2]);
@@ -41,14 +41,14 @@ describe('a rate-limited task', () => {
     expect([all.size, clock.pending]).toEqual([0, 0]);
   });
 
-  test('uses no token if it is dead', () => {
+  test('uses no token for a revoked or expired task', () => {
     const { clock, admit, started } = limits('1/s');
     admit(['a', 'b', 'dead', 'dead', 'c']);
     clock.advance(2000);
     expect(started).toEqual(['a', 'b', 'dead', 'dead', 'c']);
   });
 
-  test('stays in its list while four wait here, and is wanted again when half of them have started', () => {
+  test('stops fetching when four tasks are waiting, and resumes when two of them have started', () => {
     const { clock, all, admit, throttled } = limits('1/s');
     admit(['a', 'b', 'c', 'd', 'e', 'f']);
     expect([all.size, throttled.length]).toEqual([4, 1]);
@@ -61,7 +61,7 @@ describe('a rate-limited task', () => {
     expect(wanted()).toBe(Infinity);
   });
 
-  test('holds up no other type', () => {
+  test('does not delay other task types', () => {
     const { all, admit, started } = limits('1/h');
     admit(['s1', 's2']);
     admit(['f1'], 'free');
@@ -69,7 +69,7 @@ describe('a rate-limited task', () => {
     expect([...all.waiting()].map(({ id }) => id)).toEqual(['s2']);
   });
 
-  test('gets another limit while it waits: what waits follows the new one', () => {
+  test('applies a new rate to tasks that are already waiting', () => {
     const { clock, all, admit, started } = limits('1/h');
     admit(['a', 'b', 'c', 'd']);
     all.set('t', '10/s');
@@ -81,14 +81,14 @@ describe('a rate-limited task', () => {
     expect([started, clock.pending]).toEqual([['a', 'b', 'c', 'd'], 0]);
   });
 
-  test('keeps its limit when the new one is none', () => {
+  test('keeps the old rate if the new rate is invalid', () => {
     const { all, admit, started } = limits('1/h');
     admit(['a', 'b']);
     expect(() => all.set('t', '1/d')).toThrow(ConfigError);
     expect(started).toEqual(['a']);
   });
 
-  test('gives back what waits when the worker stops', () => {
+  test('returns its waiting tasks when the worker stops', () => {
     const { clock, all, admit, started } = limits('1/s');
     admit(['a', 'b', 'c']);
     expect(all.remove(() => true).map(({ id }) => id)).toEqual(['b', 'c']);
@@ -96,7 +96,7 @@ describe('a rate-limited task', () => {
     expect([started, all.size, clock.pending]).toEqual([['a'], 0, 0]);
   });
 
-  test('is not limited where worker_disable_rate_limits is set, and wrong rates are still refused', () => {
+  test('is turned off by worker_disable_rate_limits, but still rejects invalid rates', () => {
     const { all, admit, started } = limits('1/h', true);
     admit(['a', 'b']);
     expect(started).toEqual(['a', 'b']);

@@ -4,13 +4,13 @@ import { until } from '../../../support/until.ts';
 
 const NONE = { mean: 0, p50: 0, p99: 0, max: 0 };
 
-test('before the first sample the delay is zero, which JSON can hold', () => {
+test('the event loop delay is zero before the first sample', () => {
   const meter = new LoopDelayMeter();
   expect(meter.read()).toEqual(NONE);
   meter.stop();
 });
 
-test('every block of 100 ms is seen, until the meter is reset', async () => {
+test('the meter detects every 100 ms block of the event loop, and reset() clears it', async () => {
   const meter = new LoopDelayMeter();
   for (let block = 0; block < 5; block += 1) {
     await until('the meter has a sample', () => meter.read().max > 0);

@@ -25,7 +25,7 @@ function repeated(text: string): string[] {
   return names.filter((name, i) => names.indexOf(name) !== i);
 }
 
-test("the app's own registry comes along, whatever it holds", async () => {
+test("the app's own metrics are exported too, even if some collide, throw or hang", async () => {
   collectDefaultMetrics();
   new Counter({ name: 'orders', help: 'Of the app.' }).inc(3);
   new Gauge({ name: 'celery_queue_length', help: 'A name of ours.' }).set(77);
@@ -50,7 +50,7 @@ test("the app's own registry comes along, whatever it holds", async () => {
   expect(repeated(text)).toEqual([]);
 });
 
-test('all that is told of queues is of the same moment', async () => {
+test('all queue metrics of one scrape come from the same snapshot', async () => {
   let length = 0;
   const metrics = new WorkerMetrics({
     tally: new TaskCounters(),
@@ -69,7 +69,7 @@ test('all that is told of queues is of the same moment', async () => {
   metrics.stop();
 });
 
-test('the counters of a registered task are there at 0 before it first runs', async () => {
+test('the counters of a registered task are exported as 0 before its first run', async () => {
   const metrics = new WorkerMetrics({
     tally: new TaskCounters(),
     taskNames: () => ['nightly'],

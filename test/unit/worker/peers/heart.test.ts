@@ -7,7 +7,7 @@ import { WorkerState } from '../../../../src/worker/request/state.ts';
 beforeEach(() => void jest.useFakeTimers());
 afterEach(() => void jest.useRealTimers());
 
-/** Starts one; the promised seconds until the next of each heartbeat that it sends. */
+/** Starts a heart. Returns a list that collects the `freq` (seconds until the next) of each heartbeat. */
 function beating(options: Partial<HeartOptions>): number[] {
   const sent: number[] = [];
   const events = {
@@ -21,7 +21,7 @@ function beating(options: Partial<HeartOptions>): number[] {
   return sent;
 }
 
-test('it beats as often as it says, more slowly among many, so that nobody hears more than 25 a second', () => {
+test('heartbeats slow down as peers increase, so that no worker receives more than 25 per second', () => {
   let others = 50;
   const sent = beating({ others: () => others });
   jest.advanceTimersByTime(10_000);
@@ -36,13 +36,13 @@ test('it beats as often as it says, more slowly among many, so that nobody hears
   expect(sent.slice(6)).toEqual([2, 2]);
 });
 
-test('an interval that somebody chose stays', () => {
+test('heartbeats use an explicitly configured interval', () => {
   const sent = beating({ intervalSeconds: 1 });
   jest.advanceTimersByTime(3000);
   expect(sent).toEqual([1, 1, 1]);
 });
 
-test('after a time in which the event loop was blocked it beats at once', () => {
+test('a heartbeat is sent immediately after the event loop was blocked', () => {
   jest.useFakeTimers({ doNotFake: ['performance'] });
   const clock = jest.spyOn(performance, 'now').mockReturnValue(0);
   const sent = beating({ others: () => 1000 });

@@ -5,7 +5,7 @@ import { TaskDiscovery } from '../../../../src/worker/peers/task-discovery.ts';
 beforeEach(() => void jest.useFakeTimers());
 afterEach(() => void jest.useRealTimers());
 
-test('for workers that come together it asks once, when the last has had time to get ready', async () => {
+test('task discovery sends one request for workers that join together, after the last has had time to start', async () => {
   const asked: string[] = [];
   const memory = {
     shouldDiscover: async () => true,
@@ -42,7 +42,7 @@ test('for workers that come together it asks once, when the last has had time to
   expect(asked).toHaveLength(4);
 });
 
-test('a backlog that a worker reports beside its queue is no queue with workers', async () => {
+test("task discovery does not record a worker's internal backlog list as a consumed queue", async () => {
   const remembered: string[] = [];
   const census = new TaskDiscovery({
     nodename: 'me',

@@ -17,7 +17,7 @@ function pool(): { pool: AsyncPool; clock: FakeClock; lines: string[]; states: r
   return { pool: new AsyncPool(options), clock, lines, states: runtime.states };
 }
 
-/** A handler that waits until it is told to go on. */
+/** Returns a handler that waits until `go` is called. */
 function held(then: (task: TaskContext) => unknown): {
   handler: (task: TaskContext) => Promise<unknown>;
   go: () => void;
@@ -36,7 +36,7 @@ async function settled(run: Promise<Outcome>): Promise<Outcome | undefined> {
   return outcome;
 }
 
-test('a task without limits has no timer', async () => {
+test('the pool sets no timer for a task without time limits', async () => {
   const { pool: subject, clock } = pool();
   const run = subject.run(makeRequest().request);
   expect(clock.pending).toBe(0);
@@ -51,13 +51,13 @@ test('a task that ends in time leaves no timer behind', async () => {
   expect([clock.pending, lines]).toEqual([0, []]);
 });
 
-describe('the soft limit', () => {
+describe('the soft time limit', () => {
   const limited = (then: (task: TaskContext) => unknown): { made: Made; go: () => void } => {
     const { handler, go } = held(then);
     return { made: makeRequest({ handler, options: { bind: true, softTimeLimit: 1.5 } }), go };
   };
 
-  test('aborts the signal with its reason, and says so', async () => {
+  test('aborts the signal with SoftTimeLimitExceeded and logs a warning', async () => {
     const { pool: subject, clock, lines } = pool();
     const { made, go } = limited((task) => task.throwIfAborted());
     const run = subject.run(made.request);
@@ -73,7 +73,7 @@ describe('the soft limit', () => {
     expect(lines).toEqual(['WARNING Soft time limit (1.5s) exceeded for t.t[id-1]']);
   });
 
-  test('is found by the clock where the handler computes, and told once', async () => {
+  test('is detected by throwIfAborted in a CPU-bound handler, and is logged once', async () => {
     const { pool: subject, clock, lines } = pool();
     const { made, go } = limited((task) => {
       clock.block(1499);
@@ -105,7 +105,7 @@ describe('the soft limit', () => {
     expect([refused, states]).toEqual([[expect.any(TaskRevokedError)], []]);
   });
 
-  test('changes nothing for a handler that goes on and returns', async () => {
+  test('does not fail a handler that ignores it and returns', async () => {
     const { pool: subject, clock } = pool();
     const { made, go } = limited(() => 'well');
     const run = subject.run(made.request);
@@ -115,7 +115,7 @@ describe('the soft limit', () => {
   });
 });
 
-test('new limits for a run that began without any count from its start, and end one that is beyond them', async () => {
+test('time limits set on a running task count from its start, and abort it if they have already passed', async () => {
   const { pool: subject, clock, lines } = pool();
   const { request } = makeRequest({ handler: () => new Promise(() => undefined) });
   request.startedAt = Date.now() / 1000 - 60;
@@ -126,8 +126,8 @@ test('new limits for a run that began without any count from its start, and end 
   expect(lines).toEqual(['WARNING Soft time limit (30s) exceeded for t.t[id-1]']);
 });
 
-describe('the hard limit', () => {
-  test('ends the run at once; what the handler does then counts for nothing', async () => {
+describe('the hard time limit', () => {
+  test("ends the run immediately and ignores the handler's later actions", async () => {
     const { pool: subject, clock, lines, states } = pool();
     const refused: unknown[] = [];
     const { handler, go } = held(async (task) => {
@@ -158,7 +158,7 @@ describe('the hard limit', () => {
     expect(clock.pending).toBe(0);
   });
 
-  test('below the soft one leaves no soft one to come', async () => {
+  test('cancels a soft time limit that would fire later', async () => {
     const { pool: subject, clock, lines } = pool();
     const { request } = makeRequest({
       handler: () => new Promise(() => undefined),
@@ -176,7 +176,7 @@ test.each([
   ['the setting', {}, {}, { task_time_limit: 9 }, 9],
   // Celery: `time_limit or task.time_limit`.
   ['the task, where the message says 0', { timeLimit: 0 }, { timeLimit: 8 }, {}, 8],
-])('the limit of %s counts', async (_what, message, options, settings, seconds) => {
+])('the pool applies the time limit of %s', async (_what, message, options, settings, seconds) => {
   const { pool: subject, clock } = pool();
   const handler = (): Promise<void> => new Promise(() => undefined);
   const run = subject.run(makeRequest({ handler, message, options, settings }).request);
@@ -184,7 +184,7 @@ test.each([
   expect(await settled(run)).toEqual({ kind: 'timeout', limitSeconds: seconds });
 });
 
-test('a run begins in the context in which the pool was started, whoever calls it', async () => {
+test("a task runs in the async context in which the pool was started, not in the caller's", async () => {
   const { pool: subject } = pool();
   const tenant = new AsyncLocalStorage<string>();
   await tenant.run('start', () => subject.start(() => undefined));

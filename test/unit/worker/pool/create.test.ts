@@ -7,7 +7,7 @@ test.each([
   ['processes', 'prefork'],
   ['gevent', 'async'],
   ['constructor', undefined],
-])('the setting %s is pool %s', (setting, name) => {
+])('the pool setting %s selects the pool %s', (setting, name) => {
   expect(poolNamed(setting)).toBe(name);
 });
 
@@ -22,6 +22,6 @@ test.each([
   ['prefork', 8, 64, 1],
   ['async', 8, 64, 100],
   ['solo', 8, null, 1],
-] as const)('pool %s with %s CPUs and %s MiB has %s slots by itself', (pool, cpus, mebibytes, slots) => {
+] as const)('pool %s with %s CPUs and %s MiB defaults to %s slots', (pool, cpus, mebibytes, slots) => {
   expect(defaultConcurrency(pool, cpus, mebibytes === null ? null : mebibytes * MIB)).toBe(slots);
 });

@@ -12,7 +12,7 @@ function compile(options: object, settings: Settings = {}): TaskType {
   );
 }
 
-test("a task's own result serializer and lifetime go with what it stores", () => {
+test("a task's resultSerializer and resultExpires become its store options", () => {
   expect(compile({}).storeOptions).toBeUndefined();
   const settings = { result_accept_content: ['json', 'msgpack'] };
   expect(compile({ resultSerializer: 'msgpack', resultExpires: 5 }, settings).storeOptions).toEqual({
@@ -26,7 +26,7 @@ test.each([
   ['raw', { accept_content: ['json', 'raw'] }, /resultSerializer "raw" cannot encode results/],
   ['yamll', {}, /yamll/],
   ['pickle', {}, /pickle/],
-])('a result serializer that nobody can read, %s, is refused with the task', (resultSerializer, settings, message) => {
+])('compileTaskType rejects the unusable result serializer %s', (resultSerializer, settings, message) => {
   expect(() => compile({ resultSerializer }, settings)).toThrow(ConfigError);
   expect(() => compile({ resultSerializer }, settings)).toThrow(message);
 });

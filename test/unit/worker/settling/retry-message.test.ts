@@ -22,13 +22,13 @@ async function headersOfNext(
   return [argsrepr, kwargsrepr, ignoreResult];
 }
 
-test('masked arguments stay masked, also where the retry changes them', async () => {
+test('a retry keeps a masked argsrepr and kwargsrepr, even if it changes the arguments', async () => {
   const masked = { args: ['secret'], kwargs: { key: 'secret' }, argsrepr: '(***)', kwargsrepr: '{***}' };
   expect(await headersOfNext(masked)).toEqual(['(***)', '{***}', false]);
   expect(await headersOfNext(masked, { args: ['other'], kwargs: {} })).toEqual(['(***)', '{***}', false]);
 });
 
-test('arguments that were shown are shown as they are now', async () => {
+test('a retry updates an unmasked argsrepr to its new arguments', async () => {
   const shown = { args: [1], kwargs: { b: 2 } };
   expect(await headersOfNext(shown)).toEqual(['(1,)', "{'b': 2}", false]);
   expect(await headersOfNext(shown, { args: [5] })).toEqual(['(5,)', "{'b': 2}", false]);
@@ -39,7 +39,10 @@ test.each([
   [true, false, true],
   [false, true, false],
   [undefined, true, true],
-])('the caller asked to ignore the result: %s, the task type: %s; the retry: %s', async (caller, type, next) => {
-  const message = caller === undefined ? {} : { ignoreResult: caller };
-  expect((await headersOfNext(message, {}, { ignoreResult: type }))[2]).toBe(next);
-});
+])(
+  'with ignoreResult %s on the call and %s on the task, the retry has ignore_result %s',
+  async (caller, type, next) => {
+    const message = caller === undefined ? {} : { ignoreResult: caller };
+    expect((await headersOfNext(message, {}, { ignoreResult: type }))[2]).toBe(next);
+  },
+);

@@ -1,5 +1,5 @@
 /**
- * The stored state for each outcome, and how the outcome ends its message's hold. See the table at the top of
+ * The stored state for each outcome, and whether its message is acknowledged or requeued. See the table at the top of
  * settle.ts.
  */
 import { describe, expect, test } from '@jest/globals';
@@ -173,11 +173,11 @@ test.each<[what: string, outcome: Outcome, options: object, steps: string[]]>([
     { ...late, retryOnWorkerLost: true, rejectOnWorkerLost: true, maxRetries: 0 },
     ['FAILURE', 'ack'],
   ],
-])('%s', async (_what, outcome, options, steps) => {
+])('the worker stores the state and settles the message: %s', async (_what, outcome, options, steps) => {
   expect((await settle(outcome, { options })).steps).toEqual(steps);
 });
 
-/** As recorded of Celery 5.6.3 in scenarios.jsonl, but for the exceptions of runs that were ended by force. */
+/** Matches the Celery 5.6.3 recordings in scenarios.jsonl, except for the exceptions of terminated runs. */
 test.each<[what: string, outcome: Outcome, options: object, events: object[]]>([
   ['success', success(3), {}, [{ type: 'task-succeeded', result: '3', runtime: 1 }]],
   [
@@ -252,7 +252,7 @@ test.each<[what: string, outcome: Outcome, options: object, events: object[]]>([
     [{ type: 'task-revoked', terminated: true, signum: 15, expired: false }],
   ],
   ['of a type that tells nothing', success(3), { sendEvents: false }, []],
-])('monitors are told of %s', async (_what, outcome, options, events) => {
+])('the worker emits the expected events for %s', async (_what, outcome, options, events) => {
   expect((await settle(outcome, { options })).events).toEqual(events);
 });
 
@@ -260,13 +260,16 @@ test.each<[settings: Record<string, unknown>, failed: string, timedOut: string]>
   [{ task_acks_on_failure_or_timeout: false }, 'ack', 'requeue'],
   [{ task_acks_on_failure_or_timeout: false, task_acks_on_timeout: true }, 'ack', 'ack'],
   [{ task_acks_on_timeout: false }, 'ack', 'requeue'],
-])('the settings %j tell failures and timeouts apart', async (settings, failed, timedOut) => {
-  const all = { task_acks_late: true, ...settings };
-  expect((await settle(failure, { settings: all })).steps.at(-1)).toBe(failed);
-  expect((await settle(timeout, { settings: all })).steps.at(-1)).toBe(timedOut);
-});
+])(
+  'the settings %j control the acknowledgement of failures and timeouts separately',
+  async (settings, failed, timedOut) => {
+    const all = { task_acks_late: true, ...settings };
+    expect((await settle(failure, { settings: all })).steps.at(-1)).toBe(failed);
+    expect((await settle(timeout, { settings: all })).steps.at(-1)).toBe(timedOut);
+  },
+);
 
-test('a lost task whose retry cannot be sent goes back to its queue, where it may', async () => {
+test('a lost task whose retry cannot be sent is requeued if its options allow that, and fails otherwise', async () => {
   const sendRetry = async (): Promise<never> => {
     throw new BrokerConnectionError('away');
   };
@@ -275,8 +278,8 @@ test('a lost task whose retry cannot be sent goes back to its queue, where it ma
   expect((await settle(lost, { options: { retryOnWorkerLost: true }, sendRetry })).steps).toEqual(['RETRY', 'FAILURE']);
 });
 
-describe('what is stored', () => {
-  test('of a lost process is WorkerLostError in Celery’s words', async () => {
+describe('the stored result', () => {
+  test("of a lost process is a WorkerLostError with Celery's message", async () => {
     const { records } = await settle(lost);
     expect(records[0]?.result).toEqual({
       exc_type: 'WorkerLostError',
@@ -285,7 +288,7 @@ describe('what is stored', () => {
     });
   });
 
-  test('of a retry are its cause, and what it sent with itself last', async () => {
+  test('of a retry contains the cause, and lists the retry itself as the last child', async () => {
     const { records } = await settle({ ...retry, children: [[['c', null], null]] });
     expect(records[0]).toMatchObject({
       result: { exc_type: 'ValueError' },
@@ -302,7 +305,7 @@ describe('a result that cannot be stored', () => {
     ['a function', () => 1],
     ['a cycle', [0].map((_item, _i, list) => list)],
     ['a promise', Promise.resolve(1)],
-  ])('%s fails the task with EncodeError, and says so once', async (_what, value) => {
+  ])('because it is %s fails the task with EncodeError, which is logged once', async (_what, value) => {
     if (Array.isArray(value)) value.push(value);
     const { steps, records, lines } = await settle(success(value), { options: late });
     expect(steps).toEqual(['FAILURE', 'ack']);
@@ -310,7 +313,7 @@ describe('a result that cannot be stored', () => {
     expect(lines).toEqual([expect.stringMatching(/^ERROR Task t\.t\[id-1\] raised unexpected: EncodeError/)]);
   });
 
-  test('because Redis refuses it for good fails the task with BackendError', async () => {
+  test('because of a permanent Redis error fails the task with BackendError', async () => {
     const { records } = await settle(success(1), {
       store: ({ state }) => {
         if (state === 'SUCCESS') throw new BackendError('result of 600 MB: too large');
@@ -322,7 +325,7 @@ describe('a result that cannot be stored', () => {
     });
   });
 
-  test('nor its failure: the message is given up, loudly', async () => {
+  test('is logged as critical and its message acknowledged, if the failure cannot be stored either', async () => {
     const { steps, lines } = await settle(success(1), {
       options: late,
       store: () => {
@@ -334,7 +337,7 @@ describe('a result that cannot be stored', () => {
   });
 });
 
-test('the retry of a job is sent though its state is refused, as in a long outage', async () => {
+test("a job's retry is sent even if its state cannot be stored, as in a long outage", async () => {
   const jobs = { isRunning: () => true, forget: () => undefined } as unknown as JobGate;
   const store = (): never => {
     throw new BackendError('too much waits');
@@ -346,7 +349,7 @@ describe('a retry that cannot be sent', () => {
   const refuse = (error: Error) => () => Promise.reject(error);
 
   test.each([new EncodeError('a function'), new ConfigError('no such queue')])(
-    'for good (%s) fails the task',
+    'because of a permanent error (%s) fails the task',
     async (error) => {
       const { steps, records } = await settle(retry, { options: late, sendRetry: refuse(error) });
       expect(steps).toEqual(['RETRY', 'FAILURE', 'ack']);
@@ -354,20 +357,20 @@ describe('a retry that cannot be sent', () => {
     },
   );
 
-  test('for now is put back with its message, where that acknowledges late', async () => {
+  test('because of a temporary error requeues the message of an acksLate task', async () => {
     const error = new BrokerConnectionError('away');
     const { steps, lines } = await settle(retry, { options: late, sendRetry: refuse(error) });
     expect(steps).toEqual(['RETRY', 'requeue']);
     expect(lines).toEqual([expect.stringMatching(/was requeued: its retry could not be sent: BrokerConnectionError/)]);
   });
 
-  test('and cannot be put back either fails the task', async () => {
+  test('fails the task if its message cannot be requeued', async () => {
     const error = new RedisReplyError('WRONGTYPE', 'WRONGTYPE ...');
     expect((await settle(retry, { sendRetry: refuse(error) })).steps).toEqual(['RETRY', 'FAILURE']);
   });
 });
 
-test('extended results of a failure tell arguments that are no data by their repr', async () => {
+test('the extended result of a failure stores unserializable arguments as their repr', async () => {
   const { records } = await settle(failure, {
     settings: { result_extended: true },
     body: { args: [1, (): number => 1] },
@@ -375,7 +378,7 @@ test('extended results of a failure tell arguments that are no data by their rep
   expect(records[0]?.extended).toMatchObject({ name: 't.t', args: expect.stringMatching(/^\[1, <function/) });
 });
 
-test('ids of successes are remembered only where they are not to run again', async () => {
+test('successful task ids are remembered only with acksLate and worker_deduplicate_successful_tasks', async () => {
   const settings = { worker_deduplicate_successful_tasks: true };
   expect((await settle(success(1), { settings, options: late })).successful.has('id-1')).toBe(true);
   expect((await settle(success(1), { settings })).successful.size).toBe(0);
@@ -387,7 +390,7 @@ test.each([
   ['shelved', 'Task t.t[id-1] paused', []],
   ['cancelled', 'Discarding revoked task: t.t[id-1]', ['task-revoked']],
   ['copy', 'Task t.t[id-1] continues under another id', []],
-])('of a job that stops the log says what became of it: %s', async (hold, sentence, types) => {
+])('the worker logs the final state of a job that pauses: %s', async (hold, sentence, types) => {
   const jobs = { shelve: async () => hold, forget: () => undefined } as unknown as JobGate;
   const outcome: Outcome = { kind: 'paused', progress: null, runtimeSeconds: 1 };
   const { steps, lines, events } = await settle(outcome, { options: late, jobs });

@@ -21,7 +21,7 @@ describe('a checkpoint', () => {
     expect(await checkpoint.load()).toBeNull();
   });
 
-  test('refuses what is no data', async () => {
+  test('rejects data that cannot be serialized', async () => {
     const checkpoint = new Checkpoint('id', 't', () => new MemoryKeyValue());
     await expect(checkpoint.save({ f: () => 1 })).rejects.toThrow(EncodeError);
   });
@@ -38,8 +38,11 @@ describe('a checkpoint', () => {
     expect(readCheckpoint('checkpoint:i', text)).toEqual(data);
   });
 
-  test.each(['', '{', '5', '[]', 'null', '{"a": 1}'])('that is none is an error that names the key: %j', (text) => {
-    expect(() => readCheckpoint('checkpoint:i', text)).toThrow(DecodeError);
-    expect(() => readCheckpoint('checkpoint:i', text)).toThrow(/^checkpoint:i holds no checkpoint: .*delete the key/);
-  });
+  test.each(['', '{', '5', '[]', 'null', '{"a": 1}'])(
+    'throws a DecodeError that names the key if the stored value is %j',
+    (text) => {
+      expect(() => readCheckpoint('checkpoint:i', text)).toThrow(DecodeError);
+      expect(() => readCheckpoint('checkpoint:i', text)).toThrow(/^checkpoint:i holds no checkpoint: .*delete the key/);
+    },
+  );
 });

@@ -28,7 +28,7 @@ const setUp = (saved?: unknown) => {
 };
 const numbers = (count: number): number[] => Array.from({ length: count }, (_, i) => i);
 
-test('works on all items and keeps what is done until the result is stored', async () => {
+test('processItems processes every item and keeps its checkpoint until the result is stored', async () => {
   const { ports, checkpoint, told } = setUp();
   const seen: number[] = [];
   expect(await processItems(ports, numbers(25), (item) => seen.push(item))).toEqual({ processed: 25, total: 25 });
@@ -43,7 +43,7 @@ test.each([
   [{ last_index: 4 }],
   [{ current_index: 5, total_items: 8, processed_items: ['0', '1', '2', '3', '4'], state: {} }],
   [{ current: 5, total: 8 }],
-])('goes on behind %j', async (saved) => {
+])('processItems resumes after the checkpoint %j', async (saved) => {
   const seen: number[] = [];
   expect(await processItems(setUp(saved).ports, numbers(8), (item) => seen.push(item))).toEqual({
     processed: 8,
@@ -52,14 +52,14 @@ test.each([
   expect(seen).toEqual([5, 6, 7]);
 });
 
-test('knows items by their ids, in whatever order they come now', async () => {
+test('processItems skips finished items by id, even if their order has changed', async () => {
   const items = ['c', 'a', 'b'].map((id) => ({ id }));
   const seen: string[] = [];
   await processItems(setUp({ last_index: 1, processed_ids: ['a', 'b'] }).ports, items, ({ id }) => seen.push(id));
   expect(seen).toEqual(['c']);
 });
 
-test('a failing item is saved with its error, and not counted', async () => {
+test('the checkpoint records a failed item and its error, and does not count it as processed', async () => {
   const { ports, checkpoint } = setUp();
   const run = processItems(ports, numbers(5), (item) => {
     if (item === 3) throw new Error('no');
@@ -74,7 +74,7 @@ test('a failing item is saved with its error, and not counted', async () => {
   });
 });
 
-test('stops before the next item when it is asked to pause, and saves first', async () => {
+test('on a pause request, processItems saves a checkpoint and stops before the next item', async () => {
   const { ports, checkpoint, state } = setUp();
   const seen: number[] = [];
   const run = processItems(ports, numbers(5), (item) => {
@@ -86,7 +86,7 @@ test('stops before the next item when it is asked to pause, and saves first', as
   expect(await checkpoint.load()).toMatchObject({ last_index: 1 });
 });
 
-test('a shutdown stops it at the same place', async () => {
+test('on shutdown, processItems saves a checkpoint and stops before the next item', async () => {
   const { ports, checkpoint, controller } = setUp();
   const run = processItems(ports, numbers(5), (item) => {
     if (item === 2) controller.abort(new WorkerShutdownError());
@@ -95,7 +95,7 @@ test('a shutdown stops it at the same place', async () => {
   expect(await checkpoint.load()).toMatchObject({ last_index: 2 });
 });
 
-test('saves each so many items, or each twentieth of them', () => {
+test('a checkpoint is due every N items, or every 5% of the items if that is sooner', () => {
   const due = (pace: CheckpointSchedule, total: number): number[] =>
     numbers(total + 1).filter((n) => pace.isDue(n, total));
   expect(due(new CheckpointSchedule(10), 1000).slice(0, 3)).toEqual([10, 20, 30]);
@@ -103,12 +103,12 @@ test('saves each so many items, or each twentieth of them', () => {
   expect(due(new CheckpointSchedule(3, true), 10)).toEqual([3, 6, 9]);
 });
 
-test('makes batches', () => {
+test('inBatches splits items into batches and rejects a size of 0', () => {
   expect(inBatches(numbers(5), 2)).toEqual([[0, 1], [2, 3], [4]]);
   expect(() => inBatches([], 0)).toThrow(TypeError);
 });
 
-test('what items returned survives a pause and a failure, each written once, in the order of the items', async () => {
+test('collected results survive a pause and a failure, are written once, and keep the item order', async () => {
   const { ports, checkpoint, state } = setUp();
   const written: string[][] = [];
   const save = checkpoint.saveWithResults.bind(checkpoint);
@@ -134,7 +134,7 @@ test('what items returned survives a pause and a failure, each written once, in 
   expect(written.flat()).toEqual(numbers(6).map((row) => `{"row": ${row}}`));
 });
 
-test('results are found whatever ids items have, and are null for one that was done without them', async () => {
+test('collected results work with any item id, and are null for items processed without collect', async () => {
   const { ports } = setUp();
   const items = ['constructor', '__proto__', 'last'].map((id) => ({ id }));
   const failing = processItems(ports, items, ({ id }) => {
@@ -145,7 +145,7 @@ test('results are found whatever ids items have, and are null for one that was d
   expect(results).toEqual([null, '__proto__', 'last']);
 });
 
-test('the state that is kept is that of the last item that was done, not of one that failed half-way', async () => {
+test('the saved state excludes the changes made by a failed item', async () => {
   const { ports } = setUp();
   const start = { sum: 0 };
   const run = (failing: number) =>
@@ -163,7 +163,7 @@ test('the state that is kept is that of the last item that was done, not of one 
   expect(start).toEqual({ sum: 0 });
 });
 
-test('results beyond the limit fail the job, which can go on with a higher one', async () => {
+test('a job fails if its collected results exceed the size limit, and can resume with a higher limit', async () => {
   const { ports } = setUp();
   const seen: number[] = [];
   const run = (mostBytes: number) =>
@@ -173,7 +173,7 @@ test('results beyond the limit fail the job, which can go on with a higher one',
   expect(seen).toEqual(numbers(4));
 });
 
-test('progress that was held back is stored while a slow item runs', async () => {
+test('throttled progress is flushed while a slow item runs', async () => {
   const { ports, told } = setUp();
   await processItems(ports, numbers(901), async (item) => {
     if (item === 900) await until('the progress of the quick items', () => told.at(-1) === 900);
@@ -182,7 +182,7 @@ test('progress that was held back is stored while a slow item runs', async () =>
   expect(told.length).toBeLessThan(100);
 });
 
-test('no progress follows the failure of an item', async () => {
+test('no progress is reported after an item fails', async () => {
   jest.useFakeTimers();
   const { ports, told } = setUp();
   const failing = processItems(ports, numbers(9), (item) => (item === 5 ? Promise.reject(new Error('bad')) : item));

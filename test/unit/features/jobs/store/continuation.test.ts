@@ -41,7 +41,7 @@ test.each([
     { args: ['a'], kwargs: { version_id: 1 } },
     { args: ['a'], kwargs: { versionId: 2 } },
   ],
-])('%j is completed from %j', (own, first, filled) => {
+])('mergeArguments fills in the arguments %j from the original call %j', (own, first, filled) => {
   expect(mergeArguments(own, first, names)).toEqual(filled);
 });
 
@@ -51,11 +51,11 @@ test.each([
   [{ metadata: { resumed_from: 'old' } }, {}, { id: 'old', isResume: true }],
   [{}, { _job_metadata: { metadata: { resumed_from: 'old' } } }, { id: 'old', isResume: true }],
   [{ metadata: {} }, { resume_from: {} }, null],
-])('headers %j and keywords %j name %j', (headers, kwargs, named) => {
+])('namedJob reads headers %j and keywords %j as a reference to the job %j', (headers, kwargs, named) => {
   expect(namedJob(headers, kwargs)).toEqual(named);
 });
 
-test('a message that begins anew names no other job, however deep it did', () => {
+test('withoutContinuation removes all references to earlier jobs, including nested ones', () => {
   const message = {
     headers: { metadata: { resumed_from: 'a', note: 1 }, celeriac_resumes: ['a'], own: 2 },
     kwargs: { original_job_id: 'a', _job_metadata: { job_type: 't', metadata: { resumed_from: 'b', user_id: 3 } } },

@@ -16,7 +16,7 @@ function open(): { readonly members: Members; readonly leases: Map<string, numbe
   return { members: new Members(port, new BrokerKeys(), 60), leases, reads: () => reads };
 }
 
-test('a worker that joined since the living were read is one of them', async () => {
+test('a worker that joined after the member list was cached counts as live', async () => {
   const { members, leases } = open();
   leases.set('old', 2000);
   expect(await members.liveInstances(['old'])).toEqual(new Set(['old']));
@@ -24,7 +24,7 @@ test('a worker that joined since the living were read is one of them', async () 
   expect(await members.liveInstances(['new'])).toEqual(new Set(['old', 'new']));
 });
 
-test('the dead are looked for once, however many ask', async () => {
+test('repeated lookups of dead workers reload the member list only once', async () => {
   const { members, leases, reads } = open();
   leases.set('old', 2000).set('dead', 500);
   for (let i = 0; i < 5; i += 1) expect(await members.liveInstances(['dead', 'gone'])).toEqual(new Set(['old']));

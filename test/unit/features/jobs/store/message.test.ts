@@ -9,7 +9,7 @@ import {
 
 const nothing = (): boolean => false;
 
-test('metadata comes by header, or by keyword as older managers wrap it', () => {
+test('job metadata is read from the header, or from the _job_metadata keyword of older managers', () => {
   expect(readJobMessage({ metadata: { user_id: 7 } }, {}).metadata).toEqual({ user_id: 7 });
   const old = {
     _job_metadata: { job_type: 'profiling', created_at: 'x', metadata: { user_id: 'u', resumed_from: 'a' } },
@@ -22,13 +22,13 @@ test('metadata comes by header, or by keyword as older managers wrap it', () => 
   });
 });
 
-test('an ordinary message is no job', () => {
+test('a message is a job only if it has job headers or keywords', () => {
   expect(isJobMessage({}, { x: 1 })).toBe(false);
   expect(isJobMessage({ metadata: {} }, {})).toBe(true);
   expect(isJobMessage({}, { original_job_id: 'a' })).toBe(true);
 });
 
-test('a checkpoint is its data, whether the data came or the whole of what is stored', () => {
+test('checkpointFromKwargs returns the checkpoint data, whether it is bare or wrapped in a stored record', () => {
   const data = { last_index: 4 };
   expect(checkpointFromKwargs({ resume_from: data })).toEqual(data);
   expect(checkpointFromKwargs({ resume_from: { task_name: 't', timestamp: 1, data } })).toEqual(data);
@@ -38,19 +38,19 @@ test('a checkpoint is its data, whether the data came or the whole of what is st
   expect(checkpointFromKwargs({ resume_from: null })).toBeUndefined();
 });
 
-test('a handler gets of the job only what it asks for by name', () => {
+test('a handler receives only the job keywords that it declares as parameters', () => {
   const kwargs = { x: 1, _job_metadata: {}, original_job_id: 'a', resume_from_checkpoint: { current: 3 } };
   expect(argumentsWithoutJob(kwargs, nothing)).toEqual({ x: 1 });
   expect(argumentsWithoutJob(kwargs, (name) => name === 'resume_from')).toEqual({ x: 1, resume_from: { current: 3 } });
   expect(argumentsWithoutJob(kwargs, (name) => name === 'original_job_id')).toEqual({ x: 1, original_job_id: 'a' });
 });
 
-test('metadata in the header makes it a job too, so its checkpoint is no argument', () => {
+test('resume_from is removed from the arguments if the header has job metadata', () => {
   const kwargs = { x: 1, resume_from: { current: 3 } };
   expect(argumentsWithoutJob(kwargs, nothing, { metadata: { resumed_from: 'a' } })).toEqual({ x: 1 });
 });
 
-test('arguments of messages that are no jobs are handed through as they are', () => {
+test('the arguments of non-job messages are passed through unchanged', () => {
   const kwargs = { resume_from: 5 };
   expect(argumentsWithoutJob(kwargs, nothing)).toEqual({ resume_from: 5 });
   const plain = { x: 1 };

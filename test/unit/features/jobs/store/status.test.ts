@@ -55,15 +55,15 @@ test.each([
   [{ state: null, isStarted: true, metaStatus: 'completed' }, 'completed'],
   [{ isStateCorrupt: true }, 'failed'],
   [{ isStateCorrupt: true, metaStatus: 'completed' }, 'completed'],
-] as [Partial<JobFacts>, string][])('%j is %s', (changes, status) => {
+] as [Partial<JobFacts>, string][])('a job with the stored state %j has the status %s', (changes, status) => {
   expect(statusOf(facts(changes), NOW)).toBe(status);
 });
 
-test('what nobody knows is no job, whatever flag was left behind', () => {
+test('an unknown job has no status, even if a stale flag exists', () => {
   expect(statusOf(facts({ isKnown: false, isFlagged: true }), NOW)).toBeNull();
 });
 
-describe('the table is total', () => {
+describe('statusOf', () => {
   const states = [
     null,
     'PENDING',
@@ -80,7 +80,7 @@ describe('the table is total', () => {
     'X',
   ];
   const flags = [false, true];
-  test('each combination has a status', () => {
+  test('returns a status for every combination of inputs', () => {
     let count = 0;
     for (const state of states)
       for (const isFlagged of flags)

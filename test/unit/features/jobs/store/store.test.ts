@@ -7,7 +7,7 @@ import type { RedisPort } from '../../../../../src/redis/base/port.ts';
 const storeThat = (commandBuffers: () => Promise<unknown>): JobStore =>
   new JobStore({ commandBuffers } as unknown as RedisPort, STANDARD_KEYS);
 
-test('a job ends without a message that is damaged, and not without one that Redis did not give', async () => {
+test('messageIfValid returns null for a corrupt message, but throws if Redis is unreachable', async () => {
   const wrongType = new RedisReplyError('WRONGTYPE', 'Operation against a key holding the wrong kind of value');
   const away = new BrokerConnectionError('away');
   expect(await storeThat(async () => [Buffer.from('{"task"'), null]).messageIfValid('id')).toBeNull();

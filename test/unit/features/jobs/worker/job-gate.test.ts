@@ -30,7 +30,7 @@ function gateOn(store: object, instance = (): string => 'i'): JobGate {
   return new JobGate(ports as unknown as JobGatePorts);
 }
 
-test('a worker that joins anew says so of the jobs that only it can run, not of those that went to others', async () => {
+test('a worker that rejoins writes its new instance id to its acknowledged jobs, but not to acksLate jobs', async () => {
   const told: [id: string, instance: string | undefined][] = [];
   const setRecord = async (id: string, fields: { readonly instance?: string }): Promise<void> => {
     told.push([id, fields.instance]);
@@ -50,13 +50,13 @@ test('a worker that joins anew says so of the jobs that only it can run, not of 
   expect(told).toEqual([['early', 'new']]);
 });
 
-test('a job that was resumed between the look and its start does not start', async () => {
+test('a job does not start if it was resumed elsewhere between the check and the start', async () => {
   const { request, ends } = makeRequest({ options: { acksLate: true } });
   expect(await gateOn({ start: async () => 'copy' }).mayStart(request)).toBe(false);
   expect(ends).toEqual(['ack']);
 });
 
-test('a job waits for the right to read what is stored of it, which may be granted while the worker runs', async () => {
+test('the job gate retries a read that Redis denies with NOPERM, and then starts the job', async () => {
   const answers = [new RedisReplyError('NOPERM', 'NOPERM ...')];
   const gate = gateOn({
     readOne: async () => {

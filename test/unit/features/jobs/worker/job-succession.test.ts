@@ -19,7 +19,7 @@ interface Known {
   readonly message?: Partial<MessageRecord>;
 }
 
-/** The old jobs that are known; the log of what was done to them. */
+/** Sets up a store with the given earlier jobs, and a log of the operations on them. */
 function successionOf(known: Readonly<Record<string, Known>>) {
   const done: string[] = [];
   const stored = (id: string): StoredJob => {
@@ -71,7 +71,7 @@ const resuming = (kwargs: object = {}) =>
   makeRequest({ message: { id: 'next', kwargs: { resume_from: { at: 1 }, original_job_id: 'old', ...kwargs } } })
     .request;
 
-test('a job goes on with one that stands still: with its arguments and what was to follow it', async () => {
+test('a job that resumes a paused job inherits its arguments and the rest of its chain', async () => {
   const { succession, done } = successionOf({ old: HELD });
   const request = resuming();
   expect(await succession.of(request, NOTHING)).toEqual({ kind: 'starts', continues: ['old'] });
@@ -80,14 +80,14 @@ test('a job goes on with one that stands still: with its arguments and what was 
   expect(request.body.embed.chain).toEqual([{ task: 'after' }]);
 });
 
-test("a job does not go on with another user's, whatever its message says", async () => {
+test("a job cannot resume another user's job, even if its message claims to be from that user", async () => {
   const { succession, done } = successionOf({ old: HELD });
   const request = resuming({ _job_metadata: { user_id: 'ann' } });
   const own = { ...NOTHING, id: 'next', meta: { user_id: 'eve' } };
   expect(await succession.of(request, own)).toEqual({ kind: 'starts', continues: [] });
   expect(done).toEqual([]);
   expect(request.args).toEqual([]);
-  // Nor by the header that managers of ours write.
+  // The header that celeriac's managers write does not allow it either.
   const forged = makeRequest({ message: { id: 'next', headers: { celeriac_resumes: ['old'] } } }).request;
   expect(await succession.of(forged, own)).toEqual({ kind: 'starts', continues: [] });
 });
@@ -121,19 +121,19 @@ test.each<[string, Known, unknown, string[]]>([
     ['claimed old'],
   ],
   ['has failed before', { state: 'FAILURE', result: null }, { kind: 'starts', continues: [] }, ['claimed old']],
-])('a job that is to go on with one that %s', async (_what, old, expected, done) => {
+])('a job tries to resume a job that %s', async (_what, old, expected, done) => {
   const tried = successionOf({ old });
   expect(await tried.succession.of(resuming(), NOTHING)).toMatchObject(expected as object);
   expect(tried.done).toEqual(done);
 });
 
-test('a job follows the one it names to what that went on as', async () => {
+test('resuming an already resumed job continues its successor instead', async () => {
   const { succession, done } = successionOf({ old: { ...HELD, record: { resumedAs: 'second' } }, second: HELD });
   expect(await succession.of(resuming(), NOTHING)).toMatchObject({ kind: 'starts', continues: ['second'] });
   expect(done).toEqual(['claimed second']);
 });
 
-test('a job that was resumed is run again from its start with its metadata: it is a job of its own', async () => {
+test('a rerun of a resumed job is an independent job, although it has the same metadata', async () => {
   const metadata = { resumed_from: 'old', resumed_at: '2026-01-02T03:04:05.678901' };
   const known = {
     old: { ...HELD, record: { resumedAs: 'second' }, state: 'SUCCESS' },
@@ -144,12 +144,12 @@ test('a job that was resumed is run again from its start with its metadata: it i
       .request;
   const { succession } = successionOf(known);
   expect(await succession.of(again({}), NOTHING)).toEqual({ kind: 'starts', continues: [] });
-  // One that is resumed a second time has a checkpoint, or another moment.
+  // A second resume, unlike a rerun, has a checkpoint or a different timestamp.
   expect(await succession.of(again({ resume_from: { at: 1 } }), NOTHING)).toMatchObject({ kind: 'ended' });
   expect(await succession.of(again({}, '2026-01-02T03:04:06'), NOTHING)).toMatchObject({ kind: 'ended' });
 });
 
-test('a claim that was made before a worker died is taken up again', async () => {
+test('a job reuses the claim on its predecessor that it made before its worker died', async () => {
   const { succession, done } = successionOf({ old: { ...HELD, record: { resumedAs: 'next' } } });
   const request = resuming();
   expect(await succession.of(request, NOTHING)).toEqual({ kind: 'starts', continues: ['old'] });
@@ -157,7 +157,7 @@ test('a claim that was made before a worker died is taken up again', async () =>
   expect(request.body.embed.chain).toEqual([{ task: 'after' }]);
 });
 
-test('a job that only mentions another stays independent once it has started, though the other is paused', async () => {
+test('a job that has already started does not resume the paused job in its original_job_id', async () => {
   const { succession, done } = successionOf({ old: HELD });
   const { request } = makeRequest({ message: { id: 'next', kwargs: { original_job_id: 'old' } } });
   const started = { ...NOTHING, record: { startedAt: 'before' } as JobRecord };

@@ -34,7 +34,7 @@ function rig(
   };
 }
 
-test('it grows with what is in hand, up to its bound, and shrinks when it has not grown for a while', () => {
+test('the autoscaler grows with the load up to its maximum, and shrinks after the keepalive period', () => {
   const { scaler, clock, size, hold } = rig(4, 1);
   scaler.start();
   hold(1);
@@ -55,7 +55,7 @@ test.each([
   ['5', 5, []],
   ['', 30, []],
   ['soon', 30, ['WARNING AUTOSCALE_KEEPALIVE must be a number of seconds, not "soon"; it counts as 30']],
-])('with AUTOSCALE_KEEPALIVE=%s it waits %i s', (given, seconds, warnings) => {
+])('with AUTOSCALE_KEEPALIVE=%s the autoscaler waits %i s before it shrinks', (given, seconds, warnings) => {
   process.env['AUTOSCALE_KEEPALIVE'] = given;
   const { scaler, clock, lines, size, hold } = rig(4, 1);
   expect(lines).toEqual(warnings);
@@ -68,7 +68,7 @@ test.each([
   expect(size()).toBe(1);
 });
 
-test('a new range is kept to at once', () => {
+test('the autoscaler applies a new range immediately', () => {
   const { scaler, size, hold } = rig(4, 1);
   hold(4);
   expect(scaler.update({ max: 2 })).toEqual({ max: 2, min: 1 });

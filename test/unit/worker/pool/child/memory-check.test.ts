@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { memoryCheck } from '../../../../../src/worker/pool/child/memory-check.ts';
 
-/** A process that takes 80,000 KiB when idle; then what the test says. */
+/** Simulates a process that uses 80,000 KiB when idle. The test sets its later usage. */
 function processWith(limit: number) {
   let kibibytes = 80_000;
   const check = memoryCheck(limit, () => kibibytes * 1024);
@@ -14,14 +14,14 @@ function processWith(limit: number) {
   };
 }
 
-test('a limit above what an idle process takes is held to as it is', () => {
+test('a memory limit above the idle usage is applied unchanged', () => {
   const { note, at } = processWith(200_000);
   expect(note).toBeNull();
   expect(at(200_000)).toBeNull();
   expect(at(200_001)).toBe('it uses 200001 KiB, more than 200000 KiB');
 });
 
-test('one below it, right for Python, is what the process may grow by, and is told of', () => {
+test('a memory limit below the idle usage is treated as allowed growth, with a warning', () => {
   const { note, at } = processWith(60_000);
   expect(note).toContain('replaced above 140000 KiB');
   expect(at(90_000)).toBeNull();

@@ -13,7 +13,7 @@ function rig(): { watch: LoopWatch; clock: FakeClock; lines: string[]; running: 
   return { watch, clock, lines, running };
 }
 
-test('a first step of more than a second is told once a minute, with the task and the advice', () => {
+test('a task that blocks the event loop for over a second as it starts is logged with advice, once a minute', () => {
   const { watch, clock, lines } = rig();
   const { request } = makeRequest();
   const step = (ms: number): void => {
@@ -31,7 +31,7 @@ test('a first step of more than a second is told once a minute, with the task an
   expect(lines).toHaveLength(2);
 });
 
-test('a late beat is told with what was running', () => {
+test('a late timer tick logs a blocked event loop and names the running task', () => {
   const { watch, clock, lines, running } = rig();
   running.push(makeRequest().request);
   clock.advance(500);
@@ -41,7 +41,7 @@ test('a late beat is told with what was running', () => {
   expect(lines).toEqual([expect.stringMatching(/blocked for 3\.0s by task t\.t\[id-1\]/)]);
 });
 
-test('a late beat of a loop that had nothing to do is no fault of a task: the process was paused', () => {
+test('a late timer tick on an idle event loop is logged as a suspended process, not blamed on a task', () => {
   const { watch, clock, lines, running } = rig();
   running.push(makeRequest().request);
   const spy = jest.spyOn(performance, 'eventLoopUtilization');

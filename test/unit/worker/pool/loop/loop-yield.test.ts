@@ -10,14 +10,14 @@ import { makeRequest } from '../../requests.ts';
 
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-/** As the dispatcher runs them. */
+/** Starts a request the way the dispatcher does. */
 async function start(pool: AsyncPool, request: Request): Promise<Outcome> {
   const wait = pool.turn();
   if (wait !== undefined) await wait;
   return pool.run(request);
 }
 
-/** A pool, and requests whose handlers compute for so long. */
+/** Returns a pool, and requests whose handlers block for the given milliseconds. */
 function computing(...lengths: readonly number[]) {
   const clock = new FakeClock();
   const begun: number[] = [];
@@ -39,7 +39,7 @@ function computing(...lengths: readonly number[]) {
   return { pool, begun, requests };
 }
 
-test('the event loop turns between handlers that compute for long', async () => {
+test('the pool yields to the event loop between long CPU-bound handlers', async () => {
   const { pool, begun, requests } = computing(12, 12, 4, 4, 4, 1);
   const runs = requests.map((request) => start(pool, request));
   expect(begun).toEqual([0]);
@@ -51,7 +51,7 @@ test('the event loop turns between handlers that compute for long', async () => 
   expect(await Promise.all(runs)).toMatchObject(requests.map((_, value) => ({ kind: 'success', value })));
 });
 
-test('short handlers do not wait', () => {
+test('the pool starts short handlers without yielding', () => {
   const { pool, begun, requests } = computing(3, 3, 3, 3);
   for (const request of requests) void start(pool, request);
   expect(begun).toEqual([0, 1, 2, 3]);

@@ -14,7 +14,7 @@ interface Rig {
   readonly pool: ChildPool;
   readonly made: readonly FakeChild[];
   readonly clock: FakeClock;
-  /** As the dispatcher does: takes a slot, and runs. */
+  /** Takes a slot and runs a task, as the dispatcher does. */
   readonly run: (options?: object) => { readonly request: Request; readonly ended: Promise<Outcome> };
 }
 
@@ -53,7 +53,7 @@ async function started(given: Partial<ChildPoolOptions> = {}): Promise<Rig> {
 
 const SIGKILL = { exitCode: null, signal: 'SIGKILL' } as const;
 
-test('never more run at once than there are to be, though a successor is there already', async () => {
+test("the pool's capacity does not grow when a replacement child is ready early", async () => {
   const { pool, made, run } = await started({ maxTasksPerChild: 1 });
   const { request, ended } = run();
   ready(made[2]);
@@ -66,7 +66,7 @@ test('never more run at once than there are to be, though a successor is there a
   expect(made[1]?.runs).toHaveLength(1);
 });
 
-test('a child that is being killed is given nothing more, though its task has just ended', async () => {
+test('a child that is being killed gets no new task, even if its task has just finished', async () => {
   const { made, clock, run } = await started({ spares: 0 });
   const { ended } = run({ timeLimit: 1 });
   const [child] = made as [FakeChild];
@@ -83,7 +83,7 @@ test('a child that is being killed is given nothing more, though its task has ju
   expect(await next.ended).toMatchObject({ kind: 'success' });
 });
 
-test('a new limit ends a run that is beyond it already, though it began without one', async () => {
+test('a hard time limit set on a running task kills it if the limit has already passed', async () => {
   const { pool, made, clock, run } = await started();
   const { request, ended } = run();
   request.startedAt = Date.now() / 1000 - 60;
@@ -93,7 +93,7 @@ test('a new limit ends a run that is beyond it already, though it began without 
   expect(await ended).toEqual({ kind: 'timeout', limitSeconds: 30 });
 });
 
-test('one that is told to go while it starts is not used, though it got ready', async () => {
+test('a child that is removed during startup gets no tasks, even if it becomes ready', async () => {
   const { pool, made, run } = await started({ spares: 0 });
   pool.grow(1);
   const late = made[1] as FakeChild;
@@ -106,7 +106,7 @@ test('one that is told to go while it starts is not used, though it got ready', 
   expect(late.runs).toEqual([]);
 });
 
-test('a process that catches the signal it is terminated with is killed, and its slot is not lost', async () => {
+test('a child that ignores SIGTERM is killed, and its slot is restored', async () => {
   const { pool, made, clock, run } = await started({ spares: 0 });
   const { request, ended } = run();
   const [child] = made as [FakeChild];
@@ -121,7 +121,7 @@ test('a process that catches the signal it is terminated with is killed, and its
   expect(pool.capacity).toBe(1);
 });
 
-test('one that the kernel cannot end is waited for no longer than a second', async () => {
+test('the pool waits at most one second for a child that survives SIGKILL', async () => {
   const { made, clock, run } = await started({ spares: 0 });
   const { ended } = run({ timeLimit: 1 });
   (made[0] as FakeChild).isDeaf = true;
@@ -130,7 +130,7 @@ test('one that the kernel cannot end is waited for no longer than a second', asy
   expect(made).toHaveLength(2);
 });
 
-test('with neighbours, a terminated run ends at once, and its process when they have ended', async () => {
+test('terminating a task in a shared process revokes it immediately and lets the other task finish', async () => {
   const { pool, made, run } = await started({ slots: 2 });
   const [over, neighbour] = [run(), run()];
   const [child] = made as [FakeChild];
@@ -141,7 +141,7 @@ test('with neighbours, a terminated run ends at once, and its process when they 
   expect(child.signals).toEqual([]);
 });
 
-test('neighbours are killed where their process does not answer, but not for a time in which the worker was held up itself', async () => {
+test('an unresponsive shared process is killed, but time in which the worker itself was blocked does not count', async () => {
   const { pool, made, clock, run } = await started({ slots: 2 });
   const over = run();
   void run();
@@ -155,7 +155,7 @@ test('neighbours are killed where their process does not answer, but not for a t
   expect(child.signals).toEqual(['SIGKILL']);
 });
 
-test('what a dead process had not begun is run by another, up to five times; then it is lost', async () => {
+test('a task whose child dies before starting it is reassigned up to five times, and then reported as lost', async () => {
   const { made, run } = await started();
   const { request, ended } = run();
   for (let death = 0; death < 5; death += 1) {
@@ -167,7 +167,7 @@ test('what a dead process had not begun is run by another, up to five times; the
   expect(await ended).toEqual({ kind: 'lost', pid: 105, exitCode: null, signal: 'SIGKILL', suspects: 1 });
 });
 
-test('a run that has begun is lost with its process', async () => {
+test('a started task is reported as lost when its child dies', async () => {
   const { made, run } = await started();
   const { ended } = run();
   made[0]?.say(FRAME.begun, '', made[0].runs[0]);
@@ -175,14 +175,14 @@ test('a run that has begun is lost with its process', async () => {
   expect(await ended).toMatchObject({ kind: 'lost', pid: 100 });
 });
 
-test('a run may have begun if the last frames of its process are missing, so it is lost', async () => {
+test("a task is reported as lost if its dead child's last frames are missing, because it may have started", async () => {
   const { made, run } = await started();
   const { ended } = run();
   made[0]?.exit(SIGKILL);
   expect(await ended).toMatchObject({ kind: 'lost', pid: 100 });
 });
 
-test('a run whose process died before it was sent goes to a free one at once', async () => {
+test('a task whose child dies before receiving it moves to a free child immediately', async () => {
   const { pool, made } = await started({ size: 2, spares: 0 });
   ready(made[1]);
   const { request } = makeRequest();
@@ -192,7 +192,7 @@ test('a run whose process died before it was sent goes to a free one at once', a
   expect(made[1]?.runs).toHaveLength(1);
 });
 
-test('a run that lost its process gets the next slot that is free, before any that comes later', async () => {
+test('an unstarted task whose child died gets the next free slot', async () => {
   const { pool, made, run } = await started({ size: 2, spares: 0 });
   ready(made[1]);
   const [first, second] = [run(), run()];
@@ -205,7 +205,7 @@ test('a run that lost its process gets the next slot that is free, before any th
   expect(await first.ended).toMatchObject({ kind: 'success' });
 });
 
-test('one that works between those that fail keeps the pauses short', async () => {
+test('a successful task between child crashes resets the restart backoff', async () => {
   const { made, clock, run } = await started({ spares: 0 });
   const last = (): FakeChild => made.at(-1) as FakeChild;
   for (let i = 0; i < 4; i += 1) {
@@ -235,7 +235,7 @@ test('a run that waits for a process can be terminated, and never starts', async
   expect(made[1]?.runs).toEqual([]);
 });
 
-test('a thread with a heap of its own that ends otherwise is lost, and starts no pause', async () => {
+test("a memory-limited thread's exit is a MemoryError or a lost task, and causes no restart backoff", async () => {
   const { made, run } = await started({ name: 'threads', spares: 0 });
   const limited = { resourceLimits: { memory: 100 } };
   const [full, ended] = [run(limited), run(limited)];

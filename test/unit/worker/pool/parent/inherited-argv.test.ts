@@ -16,11 +16,11 @@ test.each([
     ['--eval=start()', '--input-type', 'module', '--conditions', 'dev'],
     ['--conditions', 'dev'],
   ],
-])('%s', (_what, given, expected) => {
+])('inheritedArgv selects the Node.js flags for a child: %s', (_what, given, expected) => {
   expect(inheritedArgv(given, {})).toEqual([...expected, SMALL]);
 });
 
-test('a young generation that was chosen is kept', () => {
+test('an explicit --max-semi-space-size is not overridden', () => {
   expect(inheritedArgv(['--max_semi_space_size=16'], {})).toEqual(['--max_semi_space_size=16']);
   expect(inheritedArgv([], { NODE_OPTIONS: '--max-semi-space-size=16' })).toEqual([]);
 });

@@ -3,7 +3,7 @@ import { OomKills } from '../../../../../src/worker/pool/parent/oom-kills.ts';
 
 const MIB = 1024 * 1024;
 
-test('a death is explained where the kernel has killed for memory since', () => {
+test("a child's death is attributed to the OOM killer if the kernel's OOM count has risen", () => {
   let count: number | null = 3;
   let limit: number | null = 256 * MIB;
   const kills = new OomKills(
@@ -21,6 +21,6 @@ test('a death is explained where the kernel has killed for memory since', () => 
   expect(kills.explain()).toBeUndefined();
 });
 
-test('nothing is said where nobody counts', () => {
+test('OomKills gives no explanation if the OOM count is unavailable', () => {
   expect(new OomKills(() => null).explain()).toBeUndefined();
 });

@@ -48,7 +48,7 @@ async function started(given: Partial<SupervisorOptions> = {}): Promise<ReturnTy
   return all;
 }
 
-test('it starts with the first that is ready; the spare comes when all are', async () => {
+test('start() resolves when the first child is ready, and the spare is launched when all are ready', async () => {
   const { crew, made } = rig();
   const start = crew.start();
   expect(made).toHaveLength(2);
@@ -60,7 +60,7 @@ test('it starts with the first that is ready; the spare comes when all are', asy
   expect([pids(crew), crew.free]).toEqual([[100, 101], 2]);
 });
 
-test('a lost one is replaced by the spare at once, and the spare by a new one', async () => {
+test('the spare replaces a dead child immediately, and a new spare is launched', async () => {
   const { crew, made, lines, gone } = await started();
   const child = crew.pick() as Child;
   child.occupy(7);
@@ -72,7 +72,7 @@ test('a lost one is replaced by the spare at once, and the spare by a new one', 
   expect(lines).toContain("ERROR Process 'ForkPoolWorker-1' pid:100 exited with 'signal 9 (SIGKILL)'");
 });
 
-test('a start where one fails after the other comes to an end', async () => {
+test('start() rejects if all children fail one after another', async () => {
   const { crew, made, clock } = rig();
   const start = crew.start();
   made[0]?.exit({ exitCode: null, signal: 'SIGABRT' });
@@ -84,7 +84,7 @@ test('a start where one fails after the other comes to an end', async () => {
   );
 });
 
-test('a start that succeeds makes up for those that failed', async () => {
+test('children that failed to start are replaced once another child is ready', async () => {
   const { crew, made, clock } = rig();
   const start = crew.start();
   made[0]?.exit({ exitCode: 1, signal: null });
@@ -95,7 +95,7 @@ test('a start that succeeds makes up for those that failed', async () => {
   expect([made.length, crew.free]).toEqual([4, 2]);
 });
 
-test('what cannot start is started again after pauses that grow; at the start it is told', async () => {
+test('a child that cannot start makes start() reject, and is relaunched with increasing backoff', async () => {
   const { crew, made, clock, lines } = rig({ size: 1, spares: 0 });
   const start = crew.start();
   made[0]?.say(FRAME.failed, 'SyntaxError: no');
@@ -114,7 +114,7 @@ test('what cannot start is started again after pauses that grow; at the start it
   expect(lines.some((line) => line.includes('could not start: exitcode 1'))).toBe(true);
 });
 
-test('one that is not ready in time is killed', async () => {
+test('a child that is not ready within worker_proc_alive_timeout is killed', async () => {
   const { crew, made, clock, lines } = rig({ size: 1, spares: 0 });
   const start = crew.start();
   clock.advance(4000);
@@ -123,7 +123,7 @@ test('one that is not ready in time is killed', async () => {
   expect(made).toHaveLength(1);
 });
 
-test('those that crash as soon as they are ready count as ones that do not start, and the pauses grow', async () => {
+test('children that crash as soon as they are ready are relaunched with increasing backoff', async () => {
   const { made, clock } = await started({ size: 1, spares: 0 });
   for (const pauseMs of [500, 1000, 2000, 4000]) {
     const { length } = made;
@@ -136,7 +136,7 @@ test('those that crash as soon as they are ready count as ones that do not start
   }
 });
 
-test('several that fail together make one pause; a failure much later is the first again', async () => {
+test('simultaneous child failures count as one for the backoff, which resets after a long time', async () => {
   const { made, clock, lines } = await started({ spares: 0 });
   const crash = (...children: (FakeChild | undefined)[]): void => {
     for (const child of children) child?.exit({ exitCode: 1, signal: null });
@@ -153,7 +153,7 @@ test('several that fail together make one pause; a failure much later is the fir
   expect(lines.filter((line) => line.includes('in a row'))).toEqual([]);
 });
 
-test('a retired one finishes what it runs while its successor is there', async () => {
+test('a retired child finishes its task while its replacement is already available', async () => {
   const { crew, made } = await started();
   const child = crew.pick() as Child;
   child.occupy(1);
@@ -165,7 +165,7 @@ test('a retired one finishes what it runs while its successor is there', async (
   expect(pids(crew)).toEqual([101, 102]);
 });
 
-test('it shrinks by those that do nothing, and grows by the spare', async () => {
+test('the pool shrinks by stopping idle children, and grows by using the spare', async () => {
   const { crew, made } = await started();
   crew.pick()?.occupy(1);
   crew.resize(1);
@@ -176,7 +176,7 @@ test('it shrinks by those that do nothing, and grows by the spare', async () => 
   expect(crew.members).toHaveLength(3);
 });
 
-test('a restart replaces each when another is ready', async () => {
+test('a pool restart replaces each child only when a new child is ready', async () => {
   const { crew, made } = await started();
   const restarted = crew.restart();
   expect(made).toHaveLength(5);
@@ -188,7 +188,7 @@ test('a restart replaces each when another is ready', async () => {
   expect(pids(crew)).toEqual([103, 104]);
 });
 
-test('a restart during a restart follows it, since the modules may have changed again', async () => {
+test('a restart requested during a restart runs afterwards, because the modules may have changed again', async () => {
   const { crew, made } = await started();
   const [first, second, third] = [crew.restart(), crew.restart(), crew.restart()];
   ready(made[3], made[4]);
@@ -202,7 +202,7 @@ test('a restart during a restart follows it, since the modules may have changed 
   expect(crew.free).toBe(2);
 });
 
-test('a restart ends too where the pool shrinks to those that are new', async () => {
+test('a restart completes if the pool shrinks until only new children remain', async () => {
   const { crew, made } = await started({ spares: 0 });
   const restarted = crew.restart();
   ready(made[2]);
@@ -211,7 +211,7 @@ test('a restart ends too where the pool shrinks to those that are new', async ()
   expect(pids(crew)).toEqual([102]);
 });
 
-test('a restart whose module does not load leaves the old ones at work', async () => {
+test('a restart keeps the old children running if the module fails to load', async () => {
   const { crew, made } = await started();
   const restarted = crew.restart();
   made[3]?.say(FRAME.failed, 'SyntaxError: no');
@@ -220,7 +220,7 @@ test('a restart whose module does not load leaves the old ones at work', async (
   expect([pids(crew), crew.free]).toEqual([[100, 101], 2]);
 });
 
-test('one that was sent a signal is given nothing more, though it still lives', async () => {
+test('a child that was sent a kill signal gets no new tasks, even while it is still alive', async () => {
   const { crew, made } = await started();
   const [doomed, other] = crew.members;
   (made[0] as FakeChild).kill = () => undefined;
@@ -228,7 +228,7 @@ test('one that was sent a signal is given nothing more, though it still lives', 
   expect([doomed?.free, crew.free, crew.pick()]).toEqual([0, 1, other]);
 });
 
-test('a stop asks those that do nothing, and kills the others', async () => {
+test('stop() asks idle children to exit and kills busy children', async () => {
   const { crew, made } = await started();
   crew.pick()?.occupy(1);
   await crew.stop();

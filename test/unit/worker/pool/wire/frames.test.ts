@@ -7,7 +7,7 @@ const FRAMES: Frame[] = [
   { kind: 20, seq: 7, head: 'é', body: 'x'.repeat(100_000) },
 ];
 
-test.each([1, 3, 13, 1000, 1_000_000])('frames come out as they went in, in pieces of %d bytes', (size) => {
+test.each([1, 3, 13, 1000, 1_000_000])('frames round-trip when they are read in chunks (size %d)', (size) => {
   const bytes = Buffer.concat(FRAMES.map((frame) => encodeFrame(frame)));
   const taken: Frame[] = [];
   const reader = new FrameReader((frame) => taken.push(frame));
@@ -21,6 +21,6 @@ test.each([
   ['a kind there is not', Buffer.from([64, 0, 0, 0, 99, 0, 0, 0, 0, 0, 0, 0, 0])],
   ['a frame of gigabytes', Buffer.from('GET / HTTP/1.1\r\n')],
   ['a head longer than its frame, before the rest has come,', Buffer.from([99, 0, 0, 0, 1, 1, 0, 0, 0, 255, 0, 0, 0])],
-])('%s is refused', (_what, bytes) => {
+])('FrameReader rejects %s', (_what, bytes) => {
   expect(() => new FrameReader(() => undefined).push(bytes)).toThrow(RangeError);
 });

@@ -8,7 +8,7 @@ import { decodeOutcome, encodeOutcome } from '../../../../../src/worker/pool/wir
 const there = (outcome: RunOutcome, forNobody = false): RunOutcome =>
   decodeOutcome(encodeOutcome(1, outcome, forNobody).frame);
 
-test('a result crosses as the text that is stored, and is itself again where it is asked for', () => {
+test('a result is transferred as its stored JSON text, and is decoded only on access', () => {
   const outcome = there({ kind: 'success', value: [1, new Decimal('1.10')], runtimeSeconds: 1e-7 });
   if (outcome.kind !== 'success') throw new Error(outcome.kind);
   const value = outcome.value as EncodedJson;
@@ -18,7 +18,7 @@ test('a result crosses as the text that is stored, and is itself again where it 
   expect(value.value).toBe(value.value);
 });
 
-test('the result of another task crosses as data, and as monitors show it', () => {
+test('a returned AsyncResult is transferred with the repr that monitors show', () => {
   const value = new (class {
     readonly id = 'next';
     asTuple = (): unknown => [['next', null], null];
@@ -46,13 +46,13 @@ test.each<RunOutcome>([
   },
   { kind: 'rejected', reason: 'no', requeue: true, runtimeSeconds: 1 },
   { kind: 'revoked', reason: 'terminated', signum: null },
-])('%j crosses whole', (outcome) => {
+])('the outcome %j round-trips unchanged', (outcome) => {
   const back = there(outcome);
   const plain = back.kind === 'success' ? { ...back, value: plainValue(back.value) } : back;
   expect(plain).toEqual(outcome);
 });
 
-test('a retry with a type that nobody knows fails the run, and says why', () => {
+test('a retry with an unregistered __type__ fails the run with an EncodeError', () => {
   const args = [{ __type__: 'cat', __value__: 1 }];
   const plan = { retries: 1, countdownSeconds: 5, eta: null, args, kwargs: null, options: {} };
   const message = 'Retry in 5s';
@@ -63,10 +63,10 @@ test('a retry with a type that nobody knows fails the run, and says why', () => 
   });
 });
 
-describe('what is no data', () => {
+describe('an unserializable return value', () => {
   const outcome: RunOutcome = { kind: 'success', value: { f: () => 1 }, runtimeSeconds: 2 };
 
-  test('fails the run', () => {
+  test('fails the run with an EncodeError', () => {
     const { frame, error } = encodeOutcome(1, outcome, false);
     expect(decodeOutcome(frame)).toMatchObject({
       kind: 'failure',
@@ -76,13 +76,13 @@ describe('what is no data', () => {
     expect(error?.message).toContain('value.f: a function is not serializable');
   });
 
-  test('is shown in the log only, where nobody is to get it', () => {
+  test('does not fail the run if the result is unused', () => {
     const back = there(outcome, true);
     expect(back).toMatchObject({ kind: 'success' });
   });
 });
 
-test('a replacement crosses with its call, or without it if JSON cannot represent its arguments', () => {
+test('a task replacement is transferred with its call, or without it if the arguments are not serializable', () => {
   const replacedWith = (...args: unknown[]): RunOutcome => ({
     kind: 'ignored',
     runtimeSeconds: 1,
