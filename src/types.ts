@@ -21,9 +21,9 @@ export type {
 export type { AppEvents, EventHandlers, ReceiverOptions, TaskEvent } from './client/events.ts';
 export type { PastTask, RerunReport, TaskHistory, TaskPage, TaskQuery } from './operations/history/history.ts';
 export type { DepartedWorker } from './operations/history/departed-workers.ts';
-export type { Unknown, Workflow, WorkflowChord, WorkflowTask } from './operations/workflow-types.ts';
+export type { Unknown, Workflow, WorkflowChord, WorkflowTask } from './operations/workflow/workflow-types.ts';
 export type { Departure, UnfinishedTask } from './features/history/roster.ts';
-export type { Rerun, RerunOptions } from './operations/history/rerun.ts';
+export type { Rerun, RerunOptions } from './operations/rerun/rerun.ts';
 export type { ErrorGroup, TaskFilter } from './features/history/query.ts';
 export type { Gap } from './features/history/batch.ts';
 export type { MinuteCounts } from './features/history/counters.ts';

@@ -46,8 +46,8 @@ import { Revoked } from './control/revoked.ts';
 import { ConfiguredTasks } from './configured-tasks.ts';
 import { Connection } from './connection.ts';
 import { AppEvents } from './events.ts';
-import type { OperationsPorts } from '../operations/ports.ts';
-import type { Whereabouts, WhyOptions } from '../operations/task-location.ts';
+import type { OperationsPorts } from '../operations/base/ports.ts';
+import type { Whereabouts, WhyOptions } from '../operations/state/task-location.ts';
 import { Routes } from './routes.ts';
 import { setupSecurity, type SecurityOptions } from './security.ts';
 import { Sender, type SendOptions } from './send.ts';
@@ -361,7 +361,7 @@ export class Celeriac {
    * workers. Not in Celery.
    */
   async why(taskId: string, options: WhyOptions = {}): Promise<Whereabouts> {
-    const { why } = await import('../operations/on-demand.ts');
+    const { why } = await import('../operations/history/on-demand.ts');
     return why(this.#operations(), taskId, options);
   }
 

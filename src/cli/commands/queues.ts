@@ -1,7 +1,7 @@
 /** `celeriac queues`: lists the queues, pauses and resumes them. See also waiting.ts. Celery has no such command. */
 import { Command, InvalidArgumentError } from 'commander';
-import type { PauseReport } from '../../operations/pausing.ts';
-import type { QueueStatus } from '../../operations/queue-list.ts';
+import type { PauseReport } from '../../operations/queues/pausing.ts';
+import type { QueueStatus } from '../../operations/queues/queue-list.ts';
 import { printable } from '../../log/celery-log-lines.ts';
 import { snakeCaseKeys } from '../../util/values/snake-case.ts';
 import { CommandError, EX_UNAVAILABLE } from '../base/exit-codes.ts';

@@ -3,7 +3,7 @@ import { Command } from 'commander';
 import type { Celeriac } from '../../client/app.ts';
 import type { PastTask, RerunReport } from '../../operations/history/history.ts';
 import { taskDocument } from '../../operations/history/task-document.ts';
-import type { Workflow } from '../../operations/workflow-types.ts';
+import type { Workflow } from '../../operations/workflow/workflow-types.ts';
 import { InputError } from '../../errors.ts';
 import type { TaskFilter } from '../../features/history/query.ts';
 import { printable } from '../../log/celery-log-lines.ts';

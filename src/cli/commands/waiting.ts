@@ -1,8 +1,8 @@
 /** The subcommands of `celeriac queues` for the tasks that wait. Celery has no such commands. */
 import { Command, Option } from 'commander';
-import { WAITING_STATES } from '../../operations/task-places.ts';
-import type { QueueSample, WaitingPage, WaitingQuery } from '../../operations/waiting-list.ts';
-import type { WaitingTask } from '../../operations/waiting-task.ts';
+import { WAITING_STATES } from '../../operations/base/task-places.ts';
+import type { QueueSample, WaitingPage, WaitingQuery } from '../../operations/waiting/waiting-list.ts';
+import type { WaitingTask } from '../../operations/waiting/waiting-task.ts';
 import { printable } from '../../log/celery-log-lines.ts';
 import { snakeCaseKeys } from '../../util/values/snake-case.ts';
 import { CommandError, EX_FAILURE } from '../base/exit-codes.ts';
@@ -99,7 +99,7 @@ function revokeCommand(): Command {
     .option('--queue <queue>', 'their queue, to shorten the search')
     .addHelpText('after', example('revoke 5f0c2d1e-8a37-4c1b-9f6e-2b7d4a90c3e8'))
     .action(async (ids: string[], { queue }: QueueFlag, command: Command) => {
-      const { describeRevoke } = await import('../../operations/waiting-actions.ts');
+      const { describeRevoke } = await import('../../operations/waiting/waiting-actions.ts');
       const report = await withApp(command, ({ control, history }) =>
         history.whileRevoking(ids, () => control.revokeWaiting(ids, { queue })),
       );
@@ -114,7 +114,7 @@ function startCommand(): Command {
     .option('--queue <queue>', 'its queue, to shorten the search')
     .addHelpText('after', example('start 5f0c2d1e-8a37-4c1b-9f6e-2b7d4a90c3e8'))
     .action(async (id: string, { queue }: QueueFlag, command: Command) => {
-      const { describeStart } = await import('../../operations/waiting-actions.ts');
+      const { describeStart } = await import('../../operations/waiting/waiting-actions.ts');
       const report = await withApp(command, ({ control }) => control.startWaiting(id, { queue }));
       if (report === null)
         throw new CommandError(

@@ -1,8 +1,8 @@
 /** `celeriac why`: shows where a task is and what it is waiting for. Celery has no such command. */
 import { Command } from 'commander';
 import type { SearchProgress } from '../../broker/places/search.ts';
-import { describeProgress } from '../../operations/explain.ts';
-import type { Whereabouts } from '../../operations/task-location.ts';
+import { describeProgress } from '../../operations/state/explain.ts';
+import type { Whereabouts } from '../../operations/state/task-location.ts';
 import { printable } from '../../log/celery-log-lines.ts';
 import { snakeCaseKeys } from '../../util/values/snake-case.ts';
 import { list, seconds, wholeNumber } from '../base/options.ts';

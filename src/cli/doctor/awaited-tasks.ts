@@ -6,7 +6,7 @@ import {
   neededWorker,
   type NeededWorker,
   type NeededWorkerPorts,
-} from '../../operations/needed-worker.ts';
+} from '../../operations/base/needed-worker.ts';
 import { linked, waitingCount, type Finding } from './finding.ts';
 
 export interface AwaitedTaskPorts extends NeededWorkerPorts {

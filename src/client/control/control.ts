@@ -3,16 +3,16 @@
  * Workers reply only if you set `reply`.
  * Counterpart: celery/app/control.py Control, 5.6.3.
  */
-import type { PauseOptions, PauseReport } from '../../operations/pausing.ts';
-import type { OperationsPorts } from '../../operations/ports.ts';
-import type { ListQueuesOptions, QueueStatus } from '../../operations/queue-list.ts';
+import type { PauseOptions, PauseReport } from '../../operations/queues/pausing.ts';
+import type { OperationsPorts } from '../../operations/base/ports.ts';
+import type { ListQueuesOptions, QueueStatus } from '../../operations/queues/queue-list.ts';
 import type {
   RevokeReport,
   RevokeWaitingOptions,
   StartReport,
   StartWaitingOptions,
-} from '../../operations/waiting-actions.ts';
-import type { QueueSample, WaitingInWorkers, WaitingPage, WaitingQuery } from '../../operations/waiting-list.ts';
+} from '../../operations/waiting/waiting-actions.ts';
+import type { QueueSample, WaitingInWorkers, WaitingPage, WaitingQuery } from '../../operations/waiting/waiting-list.ts';
 import { Inspect, type InspectOptions } from './inspect.ts';
 import { Mailbox, type BroadcastOptions, type MailboxPorts, type NodeReply } from './mailbox.ts';
 import type { Revoked } from './revoked.ts';
@@ -199,7 +199,7 @@ export class Control {
    * @returns the number of deleted messages.
    */
   async purge(options: { readonly queues?: readonly string[] } = {}): Promise<number> {
-    const { purge } = await import('../../operations/purge.ts');
+    const { purge } = await import('../../operations/queues/purge.ts');
     const ports = this.#ports.operations();
     return purge(ports, options.queues ?? ports.queueNames);
   }
@@ -209,25 +209,25 @@ export class Control {
    * its consumers. Not in Celery.
    */
   async listQueues(options: ListQueuesOptions = {}): Promise<QueueStatus[]> {
-    const { listQueues } = await import('../../operations/queue-list.ts');
+    const { listQueues } = await import('../../operations/queues/queue-list.ts');
     return listQueues(this.#ports.operations(), options);
   }
 
   /** Lists or searches the tasks that wait, a page at a time, with secrets in their arguments masked. Not in Celery. */
   async listWaiting(query: WaitingQuery = {}): Promise<WaitingPage> {
-    const { listWaiting } = await import('../../operations/waiting-list.ts');
+    const { listWaiting } = await import('../../operations/waiting/waiting-list.ts');
     return listWaiting(this.#ports.operations(), query);
   }
 
   /** @internal */
   async countWaitingInWorkers(): Promise<Map<string, WaitingInWorkers>> {
-    const { countWaitingInWorkers } = await import('../../operations/waiting-list.ts');
+    const { countWaitingInWorkers } = await import('../../operations/waiting/waiting-list.ts');
     return countWaitingInWorkers(this.#ports.operations());
   }
 
   /** Estimates from a sample which tasks fill a queue. Not in Celery. */
   async sampleQueue(queue: string): Promise<QueueSample> {
-    const { sampleQueue } = await import('../../operations/waiting-list.ts');
+    const { sampleQueue } = await import('../../operations/waiting/waiting-list.ts');
     return sampleQueue(this.#ports.operations(), queue);
   }
 
@@ -236,7 +236,7 @@ export class Control {
    * later, and however long the tasks wait. Not in Celery.
    */
   async revokeWaiting(taskIds: readonly string[], options: RevokeWaitingOptions = {}): Promise<RevokeReport> {
-    const { revokeWaiting } = await import('../../operations/waiting-actions.ts');
+    const { revokeWaiting } = await import('../../operations/waiting/waiting-actions.ts');
     return revokeWaiting(this.#ports.operations(), taskIds, options);
   }
 
@@ -247,7 +247,7 @@ export class Control {
    * @throws InputError if the task cannot be started, for example because a Python worker keeps it in memory.
    */
   async startWaiting(taskId: string, options: StartWaitingOptions = {}): Promise<StartReport | null> {
-    const { startWaiting } = await import('../../operations/waiting-actions.ts');
+    const { startWaiting } = await import('../../operations/waiting/waiting-actions.ts');
     return startWaiting(this.#ports.operations(), taskId, options);
   }
 
@@ -257,13 +257,13 @@ export class Control {
    * Not in Celery.
    */
   async pauseQueue(queue: string, options: PauseOptions = {}): Promise<PauseReport> {
-    const { pauseQueue } = await import('../../operations/pausing.ts');
+    const { pauseQueue } = await import('../../operations/queues/pausing.ts');
     return pauseQueue(this.#ports.operations(), queue, options);
   }
 
   /** Resumes a paused queue. Python workers resume only if they were consuming from the queue when it was paused. */
   async resumeQueue(queue: string, options: PauseOptions = {}): Promise<PauseReport> {
-    const { resumeQueue } = await import('../../operations/pausing.ts');
+    const { resumeQueue } = await import('../../operations/queues/pausing.ts');
     return resumeQueue(this.#ports.operations(), queue, options);
   }
 

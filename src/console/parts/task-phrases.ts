@@ -7,7 +7,7 @@ import type { Phrase } from './sentence.tsx';
 
 type Workflow = Api<'WorkflowDocument'>;
 
-/** How many tasks src/operations/explain.ts and src/operations/workflow.ts name before they count. */
+/** How many tasks src/operations/state/explain.ts and src/operations/workflow/workflow.ts name before they count. */
 const NAMED = { holders: 3, parts: 5, blocking: 3 };
 
 const idsOf = (tasks: readonly { id: string }[]): string[] => tasks.map(({ id }) => id);

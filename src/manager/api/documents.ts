@@ -4,7 +4,7 @@
  */
 import { z } from 'zod';
 import { PLACES } from '../../broker/places/place-names.ts';
-import { TASK_PLACES, WAITING_STATES } from '../../operations/task-places.ts';
+import { TASK_PLACES, WAITING_STATES } from '../../operations/base/task-places.ts';
 import { HISTORY_STATES } from '../../features/history/record.ts';
 import { PERIODS, QUEUE_PERIODS } from '../../features/history/statistics/periods.ts';
 import { JOB_STATUSES } from '../../features/jobs/store/status.ts';

@@ -10,10 +10,10 @@ import { RELEASE_LOCK } from '../../redis/scripting/lock.ts';
 import { periodic } from '../../util/async/periodic.ts';
 import { sleep } from '../../util/async/sleep.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
-import { Fleet } from '../../operations/fleet.ts';
+import { Fleet } from '../../operations/base/fleet.ts';
 import type { WatchPorts } from '../../operations/history/task-states.ts';
 import { unfinishedTasks } from '../../operations/history/departed-workers.ts';
-import { QUIET_MS, StateChecker } from '../../operations/history/state-checker.ts';
+import { QUIET_MS, StateChecker } from '../../operations/state/reconcile.ts';
 import { WorkerTracker, type Identity } from './worker-tracker.ts';
 
 /** Creates a receiver of worker events. `onListening` is called whenever the subscription starts. */

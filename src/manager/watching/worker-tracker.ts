@@ -10,7 +10,7 @@ import { randomUUID } from 'node:crypto';
 import type { ReceivedEvent } from '../../events/receiver.ts';
 import { eventTimeMs } from '../../features/history/changes.ts';
 import { ROSTER_MAX_AGE_MS, type Departure, type WorkerProcess } from '../../features/history/roster.ts';
-import type { Fleet } from '../../operations/fleet.ts';
+import type { Fleet } from '../../operations/base/fleet.ts';
 
 /** Process details from a worker's reply to `stats`. */
 export interface Identity {

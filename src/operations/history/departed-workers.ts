@@ -1,8 +1,8 @@
 /** Describes the workers that have left, and what became of their tasks. */
 import type { TaskRecord, TaskStep } from '../../features/history/record.ts';
 import { senderOf, type Departure, type UnfinishedTask, type WorkerProcess } from '../../features/history/roster.ts';
-import type { Past } from '../past.ts';
-import type { Unknown } from '../workflow-types.ts';
+import type { Past } from '../base/past.ts';
+import type { Unknown } from '../workflow/workflow-types.ts';
 
 /** A worker process that has stopped, died or no longer replies, with the tasks that it had not finished. */
 export interface DepartedWorker {

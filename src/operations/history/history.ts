@@ -32,14 +32,14 @@ import {
 import { suggestionsOf, type SuggestionQuery, type Suggestions } from '../../features/history/suggestions.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import { TokenBucket } from '../../util/async/token-bucket.ts';
-import type { Past } from '../past.ts';
-import { argumentMaskOf } from '../secret-arguments.ts';
-import { WorkflowGraph } from '../workflow-graph.ts';
-import type { Workflow } from '../workflow-types.ts';
+import type { Past } from '../base/past.ts';
+import { argumentMaskOf } from '../base/secret-arguments.ts';
+import { WorkflowGraph } from '../workflow/workflow-graph.ts';
+import type { Workflow } from '../workflow/workflow-types.ts';
 import { departedWorkers, type DepartedWorker } from './departed-workers.ts';
-import { storedResult, type HistoryPorts } from './ports.ts';
-import { rerun, type Rerun, type RerunOptions } from './rerun.ts';
-import { SourceQueues } from './source-queues.ts';
+import { storedResult, type HistoryPorts } from '../rerun/ports.ts';
+import { rerun, type Rerun, type RerunOptions } from '../rerun/rerun.ts';
+import { SourceQueues } from '../rerun/source-queues.ts';
 import { TaskStates, type WatchPorts } from './task-states.ts';
 
 /** A task in the history, with its state, details and state changes. */
@@ -174,7 +174,7 @@ export class TaskHistory {
   async find(taskId: string): Promise<PastTask | null> {
     const recorded = await this.get(taskId);
     if (recorded !== null || taskId === '') return recorded;
-    const { unrecordedTask } = await import('../on-demand.ts');
+    const { unrecordedTask } = await import('./on-demand.ts');
     const task = await unrecordedTask(this.#ports().operations(), taskId);
     return task && this.#completed(task);
   }
@@ -197,7 +197,7 @@ export class TaskHistory {
    * @param id - of any task of the workflow, or of the group that is a chord's header
    */
   async workflow(id: string): Promise<Workflow> {
-    const { workflow } = await import('../on-demand.ts');
+    const { workflow } = await import('./on-demand.ts');
     return workflow(this.#ports().operations(), id);
   }
 
@@ -315,7 +315,7 @@ export class TaskHistory {
    */
   async whileRevoking<T>(taskIds: readonly string[], revoke: () => Promise<T>): Promise<T> {
     const ports = this.#ports().operations();
-    const { revokeLost, storedGroupIds } = await import('../on-demand.ts');
+    const { revokeLost, storedGroupIds } = await import('./on-demand.ts');
     const groupIds = await storedGroupIds(ports, taskIds);
     const revoked = await revoke();
     const past = await this.past();
@@ -334,7 +334,7 @@ export class TaskHistory {
     const { states } = await this.#refresh();
     const waiting = taskIds.filter((id) => !['STARTED', 'SUCCESS', 'FAILURE'].includes(states.get(id)?.state ?? ''));
     if (waiting.length === 0) return;
-    const { expireWaiting } = await import('../waiting-actions.ts');
+    const { expireWaiting } = await import('../waiting/waiting-actions.ts');
     await expireWaiting(operations, waiting);
   }
 
@@ -376,7 +376,7 @@ export class TaskHistory {
     const isLacking =
       task.state === 'FAILURE' ? task.traceback === undefined : task.state === 'SUCCESS' && task.note !== undefined;
     if (!isLacking) return copy;
-    const { withStoredOutcome } = await import('../on-demand.ts');
+    const { withStoredOutcome } = await import('./on-demand.ts');
     return withStoredOutcome(copy, await storedResult(ports, task.id), ports.config);
   }
 

@@ -5,11 +5,11 @@ import { maskedText } from '../../features/history/masking.ts';
 import type { TaskRecord } from '../../features/history/record.ts';
 import type { TaskMeta } from '../../protocol/result-meta.ts';
 import { pyRepr } from '../../protocol/values/python-repr.ts';
-import { Fleet } from '../fleet.ts';
-import type { OperationsPorts } from '../ports.ts';
-import { storedState } from '../stored-state.ts';
-import { Survey } from '../survey.ts';
-import { QUIET_MS } from './state-checker.ts';
+import { Fleet } from '../base/fleet.ts';
+import type { OperationsPorts } from '../base/ports.ts';
+import { storedState } from '../state/stored-state.ts';
+import { Survey } from '../state/evidence.ts';
+import { QUIET_MS } from '../state/reconcile.ts';
 
 const REPLY_SECONDS = 1;
 const MAX_MESSAGES = 100_000;

@@ -7,12 +7,12 @@ import type { RecordedTasks } from '../../features/history/recorded-tasks.ts';
 import { Roster } from '../../features/history/roster.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import { withTimeout } from '../../util/async/with-timeout.ts';
-import type { Past } from '../past.ts';
-import type { OperationsPorts } from '../ports.ts';
+import type { Past } from '../base/past.ts';
+import type { OperationsPorts } from '../base/ports.ts';
 import { taskInRoster } from './departed-workers.ts';
-import type { HistoryPorts } from './ports.ts';
-import type { CheckerPorts, StateChecker } from './state-checker.ts';
-import { withFailure, withFindings } from './task-view.ts';
+import type { HistoryPorts } from '../rerun/ports.ts';
+import type { CheckerPorts, StateChecker } from '../state/reconcile.ts';
+import { withFailure, withFindings } from '../../features/history/task-view.ts';
 
 interface Readers {
   readonly redis: RedisPort;
@@ -121,7 +121,7 @@ export class TaskStates {
     const throwIfAbandoned = (): void => {
       if (this.#waiting === 0) throw new Error('nobody waits for this check');
     };
-    this.#checker ??= import('../on-demand.ts').then(
+    this.#checker ??= import('./on-demand.ts').then(
       ({ StateChecker }) =>
         new StateChecker(this.#checkerPorts(withGuard(this.#ports().operations(), throwIfAbandoned))),
     );

@@ -1,6 +1,6 @@
 /** A killed worker leaves its remote control mailbox in Redis. Operations must not wait for it again and again. */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
-import { Fleet } from '../../../src/operations/fleet.ts';
+import { Fleet } from '../../../src/operations/base/fleet.ts';
 import { Celeriac } from '../../../src/index.ts';
 import { startTestWorker } from '../../../src/testing/index.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';

@@ -1,8 +1,8 @@
 /** Failing the chord of a lost part, at the moments at which a worker or the client can die. No worker runs. */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, jest, test } from '@jest/globals';
 import type { Chords } from '../../../src/backend/chords.ts';
-import { chordAwaiting, failLostPart } from '../../../src/operations/history/lost-part.ts';
-import type { OperationsPorts } from '../../../src/operations/ports.ts';
+import { chordAwaiting, failLostPart } from '../../../src/operations/rerun/lost-part.ts';
+import type { OperationsPorts } from '../../../src/operations/base/ports.ts';
 import { Celeriac } from '../../../src/index.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';
 

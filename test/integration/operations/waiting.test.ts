@@ -1,6 +1,6 @@
 /** Paging through and searching the tasks that wait, while the queue changes. No worker runs. */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
-import type { WaitingQuery } from '../../../src/operations/waiting-list.ts';
+import type { WaitingQuery } from '../../../src/operations/waiting/waiting-list.ts';
 import { Celeriac } from '../../../src/index.ts';
 import { keyOf, startJobApi } from '../../support/job-api.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';

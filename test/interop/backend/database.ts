@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ChordPart } from '../../../src/backend/chords.ts';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
-import { failLostPart } from '../../../src/operations/history/lost-part.ts';
+import { failLostPart } from '../../../src/operations/rerun/lost-part.ts';
 import { storeFailure } from '../../../src/features/history/failures.ts';
 import { HistoryKeys } from '../../../src/features/history/keys.ts';
 import { SEND_RERUN } from '../../../src/features/history/scripts.ts';

@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import type { Member } from '../../../src/broker/places/members.ts';
 import { departedWorkers } from '../../../src/operations/history/departed-workers.ts';
-import type { Past } from '../../../src/operations/past.ts';
+import type { Past } from '../../../src/operations/base/past.ts';
 import type { ReceivedEvent } from '../../../src/events/receiver.ts';
 import { senderOf, type WorkerProcess } from '../../../src/features/history/roster.ts';
 import { WorkerTracker } from '../../../src/manager/watching/worker-tracker.ts';

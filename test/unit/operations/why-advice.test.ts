@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
-import type { Facts } from '../../../src/operations/task-location.ts';
-import { advice } from '../../../src/operations/why-advice.ts';
+import type { Facts } from '../../../src/operations/state/task-location.ts';
+import { advice } from '../../../src/operations/state/advice.ts';
 
 const adviceFor = (needs: 'python' | 'other', more = {}): string | null =>
   advice({ queue: 'node', consumers: ['node@h'], waitsFor: { kind: 'consumer', needs, ...more } } as unknown as Facts);

@@ -2,7 +2,7 @@
 import { z } from 'zod';
 import type { DeadLetter } from '../../../broker/admin/dead-letters.ts';
 import { readMessage } from '../../../broker/places/place.ts';
-import { argumentMaskOf, type ArgumentMask } from '../../../operations/secret-arguments.ts';
+import { argumentMaskOf, type ArgumentMask } from '../../../operations/base/secret-arguments.ts';
 import type { Config } from '../../../config/config.ts';
 import { maskedText } from '../../../features/history/masking.ts';
 import * as documents from '../documents.ts';

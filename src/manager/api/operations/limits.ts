@@ -3,7 +3,7 @@ import { z } from 'zod';
 import { brokerSettings } from '../../../broker/base/settings.ts';
 import { readMembers } from '../../../broker/places/members.ts';
 import type { Celeriac } from '../../../client/app.ts';
-import { keyMaskOf } from '../../../operations/secret-keys.ts';
+import { keyMaskOf } from '../../../operations/base/secret-keys.ts';
 import { InputError } from '../../../errors.ts';
 import { permitHolders } from '../../../features/admission/limits/holders.ts';
 import { inspectLimits, MAX_KEYS, type LimitStats } from '../../../features/admission/limits/inspect-limits.ts';

@@ -1,6 +1,6 @@
 /** The `/cluster` routes that manage queues. */
 import type { z } from 'zod';
-import type { PauseReport } from '../../../operations/pausing.ts';
+import type { PauseReport } from '../../../operations/queues/pausing.ts';
 import * as documents from '../documents.ts';
 import { NoInput, operation, pluralize } from './operation.ts';
 import { CONFIRM_TIMEOUT, INSPECT_TIMEOUT } from './replies.ts';

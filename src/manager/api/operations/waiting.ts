@@ -1,8 +1,8 @@
 /** The routes for tasks that wait: list and search them, revoke them, start one early, and send a new one. */
 import { randomUUID } from 'node:crypto';
 import { z } from 'zod';
-import { WAITING_STATES } from '../../../operations/task-places.ts';
-import { describeRevoke, describeStart } from '../../../operations/waiting-actions.ts';
+import { WAITING_STATES } from '../../../operations/base/task-places.ts';
+import { describeRevoke, describeStart } from '../../../operations/waiting/waiting-actions.ts';
 import { snakeCaseKeys } from '../../../util/values/snake-case.ts';
 import * as documents from '../documents.ts';
 import { rejectReservedFields } from '../reserved.ts';

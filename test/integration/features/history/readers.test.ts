@@ -1,9 +1,9 @@
 /** The readers of the history in a process that runs for long, or whose clock differs from that of Redis. */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, jest, test } from '@jest/globals';
 import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
-import { withFindings } from '../../../../src/operations/history/task-view.ts';
-import { openRunOf } from '../../../../src/operations/open-run.ts';
-import { NO_PAST } from '../../../../src/operations/past.ts';
+import { withFindings } from '../../../../src/features/history/task-view.ts';
+import { openRunOf } from '../../../../src/operations/state/open-run.ts';
+import { NO_PAST } from '../../../../src/operations/base/past.ts';
 import { basisOf, Findings } from '../../../../src/features/history/findings.ts';
 import { HistoryKeys } from '../../../../src/features/history/keys.ts';
 import { applyChange, type TaskRecord } from '../../../../src/features/history/record.ts';

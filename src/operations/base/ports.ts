@@ -1,0 +1,31 @@
+/** The parts of the app that the admin operations (`why`, `queues`, `purge`) use. */
+import type { Backend } from '../../backend/backend.ts';
+import type { BrokerSettings } from '../../broker/base/settings.ts';
+import type { FollowUpPorts } from '../../canvas/follow-ups/ports.ts';
+import type { Config } from '../../config/config.ts';
+import type { Logger } from '../../log.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
+import type { TaskDefinition } from '../../tasks/task.ts';
+import type { BroadcastOptions, NodeReply } from '../../client/control/mailbox.ts';
+import type { Past } from './past.ts';
+
+export interface OperationsPorts {
+  readonly config: Config;
+  readonly logger: Logger;
+  readonly redis: RedisPort;
+  readonly settings: BrokerSettings;
+  /** Names of the queues in the app's settings. */
+  readonly queueNames: readonly string[];
+  readonly tasks: Iterable<TaskDefinition>;
+  readonly backend: () => Promise<Backend>;
+  /** Reads the task history. The first call loads all of it. */
+  readonly past: () => Promise<Past>;
+  /** Returns a cheaper `past`, which may lack all tasks but this one and those that name it. */
+  readonly pastAbout: (id: string) => () => Promise<Past>;
+  readonly followUps: () => Promise<FollowUpPorts>;
+  readonly broadcast: (
+    method: string,
+    args: Readonly<Record<string, unknown>>,
+    options: BroadcastOptions,
+  ) => Promise<NodeReply[]>;
+}

@@ -1,0 +1,349 @@
+/**
+ * Works out how a failed or lost task can be rerun, without changing anything. The message comes from the first of these
+ * sources that has it: the hold of a dead worker, the failures that celeriac workers keep, the dead letters, or a result
+ * stored with `result_extended`. Arguments are never reconstructed from a `repr`.
+ */
+import { newDeliveryTag } from '../../broker/base/delivery-tag.ts';
+import { priorityStep } from '../../broker/base/priorities.ts';
+import { unsentTasks } from '../../canvas/follow-ups/unsent-tasks.ts';
+import { InputError } from '../../errors.ts';
+import type { Failure, Failures } from '../../features/history/failures.ts';
+import type { HistoryKeys } from '../../features/history/keys.ts';
+import type { TaskRecord } from '../../features/history/record.ts';
+import type { RerunMessage, RerunSource } from '../../features/history/scripts.ts';
+import { decodeEnvelope, encodeEnvelope, readBody, type Envelope } from '../../protocol/envelope.ts';
+import { RERUN_HEADER } from '../../protocol/origin.ts';
+import type { TaskMeta } from '../../protocol/result-meta.ts';
+import { SENT_AT } from '../../protocol/sent-at.ts';
+import { acceptSet } from '../../protocol/serializers/serializers.ts';
+import { FAILURE, PENDING, READY_STATES, RETRY } from '../../protocol/states.ts';
+import { readTaskBody, type TaskBody } from '../../protocol/task-message.ts';
+import { withCommand } from '../../util/values/command-advice.ts';
+import { isObjectNotArray } from '../../util/values/objects.ts';
+import { textOrNull } from '../../util/values/text-or-null.ts';
+import type { LostRun } from './lost-run.ts';
+import { whyNeverRan, type NeverRanPorts } from './never-ran.ts';
+import { storedResult } from './ports.ts';
+import {
+  encodingNotes,
+  isChanged,
+  replaceArguments,
+  reprsOf,
+  withOverrides,
+  type ArgumentChanges,
+} from './rerun-arguments.ts';
+import type { SourceQueues } from './source-queues.ts';
+
+export interface RerunPorts extends NeverRanPorts {
+  readonly historyKeys: HistoryKeys;
+  readonly failures: Failures;
+  readonly sourceQueues: SourceQueues;
+  /** Returns the task's details from the recorded events. */
+  readonly recorded: (taskId: string) => Promise<TaskRecord | undefined>;
+}
+
+export interface RerunPlan {
+  readonly taskName: string;
+  readonly notes: readonly string[];
+  readonly source: RerunSource;
+  /** Ids of the later tasks of its chain, which the rerun can still complete. */
+  readonly following: readonly string[];
+  /** If the task was lost, the state that its last run left in the result backend. */
+  readonly lostState?: string;
+  /** Set if the task was lost, and is sent without the chord that waits for it. */
+  readonly failChord?: () => Promise<void>;
+  /** Builds the message and passes it to `push`. */
+  readonly publish: (push: (message: RerunMessage) => Promise<void>) => Promise<void>;
+}
+
+/** The rerun of a task whose message a dead worker holds. A copy would run a second time when that is recovered. */
+export interface RequeuePlan extends Pick<RerunPlan, 'taskName' | 'notes'> {
+  /** Returns false if the message is no longer held by the dead worker. */
+  readonly requeue: () => Promise<boolean>;
+}
+
+/** A call, as a result stored with `result_extended` has it. */
+interface StoredCall extends Pick<TaskBody, 'args' | 'kwargs'>, Pick<TaskMeta, 'groupId' | 'parentId'> {
+  readonly taskName: string;
+  readonly routingKey: string | null;
+}
+
+/** A complete message that a worker has kept, and the queues that it goes to. */
+interface KeptMessage {
+  readonly taskName: string;
+  readonly envelope: Envelope;
+  readonly queues: readonly string[];
+  readonly source: RerunSource;
+}
+
+const JOB_REFUSAL = withCommand('it is a job, so restart it instead', 'celeriac jobs restart');
+const CHORD_NOTE = "It is a part of a chord. If the chord has failed already, the chord's body will not run.";
+const LOST_NOTE = 'Its worker died while it ran, so it may have done some or all of its work already.';
+const LOST_PART_NOTE = 'Its chord cannot get its result, and fails. To run the body, send the whole chord again.';
+const UNKNOWN_BODY_NOTE =
+  "No event names the chord's body. If all other parts have finished, the body stays PENDING, and a caller that waits for it is not told. Revoke this task instead to make that caller raise.";
+const HELD_NOTE =
+  'Its worker died, and may have begun its work. Its message is requeued now, as it would be later anyway.';
+const SCHEDULED_NOTE = 'Its worker died before it was due. Its message is requeued now, and still waits for its ETA.';
+const EARLIER_NOTE = 'Its arguments are those of an earlier attempt. If the last attempt had others, they are lost.';
+const RESULT_NOTE = 'It is sent from its stored result, which has no chain, chord or callbacks: these will not run.';
+
+/** @throws InputError with the reason if the task cannot be rerun */
+export async function planRerun(
+  ports: RerunPorts,
+  taskId: string,
+  changes: ArgumentChanges,
+): Promise<RerunPlan | RequeuePlan> {
+  const [kept, stored] = await Promise.all([ports.failures.read(taskId), storedResult(ports, taskId)]);
+  const state = stored?.status ?? PENDING;
+  // The state is PENDING if the task's result was ignored or has expired, or if a client died during a rerun.
+  const mayHaveFailed = state === FAILURE || state === PENDING;
+  const failure = kept?.failure;
+  if (mayHaveFailed && failure?.withoutMessage === 'job') refuse(taskId, JOB_REFUSAL);
+  if (READY_STATES.has(state) && state !== FAILURE) refuseState(taskId, state);
+  const keptMessage = async (): Promise<KeptMessage | null> =>
+    kept?.message == null ? deadLetterOf(ports, taskId, failure) : keptFailure(kept.failure, kept.message);
+
+  if (mayHaveFailed) {
+    const message = await keptMessage();
+    if (message !== null) return fromMessage(ports, taskId, message, changes);
+    const hasFailed =
+      state === FAILURE || (await ports.redis.command('EXISTS', ports.historyKeys.unsentRerun(taskId))) === 1;
+    if (hasFailed || failure !== undefined) {
+      await refuseJob(ports, taskId);
+      const call = await failedCall(ports, taskId, stored, failure);
+      if (!hasFailed) refuse(taskId, 'it has been sent again already');
+      return fromResult(ports, taskId, call, failure, changes);
+    }
+  }
+
+  const lost = await lostRun(ports, taskId);
+  if (lost === null) return mayHaveFailed ? refuse(taskId, 'no failure of it is stored') : refuseState(taskId, state);
+  if (lost.kind === 'held') {
+    if (isChanged(changes)) refuse(taskId, 'its arguments cannot be changed, since its message is requeued as it is');
+    return { taskName: lost.taskName, notes: [lost.isDue ? HELD_NOTE : SCHEDULED_NOTE], requeue: lost.requeue };
+  }
+  await refuseJob(ports, taskId);
+  const message = await keptMessage();
+  const plan = await (message === null
+    ? fromResult(ports, taskId, lostCall(taskId, stored), failure, changes)
+    : fromMessage(ports, taskId, message, changes));
+  const isEarlier = message !== null || state === RETRY;
+  const notes = [LOST_NOTE, ...(isEarlier ? [EARLIER_NOTE] : []), ...plan.notes];
+  const { chordAwaiting, failLostPart } = await import('../history/on-demand.ts');
+  const chord = message === null ? await chordAwaiting(ports.operations(), taskId, stored?.groupId ?? null) : null;
+  if (chord === null) return { ...plan, lostState: state, notes };
+  notes.push(LOST_PART_NOTE, ...(chord.bodyId === undefined ? [UNKNOWN_BODY_NOTE] : []));
+  return { ...plan, lostState: state, notes, failChord: () => failLostPart(ports.operations(), taskId, chord) };
+}
+
+async function lostRun(ports: RerunPorts, taskId: string): Promise<LostRun | null> {
+  // Asking the workers takes seconds, which a bulk rerun must not spend on each task that is known to have ended.
+  if (READY_STATES.has((await ports.recorded(taskId))?.state ?? '')) return null;
+  const { lostRunOf } = await import('../history/on-demand.ts');
+  return lostRunOf(ports.operations(), taskId);
+}
+
+/** A job whose worker died has no kept failure that says that it is a job. */
+async function refuseJob(ports: RerunPorts, taskId: string): Promise<void> {
+  const { storedState } = await import('../history/on-demand.ts');
+  if ((await storedState(ports.operations(), taskId)).isJob) refuse(taskId, JOB_REFUSAL);
+}
+
+function refuseState(taskId: string, state: string): never {
+  refuse(taskId, `its state is ${state}, and only failed tasks run again, or those whose worker has died`);
+}
+
+export function refuse(taskId: string, reason: string): never {
+  throw new InputError(`task ${taskId} cannot run again: ${reason}`);
+}
+
+function keptFailure({ id, name, queue, failedAtMs }: Failure, raw: string): KeptMessage {
+  try {
+    return { taskName: name, envelope: decodeEnvelope(raw), queues: [queue], source: { kind: 'failure', failedAtMs } };
+  } catch {
+    return refuse(id, 'the message that was kept for it is corrupt');
+  }
+}
+
+async function deadLetterOf(
+  ports: RerunPorts,
+  taskId: string,
+  failure: Failure | undefined,
+): Promise<KeptMessage | null> {
+  const letter = await ports.deadLetters.get(taskId);
+  if (letter === null || letter.taskName === null) return null;
+  const envelope = decodeEnvelope(letter.message.toString());
+  const queues = letter.queue === '' ? await routedQueues(ports, envelope) : [letter.queue];
+  if (queues.length === 0) refuse(taskId, 'its dead letter has no queue to return to');
+  const source = { kind: 'dead-letter', letterId: letter.id, failedAtMs: failure?.failedAtMs } as const;
+  return { taskName: letter.taskName, envelope, queues, source };
+}
+
+async function routedQueues({ bindings }: RerunPorts, envelope: Envelope): Promise<string[]> {
+  const { exchange, routing_key: routingKey } = deliveryInfoOf(envelope);
+  return typeof exchange === 'string' && exchange !== '' ? bindings.lookup(exchange, textOrNull(routingKey) ?? '') : [];
+}
+
+async function fromMessage(
+  ports: RerunPorts,
+  taskId: string,
+  { taskName, envelope, queues, source }: KeptMessage,
+  changes: ArgumentChanges,
+): Promise<RerunPlan> {
+  const body = await bodyOf(ports, envelope);
+  const notes = isChanged(changes) ? encodingNotes(envelope.headers, changes) : [];
+  if (isChanged(changes)) {
+    if (body === null)
+      refuse(taskId, 'its arguments cannot be changed, since its message is of protocol 1 or cannot be read here');
+    replaceArguments(ports.config, envelope, body, changes);
+  }
+  // A chord that the task is a part of is not in the chain, but in the `chord` option. It is not reset, because it
+  // cannot complete once it has failed.
+  const following = (body?.embed.chain ?? []).flatMap((step) => unsentTasks(step, ports.app));
+  const isChordPart = (body?.embed.chord ?? null) !== null || following.some(({ isPart }) => isPart);
+  return {
+    taskName,
+    source,
+    notes: isChordPart ? [CHORD_NOTE, ...notes] : notes,
+    following: following.map(({ id }) => id),
+    publish: (push) => push(rerunMessage(ports, envelope, queues, source)),
+  };
+}
+
+function callIn(stored: TaskMeta | null): StoredCall | null {
+  if (stored === null) return null;
+  const { name, args, kwargs, queue } = stored.extra;
+  const taskName = textOrNull(name);
+  if (taskName === null || !Array.isArray(args) || !isObjectNotArray(kwargs)) return null;
+  return { taskName, args, kwargs, routingKey: textOrNull(queue), groupId: stored.groupId, parentId: stored.parentId };
+}
+
+async function failedCall(
+  ports: RerunPorts,
+  taskId: string,
+  stored: TaskMeta | null,
+  failure: Failure | undefined,
+): Promise<StoredCall> {
+  const neverRan = stored === null || failure !== undefined ? null : await whyNeverRan(ports, stored);
+  if (neverRan !== null) refuse(taskId, neverRan);
+  return (
+    callIn(stored) ??
+    refuse(
+      taskId,
+      failure?.withoutMessage === 'too-large'
+        ? 'its message was too large to keep: raise celeriac_failed_max_bytes'
+        : 'its arguments are not stored. For Python workers set result_extended = True (django-db stores only their text); ' +
+            'for celeriac workers leave celeriac_keep_failed on. That helps only later tasks, so send this one as a new task',
+    )
+  );
+}
+
+function lostCall(taskId: string, stored: TaskMeta | null): StoredCall {
+  // A PENDING result is left from an earlier rerun, which may have changed the arguments or still be on its way.
+  const hasState = stored !== null && stored.status !== PENDING;
+  const missing = hasState ? 'result_extended' : 'a result backend, result_extended and task_track_started';
+  return (
+    (hasState ? callIn(stored) : null) ??
+    refuse(
+      taskId,
+      `its message was lost with its worker, and its arguments are not stored. To store them, workers need ${missing} ` +
+        '(django-db stores only their text). With task_acks_late, the message survives the worker. ' +
+        'That helps only later tasks, so send this one as a new task',
+    )
+  );
+}
+
+async function fromResult(
+  ports: RerunPorts,
+  taskId: string,
+  { taskName, args, kwargs, routingKey, groupId, parentId }: StoredCall,
+  failure: Failure | undefined,
+  changes: ArgumentChanges,
+): Promise<RerunPlan> {
+  // Logs and events show a task's arguments as `argsrepr`, which the original sender may have customized to mask
+  // secrets. A stored result lacks that text, so take it from the task history instead of printing the real arguments.
+  const recorded = await ports.recorded(taskId);
+  const known = failure ?? recorded;
+  const queue = failure?.queue ?? (await sourceQueue(ports, taskId, routingKey, known?.queue));
+  const reprs = { argsrepr: known?.args, kwargsrepr: known?.kwargs };
+  const options = {
+    taskId,
+    // These keep the task in its workflow. Without the chord's body, a worker does not count it as a part.
+    ...(groupId !== null && { groupId }),
+    ...(parentId !== null && { parentId }),
+    ...(recorded?.rootId !== undefined && { rootId: recorded.rootId }),
+    ...withOverrides({ args, kwargs }, changes),
+    ...reprsOf(ports.config, { args, kwargs }, reprs, changes),
+    ...(queue === undefined ? {} : { queue }),
+  };
+  const source = { kind: 'result', failedAtMs: failure?.failedAtMs } as const;
+  const publish: RerunPlan['publish'] = (push) =>
+    ports.send(taskName, options, async (envelope, targets) => {
+      const queues = queue === undefined ? targets.map((target) => target.queue) : [queue];
+      if (queues.length === 0) refuse(taskId, 'its route leads to no queue');
+      // The queue's exchange could deliver it to further queues, so address it to the queue itself.
+      if (queue !== undefined) envelope.properties['delivery_info'] = { exchange: '', routing_key: queue };
+      await push(rerunMessage(ports, envelope, queues, source));
+      return true;
+    });
+  return { taskName, source, notes: [RESULT_NOTE, ...encodingNotes(reprs, changes)], following: [], publish };
+}
+
+/**
+ * Returns the queue that a task came from, or undefined if nothing is known about it and the routes must decide.
+ *
+ * @param recorded - the queue in the task's events. For a message that was sent to an exchange, that is only a hint.
+ */
+async function sourceQueue(
+  ports: RerunPorts,
+  taskId: string,
+  routingKey: string | null,
+  recorded: string | undefined,
+): Promise<string | undefined> {
+  if (routingKey === null) return recorded;
+  const queues = await ports.sourceQueues.of(routingKey);
+  if (queues.length === 1) return queues[0];
+  if (recorded !== undefined && queues.includes(recorded)) return recorded;
+  return refuse(
+    taskId,
+    `its result names only the routing key "${routingKey}", which leads to the queues ${queues.join(', ')}. ` +
+      'Send it as a new task, or set task_send_sent_event in its sender, so that the history records the queue',
+  );
+}
+
+/** Turns a message into a new call, which has nothing left of the earlier delivery. */
+function rerunMessage(
+  { keys, prioritySteps }: RerunPorts,
+  envelope: Envelope,
+  queues: readonly string[],
+  source: RerunSource,
+): RerunMessage {
+  const { [SENT_AT]: _sentAt, redelivered: _inHeaders, ...headers } = envelope.headers;
+  const { redelivered: _inInfo, ...info } = deliveryInfoOf(envelope);
+  // The failed message may still be in `unacked` under its delivery tag, so the rerun needs another one.
+  const properties = { ...envelope.properties, delivery_info: info, delivery_tag: newDeliveryTag() };
+  const step = priorityStep(envelope.properties['priority'], prioritySteps);
+  return {
+    source,
+    text: encodeEnvelope({ ...envelope, headers: { ...headers, [RERUN_HEADER]: true }, properties }),
+    lists: queues.map((queue) => keys.list(queue, step)),
+  };
+}
+
+function deliveryInfoOf({ properties: { delivery_info: info } }: Envelope): Readonly<Record<string, unknown>> {
+  return isObjectNotArray(info) ? info : {};
+}
+
+/**
+ * Decodes a message's body. Returns null for protocol 1, or for a serializer that only the worker's app has. Such a
+ * message can still be resent unchanged.
+ */
+async function bodyOf({ config }: RerunPorts, envelope: Envelope): Promise<TaskBody | null> {
+  try {
+    const accept = acceptSet([envelope.contentType ?? 'json']);
+    return readTaskBody(await readBody(envelope, { accept, maxBytes: config.celeriacMaxMessageBytes }));
+  } catch {
+    return null;
+  }
+}

@@ -1,0 +1,86 @@
+/** Says what the user can do about the facts that `app.why()` collected. The console has buttons and links instead. */
+import { PURGED_NOTE } from '../../features/history/revoke-notes.ts';
+import { FAILURE, PENDING } from '../../protocol/states.ts';
+import type { Facts, WaitsFor } from './task-location.ts';
+
+type Of<Kind> = Extract<WaitsFor, { kind: Kind }>;
+
+/** Only the message of the earlier step names such a task, and a Python worker acknowledges it early by default. */
+const UNSEEN_STEP =
+  'a later step of a chain or chord whose earlier step runs on a Python worker without acks_late (see celeriac inspect active)';
+
+const MOVED_TASK =
+  'If you have moved the task, load its module in a celeriac worker, and set isWritten in its skeleton';
+
+export function advice(facts: Facts): string | null {
+  const { taskId, place, queue, waitsFor, consumers, worker, deadLetter, resumedAs, state, taskState, gaveUp } = facts;
+  if (consumers?.length === 0 && waitsFor?.kind !== 'queue-resume' && place !== 'paused')
+    return `Start a worker with -Q ${queue ?? ''}`;
+  switch (waitsFor?.kind) {
+    case 'consumer':
+      return (
+        `Start such a worker with -Q ${queue ?? ''}. If one runs, it is too busy to reply` +
+        (waitsFor.needs === 'python' && waitsFor.isUnreadable !== true ? `. ${MOVED_TASK}` : '')
+      );
+    case 'queue-resume':
+      return `Resume the queue: celeriac queues resume ${queue ?? ''}`;
+    case 'job-resume':
+      return `Resume it: celeriac jobs resume ${taskId}`;
+    case 'recovery':
+      return worker?.isAlive === false
+        ? `A running worker recovers it: within seconds from a celeriac worker, after the visibility timeout from a Python worker. To requeue it now: celeriac tasks rerun ${taskId}`
+        : `Check ${worker === null ? 'the Python workers. If one' : 'that worker. If it'} is dead, another worker restores the message after the visibility timeout`;
+    case 'limit':
+      return limitAdvice(waitsFor, facts.taskName);
+    case 'slot':
+      return waitsFor.isUnconfirmed === true
+        ? 'The reason is not reported. Usually all slots are busy, or a rate_limit applies. Wait, or add workers or slots'
+        : 'Wait, or add workers or slots';
+    case 'unique':
+      return waitsFor.holder === null ? null : whyAdvice(waitsFor.holder);
+    case 'task':
+      return whyAdvice(waitsFor.taskId);
+    case 'chord':
+      return chordAdvice(waitsFor);
+    default:
+  }
+  if (worker?.isAlive === null && (place === 'reserved' || place === 'running'))
+    return 'Check that worker. It is too busy to reply, has lost its connection, or has died';
+  if (deadLetter !== null) return `Remove the cause, then: celeriac dead-letter requeue ${deadLetter.id}`;
+  if (resumedAs !== null) return whyAdvice(resumedAs);
+  // A rerun of a kept message leaves no mark, so the result may also have been ignored, or have expired.
+  if (place === 'ended' && taskState === FAILURE && state === PENDING)
+    return `See the error: celeriac tasks show ${taskId}. If a rerun was interrupted, repeat it: celeriac tasks rerun ${taskId}`;
+  if (place === 'ended' && taskState === FAILURE)
+    return `See the error: celeriac ${state === FAILURE ? 'result' : 'tasks show'} ${taskId}`;
+  if (place === 'ended' && taskState === 'IGNORED') return `If it replaced itself, it may now be ${UNSEEN_STEP}`;
+  if (place !== 'unknown' || facts.note === PURGED_NOTE) return null;
+  if (gaveUp.length > 0) return 'Search further with a higher --max-messages';
+  if (taskState === 'LOST')
+    return `The task is lost: send it again (celeriac tasks rerun ${taskId}) or give it up (celeriac queues revoke ${taskId}). Either fails a chord that waits for it. With acks_late, a task survives the death of its worker`;
+  if (taskState !== null)
+    return `How it ended is not known. If it replaced itself, it may now be ${UNSEEN_STEP}. Check whether it did its work before you send it again`;
+  return `Check the id and the URL of Redis. The task may be ${UNSEEN_STEP}. It may also be purged or lost, or its result may be ignored or expired`;
+}
+
+function limitAdvice({ reason, name, concurrency, holders: [holder] }: Of<'limit'>, taskName: string | null): string {
+  if (reason === 'token') return `Wait, or raise the rate: celeriac control rate_limit ${taskName ?? 'TASK'} RATE`;
+  if (reason === 'unsorted')
+    return 'Wait. If that worker has died, another worker recovers the message within 30 seconds';
+  // A concurrency of 1 keeps tasks apart or in order, which a higher one would not.
+  if (holder?.taskId != null && (holder.state === 'reserved' || concurrency === 1)) return whyAdvice(holder.taskId);
+  return `Wait, or raise the limit: celeriac control limit ${name} ${concurrency === null ? 'rate' : 'concurrency'} VALUE`;
+}
+
+function chordAdvice({ size, ended, missing: [part] }: Of<'chord'>): string {
+  if (part !== undefined) return whyAdvice(part.taskId);
+  if (ended >= (size ?? 0)) return 'Ask again in a moment';
+  return (
+    'A part that cannot be found runs on a Python worker without task_track_started (see celeriac inspect active), was not sent yet, ' +
+    'is beyond --max-messages in its queue, or is lost. Send the chord again only if a part is lost: that repeats all of its parts'
+  );
+}
+
+function whyAdvice(taskId: string): string {
+  return `Look at that task: celeriac why ${taskId}`;
+}

@@ -1,0 +1,175 @@
+/** Turns the facts that `app.why()` collected into two sentences: where the task is, and what the user can do. */
+import type { SearchProgress } from '../../broker/places/search.ts';
+import { isRevokeNote, PURGED_NOTE } from '../../features/history/revoke-notes.ts';
+import { cutText } from '../../util/values/cut-text.ts';
+import { describeNeeded } from '../base/needed-worker.ts';
+import type { Facts, WaitsFor, Whereabouts } from './task-location.ts';
+import { advice } from './advice.ts';
+
+type Of<Kind> = Extract<WaitsFor, { kind: Kind }>;
+
+/** Maximum number of a chord's unfinished header tasks that the summary lists by id. */
+const MAX_LISTED_PARTS = 5;
+const MAX_LISTED_HOLDERS = 3;
+/** Maximum number of an error's characters in the summary. The field `exception` has more. */
+const MAX_EXCEPTION_LENGTH = 200;
+
+export function explain(facts: Facts, hasUnsentRerun: boolean): Pick<Whereabouts, 'summary' | 'advice'> {
+  const { taskId, taskName, willBeDiscarded } = facts;
+  const subject = `Task ${taskName === null ? taskId : `${taskName}[${taskId}]`}`;
+  if (hasUnsentRerun)
+    return {
+      summary: `${subject} has failed, and a client has begun a rerun but has not sent it.`,
+      advice: `Run it again: celeriac tasks rerun ${taskId}`,
+    };
+  if (willBeDiscarded === null)
+    return { summary: `${subject} ${where(facts)}${reason(facts)}.`, advice: advice(facts) };
+  const fate = willBeDiscarded === 'revoked' ? 'was revoked' : 'has expired';
+  const needsPython = facts.waitsFor?.kind === 'consumer' && facts.waitsFor.needs === 'python';
+  return {
+    summary: `${subject} ${where(facts)}, but ${fate} and will not run.`,
+    advice:
+      willBeDiscarded === 'revoked' && needsPython
+        ? 'Start the Python worker without --without-mingle, or it does not learn of the revoke and runs the task'
+        : null,
+  };
+}
+
+function where(facts: Facts): string {
+  const { place, queue, ahead, worker, taskState, deadLetter, resumedAs, waitsFor, exception } = facts;
+  const inQueue = queue === null ? '' : ` in queue "${queue}"`;
+  const behind = ahead === null ? '' : ` with ${count(ahead, 'message')} ahead of it`;
+  const name = worker === null ? 'a Python worker' : `worker ${worker.name}`;
+  switch (place) {
+    case 'queued':
+      return `is${inQueue}${behind}`;
+    case 'limited':
+      return `is held back${inQueue}${behind}`;
+    case 'scheduled':
+      if (waitsFor?.kind === 'chord' || waitsFor?.kind === 'task') return 'has not been sent yet';
+      return `is scheduled${inQueue}${worker === null ? '' : ` on ${name}`}`;
+    case 'reserved':
+      return worker === null
+        ? 'was taken by a Python worker, and no responding worker lists it'
+        : `was taken by ${name}${health(worker)}`;
+    case 'running':
+      return worker?.isAlive === true ? `runs on ${name}` : `was started by ${name}${health(worker)}`;
+    case 'paused':
+      return 'is a paused job';
+    case 'dead-letter':
+      return `is a dead letter${queue === null ? '' : ` of queue "${queue}"`}: ${deadLetter?.reason ?? ''}`;
+    case 'ended':
+      if (resumedAs !== null) return `was resumed as job ${resumedAs}`;
+      if (isRevokeNote(facts.note)) return `has ended with state REVOKED: ${asClause(facts.note)}`;
+      if (exception !== null) return `has ended with state FAILURE: ${shorten(exception)}`;
+      return taskState === 'IGNORED'
+        ? 'has ended without an outcome, as after Ignore or replace'
+        : `has ended with state ${taskState ?? 'unknown'}`;
+    case 'unknown':
+      return notFound(facts);
+  }
+}
+
+function asClause(sentence: string): string {
+  return sentence.charAt(0).toLowerCase() + sentence.slice(1, -1);
+}
+
+function shorten(exception: string): string {
+  return exception.length > MAX_EXCEPTION_LENGTH ? `${cutText(exception, MAX_EXCEPTION_LENGTH)} [...]` : exception;
+}
+
+function health(worker: Facts['worker']): string {
+  if (worker?.isAlive === true) return '';
+  return worker?.isAlive === false ? ', which is dead' : ', which does not reply';
+}
+
+function notFound({ worker, state, taskState, note, gaveUp }: Facts): string {
+  if (note === PURGED_NOTE) return 'was purged from its queue';
+  if (gaveUp.length > 0) return `was not found before the search gave up ${gaveUp.map(describeProgress).join(' and ')}`;
+  if (worker !== null && taskState === 'LOST') return `was lost: worker ${worker.name} died while it ran the task`;
+  if (worker !== null)
+    return `was started by worker ${worker.name}, which ${worker.isAlive === true ? 'no longer has it' : 'is gone'}`;
+  const stored = state === null || state === 'PENDING' ? 'no state is stored' : `its last state was ${state}`;
+  return `has no message in Redis, no worker lists it, and ${stored}`;
+}
+
+/** Describes how far a search got, such as `after 1,000 messages of queue "celery"`. Also used for progress output. */
+export function describeProgress({ place, queue, looked }: SearchProgress): string {
+  const among = place === 'dead-letter' ? 'the dead letters' : 'the unacknowledged messages';
+  return `after ${count(looked, 'message')} of ${queue === null ? among : `queue "${queue}"`}`;
+}
+
+function reason({ waitsFor, consumers, taskName }: Facts): string {
+  switch (waitsFor?.kind) {
+    case 'consumer': {
+      if (waitsFor.needs === undefined) return ', and no responding worker consumes this queue';
+      const waits = `, and waits for ${describeNeeded(waitsFor.needs)}`;
+      if (waitsFor.isUnreadable === true) return `${waits}: celeriac cannot read its arguments`;
+      const task = taskName?.startsWith('celery.') === true ? 'the task that it calls' : 'it';
+      return `${waits}: ${task} is not registered on ${consumers?.join(', ') ?? ''}`;
+    }
+    case 'slot':
+      if (waitsFor.isUnconfirmed === true)
+        return consumers === null ? ', and has not started yet' : `, and waits to be taken by ${consumers.join(', ')}`;
+      return `, and waits for a free slot${consumers === null ? '' : ` on ${consumers.join(', ')}`}`;
+    case 'time':
+      return waitsFor.until > new Date()
+        ? `, and waits until ${waitsFor.until.toISOString()}`
+        : `, has been due since ${waitsFor.until.toISOString()}, and has not started yet`;
+    case 'queue-resume':
+      return ', and the queue is paused';
+    case 'turn':
+      return `, and waits for ${waitsFor.key === null ? 'its turn' : `the turn of key "${waitsFor.key}"`}`;
+    case 'limit':
+      return `, and waits for ${limit(waitsFor)}`;
+    case 'unique':
+      if (waitsFor.isJoined === true)
+        return `, and waits for the outcome of task ${waitsFor.holder}, which it has joined under the unique key "${waitsFor.key}"`;
+      return `, and waits for the unique key "${waitsFor.key}"${waitsFor.holder === null ? '' : `, which task ${waitsFor.holder} has`}`;
+    case 'task':
+      return `: it follows task ${waitsFor.taskId}`;
+    case 'chord':
+      return `: ${chord(waitsFor)}`;
+    case 'job-resume':
+    case 'recovery':
+    case undefined:
+      return '';
+  }
+}
+
+function limit({ reason, name, key, concurrency, running, reserved, holders, rate }: Of<'limit'>): string {
+  if (reason === 'token') return 'a worker with a free slot whose rate_limit lets it start';
+  if (reason === 'unsorted') return 'an earlier message that a worker has taken, and that may have the same key';
+  const named = (state: 'running' | 'reserved', total: number): string => {
+    const ids = holders.flatMap((holder) => (holder.state === state && holder.taskId !== null ? [holder.taskId] : []));
+    const listed = ids.slice(0, MAX_LISTED_HOLDERS);
+    const more = total > listed.length ? ` and ${total - listed.length} more` : '';
+    return listed.length === 0 ? '' : `${total === 1 ? 'task' : 'tasks'} ${listed.join(', ')}${more}`;
+  };
+  const [runningTasks, reservedTasks] = [named('running', running), named('reserved', reserved)];
+  const allows = [
+    ...(concurrency === null ? [] : [`${running} of ${concurrency} running`]),
+    ...(reserved === 0 ? [] : [`${reserved} reserved${reservedTasks && ` for ${reservedTasks}`}`]),
+    ...(rate === null ? [] : [`rate ${rate}`]),
+  ];
+  const usedBy = runningTasks && `, used by ${runningTasks}`;
+  return `limit "${name}"${key === null ? '' : ` of key "${key}"`} (${allows.join(', ')})${usedBy}`;
+}
+
+function chord({ groupId, size, ended, missing }: Of<'chord'>): string {
+  const named = missing
+    .slice(0, MAX_LISTED_PARTS)
+    .map(
+      ({ taskId, place, state }) =>
+        `${taskId} (${state === 'LOST' || state === 'IGNORED' ? state.toLowerCase() : place})`,
+    );
+  const notFoundCount = size === null ? 0 : size - ended - missing.length;
+  if (missing.length > MAX_LISTED_PARTS) named.push(`${missing.length - MAX_LISTED_PARTS} more`);
+  if (notFoundCount > 0) named.push(`${count(notFoundCount, 'part')} that cannot be found`);
+  const progress = size === null ? '' : ` has ${ended} of ${size} parts and`;
+  return `chord ${groupId}${progress} ${named.length === 0 ? 'is being completed' : `waits for ${named.join(', ')}`}`;
+}
+
+function count(number: number, noun: string): string {
+  return `${number.toLocaleString('en-US')} ${noun}${number === 1 ? '' : 's'}`;
+}

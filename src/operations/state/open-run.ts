@@ -1,0 +1,85 @@
+/** Finds the worker that had a task last, and what has become of that worker. */
+import type { Found } from '../../broker/places/place.ts';
+import type { TaskRecord, TaskStep } from '../../features/history/record.ts';
+import { senderOf, type Departure, type WorkerProcess } from '../../features/history/roster.ts';
+import type { Fleet } from '../base/fleet.ts';
+import { ABSENT_STATES, type Past } from '../base/past.ts';
+
+/** The last time that a worker had a task. */
+export interface Run {
+  readonly worker: string;
+  /** `replies`: the same process has just replied. `alive`: it has not, but its lease or its heartbeats go on. */
+  readonly status: 'replies' | 'alive' | Departure;
+  readonly hasStarted: boolean;
+  /** True if an event reported the run. Only then is its end expected to be reported too. */
+  readonly isReported: boolean;
+  /** The period within which the worker left, if a manager has noticed that. */
+  readonly left: { readonly afterMs: number; readonly byMs: number } | null;
+}
+
+interface Sources {
+  readonly past: Past;
+  readonly fleet: Pick<Fleet, 'members' | 'hasMailbox'>;
+  /** The workers that have just replied to a query for the task. */
+  readonly replied: ReadonlySet<string>;
+  readonly message: Found | undefined;
+}
+
+/** Age beyond which a worker's entry in the roster says nothing about now, because no manager has renewed it. */
+const FRESH_MS = 60_000;
+
+/**
+ * Returns the run for which no outcome is known, or null if the task was last seen elsewhere.
+ * @param startedBy - the worker named in the stored state STARTED
+ */
+export function openRunOf(
+  task: TaskRecord | undefined,
+  startedBy: string | null,
+  { past, fleet, replied, message }: Sources,
+): Run | null {
+  // A dead Python worker holds its messages until the visibility timeout, although their tasks count as pending again.
+  const isStillHeld = message?.place === 'held' && message.instance === null;
+  const last = task?.steps.findLast(
+    ({ state, isDerived }) => !ABSENT_STATES.has(state) && !(isStillHeld && isDerived === true && state === 'PENDING'),
+  );
+  const step = isOnWorker(last) && (startedBy === null || startedBy === last.worker) ? last : undefined;
+  const worker = step?.worker ?? startedBy;
+  if (worker === null) return null;
+  const { workers } = past;
+  const process = senderOf(workers, step === undefined || step.isDerived ? { worker, atMs: Infinity } : step);
+  const run = {
+    worker,
+    hasStarted: step?.state === 'STARTED' || startedBy !== null,
+    isReported: step?.state === 'STARTED' && step.isDerived !== true,
+    left: null,
+  };
+  // A silent worker that replies again was only busy.
+  if (process !== undefined && process.status !== 'online' && !(process.status === 'silent' && replied.has(worker)))
+    return {
+      ...run,
+      status: process.status,
+      left: { afterMs: process.lastSeenMs, byMs: process.leftByMs ?? Date.now() },
+    };
+  // The process that has this name now came online after the run began.
+  if (process === undefined && workers.some(({ name }) => name === worker)) return { ...run, status: 'gone' };
+  if (replied.has(worker))
+    return { ...run, status: process !== undefined && mayBeReplaced(process, workers) ? 'alive' : 'replies' };
+  const leases = fleet.members.filter(({ node }) => node === worker);
+  if (leases.length > 0) return { ...run, status: leases.some(({ isAlive }) => isAlive) ? 'alive' : 'lost' };
+  if (process !== undefined && Date.now() - process.lastSeenMs < FRESH_MS) return { ...run, status: 'alive' };
+  return { ...run, status: fleet.hasMailbox(worker) ? 'silent' : 'gone' };
+}
+
+/** True if the process has not been seen since another with its name started. A reply does not say which one sent it. */
+function mayBeReplaced({ name, fromMs, lastSeenMs }: WorkerProcess, all: readonly WorkerProcess[]): boolean {
+  return (
+    Date.now() - lastSeenMs < FRESH_MS &&
+    all.some(
+      (other) => other.name === name && other.fromMs > fromMs && (other.startedMs ?? other.lastSeenMs) > lastSeenMs,
+    )
+  );
+}
+
+function isOnWorker(step: TaskStep | undefined): step is TaskStep {
+  return (step?.state === 'STARTED' || step?.state === 'RECEIVED') && step.worker !== '';
+}

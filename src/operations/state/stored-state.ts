@@ -1,0 +1,117 @@
+/**
+ * Reads a task's Celery state from the result backend. For a job (a task that can be paused and resumed), also reads
+ * the job's status.
+ */
+import { DecodeError } from '../../errors.ts';
+import { MAX_TEXT_LENGTH } from '../../features/history/changes.ts';
+import { HistoryKeys } from '../../features/history/keys.ts';
+import { Marks } from '../../features/history/marks.ts';
+import { maskedText } from '../../features/history/masking.ts';
+import type { HistoryState } from '../../features/history/record.ts';
+import { revokeNote } from '../../features/history/revoke-notes.ts';
+import { factsOf } from '../../features/jobs/store/facts.ts';
+import { jobKeysAt } from '../../features/jobs/store/keys.ts';
+import { statusOf, type JobStatus } from '../../features/jobs/store/status.ts';
+import { JobStore, type StoredJob } from '../../features/jobs/store/store.ts';
+import { exceptionRepr, readWireException } from '../../protocol/exceptions.ts';
+import type { TaskMeta } from '../../protocol/result-meta.ts';
+import { FAILURE, IGNORED, READY_STATES, REVOKED, STARTED } from '../../protocol/states.ts';
+import { parseIso8601 } from '../../protocol/values/iso8601.ts';
+import { isObjectNotArray } from '../../util/values/objects.ts';
+import { textOrNull } from '../../util/values/text-or-null.ts';
+import type { OperationsPorts } from '../base/ports.ts';
+
+export interface StoredState {
+  /** The task's Celery state, or null if there is no result backend or the stored value cannot be decoded. */
+  readonly state: string | null;
+  readonly taskName: string | null;
+  /** Set if the task has ended, or is a job that was paused. */
+  readonly outcome: HistoryState | null;
+  readonly doneAtMs: number | null;
+  /** The error of a failed task, with secrets masked. */
+  readonly exception: string | null;
+  /** Why the task is REVOKED, unless it was simply revoked. */
+  readonly revokeNote: string | null;
+  /** True if celeriac has a record of it as a job. */
+  readonly isJob: boolean;
+  readonly resumedAs: string | null;
+  /** Node name of the worker that stored the STARTED state, if that is the current state. */
+  readonly startedBy: string | null;
+  /** Node name of the worker that stored the state. Needs `result_extended`. */
+  readonly worker: string | null;
+  readonly groupId: string | null;
+  readonly parentId: string | null;
+}
+
+type Ports = Pick<OperationsPorts, 'backend' | 'config' | 'redis' | 'settings'>;
+
+const NO_STATE: StoredState = {
+  state: null,
+  taskName: null,
+  outcome: null,
+  doneAtMs: null,
+  exception: null,
+  revokeNote: null,
+  isJob: false,
+  resumedAs: null,
+  startedBy: null,
+  worker: null,
+  groupId: null,
+  parentId: null,
+};
+
+const JOB_OUTCOMES: Readonly<Partial<Record<JobStatus, HistoryState>>> = {
+  paused: 'PAUSED',
+  resumed: 'RESUMED',
+  completed: 'SUCCESS',
+  failed: 'FAILURE',
+  cancelled: 'REVOKED',
+};
+/** Number of results that are in memory at once. A result can be large. */
+const CHUNK = 100;
+
+export async function storedState(ports: Ports, id: string): Promise<StoredState> {
+  return (await storedStates(ports, [id])).get(id) ?? NO_STATE;
+}
+
+/** Returns the stored state of each of the tasks. */
+export async function storedStates(ports: Ports, ids: readonly string[]): Promise<Map<string, StoredState>> {
+  const states = new Map(ids.map((id) => [id, NO_STATE]));
+  const backend = await ports.backend();
+  if (!backend.isEnabled || ids.length === 0) return states;
+  const { redis } = backend;
+  const store = redis === null ? null : new JobStore(redis, await jobKeysAt(redis, ports.config));
+  for (let from = 0; from < ids.length; from += CHUNK) {
+    const chunk = ids.slice(from, from + CHUNK);
+    const [metas, jobs] = await Promise.all([backend.fetchMany(chunk), store?.read(chunk)]);
+    for (const [at, meta] of metas.entries()) {
+      if (!(meta instanceof Error)) states.set(chunk[at] as string, stateOf(meta, jobs?.[at], ports));
+      else if (!(meta instanceof DecodeError)) throw meta;
+    }
+  }
+  const expired = ids.filter((id) => states.get(id)?.revokeNote === revokeNote('expired'));
+  const revoked = await new Marks(ports.redis, new HistoryKeys(ports.settings.keys)).read('revoked', expired);
+  for (const id of revoked.keys()) states.set(id, { ...(states.get(id) as StoredState), revokeNote: null });
+  return states;
+}
+
+function stateOf(meta: TaskMeta, job: StoredJob | undefined, { config }: Ports): StoredState {
+  const { status: state, result, extra, groupId, parentId, dateDone } = meta;
+  const status = job === undefined ? null : statusOf(factsOf(job, meta, null), Date.now());
+  const ready = READY_STATES.has(state) ? (state as HistoryState) : null;
+  const error = state === FAILURE ? readWireException(result) : null;
+  return {
+    state,
+    taskName: textOrNull(extra['name']) ?? textOrNull(job?.meta?.task_name),
+    outcome: state === IGNORED ? 'IGNORED' : ((status === null ? null : JOB_OUTCOMES[status]) ?? ready),
+    doneAtMs: dateDone === null ? null : (parseIso8601(dateDone)?.epochMs ?? null),
+    exception: error === null ? null : maskedText(exceptionRepr(error), MAX_TEXT_LENGTH, config.celeriacSecretNames),
+    revokeNote: state === REVOKED ? revokeNote([readWireException(result)?.exc_message].flat()[0]) : null,
+    isJob: job?.record != null,
+    resumedAs: job?.record?.resumedAs ?? null,
+    startedBy: state === STARTED && isObjectNotArray(result) ? textOrNull(result['hostname']) : null,
+    worker: textOrNull(extra['worker']),
+    groupId,
+    parentId,
+  };
+}

@@ -1,0 +1,172 @@
+/** Types for the result of `app.why(id)`, which reports where a task is and what it is waiting for. */
+import type { SearchProgress } from '../../broker/places/search.ts';
+import type { HistoryState } from '../../features/history/record.ts';
+import type { TASK_PLACES } from '../base/task-places.ts';
+
+/**
+ * Where `app.why()` has found a task. `limited` means that it waits for a limit, and `reserved` that a worker has taken
+ * it but not started it.
+ */
+export type TaskPlace = (typeof TASK_PLACES)[number];
+
+/** The reason why a task is waiting. */
+export type WaitsFor =
+  | {
+      /** No worker that has the task is consuming its queue. */
+      readonly kind: 'consumer';
+      /**
+       * Set if the queue has workers, but none of them has this task: it waits for a Python worker (`python`), or for
+       * any worker that has it (`other`).
+       */
+      readonly needs?: 'python' | 'other';
+      /** Set if the task needs a Python worker because celeriac cannot read its arguments, such as pickled objects. */
+      readonly isUnreadable?: true;
+    }
+  | {
+      /** The task is waiting for a free worker slot, behind the tasks ahead of it. */
+      readonly kind: 'slot';
+      /**
+       * Set if no other reason was found, but the workers have not confirmed that they are full. Python workers do not
+       * report that, so a `rate_limit` may be the reason too.
+       */
+      readonly isUnconfirmed?: true;
+    }
+  | {
+      /** The task is waiting for its ETA, its next retry or the end of its debounce period. */
+      readonly kind: 'time';
+      /** The time at which the task is due. */
+      readonly until: Date;
+    }
+  | {
+      /** The task's queue is paused and must be resumed. */
+      readonly kind: 'queue-resume';
+    }
+  | {
+      /** The task is a job (a pausable task) that was paused and must be resumed. */
+      readonly kind: 'job-resume';
+    }
+  | {
+      /** The task's message must be recovered from a dead or unresponsive worker. */
+      readonly kind: 'recovery';
+    }
+  | {
+      /** The option `fairBy` serves the values of one argument round-robin, and the task is waiting for its turn. */
+      readonly kind: 'turn';
+      /** The value of the task's `fairBy` argument. */
+      readonly key: string | null;
+    }
+  | {
+      /** The task waits for a concurrency or rate limit. */
+      readonly kind: 'limit';
+      /**
+       * `permit`: the limit allows no start now. `token`: the task waits for its `rateLimit`, and `name` is
+       * `rateLimit/<task>`. `unsorted`: with `keepOrder`, a worker has taken an earlier message that may have the same key.
+       */
+      readonly reason: 'permit' | 'token' | 'unsorted';
+      /** The name of the limit, which by default is the task's name. */
+      readonly name: string;
+      /** The value of the task argument by which the limit is counted (its `by` option), such as a customer id. */
+      readonly key: string | null;
+      /** Maximum number of tasks that may run at the same time, or null if the limit has only a rate. */
+      readonly concurrency: number | null;
+      /** Number of running tasks that count against the limit. */
+      readonly running: number;
+      /** Number of permits that are kept for tasks that are not running, such as a task that waits for its retry. */
+      readonly reserved: number;
+      /** Up to 10 of the tasks that have a permit, the reserved ones first. */
+      readonly holders: readonly { readonly taskId: string | null; readonly state: 'running' | 'reserved' }[];
+      /** The limit's rate, such as `10/s`, or null if it has none. */
+      readonly rate: string | null;
+    }
+  | {
+      /** Another task has the same unique key and must finish first. */
+      readonly kind: 'unique';
+      /** The unique key that is in use. */
+      readonly key: string;
+      /** The id of the task that has the key, or that this call has joined. Null if it is not known. */
+      readonly holder: string | null;
+      /** True if the call waits for the outcome of `holder` (`onDuplicate: 'join'`), which may have released the key. */
+      readonly isJoined?: true;
+    }
+  | {
+      /** The task has not been sent yet. It is sent when the preceding task, `taskId`, finishes. */
+      readonly kind: 'task';
+      /** The id of the preceding task. */
+      readonly taskId: string;
+    }
+  | {
+      /** The task is the body of a chord whose header has not finished. */
+      readonly kind: 'chord';
+      /** The id of the group that is the chord's header. */
+      readonly groupId: string;
+      /** Number of tasks in the chord's header, or null if the result backend does not count them. */
+      readonly size: number | null;
+      /** Number of header tasks that have finished. */
+      readonly ended: number;
+      /**
+       * The unfinished header tasks that some source names. Any others were not sent yet, were purged, or were taken
+       * by a Python worker without `task_track_started`.
+       */
+      readonly missing: readonly {
+        readonly taskId: string;
+        readonly place: TaskPlace;
+        readonly state: HistoryState | null;
+      }[];
+    };
+
+/** The answer of `app.why()`: where a task is, what it waits for, and what you can do about it. */
+export interface Whereabouts {
+  /** The task's id, as in `AsyncResult.id`. */
+  readonly taskId: string;
+  /** The task's registered name, if it is known. */
+  readonly taskName: string | null;
+  /** Where the task is, such as `queued` or `running`. */
+  readonly place: TaskPlace;
+  /** One sentence that says where the task is and what it is waiting for. */
+  readonly summary: string;
+  /** A suggested action, or null if none is needed. */
+  readonly advice: string | null;
+  /** The Celery state in the result backend, or null if there is none. It is PENDING if nothing is stored. */
+  readonly state: string | null;
+  /** The task's state according to all sources, as the history shows it. Null if no source knows the task. */
+  readonly taskState: HistoryState | null;
+  /** One sentence that says how `taskState` is known, unless an event has reported it. */
+  readonly note: string | null;
+  /** The error of a failed task, with secrets masked. */
+  readonly exception: string | null;
+  /** The task's queue, or null if it is not known. */
+  readonly queue: string | null;
+  /**
+   * Number of messages ahead of the task in its queue, or among those that wait for the same concurrency or rate limit.
+   */
+  readonly ahead: number | null;
+  /** The workers that consume the task's queue, or null if the task is not waiting for a worker. */
+  readonly consumers: readonly string[] | null;
+  /** The worker that has the task. `isAlive` is null if it does not reply, and is not known to be dead. */
+  readonly worker: { readonly name: string; readonly isAlive: boolean | null } | null;
+  /** The reason why the task has not started, or null if it is not waiting. */
+  readonly waitsFor: WaitsFor | null;
+  /** Set if the task's message still exists but will be discarded by the worker that receives it. */
+  readonly willBeDiscarded: 'revoked' | 'expired' | null;
+  /** If the task is a dead letter, the id to pass to `app.deadLetters` and the reason. */
+  readonly deadLetter: { readonly id: string; readonly reason: string } | null;
+  /** If the task is a job that was resumed under a new id, that id. */
+  readonly resumedAs: string | null;
+  /** The searches that stopped at `maxMessages` before reaching the end of a list. */
+  readonly gaveUp: readonly SearchProgress[];
+}
+
+/** The collected facts about a task, from which `summary` and `advice` are generated. */
+export type Facts = Omit<Whereabouts, 'summary' | 'advice'>;
+
+/** Options of `app.why()`, which limit how long it searches. */
+export interface WhyOptions {
+  /** The queues to search. @defaultValue all queues */
+  readonly queues?: readonly string[] | undefined;
+  /** Maximum number of messages to scan in each list. @defaultValue 100000 */
+  readonly maxMessages?: number | undefined;
+  /** Seconds to wait for workers to reply. @defaultValue 1 */
+  readonly timeout?: number | undefined;
+  /** Called after each page of up to 1,000 messages. */
+  readonly onProgress?: ((progress: SearchProgress) => void) | undefined;
+}

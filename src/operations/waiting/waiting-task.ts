@@ -1,0 +1,96 @@
+/** Describes a waiting message for operators, with its arguments masked as in the history. */
+import { sentAtMs } from '../../broker/base/delivery-tag.ts';
+import type { Browsed } from '../../broker/places/browser.ts';
+import { LONG_EXPIRED } from '../../broker/places/reschedule.ts';
+import type { Config } from '../../config/config.ts';
+import { MAX_TEXT_LENGTH } from '../../features/history/changes.ts';
+import { maskedText } from '../../features/history/masking.ts';
+import { parseIso8601 } from '../../protocol/values/iso8601.ts';
+import { textOrNull } from '../../util/values/text-or-null.ts';
+import { timeIn } from '../base/message-times.ts';
+import type { ArgumentMask } from '../base/secret-arguments.ts';
+import type { WAITING_STATES } from '../base/task-places.ts';
+
+export type WaitingState = (typeof WAITING_STATES)[number];
+
+export interface WaitingTask {
+  readonly id: string | null;
+  /** Null for a message of protocol 1, which has the name in its body. */
+  readonly name: string | null;
+  readonly queue: string;
+  /**
+   * `queued`: ready for a worker to take. `scheduled`: waits for its ETA or a unique key. `limited`: waits for a limit.
+   * `reserved`: taken by a worker, but not started.
+   */
+  readonly state: WaitingState;
+  /** The sender's `argsrepr`, with secrets masked. Null if there is none, or with `celeriac_hide_arguments`. */
+  readonly args: string | null;
+  readonly kwargs: string | null;
+  /** True if `args` or `kwargs` shows only a part of the arguments. */
+  readonly isTruncated: boolean;
+  readonly eta: Date | null;
+  /** Null for messages from Python, which have no send time. */
+  readonly sentAt: Date | null;
+  readonly retries: number;
+  /** For a queued task, the number of messages before it. */
+  readonly ahead: number | null;
+  /** True if a worker keeps the task in its memory, as Python workers do until the ETA. */
+  readonly isInWorker: boolean;
+  /** The name of that worker, or null if it is not known. */
+  readonly worker: string | null;
+  /** True if that worker is known to be dead. The task waits until another worker returns it to its queue. */
+  readonly isWorkerLost: boolean;
+  /** A revoked task is listed until a worker discards it. */
+  readonly isRevoked: boolean;
+  /** True if the task's `expires` has passed. It is listed until a worker discards it. */
+  readonly isExpired: boolean;
+  /** True if the task waits for its ETA in Redis, so that `startWaiting` can start it now. */
+  readonly canStart: boolean;
+}
+
+/** Matches the marks that Celery's `saferepr` leaves where it has cut a string, a container or a nesting level. */
+const CUT = /\.\.\.['")\]}]/u;
+
+function etaMsOf({ envelope }: Browsed['message']): number | null {
+  return parseIso8601(textOrNull(envelope.headers['eta']) ?? '')?.epochMs ?? null;
+}
+
+/** True if the message's ETA has not come yet. */
+export const isEarly = (message: Browsed['message']): boolean => (etaMsOf(message) ?? 0) > Date.now();
+
+export function describeWaiting(message: Browsed['message'], config: Config, mask: ArgumentMask): WaitingTask {
+  const { headers, properties } = message.envelope;
+  const reprs = config.celeriacHideArguments ? [] : [headers['argsrepr'], headers['kwargsrepr']].map(textOrNull);
+  const [args = null, kwargs = null] = reprs.map(
+    (text) => text && maskedText(text, MAX_TEXT_LENGTH, config.celeriacSecretNames),
+  );
+  const etaMs = etaMsOf(message);
+  const canStart = isEarly(message) && message.place === 'parked';
+  const sentMs = sentAtMs(properties['delivery_tag']);
+  const states = {
+    queued: 'queued',
+    parked: 'scheduled',
+    limited: 'limited',
+    held: isEarly(message) ? 'scheduled' : 'reserved',
+  } as const;
+  return {
+    id: message.taskId,
+    name: textOrNull(headers['shadow']) ?? message.taskName,
+    queue: message.queue,
+    state: states[message.place],
+    args: args && mask(message.taskName, args),
+    kwargs,
+    isTruncated: reprs.some((text) => text !== null && (text.length > MAX_TEXT_LENGTH || CUT.test(text))),
+    // A debounced task with `maxWait` is due before the ETA in its message.
+    eta: etaMs === null ? null : new Date(canStart ? Math.min(etaMs, message.dueAt * 1000) : etaMs),
+    sentAt: sentMs === null ? null : new Date(sentMs),
+    retries: Number.isSafeInteger(headers['retries']) ? Number(headers['retries']) : 0,
+    ahead: message.place === 'queued' ? message.ahead : null,
+    isInWorker: message.place === 'held',
+    worker: null,
+    isWorkerLost: false,
+    isRevoked: headers['expires'] === LONG_EXPIRED,
+    isExpired: headers['expires'] !== LONG_EXPIRED && (timeIn(message, 'expires')?.getTime() ?? Infinity) < Date.now(),
+    canStart,
+  };
+}

@@ -1,0 +1,68 @@
+/** Finds what an unsent task of a workflow is waiting for: the preceding task, or the header tasks of its chord. */
+import type { Found } from '../../broker/places/place.ts';
+import type { SearchOptions } from '../../broker/places/search.ts';
+import { blockerOf } from '../../features/admission/unique/uniques.ts';
+import type { Fleet } from '../base/fleet.ts';
+import type { Past } from '../base/past.ts';
+import type { OperationsPorts } from '../base/ports.ts';
+import { Survey, type Surveyed } from '../state/evidence.ts';
+import type { TaskPlace, WaitsFor } from '../state/task-location.ts';
+import { WorkflowSearch } from '../workflow/workflow-search.ts';
+
+const PLACE_OF_MESSAGE: Readonly<Record<Found['place'], TaskPlace>> = {
+  queued: 'queued',
+  arriving: 'reserved',
+  held: 'reserved',
+  parked: 'scheduled',
+  limited: 'limited',
+  'dead-letter': 'dead-letter',
+};
+
+/**
+ * Returns what an unsent task is waiting for, or null if nothing is found.
+ * @param id - the id of the task, or the group id of a chord's header
+ * @param excerpt - what the history says about this id
+ */
+export async function predecessorsOf(
+  ports: OperationsPorts,
+  fleet: Fleet,
+  options: SearchOptions,
+  id: string,
+  excerpt: Past,
+): Promise<WaitsFor | null> {
+  const search = new WorkflowSearch(ports, fleet, options);
+  await search.run(id, excerpt);
+  const { graph } = search;
+  const chord = [...graph.groups].find(([groupId, { bodyIds }]) => groupId === id || bodyIds.has(id));
+  const ids =
+    chord === undefined ? [...(graph.nodes.get(id)?.after ?? [])] : graph.partsOf(chord[0]).map((part) => part.id);
+  const open = ids.filter((each) => chord?.[1].counted.has(each) !== true);
+  const surveyed = await new Survey(ports, fleet, options.maxCount ?? Infinity, options.queues).of(open);
+  const missing = await Promise.all(
+    [...surveyed]
+      .filter(([, { verdict }]) => verdict?.state !== 'SUCCESS')
+      .map(async ([taskId, each]) => ({
+        taskId,
+        place: await placeOf(ports, each),
+        state: each.verdict?.state ?? null,
+      })),
+  );
+  missing.sort((a, b) => Number(a.place === 'running') - Number(b.place === 'running'));
+  if (chord === undefined) return missing[0] === undefined ? null : { kind: 'task', taskId: missing[0].taskId };
+  const [groupId, { size, counted }] = chord;
+  if (size === null && missing.length === 0) return null;
+  return { kind: 'chord', groupId, size, ended: size === null ? ids.length - missing.length : counted.size, missing };
+}
+
+async function placeOf(
+  { redis, settings }: OperationsPorts,
+  { verdict, evidence: { report, message } }: Surveyed,
+): Promise<TaskPlace> {
+  if (verdict?.state === 'PAUSED') return 'paused';
+  if (report !== undefined) return report.place;
+  // A task that waits for a unique key is parked like one with an ETA.
+  if (message?.place === 'parked' && (await blockerOf(redis, settings.keys, message)) !== null) return 'limited';
+  if (message !== undefined) return PLACE_OF_MESSAGE[message.place];
+  if (verdict?.state === 'STARTED') return 'running';
+  return verdict === null || verdict.state === 'LOST' || verdict.state === 'UNKNOWN' ? 'unknown' : 'ended';
+}

@@ -1,0 +1,289 @@
+/**
+ * Implements `app.why()`, which locates a task without changing anything. It checks the sources in the order in which
+ * a task moves through them: the broker's Redis, the workers, the result backend, and the history.
+ */
+import { revokedStore } from '../../broker/control/revoked-store.ts';
+import { ANY_PYTHON_TASK } from '../../broker/holding/needs.ts';
+import { PausedQueues } from '../../broker/places/paused-queues.ts';
+import {
+  neededTask,
+  type ArrivingMessage,
+  type DeferredMessage,
+  type Found,
+  type HeldMessage,
+  type QueuedMessage,
+} from '../../broker/places/place.ts';
+import { Places } from '../../broker/places/places.ts';
+import { LONG_EXPIRED } from '../../broker/places/reschedule.ts';
+import type { SearchOptions, SearchProgress } from '../../broker/places/search.ts';
+import { MAX_TEXT_LENGTH } from '../../features/history/changes.ts';
+import { HistoryKeys } from '../../features/history/keys.ts';
+import { maskedText } from '../../features/history/masking.ts';
+import { readPurged } from '../../features/history/purged-tasks.ts';
+import { PURGED_NOTE } from '../../features/history/revoke-notes.ts';
+import { PENDING, REVOKED, SUCCESS } from '../../protocol/states.ts';
+import { pause } from '../../util/async/sleep.ts';
+import { explain } from '../state/explain.ts';
+import { Fleet } from '../base/fleet.ts';
+import { timeIn } from '../base/message-times.ts';
+import { openRunOf, type Run } from '../state/open-run.ts';
+import { ABSENT_STATES, NO_PAST, type Past } from '../base/past.ts';
+import type { OperationsPorts } from '../base/ports.ts';
+import { predecessorsOf } from './predecessors.ts';
+import { QueueConsumers } from './queue-consumers.ts';
+import { nearestReport, queryWorkers, schedulerOf } from '../base/worker-reports.ts';
+import { storedState, type StoredState } from '../state/stored-state.ts';
+import { CONFIRM_AFTER_MS } from '../state/evidence.ts';
+import { deriveState, nearestMessage, type Evidence, type Verdict } from '../state/derive.ts';
+import type { Facts, WaitsFor, Whereabouts, WhyOptions } from '../state/task-location.ts';
+import { slotOrToken, waitReason, type Waiting } from './wait-reason.ts';
+
+type Located = Pick<Facts, 'place'> & Partial<Facts>;
+
+/**
+ * Maximum number of search attempts. A task can be missed if it moves between the Redis search and the query to the
+ * workers.
+ */
+const MAX_ATTEMPTS = 3;
+const FINAL_STATES: ReadonlySet<string> = new Set(['SUCCESS', 'FAILURE', 'REVOKED', 'RESUMED']);
+
+const NO_FACTS = {
+  taskName: null,
+  state: null,
+  taskState: null,
+  note: null,
+  exception: null,
+  queue: null,
+  ahead: null,
+  consumers: null,
+  worker: null,
+  waitsFor: null,
+  willBeDiscarded: null,
+  deadLetter: null,
+  resumedAs: null,
+} as const;
+
+export async function why(ports: OperationsPorts, taskId: string, options: WhyOptions = {}): Promise<Whereabouts> {
+  const { maxMessages = 100_000, timeout = 1 } = options;
+  if (typeof taskId !== 'string' || taskId === '') throw new TypeError('why() needs the id of a task');
+  if (!(Number.isInteger(maxMessages) && maxMessages > 0))
+    throw new TypeError(`maxMessages must be a whole number from 1, not ${String(maxMessages)}`);
+  const locator = new TaskLocator(ports, await Fleet.open(ports, timeout), taskId, { ...options, maxMessages });
+  const located = await locator.locate();
+  const facts = { taskId, ...NO_FACTS, ...located, gaveUp: located.place === 'unknown' ? locator.gaveUp : [] };
+  return { ...facts, ...explain(facts, await hasUnsentRerun(ports, facts)) };
+}
+
+/** True if a client has reset the task's result for a rerun, and has not sent the task. */
+async function hasUnsentRerun({ redis, settings }: OperationsPorts, { taskId, place, state }: Facts): Promise<boolean> {
+  if (state !== PENDING || (place !== 'ended' && place !== 'unknown')) return false;
+  return (await redis.command('EXISTS', new HistoryKeys(settings.keys).unsentRerun(taskId))) === 1;
+}
+
+class TaskLocator {
+  gaveUp: readonly SearchProgress[] = [];
+  readonly #ports: OperationsPorts;
+  readonly #places: Places;
+  readonly #fleet: Fleet;
+  readonly #id: string;
+  readonly #options: WhyOptions;
+  readonly #past: () => Promise<Past>;
+  #search: SearchOptions;
+
+  constructor(ports: OperationsPorts, fleet: Fleet, id: string, options: WhyOptions) {
+    this.#ports = ports;
+    this.#places = new Places(ports.redis, ports.settings);
+    this.#fleet = fleet;
+    this.#id = id;
+    this.#options = options;
+    this.#past = ports.pastAbout(id);
+    const { queues, maxMessages, onProgress } = options;
+    this.#search = {
+      queues: queues ?? fleet.knownQueues,
+      otherQueues: queues === undefined,
+      maxCount: maxMessages,
+      onProgress,
+    };
+  }
+
+  async locate(): Promise<Located> {
+    for (let attempt = 1; ; attempt += 1) {
+      const located = await this.#attempt(attempt === MAX_ATTEMPTS);
+      // A failed or revoked task may since have been sent again under the same id. The first attempt searches only the
+      // configured queues and those of celeriac workers, so it could miss that message. Search once more, in all
+      // queues, before reporting the task as ended.
+      const hasEnded = located?.place === 'ended' || located?.place === 'unknown';
+      const mayBeResent = attempt === 1 && hasEnded && located.taskState !== SUCCESS;
+      if (located !== null && !mayBeResent) return located;
+      if (attempt === 1 && this.#options.queues === undefined)
+        this.#search = { ...this.#search, queues: await this.#fleet.allQueues() };
+    }
+  }
+
+  /**
+   * Runs one search attempt. Returns null if the task was not found or has moved, so that another attempt may find it.
+   */
+  async #attempt(isLast: boolean): Promise<Located | null> {
+    const { found, gaveUp } = await this.#places.find([this.#id], this.#search);
+    this.gaveUp = gaveUp;
+    const message = nearestMessage(found);
+    const isWaiting = message?.place === 'queued' || message?.place === 'parked' || message?.place === 'limited';
+    const [id, fleet] = [this.#id, this.#fleet];
+    const { all, replied } = isWaiting ? { all: [], replied: new Set<string>() } : await queryWorkers(fleet, id);
+    const [report, stored] = [nearestReport(all, id), await storedState(this.#ports, id)];
+    // Loading the history takes time, so it is read only if it can change the answer.
+    const past = isWaiting || report !== undefined || stored.outcome === SUCCESS ? NO_PAST : await this.#past();
+    const { redis, settings } = this.#ports;
+    const purged = await readPurged(redis, new HistoryKeys(settings.keys), past === NO_PAST ? [] : [id]);
+    const [isSearchComplete, purgedAtMs] = [gaveUp.length === 0, purged.get(id)];
+    const evidence = { id, stored, report, replied, message, isSearchComplete, purgedAtMs, fleet, past };
+    const verdict = deriveState(evidence);
+    const run = openRunOf(past.task(id), stored.startedBy, evidence);
+    const located = isWaiting
+      ? await this.#waiting(message, stored)
+      : (fromReport(evidence, verdict) ??
+        ended(evidence, verdict, this.#ports) ??
+        (message === undefined || message.place === 'dead-letter'
+          ? await this.#withoutMessage(evidence, verdict, run, isLast)
+          : await this.#taken(message, evidence, run, isLast)));
+    return located && { ...factsIn(evidence, verdict), ...located };
+  }
+
+  /** Describes a task whose message is waiting in Redis and has not been taken by a worker. */
+  async #waiting(message: QueuedMessage | DeferredMessage, stored: StoredState): Promise<Located> {
+    const [consumers, isInRevoked] = await Promise.all([
+      this.#fleet.consumersOf(message.queue),
+      this.#isRevoked(message),
+    ]);
+    if (stored.outcome === 'PAUSED') return { place: 'paused', waitsFor: { kind: 'job-resume' }, consumers };
+    // This is a job (a pausable task) that was paused and then resumed under a new id. The message just found is a
+    // leftover that workers will drop, so report the old id as ended.
+    if (stored.resumedAs !== null) return { place: 'ended' };
+    const willBeDiscarded = discardReason(message, stored.state === REVOKED || isInRevoked);
+    return { ...(await this.#waitReason(message, consumers)), consumers, willBeDiscarded };
+  }
+
+  /** Returns what the message is waiting for, in the order in which an operator would have to remove the causes. */
+  async #waitReason(message: QueuedMessage | DeferredMessage, consumers: readonly string[]): Promise<Waiting> {
+    const { redis, settings } = this.#ports;
+    const isPaused = (await new PausedQueues(redis, settings.keys).get(message.queue)) !== null;
+    const asked = new QueueConsumers(this.#ports, this.#fleet, message, isPaused ? [] : consumers);
+    const own = await waitReason(this.#ports, message, () => asked.obstacles());
+    if (own.waitsFor.kind === 'time' && own.waitsFor.until.getTime() > Date.now()) return own;
+    if (isPaused) return { ...own, waitsFor: { kind: 'queue-resume' } };
+    if (consumers.length === 0) return { ...own, waitsFor: { kind: 'consumer' } };
+    const needs = await asked.neededWorker();
+    if (needs === null) return own;
+    const isUnreadable = neededTask(message) === ANY_PYTHON_TASK;
+    return { ...own, waitsFor: { kind: 'consumer', needs, ...(isUnreadable && { isUnreadable }) } };
+  }
+
+  /** True if the revokes stored in Redis match the task's id or one of its stamps. */
+  async #isRevoked(message: Found): Promise<boolean> {
+    const { config, redis, settings } = this.#ports;
+    return (await revokedStore(config, redis, settings.keys)?.hasMessage(message)) ?? false;
+  }
+
+  /** Locates a task whose message was taken by a worker according to Redis, although no worker lists it. */
+  async #taken(
+    message: HeldMessage | ArrivingMessage,
+    { replied }: Evidence,
+    run: Run | null,
+    isLast: boolean,
+  ): Promise<Located | null> {
+    const member = this.#fleet.members.find(({ instance }) => instance === message.instance);
+    if (member !== undefined) {
+      // A lease outlasts a killed worker, so only a reply shows that the worker is alive.
+      const worker = { name: member.node, isAlive: member.isAlive && (replied.has(member.node) || null) };
+      if (!member.isAlive) return { place: 'reserved', worker, waitsFor: { kind: 'recovery' } };
+      const place = run?.hasStarted === true && run.worker === member.node ? 'running' : 'reserved';
+      return replied.has(member.node) && !isLast ? null : { place, worker };
+    }
+    const until = timeIn(message, 'eta');
+    const scheduler = until === null ? null : await schedulerOf(this.#fleet, this.#id);
+    if (until !== null && scheduler !== null)
+      return { place: 'scheduled', worker: { name: scheduler, isAlive: true }, waitsFor: { kind: 'time', until } };
+    if (!isLast && (await this.#fleet.silentNodes()).length === 0) return null;
+    // Redis does not say which Python worker holds a message. One that replies without listing the task does not.
+    const worker = run === null || run.status === 'replies' ? null : workerOf(run);
+    const place = run?.hasStarted === true && worker?.isAlive === null ? 'running' : 'reserved';
+    return { place, worker, waitsFor: { kind: 'recovery' } };
+  }
+
+  /** Locates a task that has no message, is not listed by any worker and has not finished. */
+  async #withoutMessage(
+    { past }: Evidence,
+    verdict: Verdict | null,
+    run: Run | null,
+    isLast: boolean,
+  ): Promise<Located | null> {
+    if ((run?.status === 'alive' || run?.status === 'silent') && verdict?.state !== 'IGNORED')
+      return { place: run.hasStarted ? 'running' : 'reserved', worker: workerOf(run) };
+    const recorded = past.task(this.#id);
+    if (!isLast) {
+      // The task may have ended a moment ago, and its last event may still be on its way.
+      if (verdict !== null && ABSENT_STATES.has(verdict.state) && verdict.state !== recorded?.state)
+        await pause(CONFIRM_AFTER_MS / (MAX_ATTEMPTS - 1));
+      return null;
+    }
+    // A task that replaced itself with a workflow runs again as the last task of that workflow.
+    const mayFollow = verdict === null || verdict.state === 'IGNORED' || verdict.state === 'UNKNOWN';
+    const waitsFor = mayFollow ? await predecessorsOf(this.#ports, this.#fleet, this.#search, this.#id, past) : null;
+    const isSender = waitsFor?.kind === 'task' && waitsFor.taskId === recorded?.parentId;
+    if (waitsFor !== null && !isSender) return { place: 'scheduled', waitsFor };
+    if (verdict?.state === 'IGNORED' || verdict?.state === 'REJECTED') return { place: 'ended' };
+    return { place: 'unknown', worker: run?.hasStarted === true ? workerOf(run) : null };
+  }
+}
+
+/** Locates a task from a worker's reply. Returns null if no worker lists it, or if the stored state is more recent. */
+function fromReport({ report, message, stored }: Evidence, verdict: Verdict | null): Located | null {
+  if (report === undefined || verdict?.state === 'PAUSED') return null;
+  const { place, node } = report;
+  if (place === 'running' && verdict?.state !== 'STARTED') return null;
+  const until = message === undefined ? null : timeIn(message, 'eta');
+  let waitsFor: WaitsFor | null = null;
+  if (place === 'reserved') waitsFor = slotOrToken(report.taskName, [report.obstacle]);
+  else if (place === 'scheduled' && until !== null) waitsFor = { kind: 'time', until };
+  const willBeDiscarded = place === 'running' ? null : discardReason(message, stored.state === REVOKED);
+  return { place, waitsFor, willBeDiscarded, worker: { name: node, isAlive: true } };
+}
+
+/**
+ * Returns the location of a task that is finished, paused or a dead letter, or null if it can still run without
+ * intervention.
+ */
+function ended({ message, stored }: Evidence, verdict: Verdict | null, { config }: OperationsPorts): Located | null {
+  if (verdict?.state === 'PAUSED') return { place: 'paused', waitsFor: { kind: 'job-resume' } };
+  if (message?.place === 'dead-letter' && verdict?.state !== SUCCESS) {
+    const reason = maskedText(message.reason, MAX_TEXT_LENGTH, config.celeriacSecretNames);
+    return { place: 'dead-letter', deadLetter: { id: message.deadLetterId, reason } };
+  }
+  // A purged task has no outcome for its caller, and its place has always been `unknown`.
+  if (verdict?.note === PURGED_NOTE && stored.outcome === null) return { place: 'unknown' };
+  return FINAL_STATES.has(verdict?.state ?? '') ? { place: 'ended' } : null;
+}
+
+function workerOf({ worker: name, status }: Run): NonNullable<Facts['worker']> {
+  return { name, isAlive: status === 'alive' || status === 'silent' ? null : status === 'replies' };
+}
+
+function factsIn({ id, stored, message, report, past }: Evidence, verdict: Verdict | null): Partial<Facts> {
+  const recorded = past.task(id);
+  return {
+    state: stored.state,
+    taskState: verdict?.state ?? null,
+    note: verdict?.note ?? null,
+    exception: verdict?.state === 'FAILURE' ? (stored.exception ?? recorded?.exception ?? null) : null,
+    taskName: report?.taskName ?? message?.taskName ?? stored.taskName ?? recorded?.name ?? null,
+    queue: message?.queue || null,
+    resumedAs: stored.resumedAs,
+  };
+}
+
+/** Returns why a task that has not started will be discarded, or null if it can still run. */
+function discardReason(message: Found | undefined, isRevoked: boolean): Facts['willBeDiscarded'] {
+  if (isRevoked || message?.envelope.headers['expires'] === LONG_EXPIRED) return 'revoked';
+  const expires = message === undefined ? null : timeIn(message, 'expires');
+  return expires !== null && expires.getTime() < Date.now() ? 'expired' : null;
+}
