@@ -1,4 +1,5 @@
 /** Plays one scenario with real workers, and compares them with the model after each step. */
+import { ACTIVITIES } from '../../support/lasting-keys.ts';
 import { until } from '../../support/until.ts';
 import { differences, type Sights } from './compare.ts';
 import { isInWorker, newModel, type Action, type Call, type Model } from './model.ts';
@@ -13,17 +14,6 @@ export interface Failure {
   readonly kind: string;
   readonly report: string;
 }
-
-/** Keys that may outlast all tasks and workers. Each expires, or has a bounded size (docs/reference/redis-keys.md). */
-const LASTING = [
-  /^(_kombu\.|celery-task(set)?-meta-|job:|checkpoint:|unacked_mutex$)|\.reply\.celery\.pidbox$/u,
-  /^celeriac:(answers|chord|debounce|history|jobs?|rate|rerun-sent|revoke-search|tasks|tasks-asked|unique|workers):/u,
-  /^celeriac:(debounced|expiry|failed|failed-index|limits|position|quarantine|revoke-(checks|log)|revoked(-messages|-stamps)?)$/u,
-];
-/** The records of a unique call that waited for its key, and that no celeriac worker met again. They expire in a day. */
-const OF_VANISHED_WAITER = /^celeriac:(awaited|waiting)-unique:/u;
-/** Keys of a running worker. */
-const OF_WORKER = /^celeriac:(members$|member:|consumers:|slot-owners$|asker:)/u;
 
 type States = readonly [Model, ...Model[]];
 
@@ -54,13 +44,13 @@ export async function play(url: string, { setup, steps }: Scenario, patienceMs: 
     await agreed(world, states, () => true, patienceMs);
     await world.discardDeadLetters();
     const mayVanish = history.some((line) => /purge|python takes over/u.test(line));
-    const lasting = mayVanish ? [...LASTING, OF_VANISHED_WAITER] : LASTING;
-    await expectNoKeysBut(world, patienceMs, ...lasting, OF_WORKER);
+    const activities = ACTIVITIES.filter((activity) => mayVanish || activity !== 'vanished unique calls');
+    await expectNoKeys(() => world.leakedKeys(activities, 'running'), patienceMs);
     // A worker that has lost a connection waits for one lease before it recovers a killed one.
     const isRecovered = async (): Promise<boolean> => (await world.memberCount()) === states[0].workers.length;
     await until('the killed workers to be recovered', isRecovered, patienceMs);
     await Promise.all(states[0].workers.map((worker) => world.do({ do: 'stop', worker })));
-    await expectNoKeysBut(world, patienceMs, ...lasting);
+    await expectNoKeys(() => world.leakedKeys(activities, 'stopped'), patienceMs);
     return null;
   } catch (cause) {
     const problem = cause instanceof Error ? cause.message : String(cause);
@@ -113,9 +103,7 @@ async function agreed(
   return fitting as [Model, ...Model[]];
 }
 
-async function expectNoKeysBut(world: World, patienceMs: number, ...allowed: RegExp[]): Promise<void> {
-  const left = async (): Promise<string[]> =>
-    (await world.keys()).filter((key) => !allowed.some((pattern) => pattern.test(key)));
+async function expectNoKeys(left: () => Promise<string[]>, patienceMs: number): Promise<void> {
   await until('Redis to be clean', async () => (await left()).length === 0, patienceMs).catch(async () => {
     throw new Error(`these keys are left in Redis: ${(await left()).join(', ')}`);
   });

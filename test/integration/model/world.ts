@@ -6,6 +6,7 @@ import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { Celeriac, chord, JobManager, type TaskOptions, type Whereabouts } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
+import { leakedKeys, type Activity } from '../../support/lasting-keys.ts';
 import { startPythonWorker, startWorker, type RunningWorker } from '../../support/processes.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { until } from '../../support/until.ts';
@@ -182,8 +183,8 @@ export class World {
     };
   }
 
-  async keys(): Promise<string[]> {
-    return (await this.#redis.command('KEYS', '*')) as string[];
+  leakedKeys(activities: readonly Activity[], workers: 'stopped' | 'running'): Promise<string[]> {
+    return leakedKeys(this.#redis, activities, workers);
   }
 
   async memberCount(): Promise<number> {
