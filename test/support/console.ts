@@ -3,11 +3,8 @@ import { expect } from '@jest/globals';
 import axe from 'axe-core';
 import { join } from 'node:path';
 import { chromium, type Browser, type Locator, type Page } from 'playwright-core';
-import { script } from './scripts.ts';
+import { executablePath } from './chromium.ts';
 import { until } from './until.ts';
-
-const { which } = await script('bootstrap/run');
-const executablePath: string | undefined = which('chromium', 'chromium-browser', 'google-chrome');
 
 /** Without a Chromium on the PATH, the console's tests count as skipped. */
 export const hasChromium = executablePath !== undefined;

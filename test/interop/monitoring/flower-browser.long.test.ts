@@ -5,14 +5,12 @@
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { chromium, type Browser, type Page } from 'playwright-core';
 import { Celeriac } from '../../../src/client/app.ts';
+import { executablePath } from '../../support/chromium.ts';
 import { startWithFlower, type WatchedWorker } from '../../support/flower.ts';
 import { killLeftovers } from '../../support/processes.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';
-import { script } from '../../support/scripts.ts';
 import { until } from '../../support/until.ts';
 
-const { which } = await script('bootstrap/run');
-const executablePath = which('chromium', 'chromium-browser', 'google-chrome');
 const inBrowser = executablePath === undefined ? describe.skip : describe;
 
 inBrowser('in a browser (skipped where there is no Chromium on the PATH)', () => {
