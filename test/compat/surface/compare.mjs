@@ -36,8 +36,8 @@ export function parts(text) {
     } else part += char;
   }
   found.push(part.trim());
-  // true | false is boolean; how a text is quoted does not matter.
-  return new Set(found.filter(Boolean).map((one) => one.replaceAll('"', "'")));
+  // true | false is boolean; quotes and line breaks do not matter.
+  return new Set(found.filter(Boolean).map((one) => one.replaceAll('"', "'").replace(/(?<=[[(<]) | (?=[\])])/g, '')));
 }
 const PRIMITIVE = /^(null|undefined|void|unknown|any|string|number|boolean|bigint|symbol|object|array|integer)$/;
 const WIDE = new Set(['any', 'unknown']);
