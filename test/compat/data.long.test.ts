@@ -1,14 +1,18 @@
 import { expect, test } from '@jest/globals';
 import { runCheck } from '../support/released-check.ts';
 
-test('what a released version stored opens whole', async () => {
+test('results, messages, jobs and schedules that a release stored are read without loss', async () => {
   expect(await runCheck('data/check.mjs')).toMatch(/^([1-9]\d+) of \1 items opened whole$/);
 });
 
-test('limits, unique keys, debounced tasks and exports of format 2 open whole', async () => {
+test('limits, unique keys, debounced tasks and exports of format 2 are read without loss', async () => {
   expect(await runCheck('data/limits.mjs')).toMatch(/^([1-9]\d*) of \1 items opened whole$/);
 });
 
-test('failed tasks, recorded events and a paused queue of format 3 open whole', async () => {
+test('failed tasks, recorded events and a paused queue of format 3 are read without loss', async () => {
   expect(await runCheck('data/history.mjs')).toMatch(/^([1-9]\d*) of \1 items opened whole$/);
+});
+
+test('positions, revoked messages and statistics of format 4 are read without loss', async () => {
+  expect(await runCheck('data/order.mjs')).toMatch(/^([1-9]\d*) of \1 items opened whole$/);
 });
