@@ -15,14 +15,14 @@ let server: TestRedis;
 let url: string;
 let app: Celeriac;
 let worker: TestWorker;
-let isMended = false;
+let isFixed = false;
 
 beforeAll(async () => {
   server = await testRedis();
   url = server.freshDb();
   app = new Celeriac('failed', { brokerUrl: url, resultBackend: url, taskDeadLetterQueue: 'failed_tasks' });
   app.task('letters.greet', { bind: true, maxRetries: 1, defaultRetryDelay: 0 }, (task, name: string) => {
-    if (isMended) return `hello ${name}, ${String(task.request.retries)} retries`;
+    if (isFixed) return `hello ${name}, ${String(task.request.retries)} retries`;
     throw task.retry({ exc: new Error(`no ${name}`) });
   });
   worker = await startTestWorker(app);
@@ -34,21 +34,21 @@ afterAll(async () => {
 });
 
 (missing === undefined ? test : test.skip).each(RELEASES)(
-  'commands of %s know a task that failed for good',
+  'the CLI of %s lists and requeues the dead letter of a permanently failed task',
   async (commit) => {
-    isMended = false;
+    isFixed = false;
     const main = join(await releasedCheckout(commit), 'dist', 'cli', 'main.js');
     const letters = async (...args: string[]): Promise<string> =>
       (await promisify(execFile)(process.execPath, [main, '-b', url, 'dead-letter', ...args])).stdout;
 
     const sent = await app.sendTask('letters.greet', { args: ['ann'] });
     await expect(sent.get({ timeout: 60 })).rejects.toThrow('no ann');
-    await until('it to be kept', async () => (await app.deadLetters.list()).length === 1);
+    await until('the dead letter', async () => (await app.deadLetters.list()).length === 1);
 
     const listed = await letters('list');
     expect(listed).toContain('letters.greet');
     expect(listed).toContain('no ann');
-    isMended = true;
+    isFixed = true;
     await letters('requeue', '--all');
     await until('its success', async () => (await app.asyncResult(sent.id).state()) === 'SUCCESS');
     expect(await app.asyncResult(sent.id).get()).toBe('hello ann, 0 retries');

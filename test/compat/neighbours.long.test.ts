@@ -22,11 +22,11 @@ const PARTS = 5;
 const missing = await whyNotReleased(RELEASES[0]);
 const withHistory = missing === undefined ? describe : describe.skip;
 
-type Version = (typeof RELEASES)[number] | 'today';
+type Version = (typeof RELEASES)[number] | 'current';
 
 let server: TestRedis;
 /** The options that start each version's worker: the same program, installed beside it. */
-const versions = new Map<Version, { app: string; checkout?: string }>([['today', { app: APP }]]);
+const versions = new Map<Version, { app: string; checkout?: string }>([['current', { app: APP }]]);
 
 beforeAll(async () => {
   server = await testRedis();
@@ -44,7 +44,7 @@ afterAll(async () => {
 });
 
 /** A dedicated Redis database, with a client and workers. */
-class Cluster {
+class Deployment {
   readonly url = server.freshDb();
   readonly redis: RedisPort = testPort(this.url);
   readonly folder = mkdtempSync(join(tmpdir(), 'celeriac-upgrade-'));
@@ -76,22 +76,22 @@ class Cluster {
 }
 
 withHistory.each(RELEASES)(
-  `workers of %s and of today side by side${missing === undefined ? '' : ` (skipped: ${missing})`}`,
+  `a worker of %s beside a current worker${missing === undefined ? '' : ` (skipped: ${missing})`}`,
   (commit) => {
-    let cluster: Cluster;
+    let deployment: Deployment;
     beforeAll(async () => {
-      cluster = new Cluster();
-      await Promise.all([cluster.start(commit, '-c', '3'), cluster.start('today', '-c', '3')]);
+      deployment = new Deployment();
+      await Promise.all([deployment.start(commit, '-c', '3'), deployment.start('current', '-c', '3')]);
     });
-    afterAll(() => cluster.close());
+    afterAll(() => deployment.close());
 
-    test('count the parts of chords together; each body runs once', async () => {
+    test('both workers count parts of the same chords, and each body runs once', async () => {
       const names = Array.from({ length: 30 }, (_, index) => `chord ${index}`);
       const sent = await Promise.all(
         names.map((name) =>
           chord(
-            Array.from({ length: PARTS }, (_, value) => cluster.part(value)),
-            cluster.body(name),
+            Array.from({ length: PARTS }, (_, value) => deployment.part(value)),
+            deployment.body(name),
           ).applyAsync(),
         ),
       );
@@ -103,41 +103,41 @@ withHistory.each(RELEASES)(
       // The test is only meaningful if both versions ran parts of the same chord.
       const together = results.filter(({ by }) => new Set(by).size > 1);
       expect(together.length).toBeGreaterThan(0);
-      expect(cluster.runs()).toEqual(Object.fromEntries(names.map((name) => [name, 1])));
+      expect(deployment.runs()).toEqual(Object.fromEntries(names.map((name) => [name, 1])));
     });
 
-    test('finish the chords that either of them composes', async () => {
+    test('chords that a task on either worker sends are completed', async () => {
       const names = Array.from({ length: 12 }, (_, index) => `composed ${index}`);
-      const composing = names.map((name) => cluster.app.sendTask('composes', { args: [cluster.marks, name] }));
+      const composing = names.map((name) => deployment.app.sendTask('composes', { args: [deployment.marks, name] }));
       for (const sent of await Promise.all(composing)) {
         const id = (await sent.get({ timeout: 120 })) as string;
-        expect(await cluster.app.asyncResult(id).get({ timeout: 120 })).toMatchObject({ sum: 6 });
+        expect(await deployment.app.asyncResult(id).get({ timeout: 120 })).toMatchObject({ sum: 6 });
       }
-      expect(cluster.runs()).toMatchObject(Object.fromEntries(names.map((name) => [name, 1])));
+      expect(deployment.runs()).toMatchObject(Object.fromEntries(names.map((name) => [name, 1])));
     });
   },
 );
 
 withHistory.each<[Version, Version]>(
   RELEASES.flatMap((commit): [Version, Version][] => [
-    [commit, 'today'],
-    ['today', commit],
+    [commit, 'current'],
+    ['current', commit],
   ]),
-)('what a worker of version "%s" leaves, one of version "%s" finishes:', (first, next) => {
-  let cluster: Cluster;
+)('after a worker of version "%s" is killed and one of version "%s" starts', (first, next) => {
+  let deployment: Deployment;
   let half: AsyncResult;
   let held: AsyncResult[];
   let parked: AsyncResult[];
   let paused: string;
 
   beforeAll(async () => {
-    cluster = new Cluster();
-    const { app, redis, gate, manager } = cluster;
-    const leaving = await cluster.start(first, '-c', '10');
+    deployment = new Deployment();
+    const { app, redis, gate, manager } = deployment;
+    const leaving = await deployment.start(first, '-c', '10');
 
     // The other part waits in a queue that only the next worker consumes.
-    const header = [cluster.part(1), cluster.part(2, 'later')];
-    half = await chord(header, cluster.body('half')).applyAsync();
+    const header = [deployment.part(1), deployment.part(2, 'later')];
+    half = await chord(header, deployment.body('half')).applyAsync();
     const [done] = (half.parent as unknown as { results: AsyncResult[] }).results;
     await done?.get({ timeout: 60 });
 
@@ -153,26 +153,26 @@ withHistory.each<[Version, Version]>(
 
     await leaving.kill();
     writeFileSync(gate, '');
-    await cluster.start(next, '-c', '10', '-Q', 'celery,later');
+    await deployment.start(next, '-c', '10', '-Q', 'celery,later');
   });
-  afterAll(() => cluster.close());
+  afterAll(() => deployment.close());
 
-  test('a chord of which half was counted; its body runs once', async () => {
+  test('a half-finished chord completes, and its body runs once', async () => {
     expect(await half.get({ timeout: 120 })).toMatchObject({ sum: 3 });
-    expect(cluster.runs()).toEqual({ half: 1 });
+    expect(deployment.runs()).toEqual({ half: 1 });
   });
 
-  test('late-acknowledged tasks that it held when it was killed', async () => {
+  test('the interrupted acksLate tasks run again', async () => {
     expect(await Promise.all(held.map((one) => one.get({ timeout: 120 })))).toEqual([1, 2, 3]);
   });
 
-  test('tasks that it had parked', async () => {
+  test('the tasks that waited for their ETA run', async () => {
     expect(await Promise.all(parked.map((one) => one.get({ timeout: 120 })))).toEqual([1, 2, 3]);
   });
 
-  test('a paused job, which goes on from its checkpoint', async () => {
-    const resumed = await cluster.manager.resumeJob(paused);
-    const { from, next: last } = (await cluster.app.asyncResult(resumed).get({ timeout: 120 })) as Record<
+  test('a paused job resumes from its checkpoint', async () => {
+    const resumed = await deployment.manager.resumeJob(paused);
+    const { from, next: last } = (await deployment.app.asyncResult(resumed).get({ timeout: 120 })) as Record<
       string,
       number
     >;
@@ -180,50 +180,50 @@ withHistory.each<[Version, Version]>(
     expect(last).toBe(Number(from) + 1);
   });
 
-  test('and nothing is left in Redis that is still held or waits', async () => {
-    await until('nothing to be held', async () => (await cluster.redis.command('HLEN', 'unacked')) === 0);
-    expect(await cluster.redis.command('LLEN', 'celery')).toBe(0);
-    expect(await cluster.redis.command('XLEN', 'celeriac:quarantine')).toBe(0);
+  test('no unacknowledged message, queued message or dead letter remains', async () => {
+    await until('nothing to be held', async () => (await deployment.redis.command('HLEN', 'unacked')) === 0);
+    expect(await deployment.redis.command('LLEN', 'celery')).toBe(0);
+    expect(await deployment.redis.command('XLEN', 'celeriac:quarantine')).toBe(0);
   });
 });
 
-withHistory('what waits for a limit that b8a4c1d does not know', () => {
-  let cluster: Cluster;
+withHistory('a rollback to b8a4c1d, which has no limits', () => {
+  let deployment: Deployment;
   beforeAll(() => {
-    cluster = new Cluster();
+    deployment = new Deployment();
   });
-  afterAll(() => cluster.close());
+  afterAll(() => deployment.close());
 
-  test('is found and run by it, once no worker of today has been there for long', async () => {
+  test('the old worker runs the tasks that waited for a limit, after the visibility timeout', async () => {
     const limited = { CELERY_TASK_ANNOTATIONS: JSON.stringify({ part: { limits: { rate: '1/h' } } }) };
-    const today = await startWorker({ broker: cluster.url }, { app: APP, env: limited });
-    const sent = await Promise.all([1, 2, 3].map((value) => cluster.part(value).applyAsync()));
-    const waiting = (): Promise<unknown> => cluster.redis.command('ZCARD', 'celeriac:waiting:celery');
+    const current = await startWorker({ broker: deployment.url }, { app: APP, env: limited });
+    const sent = await Promise.all([1, 2, 3].map((value) => deployment.part(value).applyAsync()));
+    const waiting = (): Promise<unknown> => deployment.redis.command('ZCARD', 'celeriac:waiting:celery');
     await until('two to wait', async () => (await waiting()) === 2);
-    await today.stop();
+    await current.stop();
     expect(await waiting()).toBe(2);
     // Age the entries as if an hour and the visibility timeout had passed.
-    const tags = (await cluster.redis.command('HKEYS', 'unacked')) as string[];
-    await cluster.redis.transaction(tags.map((tag) => ['ZADD', 'unacked_index', 1, tag]));
-    await cluster.start('b8a4c1d');
+    const tags = (await deployment.redis.command('HKEYS', 'unacked')) as string[];
+    await deployment.redis.transaction(tags.map((tag) => ['ZADD', 'unacked_index', 1, tag]));
+    await deployment.start('b8a4c1d');
     const results = await Promise.all(sent.map((one) => one.get({ timeout: 120 })));
     expect(results).toMatchObject([{ value: 1 }, { value: 2 }, { value: 3 }]);
   });
 });
 
-withHistory('a worker of today that died before it validated its batch', () => {
-  let cluster: Cluster;
+withHistory('a current worker that died before it validated its batch', () => {
+  let deployment: Deployment;
   beforeEach(() => {
-    cluster = new Cluster();
+    deployment = new Deployment();
   });
-  afterEach(() => cluster.close());
+  afterEach(() => deployment.close());
 
-  test.each(RELEASES)('is recovered by %s, and a malformed message costs one dead letter', async (commit) => {
-    const { redis, app } = cluster;
+  test.each(RELEASES)('a worker of %s recovers the batch, and dead-letters its malformed message', async (commit) => {
+    const { redis, app } = deployment;
     await redis.command('LPUSH', 'celery', '{}, "", "other"]');
     const sent = await Promise.all([1, 2].map((value) => app.sendTask('echo', { args: [value] })));
     await redis.command('SCRIPT', 'LOAD', TAKE.lua);
-    const proxy = await Proxy.start(cluster.url);
+    const proxy = await Proxy.start(deployment.url);
     try {
       const taken = proxy.hold('reply', calls(TAKE));
       const victim = await startWorker({ broker: proxy.url }, { app: APP, args: ['-c', '5'], awaitReady: false });
@@ -236,7 +236,7 @@ withHistory('a worker of today that died before it validated its batch', () => {
     const [instance] = (await redis.command('ZRANGE', 'celeriac:members', 0, -1)) as [string];
     await redis.command('ZADD', 'celeriac:members', 1, instance);
     const settings = { celeriac_lease_seconds: 3, celeriac_recovery_interval: 0.5 };
-    const old = await startWorker({ broker: cluster.url }, { ...versions.get(commit), settings });
+    const old = await startWorker({ broker: deployment.url }, { ...versions.get(commit), settings });
     expect(await Promise.all(sent.map((one) => one.get({ timeout: 120 })))).toEqual([1, 2]);
     await until('nothing is held', async () => (await redis.command('EXISTS', 'unacked', 'unacked_index')) === 0);
     expect([await redis.command('XLEN', 'celeriac:quarantine'), await redis.command('EXISTS', 'other')]).toEqual([
@@ -247,25 +247,25 @@ withHistory('a worker of today that died before it validated its batch', () => {
 });
 
 withHistory('the wait lists of limits, shared with an older release', () => {
-  let cluster: Cluster;
+  let deployment: Deployment;
   beforeEach(() => {
-    cluster = new Cluster();
+    deployment = new Deployment();
   });
-  afterEach(() => cluster.close());
+  afterEach(() => deployment.close());
 
   const start = (version: Version, env: Record<string, string>): Promise<RunningWorker> =>
-    startWorker({ broker: cluster.url }, { ...versions.get(version), env, args: ['-n', `${version}@%h`, '-c', '2'] });
-  const waiting = async (): Promise<number> => Number(await cluster.redis.command('ZCARD', 'celeriac:waiting:celery'));
+    startWorker({ broker: deployment.url }, { ...versions.get(version), env, args: ['-n', `${version}@%h`, '-c', '2'] });
+  const waiting = async (): Promise<number> => Number(await deployment.redis.command('ZCARD', 'celeriac:waiting:celery'));
 
   test.each(RELEASES.slice(1))(
-    '%s and today keep one limit and its round-robin, and today finishes the rest',
+    'a worker of %s and a current one share a concurrency limit, and the current one finishes the backlog',
     async (commit) => {
       const env = { CELERIAC_QUEUE_LIMITS: JSON.stringify({ celery: { fairBy: 'customer', concurrency: 3 } }) };
-      const [old] = await Promise.all([start(commit, env), start('today', env)]);
+      const [old] = await Promise.all([start(commit, env), start('current', env)]);
       const sent = await Promise.all(
-        Array.from({ length: 200 }, (_, i) => cluster.app.sendTask('counted', { args: [cluster.marks, `c${i % 3}`] })),
+        Array.from({ length: 200 }, (_, i) => deployment.app.sendTask('counted', { args: [deployment.marks, `c${i % 3}`] })),
       );
-      const lines = (): string[] => (existsSync(cluster.marks) ? readFileSync(cluster.marks, 'utf8').split('\n') : []);
+      const lines = (): string[] => (existsSync(deployment.marks) ? readFileSync(deployment.marks, 'utf8').split('\n') : []);
       await until('half of them to have run', () => lines().length > 200);
       await old.stop();
       const by = await Promise.all(sent.map((one) => one.get({ timeout: 120 })));
@@ -276,14 +276,14 @@ withHistory('the wait lists of limits, shared with an older release', () => {
     },
   );
 
-  test('messages that 04f51eb left in a wait list for rate_limit are run', async () => {
+  test('a current worker runs the messages that 04f51eb left in a wait list for rate_limit', async () => {
     const rated = (rate: string) => ({ CELERY_TASK_ANNOTATIONS: JSON.stringify({ echo: { rate_limit: rate } }) });
     const old = await start('04f51eb', rated('1/h'));
     const values = Array.from({ length: 20 }, (_, i) => i);
-    const sent = await Promise.all(values.map((value) => cluster.app.sendTask('echo', { args: [value] })));
+    const sent = await Promise.all(values.map((value) => deployment.app.sendTask('echo', { args: [value] })));
     await until('most to wait in Redis', async () => (await waiting()) === 15);
     await old.stop();
-    await start('today', rated('20/s'));
+    await start('current', rated('20/s'));
     expect(await Promise.all(sent.map((one) => one.get({ timeout: 120 })))).toEqual(values);
   });
 });

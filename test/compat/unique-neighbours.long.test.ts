@@ -1,4 +1,4 @@
-/** Current workers share unique keys with workers of the first release that has `unique`, as during an upgrade. */
+/** Current workers share unique keys with workers of each release that has `unique`, as during an upgrade. */
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { copyFileSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -61,7 +61,7 @@ const missing = await whyNotReleased(WITH_UNIQUE[0]);
       ['unique.skip', 0, [1, 'duplicate', 'duplicate']],
       ['unique.join', 2, [1, 1, 1]],
       ['unique.after', 1, [1, 'duplicate', 3]],
-    ])('%s', async (task, waiting, expected) => {
+    ])('%s handles the duplicates according to its onDuplicate mode', async (task, waiting, expected) => {
       const [log, gate] = [join(folder, `${task}.${here}`), join(folder, `${task}.${here}.gate`)];
       writeFileSync(log, '');
       const send = (queue: string, write: number) => client.sendTask(task, { args: [log, here, gate, write], queue });
@@ -75,7 +75,7 @@ const missing = await whyNotReleased(WITH_UNIQUE[0]);
       expect(linesOf(log).map(({ sign }) => sign)).toEqual(task === 'unique.after' ? ['+', '-', '+', '-'] : ['+', '-']);
     });
 
-    test('a retry keeps the key', async () => {
+    test('a task keeps its unique key while it waits for a retry', async () => {
       const args = [join(folder, 'retries'), here, 0];
       const first = await client.sendTask('unique.retries', { args, queue: here });
       await until('the retry to wait', async () => (await redis.command('ZCARD', keys.parked(here))) === 1);

@@ -1,6 +1,6 @@
 #!/usr/bin/env node
 /**
- * What format 3 added: failed tasks with their messages, recorded events, a paused queue.
+ * Checks the data that format 3 added: failed tasks with their messages, recorded events, a paused queue.
  *
  *   node history.mjs <built checkout>                      opens each history.rdb beside this file
  *   node history.mjs <built checkout> --make <folder>      makes one
@@ -31,7 +31,7 @@ needRedis();
 const root = realpathSync(resolve(checkout));
 const items = [];
 
-// The dump lies on the shelf for longer than the default of 7 days.
+// The dump gets older than the default retention of 7 days.
 const PROGRAM = `
 import { Celeriac, PythonError } from 'celeriac';
 const YEARS = 20 * 365 * 86400;
@@ -55,7 +55,7 @@ const whole = items.filter(Boolean).length;
 if (verb !== '--make') console.log(`${whole} of ${items.length} items opened whole`);
 process.exit(verb === '--make' || (whole > 0 && whole === items.length) ? 0 : 1);
 
-/** The program, as a client in this process and as commands. */
+/** Loads the program as a client in this process, and starts its worker and manager. */
 async function open(server, more = {}) {
   const cwd = project(root, { 'tasks.mjs': PROGRAM });
   const variables = { CELERY_BROKER_URL: server.url(0), CELERY_RESULT_BACKEND: server.url(1), ...more };

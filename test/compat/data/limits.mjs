@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 /**
- * What format 2 added: messages that wait for a limit, their turn or a unique key, debounced calls, failed tasks among the dead
- * letters, collected results of jobs, exported jobs.
+ * Checks the data that format 2 added: messages that wait for a limit, their turn or a unique key, debounced calls, dead
+ * letters of failed tasks, collected results of jobs, exported jobs.
  *
  *   node limits.mjs <built checkout>                      opens each limits.rdb beside this file
  *   node limits.mjs <built checkout> --make <folder>      makes one
@@ -42,7 +42,7 @@ const whole = items.filter(Boolean).length;
 if (verb !== '--make') console.log(`${whole} of ${items.length} items opened whole`);
 process.exit(verb === '--make' || (whole > 0 && whole === items.length) ? 0 : 1);
 
-/** The program, as a client in this process and as commands. */
+/** Loads the program as a client in this process, and returns functions that run its commands. */
 async function open(server, more = {}) {
   const cwd = project(root, {}, [here('limits-tasks.mjs')]);
   const variables = { CELERY_BROKER_URL: server.url(0), CELERY_RESULT_BACKEND: server.url(1), ...more };
@@ -129,7 +129,7 @@ async function make(dir) {
   await manager.close();
   await app.close();
 
-  // Times to live would pass on the shelf.
+  // Remove the TTLs, which would expire as the dump ages.
   for (const client of [broker, results])
     for (const key of await client.call('KEYS', '*')) await client.call('PERSIST', key);
   for (const key of await results.call('KEYS', 'celery-task-meta-*')) {
@@ -160,7 +160,7 @@ async function check(dump) {
   copyFileSync(join(dump, 'limits.rdb'), join(dir, 'dump.rdb'));
   const server = await startRedis({ dir });
   const { app, manager, command, startWorker } = await open(server);
-  // A dead worker's places are free when Redis has been up for a lease.
+  // A dead worker's permits are released when Redis has been up for the length of a lease.
   const values = (...ids) => Promise.all(ids.map((id) => app.asyncResult(id).get({ timeout: 60 })));
   const worker = await startWorker('celery,fair');
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 /**
  * Compares a checkout with a saved list: node compare.mjs <checkout> [list] [--list-of-checkout <file>]
- * Prints what disappeared or became stricter; exit code 0 only where nothing did. What is new is only counted.
+ * Prints the facts that disappeared or became stricter, and exits with 1 if there are any. New facts are only counted.
  */
 import { readFileSync, readdirSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
@@ -17,7 +17,7 @@ const read = (lines) => {
   return facts;
 };
 
-/** The parts of a union, however they were written. */
+/** Splits a union type into its normalized members. */
 export function parts(text) {
   const found = [];
   let depth = 0;
@@ -44,7 +44,7 @@ const WIDE = new Set(['any', 'unknown']);
 const isLiteral = (part) => /^('.*'|-?[\d.]+|true|false)$/.test(part);
 const typeOfLiteral = (part) => (part.startsWith("'") ? 'string' : /^(true|false)$/.test(part) ? 'boolean' : 'number');
 
-/** The same, with the names of unions written out. */
+/** Splits a union type, and expands the members that are named unions. */
 function spelled(text, facts, depth = 0) {
   const found = new Set();
   for (const part of parts(text)) {
@@ -59,7 +59,7 @@ function spelled(text, facts, depth = 0) {
   return found;
 }
 
-/** What a program may give: each part of the old type must still be taken. */
+/** Compares an input type: each member of the old union must still be accepted. */
 function narrower(before, next) {
   if ([...next].some((part) => WIDE.has(part))) return [];
   const isTaken = (part) => {
@@ -70,7 +70,7 @@ function narrower(before, next) {
   return [...before].filter((part) => !isTaken(part));
 }
 
-/** What a program is given: nothing may come that it did not have to expect; new literals and new named kinds are additions. */
+/** Compares an output type: it must gain no member that a program cannot expect. New literals and named types are allowed. */
 function wider(before, next) {
   if ([...before].some((part) => WIDE.has(part))) return [];
   const gained = [...next].filter((part) => !before.has(part) && !(isLiteral(part) && before.has(typeOfLiteral(part))));
@@ -82,14 +82,14 @@ const ENTRIES = ['celeriac', 'celeriac/testing', 'celeriac/celery-node'];
 const escaped = (text) => text.replace(/[$()*+.?[\\\]^{|}]/g, '\\$&');
 
 /**
- * The old facts with the names that types have now. Those that were not exported (~Name) may be called otherwise, or be
- * exported by now: they are found by where they are used.
+ * Returns the old facts with the current type names. A type that was not exported (~Name) may have been renamed or
+ * exported, so it is identified by where it is used.
  */
 function renamed(old, now) {
   const names = new Map();
   const NAME = /~[A-Za-z]\w*(#\d+)?/g;
   const rename = (text) => text.replace(NAME, (name) => names.get(name) ?? name);
-  /** An exported type stands under its entry. */
+  /** The key of an exported type includes its entry point. */
   const renameKey = (key) => {
     const next = rename(key);
     const [, name, rest] = next === key ? [] : (next.match(/^type (\w+)(.*)$/) ?? []);
@@ -114,7 +114,7 @@ function renamed(old, now) {
   return new Map([...old].map(([key, { tags, text }]) => [renameKey(key), { tags, text: rename(text) }]));
 }
 
-/** @param accepted - changes that somebody has looked at and found harmless: the key, and the text that is harmless. */
+/** @param accepted - the lines of accepted.txt: changes that are known to be harmless. */
 export function compare(oldLines, nowLines, accepted = []) {
   const now = read(nowLines);
   const old = renamed(read(oldLines), now);
@@ -125,9 +125,9 @@ export function compare(oldLines, nowLines, accepted = []) {
     if (tags.has('note')) continue;
     const next = now.get(key);
     if (next === undefined) {
-      // A limit that is not needed any more, or a refusal that does not happen, is no loss to a program.
+      // Removing a bound or an error response breaks no program.
       if (tags.has('min') || tags.has('max') || /^http .* [45]\d\d$/.test(key)) continue;
-      // A thing that is gone is told once, not with all that belonged to it.
+      // Report a removed item once, without its members.
       if (!gone.some((one) => key.startsWith(one) && /^[.(=~ [:]/.test(key.slice(one.length)))) {
         gone.push(key);
         faults.push(`gone      ${key}${tags.has('same') && text !== '' ? `  (${text})` : ''}`);
@@ -158,7 +158,7 @@ export function compare(oldLines, nowLines, accepted = []) {
       );
       if (lost.length > 0 && !/^any value/.test(next.text)) faults.push(`narrower  ${change}`);
     } else {
-      // The name of a parameter is for people; only its type counts.
+      // Only the type of a parameter counts, not its name.
       const typeOf = (whole) => whole.replace(/^(\.\.\.)?\w+: /, '').replace(/^type /, '');
       const before = spelled(typeOf(text), old);
       const after = spelled(typeOf(next.text), now);
@@ -175,7 +175,7 @@ export function compare(oldLines, nowLines, accepted = []) {
   for (const [key, { tags, text }] of now) {
     if (old.size === 0 || old.has(key)) continue;
     added += 1;
-    // New, and yet to be given wherever its owner was used before.
+    // A new required member breaks the programs that use its owner.
     const owner = key.replace(/(\(\d+\)|\.[^.()]+|\[\]\.[^.]+)$/, '');
     const isOfOldOwner = owner !== key && old.has(owner);
     if (tags.has('in') && tags.has('required') && isOfOldOwner)

@@ -1,5 +1,5 @@
 /**
- * What only the running package tells: names at run time, defaults of settings, which names and variables are heard, codes of
+ * Lists the facts that need the running package: exports, the defaults, names and variables of settings, and the codes of
  * errors. Started by list.mjs with a clean environment: node live.mjs <checkout> <settings as JSON>. Opens no connection.
  */
 import { readFileSync } from 'node:fs';
@@ -30,7 +30,7 @@ for (const [name, value] of Object.entries(modules.celeriac)) {
       ({ code } = new value(...args));
       break;
     } catch {
-      // Wants other arguments.
+      // This constructor needs other arguments.
     }
   facts.push([`error ${name}`, 'same', String(code)]);
 }
@@ -57,7 +57,7 @@ for (const { snake, camel, variable } of settings) {
     } catch (error) {
       facts.push([`setting ${snake} refuses its own default as ${name}`, 'same', error.message]);
     }
-  // A text that most kinds refuse, and that the others take: either shows that the variable is read.
+  // Most settings reject this text, and the others accept it. Either shows that the variable is read.
   let isRead;
   try {
     isRead = text(configOf({}, { [variable]: 'surface-probe' })[camel]) !== text(defaults[camel]);

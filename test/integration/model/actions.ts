@@ -158,7 +158,7 @@ function endRun(model: Model, call: Call, ending: Ending): void {
   }
 }
 
-/** A worker ends at once what it has, and what is parked or in a line. A message in a list ends when it is taken. */
+/** A revoke ends a held, parked or limited call at once. A queued call ends when a worker takes it. */
 function revoke(model: Model, call: Call): void {
   // A duplicate may have ended since it was last seen.
   if (call.place === 'ended') return;

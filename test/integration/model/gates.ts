@@ -1,5 +1,5 @@
 /** The model's automatic transitions: a call moves from its list through the gates and wait lists into a slot. */
-import { hasLimits, nextInLines, noteTurn } from './limits.ts';
+import { hasLimits, nextInWaitLists, noteTurn } from './limits.ts';
 import {
   callsIn,
   fail,
@@ -36,7 +36,7 @@ export function makeMove(model: Model, { gate, label }: Move, choose: Choose): v
 export function movesOf(model: Model): Move[] {
   const isFree = hasFreeSlot(model);
   const isWanted = (call: Call): boolean => hasLimits(model, call) || awaitingToken(model, call).length <= ROOM / 2;
-  // A queue with turns is emptied into its lines, whether a slot is free or not.
+  // A queue with `fairBy` is drained into wait lists, whether a slot is free or not.
   const isFetched = (call: Call): boolean => isFree || (isFair(model, call) && call.place === 'queued');
   // One of two workers may be full, and keep what it has reserved. compare.ts checks that it is.
   const mustStart = callsIn(model, 'running').length < model.setup.slots;
@@ -44,7 +44,7 @@ export function movesOf(model: Model): Move[] {
     calls.map((call) => ({ gate, label: call.label, isCertain: isCertain(call) }));
   return [
     ...moves('receive', nextToReceive(model), (call) => isFetched(call) && isWanted(call)),
-    ...moves('admit', nextInLines(model), () => isFree),
+    ...moves('admit', nextInWaitLists(model), () => isFree),
     ...moves('token', nextForToken(model), () => true),
     ...moves('start', isFree ? nextToStart(model) : [], () => mustStart),
     ...moves(
@@ -65,7 +65,7 @@ function awaitingToken(model: Model, { kind }: Call): Call[] {
 }
 
 function nextToReceive(model: Model): Call[] {
-  // A worker looks past the calls that wait for `rate_limit`.
+  // A worker skips the calls that wait for `rate_limit`.
   const isBehind = (call: Call, other: Call): boolean =>
     other.queue === call.queue &&
     (other.listedAt ?? Infinity) < (call.listedAt ?? 0) &&
@@ -138,7 +138,7 @@ function start(model: Model, call: Call): void {
   call.needsNoKey = true;
 }
 
-/** So that the order of two starts makes no two states. */
+/** Sorts the used rates, so that two orders of the same starts give the same state. */
 function byKindAndKey(a: Pick<Call, 'kind' | 'key'>, b: Pick<Call, 'kind' | 'key'>): number {
   return a.kind - b.kind || a.key.localeCompare(b.key);
 }

@@ -30,8 +30,8 @@ export function isOutOfTokens(model: Model, call: Call): boolean {
   return isThrottled(model, call) && model.usedTokens.includes(call.kind);
 }
 
-/** The calls that may be the next to leave their lines. */
-export function nextInLines(model: Model): Call[] {
+/** The calls that may be the next to leave their wait lists. */
+export function nextInWaitLists(model: Model): Call[] {
   const ready = callsIn(model, 'limited').filter(
     (call) => isServed(model, call) && isOpen(model, call) && !isOutOfTokens(model, call) && !overtakes(model, call),
   );

@@ -21,7 +21,7 @@ const CHOSEN_SEEDS = [23, 33, 225, 254];
 const SEEDS =
   firstSeed === undefined ? CHOSEN_SEEDS : Array.from({ length: Number(runs ?? 1) }, (_, i) => Number(firstSeed) + i);
 /** Longer than the slowest check for a waiting task. */
-const PATIENCE_MS = Number(process.env['CELERIAC_TEST_MODEL_PATIENCE_SECONDS'] ?? 30) * 1000;
+const TIMEOUT_MS = Number(process.env['CELERIAC_TEST_MODEL_PATIENCE_SECONDS'] ?? 30) * 1000;
 const SHRINK_MS = Number(process.env['CELERIAC_TEST_MODEL_SHRINK_SECONDS'] ?? 300) * 1000;
 
 let server: TestRedis;
@@ -37,9 +37,9 @@ afterAll(async () => {
 });
 
 test.each(SEEDS)(
-  'real workers do what the model does in the scenario of seed %d',
+  'real workers behave as the model predicts in the random scenario of seed %d',
   async (seed) => {
-    const failure = await play(url, scenarioOf(seed), PATIENCE_MS);
+    const failure = await play(url, scenarioOf(seed), TIMEOUT_MS);
     if (failure !== null) throw new Error(await explain(failure, seed));
     expect(failure).toBeNull();
   },
@@ -50,7 +50,7 @@ async function explain(first: Failure, seed: number): Promise<string> {
   const deadline = Date.now() + SHRINK_MS;
   let smallest = first;
   const retry = async (candidate: Scenario): Promise<Scenario | null> => {
-    const failure = await play(url, candidate, PATIENCE_MS);
+    const failure = await play(url, candidate, TIMEOUT_MS);
     if (failure?.kind !== first.kind) return null;
     smallest = failure;
     return failure.scenario;

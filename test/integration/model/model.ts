@@ -19,7 +19,7 @@ export interface Kind {
 export interface Setup {
   readonly kinds: readonly Kind[];
   readonly workers: number;
-  /** Of each worker. */
+  /** The concurrency of each worker. */
   readonly slots: number;
   readonly prefetchMultiplier: number;
   /** The first queue has `fairBy` the key, under a `concurrency` of FAIR_CONCURRENCY. */
@@ -28,7 +28,7 @@ export interface Setup {
   readonly hasDeadLetters: boolean;
   /** The fault that is injected into Redis' replies (relay.ts). The model's rules are the same in each case. */
   readonly replies: 'prompt' | 'delayed' | 'dropped';
-  /** Decides which replies. */
+  /** Selects the replies that are delayed or dropped. */
   readonly seed: number;
 }
 
@@ -36,7 +36,7 @@ export const QUEUES = ['celery', 'other'] as const;
 export type Queue = (typeof QUEUES)[number];
 
 export const FAIR_CONCURRENCY = 2;
-/** More than a scenario has calls. */
+/** More slots than any scenario has calls. */
 export const AMPLE_SLOTS = 50;
 
 export type Ending =
@@ -122,7 +122,7 @@ export interface Call {
   isResumed: boolean;
   /** A rerun is no duplicate either, but it continues nothing. */
   isRerun: boolean;
-  /** `keepOrder`, between two attempts or while paused. */
+  /** It retains its `keepOrder` permit, between two attempts or while paused. */
   keepsPlace: boolean;
   /** It is reserved, and its hourly `rate_limit` has let it pass. */
   hasToken: boolean;
@@ -134,7 +134,7 @@ export interface Call {
   diedUnseen: boolean;
 }
 
-/** A run that has given up a unique key. What was sent before `at` is its duplicate. */
+/** A run that has given up a unique key. Calls sent before `at` are its duplicates. */
 export interface Release extends Pick<Call, 'label' | 'kind' | 'key'> {
   readonly at: number;
   /** Null while the run goes on. */
@@ -150,7 +150,7 @@ export interface Model {
   /** The kinds that have used the worker's token of `rate_limit`. */
   usedTokens: readonly number[];
   hasRates: boolean;
-  /** The workers that live. */
+  /** The running workers. */
   workers: readonly number[];
   paused: readonly Queue[];
   clock: number;
@@ -206,11 +206,11 @@ export function move(call: Call, place: Call['place']): void {
   Object.assign(call, { place, worker: null, hasToken: false, passedBy: null });
 }
 
-/** The one way out: the call frees all that it has. */
+/** Moves the call, and releases its unique key and its permit. */
 export function leave(model: Model, call: Call, place: Call['place']): void {
   move(call, place);
   Object.assign(call, { hasKey: false, waitsForKey: false, keepsPlace: false });
-  // Those that joined a run without an outcome want the key again.
+  // If the run has no outcome, the calls that joined it compete for the key again.
   if (kindOf(model, call).unique === 'join')
     model.releases = model.releases.filter(({ label, outcome }) => label !== call.label || outcome !== null);
 }

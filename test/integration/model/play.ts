@@ -17,8 +17,8 @@ export interface Failure {
 
 type States = readonly [Model, ...Model[]];
 
-/** Returns null if the workers did what the model does. @param patienceMs - how long they may take to come to rest */
-export async function play(url: string, { setup, steps }: Scenario, patienceMs: number): Promise<Failure | null> {
+/** Returns null if the workers behaved like the model. @param timeoutMs - how long each step may take to settle */
+export async function play(url: string, { setup, steps }: Scenario, timeoutMs: number): Promise<Failure | null> {
   const world = await World.open(url, setup);
   const played: Step[] = [];
   const history: string[] = [];
@@ -28,7 +28,7 @@ export async function play(url: string, { setup, steps }: Scenario, patienceMs: 
     history.push(actions.map((action) => Object.values(action).join(' ')).join(', and at once '));
     const expected = statesAfter(states, actions);
     for (const action of actions) await world.do(action);
-    states = await agreed(world, expected, unfinishedIn(states, actions), patienceMs);
+    states = await agreed(world, expected, unfinishedIn(states, actions), timeoutMs);
   };
   try {
     await Promise.all(states[0].workers.map((worker) => world.do({ do: 'start', worker })));
@@ -39,18 +39,18 @@ export async function play(url: string, { setup, steps }: Scenario, patienceMs: 
       await act(actions);
     }
     for (let action; (action = closingAction(states[0])) !== null;) await act([action]);
-    // No line is left in which a dead task could linger.
+    // No wait list is left in which a dead task could linger.
     for (const call of states.flatMap(({ calls }) => calls)) if (call.lingers === 'waiting') call.lingers = false;
-    await agreed(world, states, () => true, patienceMs);
+    await agreed(world, states, () => true, timeoutMs);
     await world.discardDeadLetters();
     const mayVanish = history.some((line) => /purge|python takes over/u.test(line));
     const activities = ACTIVITIES.filter((activity) => mayVanish || activity !== 'vanished unique calls');
-    await expectNoKeys(() => world.leakedKeys(activities, 'running'), patienceMs);
+    await expectNoKeys(() => world.leakedKeys(activities, 'running'), timeoutMs);
     // A worker that has lost a connection waits for one lease before it recovers a killed one.
     const isRecovered = async (): Promise<boolean> => (await world.memberCount()) === states[0].workers.length;
-    await until('the killed workers to be recovered', isRecovered, patienceMs);
+    await until('the killed workers to be recovered', isRecovered, timeoutMs);
     await Promise.all(states[0].workers.map((worker) => world.do({ do: 'stop', worker })));
-    await expectNoKeys(() => world.leakedKeys(activities, 'stopped'), patienceMs);
+    await expectNoKeys(() => world.leakedKeys(activities, 'stopped'), timeoutMs);
     return null;
   } catch (cause) {
     const problem = cause instanceof Error ? cause.message : String(cause);
@@ -65,7 +65,7 @@ export async function play(url: string, { setup, steps }: Scenario, patienceMs: 
   }
 }
 
-/** Leaves out the calls that were seen to end, and that these actions do not touch. They are looked at again at the end. */
+/** Leaves out the calls that were seen to end, and that these actions do not touch. They are checked again at the end. */
 function unfinishedIn(states: States, actions: readonly Action[]): (label: string) => boolean {
   if (actions.some((action) => action.do === 'requeue' || action.do === 'rerun') || states[0].workers.length === 0)
     return () => true;
@@ -78,10 +78,10 @@ function unfinishedIn(states: States, actions: readonly Action[]): (label: strin
 async function agreed(
   world: World,
   states: readonly Model[],
-  isLookedAt: (label: string) => boolean,
-  patienceMs: number,
+  isChecked: (label: string) => boolean,
+  timeoutMs: number,
 ): Promise<States> {
-  const labels = (states[0]?.calls ?? []).map(({ label }) => label).filter(isLookedAt);
+  const labels = (states[0]?.calls ?? []).map(({ label }) => label).filter(isChecked);
   let sights: Sights = new Map();
   let compared: string[][] = [];
   const hasAgreed = async (): Promise<boolean> => {
@@ -92,7 +92,7 @@ async function agreed(
       throw new Error('a call has run that should not have');
     return compared.some(({ length }) => length === 0);
   };
-  await until('agreement', hasAgreed, patienceMs).catch((error: unknown) => {
+  await until('agreement', hasAgreed, timeoutMs).catch((error: unknown) => {
     const [nearest = []] = compared.toSorted((a, b) => a.length - b.length);
     const places = [...sights].map(([label, { why }]) => `${label} ${why.place}`).join(', ');
     throw nearest.length === 0 ? error : new Error(`${nearest.join('\n')}\nseen: ${places}`);
@@ -103,8 +103,8 @@ async function agreed(
   return fitting as [Model, ...Model[]];
 }
 
-async function expectNoKeys(left: () => Promise<string[]>, patienceMs: number): Promise<void> {
-  await until('Redis to be clean', async () => (await left()).length === 0, patienceMs).catch(async () => {
+async function expectNoKeys(left: () => Promise<string[]>, timeoutMs: number): Promise<void> {
+  await until('Redis to be clean', async () => (await left()).length === 0, timeoutMs).catch(async () => {
     throw new Error(`these keys are left in Redis: ${(await left()).join(', ')}`);
   });
 }

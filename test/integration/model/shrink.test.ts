@@ -11,12 +11,12 @@ async function retry(candidate: Scenario): Promise<Scenario | null> {
   return candidate.setup.workers === 2 && needed.every((step) => candidate.steps.includes(step)) ? candidate : null;
 }
 
-test('only the steps and options that the fault needs are left', async () => {
+test('shrinking keeps only the steps and options that reproduce the failure', async () => {
   const { steps, setup } = await shrink(failing, retry, () => false);
   expect(steps).toEqual(needed);
   expect(setup).toMatchObject({ workers: 2, isFair: false, replies: 'prompt' });
 });
 
-test('no try is made after the deadline', async () => {
+test('shrinking returns the scenario unchanged after the deadline', async () => {
   expect(await shrink(failing, retry, () => true)).toBe(failing);
 });

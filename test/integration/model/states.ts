@@ -35,7 +35,7 @@ function reachable(from: readonly Model[], isTried: (move: Move) => boolean): { 
   return [...found.values()];
 }
 
-/** Then only the order in a line matters, and trying one order of the other moves is enough. */
+/** True if only the order within a wait list matters, so that one order of the other moves is enough. */
 function competesForNothing(model: Model): boolean {
   const endsByItself = (call: Call): boolean => call.isTimeLimited && (isWaiting(call) || call.place === 'running');
   const competes = (call: Call): boolean =>

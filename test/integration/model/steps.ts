@@ -20,7 +20,7 @@ import {
 } from './model.ts';
 
 /** With more calls that may start, there are too many orders to try. */
-const MOST_WAITING = 6;
+const MAX_WAITING = 6;
 
 function weighted<const T extends string>(weights: Readonly<Record<T, number>>): fc.Arbitrary<T> {
   return fc.constantFrom(
@@ -188,7 +188,7 @@ export function actionsOf(model: Model, step: Step): Action[] {
 }
 
 function sends(model: Model, step: Step, count: number, debounce?: 'debounced' | 'debounced for later'): Action[] {
-  if (model.calls.filter((each) => isWaiting(each) && !each.isForLater).length + count > MOST_WAITING) return [];
+  if (model.calls.filter((each) => isWaiting(each) && !each.isForLater).length + count > MAX_WAITING) return [];
   const kind = step.number % model.setup.kinds.length;
   const call = { kind, key: step.key, queue: queueOf(model, { kind }, step) };
   // The model has no rule for a unique key that is taken at an unknown time: when a debounced call is due, or in a burst.
@@ -207,7 +207,7 @@ function queueOf(model: Model, call: Pick<Call, 'kind'>, step: Step): Queue {
 
 /** Python ignores a pause, so it has a queue to itself if that is paused or has no other worker. */
 function takeover(model: Model): Action[] {
-  // Python would wait for an ETA, and knows nothing of jobs or of revokes that it did not hear.
+  // Python would wait for an ETA, and knows nothing of jobs or of revokes that it did not receive.
   const isPlain = (call: Call): boolean => !call.isForLater && !call.isTimeLimited && !kindOf(model, call).isJob;
   for (const queue of QUEUES.filter((each) => !isServed(model, { queue: each }))) {
     const calls = model.calls.filter((call) => call.queue === queue);

@@ -45,7 +45,7 @@ afterAll(async () => {
   await server.stop();
 });
 
-test('a task that expires in the prefetch will be discarded', async () => {
+test('why reports that a prefetched task that has expired will be discarded', async () => {
   await world.do({ do: 'send', label: 'brief', kind: 0, key: 'a', queue: 'celery', timing: 'brief', inChord: false });
   // On a busy machine it expires before the worker takes it, and ends at once.
   await until('it to leave its list', async () => (await world.see('brief')).why.place !== 'queued');
@@ -55,21 +55,21 @@ test('a task that expires in the prefetch will be discarded', async () => {
   });
 });
 
-test('a task whose limit was lifted waits for a slot, not for a turn', async () => {
+test('why reports that a task whose limit was lifted waits for a slot, not for a turn', async () => {
   await send('second', 2, 'limited');
   expect((await world.see('second')).why.waitsFor).toMatchObject({ kind: 'limit', rate: '1/h' });
   await world.do({ do: 'lift rates' });
   expect((await world.see('second')).why.waitsFor).toEqual({ kind: 'slot' });
 });
 
-test('a task whose limit has room waits for a slot', async () => {
+test('why reports that a task whose limit has a free permit waits for a slot', async () => {
   await world.do({ do: 'send', label: 'third', kind: 1, key: 'a', queue: 'celery', timing: 'now', inChord: false });
   await until('it to leave its list', async () => (await world.see('third')).why.place !== 'queued');
   await until('it to wait for a slot', async () => (await world.see('third')).why.waitsFor?.kind === 'slot');
   expect((await world.see('third')).why.waitsFor).toEqual({ kind: 'slot' });
 });
 
-test('a prefetched task waits for a slot, which its worker confirms', async () => {
+test('why advises more workers or slots for a prefetched task', async () => {
   await send('fourth', 0, 'reserved');
   expect((await world.see('fourth')).why).toMatchObject({ advice: 'Wait, or add workers or slots' });
 });

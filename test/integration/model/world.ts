@@ -290,7 +290,7 @@ export class World {
     this.#processes.push(started);
   }
 
-  /** Ends the worker's lease too, in place of a minute of waiting. */
+  /** Kills the worker and expires its lease, which saves a minute of waiting. */
   async #kill(worker: number): Promise<void> {
     await this.#workers.get(worker)?.kill();
     for (const instance of (await this.#redis.command('ZRANGE', keys.members, 0, -1)) as string[]) {
