@@ -15,7 +15,7 @@ function block(start: RegExp): string {
   return code;
 }
 
-/** As Celery's manual sets a Django project up. */
+/** The celery.py that Celery's manual recommends for a Django project. */
 const CELERY_PY = `import os
 from celery import Celery
 os.environ.setdefault("DJANGO_SETTINGS_MODULE", "mysite.settings")
@@ -51,46 +51,50 @@ async function type(project: Project, line: string): Promise<string> {
 
 const versions = (['today', '5.6'] as const).filter((version) => findPython(version) !== undefined);
 
-test.each<CeleryVersion>(versions)('from adopt to the first moved task, with Celery %s', async (version) => {
-  const project = activeProject(findPython(version) as string);
-  const addSettings = (text: string): void =>
-    project.write('mysite/settings.py', project.read('mysite/settings.py') + text);
-  await type(project, 'python -m django startproject mysite .');
-  project.write('mysite/celery.py', CELERY_PY);
-  project.write('mysite/__init__.py', 'from .celery import app as celery_app\n');
-  project.write('shop/__init__.py', '');
-  project.write('shop/tasks.py', block(/^# shop\/tasks\.py/u));
-  addSettings(`INSTALLED_APPS += ["shop", "django_celery_results"]
+test.each<CeleryVersion>(versions)(
+  'the Django guide works from adopt to the first migrated task, with Celery %s',
+  async (version) => {
+    const project = activeProject(findPython(version) as string);
+    const addSettings = (text: string): void =>
+      project.write('mysite/settings.py', project.read('mysite/settings.py') + text);
+    await type(project, 'python -m django startproject mysite .');
+    project.write('mysite/celery.py', CELERY_PY);
+    project.write('mysite/__init__.py', 'from .celery import app as celery_app\n');
+    project.write('shop/__init__.py', '');
+    project.write('shop/tasks.py', block(/^# shop\/tasks\.py/u));
+    addSettings(`INSTALLED_APPS += ["shop", "django_celery_results"]
 CELERY_BROKER_URL = "${server.freshDb()}"
 CELERY_RESULT_BACKEND = "django-db"
 `);
-  await type(project, 'python manage.py migrate django_celery_results');
+    await type(project, 'python manage.py migrate django_celery_results');
 
-  addSettings(block(/^# mysite\/settings\.py/u));
-  expect(await type(project, block(/adopt .* --task/u))).toContain('`npm install libsql`');
+    addSettings(block(/^# mysite\/settings\.py/u));
+    expect(await type(project, block(/adopt .* --task/u))).toContain('`npm install libsql`');
 
-  expect(await type(project, block(/--verify/u))).toContain('16 checks passed');
+    expect(await type(project, block(/--verify/u))).toContain('16 checks passed');
 
-  const [, path = '', moved = ''] = /^\/\/ (\S+)\n([^]*)$/u.exec(block(/^\/\/ worker/u)) ?? [];
-  expect(
-    project
-      .read(path)
-      .replace(/throw .*/u, '')
-      .replace('= false', '= true'),
-  ).toBe(moved.replace(/return .*/u, ''));
-  project.write(path, moved);
+    const [, path = '', moved = ''] = /^\/\/ (\S+)\n([^]*)$/u.exec(block(/^\/\/ worker/u)) ?? [];
+    expect(
+      project
+        .read(path)
+        .replace(/throw .*/u, '')
+        .replace('= false', '= true'),
+    ).toBe(moved.replace(/return .*/u, ''));
+    project.write(path, moved);
 
-  const start = `cd "${project.folder}" && exec ${inShell(block(/ worker -Q/u))}`;
-  const worker = await launch('sh', ['-c', start], project.env, / ready\./u);
-  const [, printed = ''] = /It prints `(.+?)`/u.exec(page) ?? [];
-  expect(await type(project, block(/manage\.py shell/u))).toContain(`${printed}\n`);
-  const rows = 'from django_celery_results.models import TaskResult as T; print(*T.objects.values_list(\\"status\\"))';
-  expect(await type(project, `python manage.py shell -c "${rows}"`)).toContain("('SUCCESS',)\n");
-  expect(await worker.stop()).toBe(0);
-  expect(worker.output()).not.toMatch(/WARNING|ERROR/u);
+    const start = `cd "${project.folder}" && exec ${inShell(block(/ worker -Q/u))}`;
+    const worker = await launch('sh', ['-c', start], project.env, / ready\./u);
+    const [, printed = ''] = /It prints `(.+?)`/u.exec(page) ?? [];
+    expect(await type(project, block(/manage\.py shell/u))).toContain(`${printed}\n`);
+    const rows =
+      'from django_celery_results.models import TaskResult as T; print(*T.objects.values_list(\\"status\\"))';
+    expect(await type(project, `python manage.py shell -c "${rows}"`)).toContain("('SUCCESS',)\n");
+    expect(await worker.stop()).toBe(0);
+    expect(worker.output()).not.toMatch(/WARNING|ERROR/u);
 
-  await type(project, block(/--check/u));
-});
+    await type(project, block(/--check/u));
+  },
+);
 
 test.each([
   [
@@ -111,7 +115,7 @@ DATABASES = {"default": {"ENGINE": "django.db.backends.postgresql", "NAME": "sho
 CACHES = {"default": {"BACKEND": "django.core.cache.backends.redis.RedisCache", "LOCATION": "redis://127.0.0.1:1/3", "KEY_PREFIX": "shop"}}`,
     { result_backend: 'django-cache', celeriac_django_cache_url: 'redis://127.0.0.1:1/3?key_prefix=shop' },
   ],
-])('adopt finds the results in %s', async (_name, settings, expected) => {
+])('adopt derives the result backend settings for %s', async (_name, settings, expected) => {
   const project = activeProject(findPython() as string);
   project.write('mysite/celery.py', CELERY_PY);
   project.write('mysite/settings.py', `INSTALLED_APPS = ["django_celery_results"]\n${settings}\n`);

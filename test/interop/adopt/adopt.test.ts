@@ -25,7 +25,7 @@ const SKELETONS = [
   'store.score',
 ].flatMap((name) => ['--task', name]);
 
-describe.each<CeleryVersion>(['today', '5.6'])('with Celery %s', (version) => {
+describe.each<CeleryVersion>(['today', '5.6'])('adopt with Celery %s', (version) => {
   const withCelery = findPython(version) === undefined ? test.skip : test;
   const out = `from-${version}`;
   let first: Ended;
@@ -34,7 +34,7 @@ describe.each<CeleryVersion>(['today', '5.6'])('with Celery %s', (version) => {
     if (findPython(version) !== undefined) first = await adopt(['store', '--out', out, ...SKELETONS], version);
   });
 
-  withCelery('the settings are those that this Celery reads, with the options of the decorators', () => {
+  withCelery('settings.json contains the settings that Celery reads, and the options of task decorators', () => {
     expect(first).toMatchObject({ code: 0, stderr: '' });
     const node = { queue: 'node' };
     expect(JSON.parse(project.read(`${out}/settings.json`))).toEqual({
@@ -104,28 +104,31 @@ describe.each<CeleryVersion>(['today', '5.6'])('with Celery %s', (version) => {
     });
   });
 
-  withCelery('no file and no output has the password; the report names its variable, and all that stays behind', () => {
-    const files = readdirSync(project.path(out), { recursive: true, encoding: 'utf8' }).filter(
-      (name) => name !== 'moved',
-    );
-    expect([first.stdout, ...files.map((name) => project.read(`${out}/${name}`))].join('')).not.toContain('hunter2');
-    const report = project.read(`${out}/adopt-report.md`);
-    expect(first.stdout).toContain(report);
-    expect(report.match(/^## .*/gmu)).toEqual(['## Before you start a worker', '## Notes', '## What was checked']);
-    expect(report.split('\n').filter((line) => line.startsWith('- '))).toEqual([
-      '- Set `CELERY_BROKER_URL`. It has a password, so it is not in settings.json: `redis://:**@127.0.0.1:1/0`',
-      '- `store.route_by_size`',
-      "- `re.compile('video')`",
-      '- `store.Audited (on_success)`: store.resize',
-      '- `task_prerun`: store.alert',
-      '- `on_failure`: *',
-      '- `worker_concurrency`',
-      '- `beat_schedule`',
-    ]);
-  });
+  withCelery(
+    'adopt never writes the password, and the report lists its variable and everything that is not migrated',
+    () => {
+      const files = readdirSync(project.path(out), { recursive: true, encoding: 'utf8' }).filter(
+        (name) => name !== 'moved',
+      );
+      expect([first.stdout, ...files.map((name) => project.read(`${out}/${name}`))].join('')).not.toContain('hunter2');
+      const report = project.read(`${out}/adopt-report.md`);
+      expect(first.stdout).toContain(report);
+      expect(report.match(/^## .*/gmu)).toEqual(['## Before you start a worker', '## Notes', '## What was checked']);
+      expect(report.split('\n').filter((line) => line.startsWith('- '))).toEqual([
+        '- Set `CELERY_BROKER_URL`. It has a password, so it is not in settings.json: `redis://:**@127.0.0.1:1/0`',
+        '- `store.route_by_size`',
+        "- `re.compile('video')`",
+        '- `store.Audited (on_success)`: store.resize',
+        '- `task_prerun`: store.alert',
+        '- `on_failure`: *',
+        '- `worker_concurrency`',
+        '- `beat_schedule`',
+      ]);
+    },
+  );
 });
 
-test('the modules compile, and their types are those of the hints', () => {
+test("the generated modules compile, and their types match Python's type hints", () => {
   project.write(
     'from-today/uses.ts',
     `import { Decimal, Uuid } from 'celeriac';
@@ -173,7 +176,7 @@ test('the modules compile, and their types are those of the hints', () => {
   expect(faults).toEqual([]);
 });
 
-test("a skeleton has the task's options, is registered once it is written, and takes Python's arguments", async () => {
+test("a generated task skeleton has the task's options, registers only once implemented, and accepts Python's arguments", async () => {
   expect(project.read('from-today/moved/resize.ts')).toBe(`import { app } from '../tasks.js';
 
 // Set this to true when the task is written. Until then it is not registered, and workers leave its calls to Python.
@@ -222,7 +225,7 @@ export const resize = isWritten && app.task(
   expect(stdout + stderr).toBe('store.mail.delete\n[1,true,["a"],{"new":2,"x_y":3}]\n[4,false,[],{}]\n');
 });
 
-test('the report file names every task of a class, and the output and the skeleton those that matter', async () => {
+test('the report lists every task of a custom base class, and the output abbreviates the list but keeps the migrated task', async () => {
   project.write(
     'many.py',
     `from celery import Celery, Task
@@ -241,7 +244,7 @@ for i in range(9):
   expect(project.read('many-out/moved/t8.ts')).toContain('// - many.Scoped.__call__: it wraps each run');
 });
 
-describe('a second time', () => {
+describe('running adopt again', () => {
   const small = (decorator: string, more = ''): void =>
     project.write(
       'small.py',
@@ -249,7 +252,7 @@ describe('a second time', () => {
     );
   const again = (...words: string[]): Promise<Ended> => adopt(['small', '--out', 'again', ...words]);
 
-  test('--check tells what has changed in Python, but neither edits nor other addresses; edited files stay', async () => {
+  test('--check reports changes in Python but ignores local edits and broker addresses, and adopt keeps edited files', async () => {
     small('@app.task');
     expect(await again('--check')).toMatchObject({ code: 1, stderr: expect.stringContaining('nothing was adopted') });
     expect(existsSync(project.path('again'))).toBe(false);
@@ -259,7 +262,7 @@ describe('a second time', () => {
     const elsewhere = { STORE_BROKER: 'redis://127.0.0.1:2/5' };
     expect(await adopt(['small', '--out', 'again', '--check'], 'today', elsewhere)).toMatchObject({ code: 0 });
 
-    // The lock file of an earlier release has no version, and nothing on what that release did not record.
+    // An earlier release's lock file has neither a version nor the setting celeriac_python_queues.
     const lock = project.read('again/adopt.lock');
     project.write('again/adopt.lock', lock.replace(/^.*"(?:version|the setting celeriac_python_queues)".*\n/gmu, ''));
     expect(await again('--check')).toMatchObject({ code: 0 });
@@ -290,7 +293,7 @@ test.each([
   ],
   ['a module of tasks that does not import', ['lazy'], /No module named 'missing_tasks'/u],
   ['an unknown task', ['store', '--task', 'resize'], /no task resize; did you mean store\.resize\?/u],
-])('%s is an error, and nothing is written', async (_name, words, error) => {
+])('adopt fails and writes no files for %s', async (_name, words, error) => {
   project.write('broken.py', "import os\nos.environ['NOT_SET']\n");
   project.write('lazy.py', "from celery import Celery\napp = Celery(include=['missing_tasks'])\n");
   expect(await adopt([...words, '--out', 'never'])).toEqual({
@@ -301,7 +304,7 @@ test.each([
   expect(existsSync(project.path('never'))).toBe(false);
 });
 
-test('a Python that is not there is named', async () => {
+test('adopt reports a missing Python interpreter by its path', async () => {
   const { code, stderr } = await project.celeriac(['adopt', 'store', '--python', './no-python']);
   expect([code, stderr]).toEqual([2, expect.stringMatching(/cannot run \.\/no-python .* --python/u)]);
 });

@@ -1,4 +1,4 @@
-/** `celeriac adopt --check`: it fails until a moved task follows its Python task, and never without a change. */
+/** `celeriac adopt --check` fails while a migrated task lags behind its Python task, and passes if nothing changed. */
 import { afterEach, describe, expect, test } from '@jest/globals';
 import { existsSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -25,12 +25,12 @@ function adopt(flags: readonly string[] = [], env = {}, command = COMMAND): Prom
   return project.run(process.execPath, [command, ...words], env);
 }
 
-describe('a moved task', () => {
+describe('migrated tasks', () => {
   const FILE = 'worker/moved/resize.ts';
   const resize = (options: string, parameters = 'path'): void =>
     writeApp(`@app.task(${options})\ndef resize(${parameters}): pass`);
 
-  test('that has changed in Python gets a .new file, and --check fails until that is deleted', async () => {
+  test('a task that changed in Python gets a .new file, and --check fails until that file is deleted', async () => {
     project = new Project();
     resize('max_retries=5, acks_late=True');
     await adopt(['--task', 'shop.resize']);
@@ -65,7 +65,7 @@ describe('a moved task', () => {
     expect(await adopt(['--check'])).toEqual(UNCHANGED);
   });
 
-  test('whose skeleton was not edited is written again, and keeps its file if Python renames the task', async () => {
+  test('adopt regenerates an unedited skeleton, and keeps its file if Python renames the task', async () => {
     project = new Project();
     resize('max_retries=5');
     await adopt(['--task', 'shop.resize']);
@@ -80,7 +80,7 @@ describe('a moved task', () => {
     expect(stdout).toContain('written worker/moved/resize-2.ts');
   });
 
-  test("is followed if its name is in a constant, and neither takes a helper's file nor loses its .new file", async () => {
+  test('adopt tracks a task whose name is in a constant, overwrites no unrelated file, and remembers an unmerged .new file', async () => {
     project = new Project();
     resize('max_retries=5');
     project.write(FILE, 'export const helper = 1;\n');
@@ -103,7 +103,7 @@ describe('a moved task', () => {
     });
   });
 
-  test('must follow the value of a default, which does not matter in other tasks', async () => {
+  test('--check reports a changed parameter default only for a migrated task', async () => {
     project = new Project();
     const withDefaults = (moved: string, other: string): void =>
       writeApp(`@app.task\ndef resize(to='${moved}'): pass\n@app.task\ndef export(to='${other}'): pass`);
@@ -115,29 +115,32 @@ describe('a moved task', () => {
     expect((await adopt(['--check'])).stderr).toContain(`${FILE} is out of date: the parameter list was`);
   });
 
-  withRelease('of a released version passes --check, and gets a .new file only when it changes', async () => {
-    project = new Project({
-      STORE_BROKER: 'redis://127.0.0.1:1/0',
-      STORE_BACKEND: 'redis://127.0.0.1:1/1',
-      STORE_LOCKS: 'redis://127.0.0.1:1/2',
-    });
-    const source = adoptedApp('store').replaceAll('store.', 'shop.');
-    project.write('shop.py', source);
-    const released = join(await releasedCheckout(RELEASE), 'dist', 'cli', 'main.js');
-    expect(await adopt(['--task', 'shop.resize', '--task', 'video.cut'], {}, released)).toMatchObject({ code: 0 });
-    expect(await adopt(['--check'])).toEqual(UNCHANGED);
+  withRelease(
+    'a task adopted by an earlier release passes --check, and gets a .new file only when it changes',
+    async () => {
+      project = new Project({
+        STORE_BROKER: 'redis://127.0.0.1:1/0',
+        STORE_BACKEND: 'redis://127.0.0.1:1/1',
+        STORE_LOCKS: 'redis://127.0.0.1:1/2',
+      });
+      const source = adoptedApp('store').replaceAll('store.', 'shop.');
+      project.write('shop.py', source);
+      const released = join(await releasedCheckout(RELEASE), 'dist', 'cli', 'main.js');
+      expect(await adopt(['--task', 'shop.resize', '--task', 'video.cut'], {}, released)).toMatchObject({ code: 0 });
+      expect(await adopt(['--check'])).toEqual(UNCHANGED);
 
-    project.write('shop.py', source.replace('max_retries=5', 'max_retries=8'));
-    const { stderr } = await adopt(['--check']);
-    expect(stderr).toContain(`${FILE} is out of date`);
-    expect(stderr).toContain('adopt.lock is from an earlier release');
-    await adopt();
-    expect(project.read(`${FILE}.new`)).toContain('maxRetries: 8,');
-    expect(existsSync(project.path('worker/moved/cut.ts.new'))).toBe(false);
-  });
+      project.write('shop.py', source.replace('max_retries=5', 'max_retries=8'));
+      const { stderr } = await adopt(['--check']);
+      expect(stderr).toContain(`${FILE} is out of date`);
+      expect(stderr).toContain('adopt.lock is from an earlier release');
+      await adopt();
+      expect(project.read(`${FILE}.new`)).toContain('maxRetries: 8,');
+      expect(existsSync(project.path('worker/moved/cut.ts.new'))).toBe(false);
+    },
+  );
 });
 
-test('neither an order without meaning nor chance is a change, but the order of patterns is', async () => {
+test('--check ignores irrelevant ordering and random values, but reports reordered route patterns', async () => {
   project = new Project();
   writeApp(`import os, random
 from celery.schedules import crontab

@@ -16,7 +16,7 @@ beforeAll(async () => {
 afterEach(killLeftovers);
 afterAll(() => redis.stop());
 
-test('a client that gives UUIDs as ids gets its results, however the task ends, and can revoke it', async () => {
+test('a Python client that uses UUID objects as task ids gets results and errors, and can revoke tasks', async () => {
   const broker = redis.freshDb();
   await Promise.all([
     startWorker({ broker }, { args: ['-Q', 'node'] }),
@@ -53,7 +53,7 @@ print(json.dumps([
   ]);
 });
 
-test('limits and switches that a program has as texts are taken', async () => {
+test('a worker accepts time limits sent as strings and a boolean option sent as 0', async () => {
   const broker = redis.freshDb();
   await startWorker({ broker });
   const settings = { task_soft_time_limit: '30', task_time_limit: '60', task_ignore_result: 0 };
@@ -72,7 +72,7 @@ async function takenOver(app: string): Promise<unknown> {
   }
 }
 
-test('settings of a Django project, in new and old names, are taken over with what Python makes of them', async () => {
+test('adopt imports Django settings under new and old names, and interprets them as Celery does', async () => {
   const module = await takenOver(`
 from datetime import timedelta
 from types import SimpleNamespace

@@ -61,7 +61,10 @@ const queued = async (): Promise<string[]> => (await app.broker.command('LRANGE'
 const deadLetters = (): Promise<unknown> => app.broker.command('XLEN', keys.quarantine);
 const doctorSays = async (): Promise<string[]> => (await examine(app, 2)).map(({ text }) => text);
 
-/** Waits until this many messages are left, and checks that the worker runs its own past them, and took each only once. */
+/**
+ * Waits until `count` messages are left for Python. Checks that the worker fetched each once and still runs its own
+ * tasks.
+ */
 async function expectLeft(count: number): Promise<void> {
   const isLeft = (raw: string): boolean => raw.includes('"celeriac_needs"');
   await until('all are left', async () => (await queued()).filter(isLeft).length === count);
@@ -75,7 +78,7 @@ async function expectLeft(count: number): Promise<void> {
 test.each([
   ['JSON', {}],
   ['pickle', PICKLE],
-])("chunks and maps of Python's task wait for Python, in %s", async (_name, settings) => {
+])('chunks and maps of a Python-only task wait for a Python worker (%s)', async (_name, settings) => {
   const chunks = await send('add.chunks([(n, 1) for n in range(300)], 2).apply_async()', settings);
   await startNode();
   await expectLeft(150);
@@ -95,7 +98,7 @@ test.each([
   expect(await resultsOf([map])).toEqual([[3, 7]]);
 });
 
-test('chunks wait in the default queue, although Python routes their task to another', async () => {
+test('chunks wait for Python in the default queue, even if their task is routed to another queue', async () => {
   const settings = { task_routes: { 'tasks.add': { queue: 'sums' } } };
   await send('add.chunks([(1, 2), (3, 4)], 1).apply_async()', settings);
   await startNode({ celeriacPythonQueues: { celery: ['tasks.fail'], sums: ['tasks.add'] } });
@@ -105,7 +108,7 @@ test('chunks wait in the default queue, although Python routes their task to ano
 
 const withSqlAlchemy = findPython('5.6') === undefined ? test.skip : test;
 
-withSqlAlchemy("Python sends a chord's body of its own, whose values therefore stay as they are", async () => {
+withSqlAlchemy('a chord with a Python-only body is left for Python to unlock, which preserves its floats', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'celeriac-chord-'));
   urls.backend = `db+sqlite:///${folder}/results.db`;
   const run = (code: string): Promise<unknown> => python(urls, `from celery import chain, chord\n${code}`, {}, '5.6');
@@ -120,21 +123,21 @@ withSqlAlchemy("Python sends a chord's body of its own, whose values therefore s
   expect(result).toBe("['node: 1', 2.0, 3.0]");
 });
 
-test('without Python on its queue, a worker sends the chunks of a task that it does not have', async () => {
+test('a worker dispatches the chunks of a Python-only task if Python does not share its queue', async () => {
   await startNode(ADOPTED, ['node']);
   const kwargs = { task: app.signature('tasks.add').toJSON(), it: [[1, 2]], n: 1 };
   await (await app.sendTask('celery.chunks', { kwargs, queue: 'node' })).get({ timeout: 60 });
   expect([(await queued()).length, leaveToOthers.mock.calls]).toEqual([1, []]);
 });
 
-test('a map with a value that contains itself is left too', async () => {
+test('a map with a circular argument is left for Python', async () => {
   const setup = 'tree = []\ntree.append(tree)';
   await send('[add.starmap([(tree, [])]).delay()]', PICKLE, setup);
   await startNode();
   await expectLeft(1);
 });
 
-test('a map in a format that only Python accepts is left, and a call of a moved task in it is refused', async () => {
+test('a map in a format that only Python accepts is left for Python, but a migrated task in that format is dead-lettered', async () => {
   await send('[add.starmap([(1, 2)]).delay()]', PICKLE);
   await startNode({ ...ADOPTED, acceptContent: ['json'] });
   await expectLeft(1);
@@ -142,7 +145,7 @@ test('a map in a format that only Python accepts is left, and a call of a moved 
   await until('that is a dead letter', async () => (await deadLetters()) === 1);
 });
 
-test('why says what a revoked call that waits for Python depends on', async () => {
+test('app.why warns that revoking a call that waits for Python depends on mingle', async () => {
   const [id] = (await send('[add.starmap([(1, 2)]).delay()]')) as [string];
   await startNode();
   await expectLeft(1);
@@ -157,7 +160,7 @@ test('a map of a task that no worker has fails as in Celery', async () => {
   await expect(map.get({ timeout: 60 })).rejects.toThrow(/NotRegistered.*nobody\.knows/u);
 });
 
-test('such a map does not hold up the later tasks of an ordered queue', async () => {
+test('a map left for Python does not block later tasks of an ordered queue', async () => {
   await startNode({ ...ADOPTED, celeriacQueueLimits: { celery: { concurrency: 1, keepOrder: true } } });
   const ids = await send('add.chunks([(1, 2), (3, 4)], 1).apply_async()');
   await expectLeft(2);
@@ -165,7 +168,7 @@ test('such a map does not hold up the later tasks of an ordered queue', async ()
   expect(await resultsOf(ids)).toEqual([[3], [7]]);
 });
 
-test('a map that a wait list hands to a worker without its task is left, and gives up its permit', async () => {
+test("a worker that gets an unknown task's map from a wait list requeues it and releases its permit", async () => {
   const settings = { ...ADOPTED, celeriacQueueLimits: { celery: { concurrency: 1 } } };
   const other = new Celeriac('other', { brokerUrl: urls.broker, resultBackend: urls.backend, ...settings });
   const [started, gate] = [deferred<undefined>(), deferred<undefined>()];
@@ -184,7 +187,7 @@ test('a map that a wait list hands to a worker without its task is left, and giv
   await expectLeft(1);
 });
 
-test('any number of messages of protocol 1 are taken only once', async () => {
+test('a worker fetches each of 250 protocol 1 messages only once before leaving them for Python', async () => {
   const ids = await send('[add.delay(n, 1) for n in range(250)]', { task_protocol: 1 });
   await startNode();
   await expectLeft(250);
@@ -207,7 +210,7 @@ const untilPythonRan = (ids: readonly string[]): Promise<void> =>
   until('Python has run them', async () => (await statesOf(ids)).every(Boolean));
 
 test.each([2, 1])(
-  'calls with Python objects wait for Python, also of a moved task, in protocol %i',
+  'calls with pickled Python objects wait for Python, even for a migrated task (protocol %i)',
   async (protocol) => {
     const ids = await sendObjects('celery', { task_protocol: protocol });
     await startNode();
@@ -224,14 +227,14 @@ test.each([2, 1])(
   },
 );
 
-test('in a queue whose tasks have all moved, such a call is a dead letter', async () => {
+test('a call with pickled Python objects is dead-lettered in a queue that Python does not share', async () => {
   await startNode(ADOPTED, ['node']);
   await sendObjects('node');
   await until('it is a dead letter', async () => (await deadLetters()) === 1);
   expect(log.join('\n')).toContain('the pickle contains the class "fractions.Fraction"');
 });
 
-test('without adopt, a JSON type that only Python has registered is left once Python is known', async () => {
+test('without adopt, a call with a Python-only JSON type is left for Python once a Python worker has been seen', async () => {
   const register = `from kombu.utils.json import register_type\nregister_type(complex, 'complex', repr, complex)`;
   await startNode({}, ['celery', 'other']);
   await send('[echo.delay(1j)]', {}, register);

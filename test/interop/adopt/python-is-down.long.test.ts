@@ -58,7 +58,7 @@ const fails = (sent: AsyncResult): Promise<void> => expect(sent.get({ timeout: 6
 const waits = (queue: string): string[] =>
   log.filter((line) => line.includes(`waits for a Python worker in queue "${queue}"`));
 
-test('a listed task waits in the queue that Python routes it to, and fails in another', async () => {
+test('a known Python task waits in the queue that Python routes it to, and fails in any other queue', async () => {
   const waiting = await client.sendTask('py.only');
   const others = [await client.sendTask('py.only', { queue: 'other' }), await client.sendTask('nobody.knows')];
   await startNode(ADOPTED, ['celery', 'other']);
@@ -81,7 +81,7 @@ test('a listed task waits in the queue that Python routes it to, and fails in an
   expect([waits('celery').length, waits('other').length]).toEqual([1, 0]);
 });
 
-test('it also waits in a queue that Python has consumed, after the memory of that worker has expired', async () => {
+test("a known Python task waits in a queue that Python once consumed, even after that worker's record has expired", async () => {
   const python = await startPython('other');
   await startNode(ADOPTED, ['other']);
   // Each unknown task makes the worker ask its peers.
@@ -97,7 +97,7 @@ test('it also waits in a queue that Python has consumed, after the memory of tha
   expect([await waiting.state(), await client.broker.command('LLEN', 'other')]).toEqual(['PENDING', 1]);
 });
 
-test('doctor counts the calls of each task that waits', async () => {
+test('doctor counts the calls that wait for Python, by task name', async () => {
   const settings = { celeriacPythonQueues: { celery: ['py.a', 'py.b'] } };
   for (const task of ['py.a', 'py.b', 'py.b']) await client.sendTask(task);
   await startNode(settings, ['celery']);
@@ -109,12 +109,12 @@ test('doctor counts the calls of each task that waits', async () => {
   );
 });
 
-test('with an explicit celeriac_neighbour_memory, a listed task fails like any other', async () => {
+test('a known Python task fails as unregistered if celeriac_neighbour_memory is set explicitly', async () => {
   await startNode({ ...ADOPTED, celeriacNeighbourMemory: 600 }, ['celery']);
   await fails(await client.sendTask('py.only'));
 });
 
-test("the copy of a listed broadcast is dropped, and stores no failure over Python's result", async () => {
+test('a worker drops its copy of a broadcast Python task without storing a failure', async () => {
   const settings = { celeriacPythonQueues: { news: ['py.only'] }, taskQueues: [new Broadcast('news')] };
   await startNode(settings, ['news']);
   const sender = newApp(settings);

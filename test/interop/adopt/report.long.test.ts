@@ -1,4 +1,4 @@
-/** What `celeriac adopt` tells its user about routes, and about Python code that a moved task leaves behind. */
+/** The report of `celeriac adopt` on routes, and on Python code that does not run for a migrated task. */
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { Project } from '../../support/adopting.ts';
 import { findPython, type CeleryVersion } from '../../support/processes.ts';
@@ -33,7 +33,7 @@ def mail(): pass
 def cut(): pass`;
   const STRICT = "task_create_missing_queues=False, task_queues=[Queue('celery')]";
 
-  test('the output names the queue of each moved task, who shares it, and the command for it', async () => {
+  test("adopt prints each migrated task's queue, whether Python tasks share it, and the worker command", async () => {
     const shared = await adopt(routed(''), ['shop.resize']);
     expect(shared).toContain('Python routes shop.resize to the queue celery, with 1 task that stays in Python.');
     expect(shared).toContain('npx celeriac -A worker/tasks.ts worker -Q celery -n node@%h');
@@ -47,7 +47,7 @@ def cut(): pass`;
     expect(own).toContain('worker -Q node,video -n node@%h');
   });
 
-  test('a queue that is not declared is a blocker for a moved task or in task_routes, and otherwise a note', async () => {
+  test('adopt reports an undeclared queue as a blocker if a migrated task or task_routes uses it, and otherwise as a note', async () => {
     const note = await adopt(routed(`${STRICT}, task_routes={'shop.mail': {'queue': 'node'}}`));
     expect(note).toMatch(/## Blockers[^#]*### Queues that are not declared\n\n- `node`: shop\.mail\n\n/u);
     expect(note).toMatch(/## Notes[^#]*### Queues that are not declared\n\n- `video`: shop\.cut\n\n/u);
@@ -59,9 +59,11 @@ def cut(): pass`;
   });
 });
 
-test.each<CeleryVersion>(['today', '5.6'])('with Celery %s, it lists what a moved task would lose', async (version) => {
-  const output = await adopt(
-    `${DJANGO}
+test.each<CeleryVersion>(['today', '5.6'])(
+  'adopt lists the Python behavior that a migrated task would lose, with Celery %s',
+  async (version) => {
+    const output = await adopt(
+      `${DJANGO}
 ${APP}
 import contextlib, functools
 from celery import Task, signals
@@ -91,35 +93,41 @@ def mail(self): pass
 @timed()
 @functools.lru_cache
 def ping(): pass`,
-    ['shop.mail', 'shop.ping'],
-    version,
-  );
-  const report = project.read('worker/adopt-report.md');
-  expect(report.split('\n').filter((line) => line.startsWith('- '))).toEqual([
-    '- `task_serializer`',
-    '- `shop.Wrapping (apply_async)`: shop.mail',
-    '- `django.db.transaction.Atomic`: shop.mail',
-    '- `functools._lru_cache_wrapper`: shop.ping',
-    '- `shop.locked`: shop.mail',
-    '- `shop.timed`: shop.ping',
-    '- `request_context`: shop.mail',
-    '- `before_task_publish`: shop.index',
-    '- `django.db.models.signals`: post_save',
-    '- `task_ignore_result`',
-    '- `beat_scheduler`',
-  ]);
-  for (const advice of ['dead letter', '`celeriac_passed_headers`', '`ignoreResult: false`', 'may change the schedule'])
-    expect(output).toContain(advice);
+      ['shop.mail', 'shop.ping'],
+      version,
+    );
+    const report = project.read('worker/adopt-report.md');
+    expect(report.split('\n').filter((line) => line.startsWith('- '))).toEqual([
+      '- `task_serializer`',
+      '- `shop.Wrapping (apply_async)`: shop.mail',
+      '- `django.db.transaction.Atomic`: shop.mail',
+      '- `functools._lru_cache_wrapper`: shop.ping',
+      '- `shop.locked`: shop.mail',
+      '- `shop.timed`: shop.ping',
+      '- `request_context`: shop.mail',
+      '- `before_task_publish`: shop.index',
+      '- `django.db.models.signals`: post_save',
+      '- `task_ignore_result`',
+      '- `beat_scheduler`',
+    ]);
+    for (const advice of [
+      'dead letter',
+      '`celeriac_passed_headers`',
+      '`ignoreResult: false`',
+      'may change the schedule',
+    ])
+      expect(output).toContain(advice);
 
-  const mail = project.read('worker/moved/mail.ts');
-  expect(mail).toMatch(/^\/\/ Python sends this task with pickle\./mu);
-  expect(mail).toMatch(/apply_async: .* plain data/u);
-  expect(mail).toMatch(/\/\/ - shop\.locked: .*\n\/\/ - request_context: /u);
-  expect(mail).toMatch(/\/\/ .*Python's exceptions\. Replace them .*\n.*\n +autoretryFor: \['KeyError'\]/u);
-  expect(project.read('worker/moved/ping.ts')).not.toMatch(/pickle|locked|Replace them/u);
-});
+    const mail = project.read('worker/moved/mail.ts');
+    expect(mail).toMatch(/^\/\/ Python sends this task with pickle\./mu);
+    expect(mail).toMatch(/apply_async: .* plain data/u);
+    expect(mail).toMatch(/\/\/ - shop\.locked: .*\n\/\/ - request_context: /u);
+    expect(mail).toMatch(/\/\/ .*Python's exceptions\. Replace them .*\n.*\n +autoretryFor: \['KeyError'\]/u);
+    expect(project.read('worker/moved/ping.ts')).not.toMatch(/pickle|locked|Replace them/u);
+  },
+);
 
-test('an ordinary Django project has no notes', async () => {
+test('adopt reports no findings for an ordinary Django project', async () => {
   const output = await adopt(`${DJANGO}
 ${APP}
 @app.task(bind=True, queue='web', routing_key='web', pydantic=True, autoretry_for=[OSError], retry_kwargs={'max_retries': 2},
@@ -128,7 +136,7 @@ def resize(self): pass`);
   expect(output.match(/^##+ .*/gmu)).toEqual(['## What was checked']);
 });
 
-test('an app without a broker is probably not configured yet', async () => {
+test('adopt reports an app without a broker as probably unconfigured', async () => {
   const output = await adopt('from celery import Celery\napp = Celery()');
   expect(output).toMatch(/## Blockers[^#]*### An app without a broker[^#]*probably not configured yet[^#]*factory/u);
 });

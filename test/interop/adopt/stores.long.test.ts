@@ -37,7 +37,7 @@ const database = (engine: string, fields: string): string =>
 const djangoRedis = (options: string): string =>
   `CACHES={'default': {'BACKEND': 'django_redis.cache.RedisCache', 'LOCATION': 'rediss://127.0.0.1:1/4', 'OPTIONS': {${options}}}}`;
 
-test('PostgreSQL without a host stays without one, and unknown options are listed', () => {
+test('adopt keeps an empty PostgreSQL host empty, and reports unsupported options as blockers', () => {
   const options =
     "'dbname': 'other', 'user': 'ignored', 'assume_role': 'owner', 'pool': False, 'gssencmode': 'disable', 'sslcrl': 'a'";
   expect(
@@ -61,7 +61,7 @@ test("MySQL's options override Django's fields, which override the option file",
   });
 });
 
-test("mysqlclient's option file may have comments, escapes and indented lines, and what it includes is listed", () => {
+test('adopt parses comments, escapes and indentation in a MySQL option file, and reports its includes', () => {
   const lines = [
     '[client]',
     'user = ann # the owner',
@@ -77,7 +77,7 @@ test("mysqlclient's option file may have comments, escapes and indented lines, a
   });
 });
 
-test('Redis settings with which a worker would not start are blockers', () => {
+test('adopt reports Redis settings that would prevent a worker from starting as blockers', () => {
   const more = `app.conf.broker_url = 'redis://127.0.0.1:1/0?credential_provider=shop.Tokens'
 @app.task(throws=KeyError)
 def find(): pass`;
@@ -90,7 +90,7 @@ def find(): pass`;
   ]);
 });
 
-test('db+ gets the arguments of its connections', () => {
+test("adopt copies SQLAlchemy's connect_args into the db+ URL", () => {
   const engine =
     "{'pool_size': 3, 'execution_options': {}, 'connect_args': {'options': '-c timezone=CET', 'sslmode': 'require'}}";
   expect(
@@ -105,7 +105,7 @@ test('db+ gets the arguments of its connections', () => {
   });
 });
 
-test('django-redis: the URL has the options that it does not override', () => {
+test('adopt adds django-redis options to the cache URL unless the URL already sets them', () => {
   const options =
     "'DB': 9, 'USERNAME': 'ann', 'CLIENT_CLASS': 'django_redis.client.DefaultClient', 'COLOUR': 1, 'CONNECTION_POOL_KWARGS': {'ssl_cert_reqs': ssl.CERT_NONE, 'max_connections': 9}";
   expect(adopted(djangoRedis(options), 'django-cache')).toMatchObject({
@@ -115,7 +115,7 @@ test('django-redis: the URL has the options that it does not override', () => {
   });
 });
 
-test('django-redis with a serializer or compressor of its own is a blocker, and gets no URL', () => {
+test('adopt reports a custom django-redis serializer or compressor as a blocker, and writes no cache URL', () => {
   const found = adopted(djangoRedis("'SERIALIZER': 'own.Json', 'COMPRESSOR': 'own.Zlib'"), 'django-cache');
   expect([found['celeriac_django_cache_url'], found['blockers']]).toEqual([
     undefined,
@@ -123,7 +123,7 @@ test('django-redis with a serializer or compressor of its own is a blocker, and 
   ]);
 });
 
-test('django-health-check with several declared queues and an unsupported backend are blockers; redbeat is only located', () => {
+test("adopt reports multi-queue django-health-check and an rpc backend as blockers, and copies RedBeat's prefix but no beat setting", () => {
   const more = `app.conf.update(task_queues=[Queue('celery'), Queue('node')], beat_scheduler='redbeat.RedBeatScheduler')
 @app.task(name='health_check.contrib.celery.tasks.add')
 def add(x, y): pass`;
@@ -135,7 +135,7 @@ def add(x, y): pass`;
   expect(Object.keys(found).filter((name) => name.startsWith('beat_'))).toEqual([]);
 });
 
-test("redbeat's settings are read as redbeat reads them: also in uppercase, and None turns the lock off", () => {
+test("adopt reads RedBeat's settings in either case, and keeps a lock key of None", () => {
   const more =
     "app.conf.update(beat_scheduler='redbeat.RedBeatScheduler', REDBEAT_KEY_PREFIX='shop:', redbeat_lock_key=None)";
   expect(adopted('', 'redis://127.0.0.1:1/0', more)).toMatchObject({
@@ -144,7 +144,7 @@ test("redbeat's settings are read as redbeat reads them: also in uppercase, and 
   });
 });
 
-test('a local zone without a name is reported, not taken for UTC', () => {
+test('adopt reports an unnamed local time zone instead of assuming UTC', () => {
   const more = `import os, shutil, time
 os.environ['TZ'] = shutil.copy('/usr/share/zoneinfo/Asia/Tokyo', '${project.path('localtime')}')
 time.tzset()`;
@@ -155,7 +155,7 @@ time.tzset()`;
   ]);
 });
 
-test('models that all refer to each other get a type of bounded size', () => {
+test('adopt generates a type of bounded size for mutually recursive models', () => {
   const names = ['A', 'B', 'C', 'D', 'E', 'F', 'G', 'H'];
   const fields = names.map((name) => `    ${name.toLowerCase()}: '${name}'`).join('\n');
   const models = names.map((name) => `class ${name}(TypedDict):\n${fields}`).join('\n');

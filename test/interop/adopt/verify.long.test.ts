@@ -60,7 +60,7 @@ class Shop extends Project {
   async contentsOfRedis(): Promise<Record<string, unknown>> {
     const keys = (await this.redis.command('KEYS', '*')) as string[];
     const types = await this.redis.pipeline(keys.map((key) => ['TYPE', key] as const));
-    // Not DUMP for hashes and sorted sets, whose encoding changes for good with one long entry.
+    // DUMP cannot compare hashes and sorted sets, because one long entry changes their encoding permanently.
     const values = await this.redis.pipeline(
       keys.map((key, i) =>
         types[i] === 'hash'
@@ -86,7 +86,7 @@ function expectPassed(ended: Ended): void {
 
 const PLAIN = "app = Celery('shop', broker=URL, backend=URL)";
 
-/** Everything that could lead a probe to the app's queues, code or monitors. */
+/** An app with every setting and hook through which a probe could reach its queues, code or monitors. */
 const BUSY = `
 from types import SimpleNamespace
 from celery import bootsteps, signals
@@ -121,9 +121,9 @@ ${more}`;
 const SQLITE = "DATABASES={'default': {'ENGINE': 'django.db.backends.sqlite3', 'NAME': 'db.sqlite3'}}";
 const MIGRATE = "from django.core.management import call_command; call_command('migrate', verbosity=0)";
 
-describe('a project that works', () => {
+describe('a correctly configured project', () => {
   test.each<CeleryVersion>(['today', '5.6'])(
-    'passes with Celery %s, and nothing of the app is touched',
+    "--verify passes with Celery %s without changing the app's data or running its hooks",
     async (version) => {
       const shop = new Shop(BUSY, version);
       await shop.adopt();
@@ -161,7 +161,7 @@ describe('a project that works', () => {
     },
   );
 
-  test("passes with Django's database in local time, and fails if the zone is not carried over", async () => {
+  test('--verify passes for a Django database in local time, and fails if the time zone setting differs', async () => {
     const onSave = `from django.db.models.signals import post_save
 from django_celery_results.models import TaskResult
 post_save.connect(lambda **named: open('ran', 'w'), TaskResult, weak=False)`;
@@ -183,7 +183,7 @@ post_save.connect(lambda **named: open('ran', 'w'), TaskResult, weak=False)`;
     expect([existsSync(shop.path('ran')), await shop.contentsOfRedis()]).toEqual([false, {}]);
   });
 
-  test('passes with db+, and fails if the results have a format that this Celery cannot read', async () => {
+  test('--verify passes with a db+ backend, and fails if Celery cannot read the result format', async () => {
     const shop = new Shop(
       "app = Celery('shop', broker=URL, backend='db+sqlite:///results.db')\napp.conf.timezone = 'Europe/Rome'",
       '5.6',
@@ -200,7 +200,7 @@ post_save.connect(lambda **named: open('ran', 'w'), TaskResult, weak=False)`;
     expect(await shop.python(count)).toBe('(0,)');
   });
 
-  test("passes with Django's cache, whose database is an option", async () => {
+  test('--verify passes with a Django cache that sets its Redis database in OPTIONS', async () => {
     const cache =
       "{'BACKEND': 'django.core.cache.backends.redis.RedisCache', 'LOCATION': URL.rpartition('/')[0], 'OPTIONS': {'db': URL.rpartition('/')[2]}}";
     const shop = new Shop(django(`CACHES={'default': ${cache}}`, "app.conf.result_backend = 'django-cache'"));
@@ -208,13 +208,13 @@ post_save.connect(lambda **named: open('ran', 'w'), TaskResult, weak=False)`;
     expect(await shop.contentsOfRedis()).toEqual({});
   });
 
-  test('without results, checks the calls and says what it has skipped', async () => {
+  test('--verify skips the result checks if the app has no result backend', async () => {
     const ended = await new Shop("app = Celery('shop', broker=URL)").adopt('--verify');
     expect([ended.code, linesOf('FAILED', ended)]).toEqual([0, []]);
     expect(linesOf('skipped', ended)).toEqual(Array(5).fill(expect.stringContaining('the app stores no results')));
   });
 
-  test('a serializer of its own is a blocker until tasks.ts registers it', async () => {
+  test('--verify fails for a custom serializer until tasks.ts registers it', async () => {
     const shop = new Shop(`${PLAIN}
 import json
 from kombu.serialization import register
@@ -238,8 +238,8 @@ app.conf.update(task_serializer='own', result_serializer='own', accept_content=[
   });
 });
 
-describe('other servers', () => {
-  test('passes with MariaDB in local time, for Django and for db+', async () => {
+describe('MariaDB, Sentinel and Redis Cluster', () => {
+  test('--verify passes with MariaDB in local time, for django-db and db+', async () => {
     const mariadb = await startDatabase('mariadb', { port: await freePort(), log: silentLog });
     cleanups.push(() => mariadb.stop());
     const url = await mariadb.create('shop');
@@ -262,7 +262,7 @@ describe('other servers', () => {
     expectPassed(await shop.adopt('--verify'));
   });
 
-  test('passes with Sentinel, and neither prints nor writes its passwords', async () => {
+  test('--verify passes with Sentinel, and neither prints nor writes its passwords', async () => {
     const master = await startServer(['--requirepass', 'hunter2']);
     const options = { master_name: 'shop', sentinel_kwargs: { password: 'hunter3' } };
     const configuration = join(master.directory, 'sentinel.conf');
@@ -291,7 +291,7 @@ app.conf.broker_transport_options = app.conf.result_backend_transport_options = 
     expect(replies.at(-1)?.trim()).toBe(':0');
   });
 
-  test('passes with a cluster, if Python names the owner of the hash slot', async () => {
+  test('--verify passes with Redis Cluster if Python connects to the owner of the hash slot', async () => {
     const cluster = await TestCluster.start(2, 0);
     cleanups.push(() => cluster.stop());
     const [owner, other] = [await cluster.owner('{shop}'), await cluster.otherPrimary('{shop}')];
@@ -304,7 +304,7 @@ app.conf.broker_transport_options = app.conf.result_backend_transport_options = 
   });
 });
 
-test('an interruption ends the checks, and the probes are still removed', async () => {
+test('SIGINT aborts --verify, which still deletes its probe data', async () => {
   // Python interrupts the command while it stores a result, after celeriac has stored some of its own.
   const shop = new Shop(`import os, signal
 from celery.backends.redis import RedisBackend
@@ -322,7 +322,7 @@ app = Celery('shop', broker=URL, backend='shop:Interrupting+' + URL)`);
   expect(await shop.contentsOfRedis()).toEqual({});
 });
 
-describe('a project that does not work', () => {
+describe('a misconfigured project', () => {
   test.each<[string, (shop: Shop) => object | Promise<object>, RegExp]>([
     [
       'another key prefix',
@@ -345,7 +345,7 @@ describe('a project that does not work', () => {
       /^Python reads celeriac's result: the result is not where .* Change result_backend_transport_options/u,
     ],
     [
-      'a broker that is not there',
+      'an unreachable broker',
       async () => ({ broker_url: `redis://:hunter2@127.0.0.1:${await freePort()}/0` }),
       /^celeriac connects to the broker: .* Change broker_url/u,
     ],
@@ -354,7 +354,7 @@ describe('a project that does not work', () => {
       () => ({ celeriac_required_variables: ['CELERY_RESULT_BACKEND'] }),
       /the variable CELERY_RESULT_BACKEND is not set/u,
     ],
-  ])('%s fails, names the setting and leaves nothing behind', async (_name, changes, line) => {
+  ])('--verify fails for %s, names the setting and leaves no keys', async (_name, changes, line) => {
     const shop = new Shop(PLAIN);
     await shop.adopt();
     shop.changeSettings(await changes(shop));
@@ -364,7 +364,7 @@ describe('a project that does not work', () => {
     expect(await shop.contentsOfRedis()).toEqual({});
   });
 
-  test('a backend with a table of its own is a blocker, and fails', async () => {
+  test('--verify fails for a backend with a custom result table, and reports it as a blocker', async () => {
     const backend = `from django_celery_results.backends import DatabaseBackend
 from django_celery_results.models import TaskResult
 class JobResult(TaskResult):
@@ -380,7 +380,7 @@ app.conf.result_backend = 'shop.JobBackend'`;
     expect([ended.code, linesOf('FAILED', ended)]).toEqual([1, [expect.stringMatching(/result_backend.*job_result/u)]]);
   });
 
-  test('a database driver that Python lacks is the only failure, and no setting is blamed', async () => {
+  test('--verify reports a missing Python database driver as the only failure, and blames no setting', async () => {
     const shop = new Shop(`app = Celery('shop', broker=URL, backend='db+sqlite:///results.db')
 import sys
 sys.modules['sqlite3'] = None`);
@@ -391,7 +391,7 @@ sys.modules['sqlite3'] = None`);
     ]);
   });
 
-  test('an app whose broker is not Redis fails before anything connects', async () => {
+  test('--verify fails before connecting if the broker is not Redis', async () => {
     const shop = new Shop("app = Celery('shop', broker='memory://')");
     const ended = await shop.adopt('--verify');
     expect([ended.code, linesOf('ok', ended), linesOf('FAILED', ended)]).toEqual([

@@ -42,7 +42,7 @@ const wire = (exc_type: string, exc_message: unknown[], exc_module: string | nul
 });
 
 withPython.each(['json', 'yaml', 'msgpack'])(
-  'beside Celery with result_serializer %s (needs CELERIAC_TEST_PYTHON)',
+  'a backend shared with Celery, with result_serializer %s (needs CELERIAC_TEST_PYTHON)',
   (serializer) => {
     let url: string;
     let peer: Peer;
@@ -86,7 +86,7 @@ withPython.each(['json', 'yaml', 'msgpack'])(
         wire('TaskRevokedError', ['terminated'], 'celery.exceptions'),
         { ready: true, repr: "TaskRevokedError('terminated')" },
       ],
-    ])('AsyncResult reads our %s of %j', async (state, result, expected) => {
+    ])("Celery's AsyncResult reads celeriac's %s state with result %j", async (state, result, expected) => {
       const id = `ours-${state}-${JSON.stringify(result).length}`;
       await backend.store({ ...record(id, state, result), traceback: state === 'FAILURE' ? 'Traceback: ours' : null });
       const seen = await read(id);
@@ -95,7 +95,7 @@ withPython.each(['json', 'yaml', 'msgpack'])(
       if (seen.ready) expect(Math.abs(Date.parse(seen.date_done ?? '') - Date.now())).toBeLessThan(60_000);
     });
 
-    test('a task we know nothing of is PENDING for both', async () => {
+    test('an unknown task is PENDING in both Celery and celeriac', async () => {
       expect((await read('nobody')).state).toBe('PENDING');
       expect((await backend.fetch('nobody')).status).toBe('PENDING');
     });
@@ -126,7 +126,7 @@ withPython.each(['json', 'yaml', 'msgpack'])(
       ],
       ['FAILURE', { exc: { type: 'CustomError', args: [] }, request: {} }],
       ['REVOKED', { exc: { type: 'ValueError', args: ['revoked'] }, request: {} }],
-    ])('we read what Celery stores as %s with %j, and write the same for it, byte by byte', async (state, given) => {
+    ])("celeriac reads Celery's %s state with %j, and encodes it identically", async (state, given) => {
       const id = `theirs-${state}-${JSON.stringify(given).length}`;
       await peer.ask('store', { task_id: id, state, ...given });
       const meta = await backend.fetch(id);
@@ -167,12 +167,12 @@ withPython.each(['json', 'yaml', 'msgpack'])(
       };
       const codec = new MetaCodec({ serializer, extended: true });
       const bytes = (await redis.commandBuffers('GET', key(id))) as Buffer;
-      // YAML has several spellings of a text with line breaks; what they mean is compared there.
+      // YAML has several encodings of multiline text, so compare the decoded values.
       if (serializer === 'yaml') expect(await codec.decode(Buffer.from(codec.encode(again)))).toEqual(meta);
       else expect(Buffer.from(codec.encode(again)).toString('latin1')).toBe(bytes.toString('latin1'));
     });
 
-    test('neither overwrites the SUCCESS of the other, both overwrite a FAILURE', async () => {
+    test("Celery and celeriac overwrite each other's FAILURE, but never a SUCCESS", async () => {
       await backend.store(record('s1', 'SUCCESS', 'ours'));
       await peer.ask('store', { task_id: 's1', state: 'FAILURE', exc: { type: 'ValueError', args: [] } });
       expect(await backend.fetch('s1')).toMatchObject({ status: 'SUCCESS', result: 'ours' });
@@ -188,7 +188,7 @@ withPython.each(['json', 'yaml', 'msgpack'])(
       expect((await read('f2')).state).toBe('SUCCESS');
     });
 
-    test("each wakes the other's wait", async () => {
+    test('a result stored by either library wakes a client that waits in the other', async () => {
       const theirs = peer.ask('get', { task_id: 'w1' });
       await until(
         async () => String(await redis.command('PUBSUB', 'CHANNELS')).includes(key('w1')),
@@ -207,7 +207,7 @@ withPython.each(['json', 'yaml', 'msgpack'])(
       expect(await peer.ask('get', { task_id: 'w3' })).toEqual({ raised: "ValueError('bad')", type: 'ValueError' });
     });
 
-    test('a custom state of a task that ignores results is stored, as we do', async () => {
+    test('Celery and celeriac both store a custom state for a task that ignores results', async () => {
       await peer.ask('update_state_ignored', { task_id: 'i1' });
       expect(await backend.fetch('i1')).toMatchObject({ status: 'PROGRESS', result: { done: 1 } });
       expect(shouldStore('PROGRESS', { ignoreResult: true, storeErrorsEvenIfIgnored: false })).toBe(true);
@@ -215,10 +215,10 @@ withPython.each(['json', 'yaml', 'msgpack'])(
   },
 );
 
-withPython('beside Celery 5.7 with result_compression (needs CELERIAC_TEST_PYTHON)', () => {
+withPython('a backend shared with Celery 5.7 with result_compression (needs CELERIAC_TEST_PYTHON)', () => {
   // bzip2 and lzma are read, not written.
   test.each(['gzip', 'bzip2', 'lzma'])(
-    '%s: each reads results and parts of the other, and keeps its SUCCESS',
+    "with %s, Celery and celeriac read each other's results and chord parts, and never overwrite a SUCCESS",
     async (name) => {
       const url = server.freshDb();
       const peer = await Peer.start(python, url, 'json', name);

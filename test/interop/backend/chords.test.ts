@@ -24,7 +24,7 @@ interface Message {
   readonly properties: { delivery_tag: string };
 }
 
-ifPython(`shared by Python and us (seed ${seed})`, () => {
+ifPython(`chords shared by Python and celeriac workers (seed ${seed})`, () => {
   let redis: TestRedis;
   let port: RedisPort;
   let app: Celeriac;
@@ -46,7 +46,7 @@ ifPython(`shared by Python and us (seed ${seed})`, () => {
   const bodyOf = (message: Message): unknown[] =>
     JSON.parse(Buffer.from(message.body, 'base64').toString()) as unknown[];
 
-  /** The same task again, as after a lost worker: what it returns has changed. */
+  /** Returns a duplicate delivery of the task, as after a worker crash, that yields a different result. */
   function again(raw: string): string {
     const message = JSON.parse(raw) as Message;
     const [[value], ...rest] = bodyOf(message) as [[string], ...unknown[]];
@@ -59,7 +59,7 @@ ifPython(`shared by Python and us (seed ${seed})`, () => {
     return ((await port.command('LRANGE', queue, 0, -1)) as string[]).map((raw) => JSON.parse(raw) as Message);
   }
 
-  test(`${CHORDS} chords: each body once, with each part once`, async () => {
+  test(`each of ${CHORDS} chords sends its body or errback once, although every part is delivered twice`, async () => {
     const random = seededRandom(seed);
     const task = (name: string, args: unknown[], queue: string): ReturnType<Celeriac['signature']> =>
       app.signature(name, { args, queue });
@@ -96,7 +96,7 @@ ifPython(`shared by Python and us (seed ${seed})`, () => {
     const all = Array.from({ length: CHORDS }, (_, n) => n);
     expect(whole.toSorted((a, b) => a - b)).toEqual(all.filter((n) => n % FAILING !== 0));
     expect(failed.toSorted((a, b) => a - b)).toEqual(all.filter((n) => n % FAILING === 0));
-    // Nothing is left to count but the marks of what is over, and what a Python worker leaves of a chord that failed.
+    // No chord size key remains. Completion markers, and Python's leftovers of failed chords, may.
     expect(await port.command('KEYS', 'celery-taskset-meta-*.s')).toEqual([]);
   });
 });

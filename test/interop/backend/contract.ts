@@ -42,7 +42,7 @@ export async function endedParts(backend: Backend, size: number): Promise<[Chord
 
 export function backendContract(kind: Kind, site: () => Site): void {
   let backend: Backend;
-  /** With connections of its own. */
+  /** A second backend with separate connections. */
   let other: Backend;
   const open = (): Promise<Backend> => site().app({ celeriac_lease_seconds: 2 }).backend();
   beforeAll(async () => {
@@ -64,13 +64,13 @@ export function backendContract(kind: Kind, site: () => Site): void {
     expect(Math.abs(Date.parse(meta.dateDone ?? '') - Date.now())).toBeLessThan(300_000);
   });
 
-  test('ids, states and values stay text', async () => {
+  test('SQL metacharacters in ids, states and results are stored literally', async () => {
     const text = `'); DROP TABLE x; -- "\`\\ ? $1 %s é 🌱`;
     await backend.store({ ...record(text, "it's ?", `${text}\0`), traceback: text });
     expect(await other.fetch(text)).toMatchObject({ status: "it's ?", result: `${text}\0`, traceback: text });
   });
 
-  test('a failure keeps its exception, its traceback and what describes the task', async () => {
+  test('a stored failure keeps its exception, traceback and extended metadata', async () => {
     const id = randomUUID();
     const extended = { name: 'a.task', args: [1], kwargs: { b: 2 }, worker: 'w@h', retries: 1, queue: 'q' };
     await backend.store({ ...record(id, 'FAILURE', FAILURE), traceback: 'line 1\nline 2', extended });
@@ -82,9 +82,9 @@ export function backendContract(kind: Kind, site: () => Site): void {
     });
   });
 
-  // Together they are one batch; one after the other they meet in the store.
+  // Concurrent writes are merged in one batch. Sequential writes are resolved by the store.
   test.each([true, false])(
-    'a stored SUCCESS stays, and other states give way in order (together: %s)',
+    'SUCCESS is never overwritten, and other states are applied in write order (batched: %s)',
     async (isTogether) => {
       const [succeeded, failed, running, waiting] = [randomUUID(), randomUUID(), randomUUID(), randomUUID()];
       const writes = [
@@ -119,7 +119,7 @@ export function backendContract(kind: Kind, site: () => Site): void {
     expect((await other.fetchMany(ids)).map((meta) => (meta as TaskMeta).result)).toEqual(ids.map((_, at) => at));
   });
 
-  test('a result that is no data fails alone', async () => {
+  test('an unserializable result is rejected without affecting other writes', async () => {
     const id = randomUUID();
     const good = backend.store(record(id, 'SUCCESS', 1));
     await expect(backend.store(record(randomUUID(), 'SUCCESS', () => 1))).rejects.toThrow(EncodeError);
@@ -127,7 +127,7 @@ export function backendContract(kind: Kind, site: () => Site): void {
     expect(await other.fetch(id)).toMatchObject({ result: 1 });
   });
 
-  test('a wait sees progress once, and then the result', async () => {
+  test('wait() reports progress, and then resolves with the result', async () => {
     const id = randomUUID();
     const updates: unknown[] = [];
     const waiting = other.wait(id, { onUpdate: ({ result }) => updates.push(result) });
@@ -140,7 +140,7 @@ export function backendContract(kind: Kind, site: () => Site): void {
     expect(await other.wait(id)).toMatchObject({ result: 2 });
   });
 
-  test('a watch tells of each end', async () => {
+  test('watch() reports each task that finishes', async () => {
     const ids = [randomUUID(), randomUUID()];
     const ended: unknown[] = [];
     const stop = other.watch(ids, ({ result }) => ended.push(result));
@@ -171,7 +171,7 @@ export function backendContract(kind: Kind, site: () => Site): void {
     expect(await other.groups.restore(id)).toBeNull();
   });
 
-  test('checkpoints and throttles are shared', async () => {
+  test('checkpoints and throttles are shared between connections', async () => {
     const key = randomUUID();
     await backend.values.set(key, 'saved', 60);
     expect(await other.values.get(key)).toBe('saved');
@@ -179,7 +179,7 @@ export function backendContract(kind: Kind, site: () => Site): void {
     expect(await other.values.takeTurn(`${key}:turns`, 1, 3600)).toBeGreaterThan(0);
   });
 
-  test('closing writes what is pending, and ends the waits', async () => {
+  test('close() flushes pending writes and rejects pending waits', async () => {
     const id = randomUUID();
     const own = await open();
     const waiting = expect(own.wait('never')).rejects.toThrow(BackendError);
@@ -191,7 +191,7 @@ export function backendContract(kind: Kind, site: () => Site): void {
   });
 
   if (kind === 'db+' || kind === 'django-cache') {
-    test('chords are left to the unlock task', async () => {
+    test('the backend relies on celery.chord_unlock to complete chords', async () => {
       expect(backend.chords.needsUnlockTask).toBe(true);
       const part = { groupId: 'g', groupIndex: 0, taskId: 't', state: 'SUCCESS', result: 1 };
       expect(await backend.chords.add(part, 'token')).toBe('counted');
@@ -199,7 +199,7 @@ export function backendContract(kind: Kind, site: () => Site): void {
     return;
   }
 
-  test('a part that comes twice counts once, and the last part gets all results in order', async () => {
+  test('a chord part that is delivered twice counts once, and the last part gets all results in order', async () => {
     const [first, second, third] = await endedParts(backend, 3);
     const { groupId } = first;
     const again = await Promise.all([backend, backend, other].map(({ chords }, at) => chords.add(second, `try ${at}`)));
@@ -214,13 +214,13 @@ export function backendContract(kind: Kind, site: () => Site): void {
     expect(await backend.chords.add(first, 'after')).not.toBe('complete');
   });
 
-  test('of 300 parts over two connections, one completes the chord', async () => {
+  test('exactly one of 300 concurrent parts on two connections completes the chord', async () => {
     const parts = await endedParts(backend, 300);
     const answers = await Promise.all(parts.map((part, at) => (at % 2 ? backend : other).chords.add(part, `${at}`)));
     expect(answers.filter((answer) => answer !== 'counted')).toEqual(['complete']);
   });
 
-  test('if the caller of the last part dies, its next delivery completes the chord when the lock has expired', async () => {
+  test("if a worker dies on a chord's last part, the redelivery completes the chord after the lock expires", async () => {
     const [first, last] = await endedParts(backend, 2);
     await backend.chords.add(first, 'first');
     expect(await backend.chords.add(last, 'dead')).toBe('complete');

@@ -21,7 +21,7 @@ import { calling } from './with-python.ts';
 const { startDatabase } = await script('bootstrap/databases');
 const { silentLog } = await script('bootstrap/log');
 
-/** West of Greenwich, where a fresh local time looks old to a reader who takes it for UTC. */
+/** A zone west of Greenwich, where a recent local time looks old if it is read as UTC. */
 const ZONE = 'America/Chicago';
 const HOUR = 3_600_000;
 
@@ -51,7 +51,7 @@ describe.each(['postgresql', 'mariadb', 'sqlite'] as const)('%s', (engine) => {
   afterAll(() => server?.stop());
 
   if (engine === 'postgresql') {
-    test('a login that fails for a bad value is no reason to give up a result', async () => {
+    test('a login with a missing role is classified as denied access, so that the result is not discarded', async () => {
       const sql = connect(`${await server?.create('roles')}?assume_role=missing`);
       await expect(sql('SELECT 1')).rejects.toMatchObject({ kind: 'denied', message: 'role "missing" does not exist' });
     });
@@ -95,7 +95,7 @@ app.GroupResult('python', []).save()`);
     });
     afterAll(() => site.close());
 
-    test('times are written as Python writes them, and read as the instants that they are', async () => {
+    test("timestamps are written in the same time zone as Python's, and read back correctly", async () => {
       await backend.store(record('node', 'SUCCESS'));
       await backend.groups.save('node', [['node', null], []]);
       const sql = connect(site.database);
@@ -111,7 +111,7 @@ app.GroupResult('python', []).save()`);
       expect(await backend.fetch('python')).toMatchObject({ result: 'a\\b é' });
     });
 
-    test("the cleanup keeps fresh rows in local time, even if Django's zone is not stated", async () => {
+    test("the cleanup keeps recent rows in local time, even if Django's time zone is not configured", async () => {
       await backend.store(record('old', 'SUCCESS'));
       const old = new Date(Date.now() - 24 * HOUR).toISOString().slice(0, 19).replace('T', ' ');
       await connect(site.database)(`UPDATE ${tasks} SET date_done = '${old}' WHERE task_id = 'old'`);
@@ -131,7 +131,7 @@ app.GroupResult('python', []).save()`);
     }
 
     if (engine === 'mariadb') {
-      test('a state whose details do not fit is stored with shorter ones, in its order', async () => {
+      test('error details that the database cannot store are escaped or truncated, and the write order is kept', async () => {
         const id = randomUUID();
         await Promise.all([
           backend.store({ ...record(id, 'RETRY', FAILURE), traceback: 'first 😀' }),
@@ -151,7 +151,7 @@ app.GroupResult('python', []).save()`);
     }
 
     if (engine === 'mariadb' && !isDjango) {
-      test('a return value is never truncated, but large arguments do not cost it', async () => {
+      test('an oversized return value is rejected, but oversized arguments do not prevent storing the result', async () => {
         const large = 'x'.repeat(70_000);
         await expect(backend.store(record('large', 'SUCCESS', large))).rejects.toThrow(/too long for column 'result'/u);
         const extended = { name: 'n', args: [large], kwargs: {}, worker: 'w', retries: 0, queue: 'q' };
@@ -161,7 +161,7 @@ app.GroupResult('python', []).save()`);
     }
 
     if (engine !== 'sqlite') {
-      test('locked rows delay only their own states, which keep their order', async () => {
+      test('a locked row delays only the writes to that row, and their order is kept', async () => {
         const [inserted, updated, forgotten, other] = [randomUUID(), randomUUID(), randomUUID(), randomUUID()];
         const view = connect(site.database);
         for (const id of [inserted, updated, forgotten]) await backend.store(record(id, 'PENDING'));
@@ -201,7 +201,7 @@ app.GroupResult('python', []).save()`);
     }
 
     if (!isDjango) {
-      test('the format follows the setting, then the latest results, then the schema', async () => {
+      test('the result format is chosen by the setting, else by the latest results, else by the schema', async () => {
         const sql = connect(site.database);
         const store = async (settings?: Settings): Promise<string> => {
           await (await open(settings)).store(record(randomUUID(), 'SUCCESS', 4));
@@ -222,7 +222,7 @@ app.GroupResult('python', []).save()`);
       });
     }
 
-    test('a worker goes on after a migration has removed a column', async () => {
+    test('a worker keeps storing results after a migration drops a column', async () => {
       const worker = await site.startWorker({ settings: stated });
       const echo = async (): Promise<unknown> =>
         (await calling(site.app())('node.echo', 1).applyAsync()).get({ timeout: 60 });
@@ -233,7 +233,7 @@ app.GroupResult('python', []).save()`);
     });
 
     if (engine === 'sqlite') {
-      test('after the file is replaced, the new one is read and written', async () => {
+      test('the backend switches to the new SQLite file after the file is replaced', async () => {
         const [file, copy] = [join(site.folder, 'db.sqlite3'), join(site.folder, 'copy')];
         copyFileSync(file, copy);
         await backend.store(record('lost', 'SUCCESS'));
@@ -265,7 +265,7 @@ app.backend.store_result('running', {'at': pathlib.PurePosixPath('a')}, 'PROGRES
   });
   afterAll(() => site.close());
 
-  test('a chord gets plain values, waits for unreadable progress, and fails for an unreadable result', async () => {
+  test('a chord unpickles plain values, tolerates unreadable progress, and fails on an unreadable result', async () => {
     const app = site.app();
     const s = calling(app);
     const chordOf = (...ids: string[]) =>
@@ -295,7 +295,7 @@ print(json.dumps([part.result, [child.id for child in part.children]]))`;
   await site.close();
 });
 
-test('errbacks run even if the database refuses every form of the failure', async () => {
+test('errbacks run even if the database refuses to store the failure', async () => {
   const site = await new Site({ redis, kind: 'db+' }).migrate();
   await connect(site.database)(`CREATE TRIGGER refuse BEFORE INSERT ON celery_taskmeta WHEN NEW.status = 'FAILURE'
     BEGIN SELECT RAISE(ABORT, 'no failures'); END`);

@@ -22,7 +22,7 @@ export const LATE = { task_acks_late: true, celeriac_lease_seconds: 2, celeriac_
 
 export function inDatabase(site: () => Site): void {
   test('the cleanup task deletes old results and groups, and only those', async () => {
-    // In any other zone, a row has a second reading, which is hours later.
+    // In other zones a row's time is ambiguous, and the cleanup assumes the later one.
     const inUtc = { timezone: 'UTC' };
     const backend = await site().app(inUtc).backend();
     const [id, fresh] = [randomUUID(), randomUUID()];
@@ -45,7 +45,7 @@ export function inDatabase(site: () => Site): void {
     expect(await backend.fetchMany([id, fresh])).toMatchObject([{ status: 'PENDING' }, { status: 'SUCCESS' }]);
   });
 
-  test('a task whose result was reset by a client that then stalled can be rerun', async () => {
+  test('a task can be rerun after another client reset its result and then stalled', async () => {
     const app = site().app();
     const backend = await app.backend();
     const keys = new HistoryKeys(new BrokerKeys());
@@ -77,7 +77,7 @@ export function inDatabase(site: () => Site): void {
     await proxy.close();
   });
 
-  test('a long name or a NUL in a traceback does not cost the result', async () => {
+  test('a result is stored despite an overlong task name or a NUL in its traceback', async () => {
     const backend = await site().app().backend();
     const id = randomUUID();
     const extended = { name: 'é'.repeat(300), args: [], kwargs: {}, worker: '🌱'.repeat(300), retries: 0, queue: 'q' };
@@ -86,13 +86,13 @@ export function inDatabase(site: () => Site): void {
   });
 }
 
-/** Python's worker counts a part. */
+/** Returns Python code that counts a chord part, as a Python worker does. */
 const countedByPython = ({ groupId, taskId }: ChordPart): string => `
 from celery.app.task import Context
 app.backend.on_chord_part_return(Context(id='${taskId}', group='${groupId}'), 'SUCCESS', 0)`;
 
 export function djangoChords(site: () => Site): void {
-  test('a part that Python has counted is not counted again when it is delivered to us', async () => {
+  test('a chord part that Python has counted is not counted again when it is redelivered to celeriac', async () => {
     const backend = await site().app().backend();
     const [first, second, third] = (await endedParts(backend, 3)) as [ChordPart, ChordPart, ChordPart];
     await Promise.all([backend.forget(second.taskId), backend.forget(third.taskId)]);
@@ -103,7 +103,7 @@ print(ChordCounter.objects.get(group_id='${first.groupId}').count)`;
     expect(await site().python(count)).toBe(2);
   });
 
-  test('a chord ends at once if a lost part is given up', async () => {
+  test('a chord fails immediately when its lost part is marked as failed', async () => {
     const app = site().app();
     const [backend, bodyId] = [await app.backend(), randomUUID()];
     const [{ taskId, groupId }] = (await endedParts(backend, 2)) as [ChordPart, ChordPart];
@@ -112,7 +112,7 @@ print(ChordCounter.objects.get(group_id='${first.groupId}').count)`;
     expect([await backend.chords.size(groupId), (await backend.fetch(bodyId)).status]).toEqual([null, 'FAILURE']);
   });
 
-  test('a counter that is too low waits for the parts that have not ended', async () => {
+  test('a chord waits for its unfinished parts even if Python has counted one part twice', async () => {
     const backend = await site().app().backend();
     const [first, second, third] = (await endedParts(backend, 3)) as [ChordPart, ChordPart, ChordPart];
     await backend.forget(third.taskId);
@@ -125,7 +125,7 @@ print(ChordCounter.objects.get(group_id='${first.groupId}').count)`;
 
 export function killedAtTheBody(site: () => Site, instants: readonly Instant[]): void {
   test.each(instants)(
-    'a worker that is killed with the %s of sending the body in the air loses no body',
+    "a chord's body still runs if the worker is killed while sending it (%s in flight)",
     async (instant) => {
       const s = calling(site().app());
       const file = join(site().folder, randomUUID());

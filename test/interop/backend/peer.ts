@@ -24,7 +24,7 @@ export class Peer {
     return peer;
   }
 
-  /** One request at a time. */
+  /** Sends a request and returns the reply. Calls must not overlap. */
   async ask<T>(verb: string, request: Readonly<Record<string, unknown>>): Promise<T> {
     this.#child.stdin.write(`${JSON.stringify([verb, request])}\n`);
     const reply = JSON.parse(await this.#line()) as { ok?: T; error?: string };

@@ -66,7 +66,7 @@ describe.each<['postgresql' | 'mariadb', Pair[]]>([
     if (kind === 'django-db') djangoChords(() => site);
     if (engine === 'postgresql') killedAtTheBody(() => site, ['command', 'reply']);
 
-    test('a result that the database refuses fails alone', async () => {
+    test('a result that the database rejects does not affect other writes', async () => {
       const backend = await site.app().backend();
       const id = randomUUID();
       const refused = [record('x'.repeat(300), 'SUCCESS')];
@@ -82,7 +82,7 @@ describe.each<['postgresql' | 'mariadb', Pair[]]>([
       expect(await backend.fetch(id)).toMatchObject({ result: 1 });
     });
 
-    test('a wrong password is told at once, and is not shown', async () => {
+    test('a wrong password causes an authentication error, and is hidden in the displayed URL', async () => {
       const wrong = (url: unknown): unknown => String(url).replace(/:[^:@]+@/u, ':mistaken@');
       const setting = kind === 'db+' ? 'result_backend' : 'celeriac_django_database_url';
       const backend = await site.app({ [setting]: wrong(site.settings[setting]) }).backend();
@@ -90,7 +90,7 @@ describe.each<['postgresql' | 'mariadb', Pair[]]>([
       expect(backend.displayUrl).not.toContain('mistaken');
     });
 
-    test('a database that is killed under load, and then its worker, lose no result and no body', async () => {
+    test('no result or chord body is lost when the database and then the worker are killed under load', async () => {
       const app = site.app({ result_backend_transport_options: { retry_policy: { max_retries: 1 } } });
       const s = calling(app);
       const numbers = Array.from({ length: 300 }, (_, at) => at);
@@ -113,7 +113,7 @@ describe.each<['postgresql' | 'mariadb', Pair[]]>([
     });
   });
 
-  test('db+ takes the names of its tables from the settings, and Python reads pickles and JSON alike', async () => {
+  test('db+ uses the configured table names, and Python reads the stored result', async () => {
     const settings = { database_table_names: { task: 'My "tasks"', group: 'my_groups' }, result_extended: false };
     const celery = engine === 'postgresql' ? 'today' : '5.6';
     const site = await new Site({
@@ -128,7 +128,7 @@ describe.each<['postgresql' | 'mariadb', Pair[]]>([
     await site.close();
   });
 
-  test('TLS is used and checked as the URL says', async () => {
+  test("the URL's sslmode and sslrootcert control TLS and certificate verification", async () => {
     const site = new Site({ redis, kind: 'db+' });
     const url = (await server.create('secure')).replace('127.0.0.1', 'localhost');
     const certify = (name: string): { file: string; cert: string; key: string } => {
@@ -162,7 +162,7 @@ describe.each<['postgresql' | 'mariadb', Pair[]]>([
 describe.each<Pair>([
   ['db+', 'today'],
   ['django-cache', '5.6'],
-])('without a server: %s with Celery %s', (kind, celery) => {
+])('without a database server: %s with Celery %s', (kind, celery) => {
   let site: Site;
   beforeAll(async () => {
     site = await new Site({ redis, kind, celery }).migrate();

@@ -36,7 +36,7 @@ describe.each<[Kind, CeleryVersion]>([
   afterAll(() => site.close());
 
   backendContract(kind, () => site);
-  test("a task's workflow can be read, also if the backend does not count chords", async () => {
+  test('history.workflow() works even if the backend does not count chord parts', async () => {
     expect(await site.app().history.workflow('unknown')).toMatchObject({ tasks: [{ id: 'unknown' }], chords: [] });
   });
   if (kind === 'django-db' || kind === 'db+') inDatabase(() => site);
@@ -47,13 +47,13 @@ describe.each<[Kind, CeleryVersion]>([
   }
 });
 
-/** As a worker opens it. */
+/** Opens the backend with the options that a worker uses. */
 function openOwn(site: Site): ReturnType<typeof openBackend> {
   const app = site.app();
   return openBackend(app.config, recordingLogger(site.log), { retryForever: true, broker: () => app.broker });
 }
 
-test("without Django's tables a worker does not start, and names the command that makes them", async () => {
+test("a worker refuses to start without Django's tables, and suggests the migrate command", async () => {
   const site = new Site({ redis, kind: 'django-db' });
   await expect(openOwn(site)).rejects.toThrow(/no such file: .*db\.sqlite3; apply .*`python manage\.py migrate/u);
   await site.python('from django.db import connection\nconnection.cursor()');
@@ -69,7 +69,7 @@ test("without Django's tables a worker does not start, and names the command tha
   await site.close();
 });
 
-test("without SQLAlchemy's tables tasks are pending, and a worker's results wait until Python has made them", async () => {
+test("until Python creates SQLAlchemy's tables, tasks read as PENDING and results are buffered", async () => {
   const site = new Site({ redis, kind: 'db+' });
   const backend = await openOwn(site);
   expect(await backend.fetch('a')).toMatchObject({ status: 'PENDING' });
@@ -83,7 +83,7 @@ test("without SQLAlchemy's tables tasks are pending, and a worker's results wait
   await site.close();
 });
 
-test('the manager starts, and its routes for jobs say that they need results in Redis', async () => {
+test('the manager starts with a database backend, and its job routes return 501', async () => {
   const site = new Site({ redis, kind: 'django-db' });
   const manager = new JobManager(site.app({ celeriac_manager_open_access: true }));
   const server = await serve(manager, { port: 0 });

@@ -28,7 +28,7 @@ export interface SiteOptions {
   readonly celery?: CeleryVersion;
   /** The URL of an empty database. @defaultValue a new SQLite file */
   readonly database?: string;
-  /** For both languages. */
+  /** Settings for both Celery and celeriac. */
   readonly settings?: Settings;
   /** Django's own settings. */
   readonly django?: Settings;
@@ -39,9 +39,9 @@ export class Site {
   readonly broker: string;
   readonly database: string;
   readonly folder = mkdtempSync(join(tmpdir(), 'celeriac-site-'));
-  /** Of the apps made by `app`. */
+  /** The log of the apps that `app()` creates. */
   readonly log: LogLine[] = [];
-  /** celeriac's. */
+  /** The settings for celeriac. */
   readonly settings: Settings;
   readonly #celery: CeleryVersion;
   readonly #env: NodeJS.ProcessEnv;
@@ -77,7 +77,7 @@ export class Site {
     };
   }
 
-  /** Lets Python make its tables. */
+  /** Creates the result tables through Python. */
   async migrate(): Promise<this> {
     if (this.kind === 'django-db') await this.#run(['-m', 'django', 'migrate', '--skip-checks']);
     if (this.kind === 'db+') await this.python("app.AsyncResult('none').state");
@@ -100,7 +100,7 @@ export class Site {
     return startPythonWorker({ broker: this.broker }, { ...options, env: { ...this.#env, CELERY_SKIP_CHECKS: '1' } });
   }
 
-  /** Flower with this project as its app, and where its pages are. */
+  /** Starts Flower with this project as its app, and returns its URL. */
   async startFlower(): Promise<string> {
     const port = await freePort();
     const args = ['-m', 'celery', '-A', 'django_site', 'flower', `--port=${port}`, '--address=127.0.0.1'];
@@ -109,7 +109,7 @@ export class Site {
     return `http://127.0.0.1:${port}`;
   }
 
-  /** A celeriac worker of the queue `node`. */
+  /** Starts a celeriac worker on the queue `node`. */
   startWorker(
     options: { settings?: Settings; broker?: string; args?: string[]; awaitReady?: boolean } = {},
   ): Promise<RunningWorker> {

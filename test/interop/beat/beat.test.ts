@@ -1,4 +1,4 @@
-/** `celeriac beat` and `worker -B` as processes, among Python members. */
+/** `celeriac beat` and `worker -B` as processes, with Python workers and clients. */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { execFileSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -36,7 +36,7 @@ afterEach(async () => {
   rmSync(folder, { recursive: true });
 });
 
-/** Marks a file, as often as it runs. */
+/** Returns a schedule whose task appends a line to a file on each run. */
 const marking = (): Record<string, unknown> => ({
   beat_schedule: { mark: { task: 'tasks.mark', schedule: 0.2, args: [join(folder, 'marks'), 'x'] } },
 });
@@ -58,7 +58,7 @@ async function startBeat(
   return launch(process.execPath, [main, '-A', app, 'beat', '-s', join(folder, 'schedule'), ...args], env, ready);
 }
 
-test("Python's beat and ours have the same entries for the same schedule", () => {
+test('Celery and celeriac build the same beat entries from the same schedule', () => {
   const printed = execFileSync(findPython() as string, [join(root, 'test', 'support', 'python', 'beat_entries.py')]);
   const app = new Celeriac('entries', {
     beat_schedule: {
@@ -83,7 +83,7 @@ test("Python's beat and ours have the same entries for the same schedule", () =>
   expect(Object.fromEntries(ours)).toEqual(JSON.parse(printed.toString()));
 });
 
-test('a Python worker runs what our beat sends, until TERM ends it', async () => {
+test('a Python worker runs the tasks that celeriac beat sends, and SIGTERM stops beat cleanly', async () => {
   const python = await startPythonWorker({ broker: url });
   const beat = await startBeat(['-l', 'info']);
   await until('it runs again and again', () => marks() > 3);
@@ -97,14 +97,14 @@ test('a Python worker runs what our beat sends, until TERM ends it', async () =>
   expect(await python.stop()).toBe(0);
 });
 
-test("Celery's own health check of a beat, `inspect ping`, is answered where it is wanted", async () => {
+test('beat answers `celery inspect ping` if remote control is enabled', async () => {
   const ping = (name: string): string =>
     execFileSync(findPython() as string, ['-m', 'celery', '-b', url, 'inspect', 'ping', '-t', '60', '-d', name], {
       encoding: 'utf8',
     });
   const beat = await startBeat(['-l', 'info', '--enable-remote-control', '-n', 'beat1@here']);
   expect(beat.output()).toContain('    . remote control -> beat1@here\n');
-  // It may be heard before the beat hears.
+  // Retry, because a ping may arrive before beat has subscribed.
   await until('an answer', () => {
     try {
       return /beat1@here: OK\s+pong/u.test(ping('beat1@here'));
@@ -115,20 +115,20 @@ test("Celery's own health check of a beat, `inspect ping`, is answered where it 
   expect(await beat.stop()).toBe(0);
 });
 
-test.each(['SIGINT', 'SIGHUP'] as const)('%s ends it too', async (signal) => {
+test.each(['SIGINT', 'SIGHUP'] as const)('beat saves its schedule and exits with 0 on %s', async (signal) => {
   const beat = await startBeat(['-l', 'info']);
   await beat.kill(signal);
   expect(await beat.ended).toBe(0);
   expect(existsSync(join(folder, 'schedule'))).toBe(true);
 });
 
-test('a beat waits for its broker, and is ended while it does', async () => {
+test('beat retries an unreachable broker, and can be stopped meanwhile', async () => {
   url = 'redis://127.0.0.1:1/0';
   const beat = await startBeat(['-l', 'info'], /beat: Connection error: .*Trying again/);
   expect(await beat.stop()).toBe(0);
 });
 
-test('a pidfile keeps a second beat away', async () => {
+test('a pidfile prevents a second beat from starting', async () => {
   const pidfile = join(folder, 'pid');
   const beat = await startBeat(['-l', 'info', '--pidfile', pidfile]);
   const second = await startBeat(['--pidfile', pidfile], null);
@@ -142,13 +142,13 @@ test.each([
   [['-S', 'no.such.Scheduler'], 1, 'there is no "no.such.Scheduler"'],
   [['max_loop_intervall=3'], 2, 'did you mean "beat_max_loop_interval"?'],
   [['--max-interval', 'long'], 2, 'It must be a number of seconds'],
-])('%j is refused', async (args, code, message) => {
+])('beat rejects the arguments %j', async (args, code, message) => {
   const beat = await startBeat(args, null);
   expect(await beat.ended).toBe(code);
   expect(beat.output()).toContain(message);
 });
 
-test('a worker with -B sends too, and says so when it cannot', async () => {
+test('worker -B sends periodic tasks, and exits with an error if its beat fails', async () => {
   const settings = marking();
   const schedule = join(folder, 'embedded');
   const worker = await startWorker({ broker: url }, { settings, args: ['-B', '-s', schedule] });

@@ -53,7 +53,7 @@ const settings = (): Record<string, unknown> => ({
   beat_schedule: { a: { task: 'tasks.add', schedule: 1, args: [1, 2] } },
 });
 
-test('an entry is the same whoever stored it, and both read it', async () => {
+test("celeriac and Python's RedBeat store entries identically, and read each other's", async () => {
   const redbeat = new RedBeat(app);
   const day = new Date(Date.UTC(2026, 6, 1, 8, 30));
   const options = { queue: 'q', timeLimit: 30, expires: 60 };
@@ -99,7 +99,7 @@ print(json.dumps({
   await redbeat.close();
 });
 
-test('one of both sends, the other takes over after a crash and after a stop', async () => {
+test("only one of celeriac's and Python's beats sends, and the other takes over after a crash or a stop", async () => {
   const sent = async (): Promise<number> => (await redis.command('LLEN', 'celery')) as number;
   const sendsOn = async (who: string): Promise<void> => {
     const before = await sent();
@@ -129,6 +129,6 @@ test('one of both sends, the other takes over after a crash and after a stop', a
   const { total_run_count: runs } = JSON.parse((await redis.command('HGET', 'redbeat:a', 'meta')) as string) as {
     total_run_count: number;
   };
-  // Each of Python's may have ended between writing a run down and sending it; nothing is sent twice.
+  // Each Python beat may have exited between recording a run and sending it. No run is sent twice.
   expect([0, 1, 2]).toContain(runs - (await sent()));
 });

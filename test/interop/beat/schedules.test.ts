@@ -67,7 +67,7 @@ function runsOf({ zone, start, count, interval, line }: Case): number[] {
   return runs;
 }
 
-test("random schedules run when Celery's do", () => {
+test('random schedules fire at the same times as in Celery', () => {
   // 31 February is not a valid crontab.
   const cases = Array.from({ length: 150 }, someCase).filter(({ line }) => line?.[4] !== '2' || line[3] !== '31');
   const printed = execFileSync(

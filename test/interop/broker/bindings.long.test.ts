@@ -48,7 +48,7 @@ async function consume(): Promise<TestChannel> {
   return opened;
 }
 
-/** A member of 5.7 whose queue expires hangs on the same exchange; then every deadline passes, and it sweeps. */
+/** Binds an expiring queue to the same exchange with kombu 5.7, expires the deadlines, and sweeps the bindings. */
 const SWEEP = `
 from kombu import Connection, Exchange, Queue
 with Connection(app.conf.broker_url) as connection:
@@ -61,7 +61,7 @@ with Connection(app.conf.broker_url) as connection:
 const sweep = (spared = ''): Promise<unknown> =>
   python({ broker: url }, SWEEP.replace('SPARED', `b${JSON.stringify(spared)}`));
 
-test('a binding of ours outlives the sweep of a 5.7 member on the same exchange', async () => {
+test("celeriac's binding survives when kombu 5.7 sweeps expired bindings of the same exchange", async () => {
   const { deliveries } = await consume();
   expect(await sweep('celery.pidbox')).toBe(1);
   expect(await redis.command('SMEMBERS', TABLE)).toContain('node.*\x06\x16^node\\.[^\\.]+$\x06\x16node');
@@ -69,7 +69,7 @@ test('a binding of ours outlives the sweep of a 5.7 member on the same exchange'
   await until('it to come', () => deliveries.length === 1);
 });
 
-test('mailbox and reply queue raise the deadline of their exchange by an hour, as those of 5.7 do', async () => {
+test("control and reply queues extend their exchange's binding deadline by an hour, as in kombu 5.7", async () => {
   await consume();
   const replies = new ReplyQueue({ exchange: 'reply.celery.pidbox', keys, redis, blocking: redis });
   await replies.open();
@@ -87,7 +87,7 @@ test('mailbox and reply queue raise the deadline of their exchange by an hour, a
 test.each([
   ['to its queue', { queue: 'node', routingKey: 'node.b' }],
   ['by exchange and routing key', { exchange: 'jobs', routingKey: 'node.b' }],
-])('who sends %s writes a binding that is gone anew, and the message goes out', async (_how, options) => {
+])('a client that sends %s recreates a deleted binding, and the message is delivered', async (_how, options) => {
   const { deliveries } = await consume();
   await client.sendTask('x', options);
   await until('the first', () => deliveries.length === 1);
@@ -97,7 +97,7 @@ test.each([
   expect(await redis.command('SCARD', keys.permanentBinding('jobs'))).toBe(1);
 });
 
-test('who consumes does too, for the sake of Python senders', async () => {
+test('a consumer recreates its deleted bindings, so that Python clients can reach it', async () => {
   const { deliveries, log } = await consume();
   await redis.command('DEL', TABLE, MAILBOX[0]);
   await until('both to be there again', async () => (await redis.command('EXISTS', TABLE, MAILBOX[0])) === 2);

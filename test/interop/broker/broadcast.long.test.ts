@@ -12,7 +12,7 @@ import { python, startPythonWorker, startWorker, type RunningWorker } from '../.
 import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
-/** A fanout that is no Broadcast: Celery's own clients declare it, and so publish to it. */
+/** A fanout exchange without `Broadcast`. Celery's clients declare it, and therefore publish to it. */
 const QUEUES = { celery: {}, all: { exchange: 'everybody', exchange_type: 'fanout' } };
 
 let server: TestRedis;
@@ -51,7 +51,7 @@ afterAll(async () => {
   }
   // All workers have finished, so a late duplicate would show now.
   for (const [marks, count] of expectedRuns) expect(runs(marks)).toBe(count);
-  // A broadcast's queue goes with its worker, its binding too, as kombu's does.
+  // As in kombu, a broadcast queue and its binding are deleted when the worker stops.
   expect(await redis.command('EXISTS', '_kombu.binding.news')).toBe(0);
   await redis.close();
   await server.stop();
@@ -76,7 +76,7 @@ async function expectNothingHeld(): Promise<void> {
   await until('nothing held', async () => (await held()).length === 0);
 }
 
-test('each worker has a queue of its own, bound as kombu binds a Broadcast', async () => {
+test("each worker has its own broadcast queue, bound in kombu's format", async () => {
   const bindings = (await redis.command('SMEMBERS', '_kombu.binding.news')) as string[];
   expect(bindings).toHaveLength(3);
   for (const binding of bindings) {
@@ -86,13 +86,13 @@ test('each worker has a queue of its own, bound as kombu binds a Broadcast', asy
   }
 });
 
-test('a TypeScript client reaches all of them, the Python one too', async () => {
+test('a broadcast from TypeScript runs on all celeriac and Python workers', async () => {
   await mark({ queue: 'news' });
   await expectRuns(3);
   await expectNothingHeld();
 });
 
-test('with late acknowledgement too, and after a countdown', async () => {
+test('a broadcast with acks_late or a countdown runs on all workers', async () => {
   await mark({ queue: 'news' }, 'tasks.mark_late');
   await expectRuns(3);
   await mark({ queue: 'news', countdown: 0.5 });
@@ -100,13 +100,13 @@ test('with late acknowledgement too, and after a countdown', async () => {
   await expectNothingHeld();
 });
 
-test('a Python client declares no Broadcast and pushes copies into lists: the celeriac workers run theirs', async () => {
+test('celeriac workers run the broadcast copies that a Python client pushes to lists instead of publishing', async () => {
   const program = `
 from kombu.common import Broadcast
 app.conf.task_queues = [Broadcast('news')]
 app.send_task('tasks.mark', args=[${JSON.stringify(file)}, 'x'], queue='news')`;
   await python({ broker: url }, program);
-  // Python workers do not look there: 2 of 3. See src/broker/fetching/fanout-consumer.ts.
+  // Python workers do not read those lists, so 2 of 3 copies run. See src/broker/fetching/fanout-consumer.ts.
   await expectRuns(2);
   const left = (await redis.command('KEYS', 'bcast.*')) as string[];
   expect(left).toHaveLength(1);
@@ -119,7 +119,7 @@ test('a Python client reaches a celeriac worker through a fanout exchange it dec
   await expectRuns(1);
 });
 
-test('its result is that of one of them', async () => {
+test("a broadcast task's result comes from one of the workers", async () => {
   const result = await client.sendTask<string>('tasks.who', { queue: 'news' });
   expect(await result.get({ timeout: 60 })).toMatch(/^(one|two|python)@/);
 });

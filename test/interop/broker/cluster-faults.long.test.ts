@@ -29,7 +29,7 @@ let workers: RunningWorker[];
 let python: RunningWorker;
 let sending: Promise<void>;
 const enough = new AbortController();
-/** By task id. */
+/** The expected result of each task that this process has sent, by task id. */
 const ofNode = new Map<string, number>();
 const failedSends: unknown[] = [];
 
@@ -38,7 +38,7 @@ function ofPython(): Map<string, number> {
   return new Map([...lines].map(([, id = '', number]) => [id, Number(number)]));
 }
 
-/** Limited tasks and chords in turn. The pause keeps the load light. */
+/** Sends limited tasks and chords alternately. The pause keeps the load light. */
 async function sendUntilEnough(): Promise<void> {
   for (let number = 0; !enough.signal.aborted; number += 1) {
     const header = [number, 0].map((x) => app.signature('tasks.add', { args: [x, 0] }));
@@ -86,7 +86,7 @@ afterAll(async () => {
   await cluster.stop();
 });
 
-test("Flower, at the owner's address, sees the workers and their tasks", async () => {
+test('Flower sees the workers and their tasks when connected to the owner of the hash slot', async () => {
   const [{ url }, port] = await Promise.all([cluster.owner(PREFIX), freePort()]);
   const folder = await mkdtemp(join(tmpdir(), 'celeriac-stub-'));
   const env = {
@@ -146,7 +146,7 @@ test.each([
       await migration.finish();
     },
   ],
-])('every accepted task is answered after %s', async (_name, fault) => {
+])('every accepted task returns its result after %s', async (_name, fault) => {
   await bothSendMore();
   await fault();
   await cluster.settled(3);
@@ -154,7 +154,7 @@ test.each([
   await expectAnswers();
 });
 
-test('no limit is stuck, no message is left, and the workers answer and stop', async () => {
+test('after the cluster faults, no permit or message remains, and the workers answer pings and stop cleanly', async () => {
   enough.abort();
   await Promise.all([sending, python.kill()]);
   await expectAnswers();

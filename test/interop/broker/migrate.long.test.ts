@@ -27,7 +27,7 @@ ids.append(echo.apply_async(('h\\u00e9',), countdown=1, compression='gzip').id)
 ids.append(echo.apply_async((b'x',), serializer='pickle').id)
 print(json.dumps(ids))`;
 
-/** The messages of all priorities, without what each publish makes anew. */
+/** Returns the messages of all priorities, without the fields that change on each publish. */
 async function messagesAt(url: string): Promise<unknown[]> {
   const redis = testPort(url);
   const lists = await redis.pipeline([0, 3, 6, 9].map((step) => ['LRANGE', keys.list('celery', step), 0, -1] as const));
@@ -42,7 +42,7 @@ async function messagesAt(url: string): Promise<unknown[]> {
   );
 }
 
-test('messages arrive as celery migrate sends them, and a Python worker runs them', async () => {
+test('celeriac migrate writes the same messages as celery migrate, and a Python worker runs them', async () => {
   const [source, ours, theirs] = [server.freshDb(), server.freshDb(), server.freshDb()];
   const ids = (await python({ broker: source }, SEND)) as string[];
   const { stdout } = await run(process.execPath, [main, 'migrate', source, ours]);
@@ -52,7 +52,7 @@ test('messages arrive as celery migrate sends them, and a Python worker runs the
       '6 messages copied.',
     ]),
   );
-  // Celery's own refuses the pickled one, whose fate is then chance.
+  // By default Celery's command rejects the pickled message, with an unpredictable outcome.
   const accept = { accept_content: ['json', 'pickle'] };
   const env = {
     ...process.env,
@@ -65,7 +65,7 @@ test('messages arrive as celery migrate sends them, and a Python worker runs the
   await run(findPython() as string, celery, { env, cwd });
   expect(await messagesAt(ours)).toEqual(await messagesAt(theirs));
 
-  // It would refuse pickle where the tests run as root.
+  // Without C_FORCE_ROOT, a Python worker refuses pickle if the tests run as root.
   const worker = await startPythonWorker({ broker: ours }, { settings: accept, env: { C_FORCE_ROOT: 'true' } });
   const results = `print(json.dumps([str(app.AsyncResult(id).get(timeout=60)) for id in ${JSON.stringify(ids)}]))`;
   expect(await python({ broker: ours }, results, accept)).toEqual(['2', '3', '4', '5', 'hé', "b'x'"]);

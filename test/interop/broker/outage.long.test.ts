@@ -67,7 +67,7 @@ function runs(): Map<string, number> {
   return counts;
 }
 
-/** Tasks whose ids begin so, in turns acknowledged late and early; their ids. */
+/** Sends tasks with this id prefix, alternating late and early acknowledgement, and returns their ids. */
 async function send(prefix: string, count: number): Promise<string[]> {
   const ids = Array.from({ length: count }, (_, i) => `${prefix}${i}.`);
   await Promise.all(
@@ -92,7 +92,7 @@ function notRunOnce(ids: readonly string[], worker: RunningWorker): object[] {
 }
 
 (findPython() === undefined ? test.skip : test)(
-  'both go on, and nothing is left behind',
+  'celeriac and Python workers keep working after Redis restarts and disconnects, and leave no message unacknowledged',
   async () => {
     const urls = { broker: server.url };
     const startPython = (): Promise<RunningWorker> =>
@@ -122,7 +122,7 @@ function notRunOnce(ids: readonly string[], worker: RunningWorker): object[] {
     const leftovers = (await redis.command('KEYS', 'celeriac:*')) as string[];
     expect(leftovers.filter((key) => /^celeriac:(held|inbox|aside|parked|waiting)/.test(key))).toEqual([]);
 
-    // One may be back before the other, and take all there is.
+    // One worker may reconnect first and take all tasks.
     const after: string[] = [];
     let pythonAfter = python;
     await until('each takes some of what is sent since, and all of it runs', async () => {
@@ -136,7 +136,7 @@ function notRunOnce(ids: readonly string[], worker: RunningWorker): object[] {
   180_000,
 );
 
-test('a task whose early ack is unanswered is in no place, and runs once after Redis has restarted', async () => {
+test('a task runs exactly once if Redis restarts before the reply to its early ack arrives', async () => {
   const id = 'early.';
   await client.sendTask('tasks.mark', { args: [marks, id], taskId: id });
   const proxy = await Proxy.start(server.url);

@@ -105,7 +105,7 @@ for i, send in enumerate(json.loads(r'''${JSON.stringify(sends)}''')):
 interface Case {
   readonly name: string;
   readonly settings?: Record<string, unknown>;
-  /** task_queues as Python code and ours, where JSON can't say it. */
+  /** task_queues in Python and in TypeScript, for values that JSON cannot express. */
   readonly queues?: readonly [python: string, typescript: unknown];
   readonly sends: readonly Send[];
 }
@@ -245,12 +245,15 @@ const CASES: readonly Case[] = [
   },
 ];
 
-test.each(CASES)('$name: the same bindings, lists, channels and properties', async ({ settings, queues, sends }) => {
-  const python = await written(() => fromPython(settings ?? {}, queues?.[0], sends));
-  const ours = await written(() =>
-    fromTypeScript({ ...settings, ...(queues === undefined ? {} : { task_queues: queues[1] }) }, sends),
-  );
-  // Something was written at all.
-  expect(Object.keys(python.bindings).length).toBeGreaterThan(0);
-  expect(ours).toEqual(python);
-});
+test.each(CASES)(
+  'TypeScript and Python clients write the same routing data: $name',
+  async ({ settings, queues, sends }) => {
+    const python = await written(() => fromPython(settings ?? {}, queues?.[0], sends));
+    const ours = await written(() =>
+      fromTypeScript({ ...settings, ...(queues === undefined ? {} : { task_queues: queues[1] }) }, sends),
+    );
+    // Guard against a false pass in which neither client writes anything.
+    expect(Object.keys(python.bindings).length).toBeGreaterThan(0);
+    expect(ours).toEqual(python);
+  },
+);

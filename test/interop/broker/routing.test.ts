@@ -1,4 +1,4 @@
-/** Topic and direct exchanges between Python and celeriac members, in both directions; which queues a worker consumes. */
+/** Routing through topic and direct exchanges between Python and celeriac, and the choice of a worker's queues. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { Celeriac, ConfigError, type SendOptions } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
@@ -52,10 +52,10 @@ const WAYS: readonly [why: string, SendOptions, 'node' | 'python'][] = [
   ['a topic queue', { queue: 'video' }, 'node'],
   ['a direct queue of a named exchange', { queue: 'mails' }, 'node'],
   ['its exchange and routing key', { exchange: 'post', routingKey: 'mail' }, 'node'],
-  ['nothing', {}, 'python'],
+  ['default', {}, 'python'],
 ];
 
-test.each(WAYS)('from TypeScript by %s: %j reaches %s', async (_why, options, who) => {
+test.each(WAYS)('a task that TypeScript routes by %s (%j) reaches the %s worker', async (_why, options, who) => {
   const result = await client.sendTask<string>('tasks.who', options);
   expect(await result.get({ timeout: 60 })).toMatch(new RegExp(`^${who}@`));
 });
@@ -67,7 +67,7 @@ with app.amqp.producer_pool.acquire() as producer:
         producer.maybe_declare(queue)
 `;
 
-test('from Python by the same ways the same workers are reached', async () => {
+test('a Python client reaches the same workers as a TypeScript client with the same routing options', async () => {
   const sends = WAYS.map(([, { queue, exchange, routingKey }]) => ({ queue, exchange, routing_key: routingKey }));
   const program = `${DECLARED}
 results = [who.apply_async(**{k: v for k, v in send.items() if v}) for send in json.loads('${JSON.stringify(sends)}')]
@@ -75,7 +75,7 @@ print(json.dumps([result.get(timeout=60).split('@')[0] for result in results]))`
   expect(await python({ broker: url }, program, SETTINGS)).toEqual(WAYS.map(([, , who]) => who));
 });
 
-test('by worker_direct one worker alone is reached, from both sides', async () => {
+test('worker_direct lets clients of both languages address a single worker', async () => {
   const hosts = await Promise.all([
     (await client.sendTask<string>('tasks.who', {})).get({ timeout: 60 }),
     (await client.sendTask<string>('tasks.who', { queue: 'mails' })).get({ timeout: 60 }),
@@ -90,7 +90,7 @@ print(json.dumps([who.apply_async(queue=worker_direct(host)).get(timeout=60) for
   expect(await python({ broker: url }, program, SETTINGS)).toEqual(hosts);
 });
 
-test('a task sees where it was sent, and its retry goes there again', async () => {
+test('a task sees its delivery info, and its retry uses the same route', async () => {
   const program = `${DECLARED}
 result = app.send_task('tasks.delivery', exchange='media', routing_key='video.x', priority=3)
 print(json.dumps(result.get(timeout=60)))`;
@@ -100,14 +100,14 @@ print(json.dumps(result.get(timeout=60)))`;
   ]);
 });
 
-test('both bind what they consume alike, byte for byte', async () => {
+test('celeriac and Python workers write identical bindings for their queues', async () => {
   const bindings = async (start: (broker: string) => Promise<RunningWorker>): Promise<Record<string, unknown>> => {
     const db = server.freshDb();
     const port = testPort(db);
     const worker = await start(db);
     const found: Record<string, unknown> = {};
     for (const key of ((await port.command('KEYS', '_kombu.binding.*')) as string[]).sort()) {
-      // Control and events are another matter.
+      // Ignore the bindings for remote control and events.
       if (!/pidbox|celeryev/.test(key)) found[key] = ((await port.command('SMEMBERS', key)) as string[]).sort();
     }
     await worker.stop();
@@ -122,7 +122,7 @@ test('both bind what they consume alike, byte for byte', async () => {
   expect(await bindings((broker) => startWorker({ broker }, { settings: SETTINGS, args }))).toEqual(python);
 });
 
-test('a queue nobody configured is refused where missing ones must not be made: worker and client say which are known', async () => {
+test('worker and client reject an unknown queue if task_create_missing_queues is false', async () => {
   const strict = { ...SETTINGS, task_create_missing_queues: false };
   const worker = await startWorker({ broker: url }, { settings: strict, args: ['-Q', 'mail'], awaitReady: false });
   expect(await worker.ended).toBe(1);

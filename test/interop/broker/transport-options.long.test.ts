@@ -34,7 +34,7 @@ async function linesOf(file: string, count: number): Promise<string[]> {
   return lines;
 }
 
-test('global_keyprefix: tasks, results, broadcasts and control cross between both sides, and every key has it', async () => {
+test('global_keyprefix prefixes every key, and tasks, results, broadcasts and control work across languages', async () => {
   const url = server.freshDb();
   const redis = testPort(url);
   const settings = {
@@ -71,7 +71,7 @@ describe('priority_steps and sep', () => {
   const settings = { broker_transport_options: { priority_steps: [0, 5], sep: ':' } };
   const priorities = [9, 0, 5, 4];
 
-  test('a Python client fills the lists, a celeriac worker empties them, the lowest step first', async () => {
+  test("a celeriac worker runs a Python client's tasks in the order of the priority steps", async () => {
     const url = server.freshDb();
     const redis = testPort(url);
     const file = freshFile();
@@ -87,7 +87,7 @@ for priority in ${JSON.stringify(priorities)}:
     await redis.close();
   });
 
-  test('a celeriac client fills them, a Python worker empties them', async () => {
+  test("a Python worker runs a celeriac client's tasks in the order of the priority steps", async () => {
     const url = server.freshDb();
     const client = new Celeriac('client', { broker_url: url, result_backend: url, ...settings });
     const file = freshFile();
@@ -121,7 +121,7 @@ test.each([
     { settings, args: ['-P', 'solo', '-Q', 'b,a', '--prefetch-multiplier', '1'] },
   );
   const ran = await linesOf(file, 6);
-  // Whose turn comes first is open where they take turns.
+  // With round_robin, either queue may come first.
   expect(strategy === 'round_robin' && ran[0] === 'a1' ? ran.map(swapped) : ran).toEqual(order);
   expect(await worker.stop()).toBe(0);
   await client.close();
@@ -129,7 +129,7 @@ test.each([
 
 const swapped = (line: string): string => (line.startsWith('a') ? 'b' : 'a') + line.slice(1);
 
-test('deadletter_queue keeps what no queue is bound for; without it the sender is told that it is dropped', async () => {
+test('an unroutable message goes to deadletter_queue if that is set, and is otherwise dropped with a warning', async () => {
   const url = server.freshDb();
   const redis = testPort(url);
   const log: string[] = [];

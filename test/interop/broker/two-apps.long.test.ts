@@ -45,7 +45,7 @@ afterAll(async () => {
   await server.stop();
 });
 
-run('messages, results and remote commands stay with their app', async () => {
+run("apps with different key prefixes do not see each other's messages, results or remote commands", async () => {
   const [shop, other] = apps as [App, App];
   const ids = Array.from({ length: 40 }, (_, i) => `same${i}`);
   const results = await Promise.all(

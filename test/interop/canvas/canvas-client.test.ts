@@ -68,7 +68,7 @@ describe.each(['a Python worker', 'a Python and a celeriac worker'])(
     const notes = async (key: string): Promise<unknown[]> =>
       ((await redis.command('LRANGE', key, 0, -1)) as string[]).map((text) => JSON.parse(text) as unknown);
 
-    test('a chain hands each result on, and its result knows all that ran before', async () => {
+    test('a chain passes each result to the next task, and its result links to all earlier results', async () => {
       const result = await chain(add(1, 2), add(4), add(8)).applyAsync();
       expect(await result.get(GET)).toBe(15);
       const values: unknown[] = [];
@@ -81,17 +81,17 @@ describe.each(['a Python worker', 'a Python and a celeriac worker'])(
       expect(await (await add(2).pipe(add(4)).delay(10)).get(GET)).toBe(16);
     });
 
-    test('an immutable task of a chain is given nothing', async () => {
+    test('an immutable task in a chain does not receive the previous result', async () => {
       const immutable = app.signature('c.add', { args: [5, 5], immutable: true });
       expect(await (await chain(add(1, 2), immutable, add(1)).applyAsync()).get(GET)).toBe(11);
     });
 
-    test('a chain of 200 runs to its end', async () => {
+    test('a chain of 200 tasks completes', async () => {
       const result = await chain([add(0, 0), ...Array.from({ length: 199 }, () => add(1))]).applyAsync();
       expect(await result.get({ timeout: 60 })).toBe(199);
     });
 
-    test('a group gives its results in order, however they come', async () => {
+    test('a group returns its results in task order, regardless of completion order', async () => {
       const result = await group(add(1, 1), s('sleep', 0.3), add(2, 2)).applyAsync();
       expect(await result.get(GET)).toEqual([2, 0.3, 4]);
       expect(await result.completedCount()).toBe(3);
@@ -110,14 +110,14 @@ describe.each(['a Python worker', 'a Python and a celeriac worker'])(
       expect(values).toEqual([4, 'second', 'third']);
     });
 
-    test('a group of which one task fails throws that, and tells how many ended well', async () => {
+    test("a group with a failed task throws that task's error, and counts only the successes as completed", async () => {
       const result = await group(add(1, 1), s('fail')).applyAsync();
       await expect(result.get(GET)).rejects.toMatchObject({ excType: 'ValueError', excMessage: ['no'] });
       expect(await result.get({ ...GET, propagate: false })).toEqual([2, expect.any(TaskError)]);
       expect([await result.failed(), await result.completedCount()]).toEqual([true, 1]);
     });
 
-    test('a saved group is restored, here and in Python', async () => {
+    test('a saved group can be restored in TypeScript and in Python', async () => {
       const result = await group(add(1, 1), chain(add(1, 1), add(1))).applyAsync();
       await result.save();
       expect(await result.get(GET)).toEqual([2, 3]);
@@ -157,7 +157,7 @@ describe.each(['a Python worker', 'a Python and a celeriac worker'])(
       expect(await (await chord([], s('total')).applyAsync()).get(GET)).toBe(0);
     });
 
-    test('a chord of 300 headers ends, and leaves no counter behind', async () => {
+    test('a chord with 300 header tasks completes and deletes its counters', async () => {
       const result = await chord(
         Array.from({ length: 300 }, (_, n) => add(n, 0)),
         s('total'),
@@ -183,7 +183,7 @@ describe.each(['a Python worker', 'a Python and a celeriac worker'])(
       ['a group in the header', () => chord([group(add(1, 1), add(2, 2)), add(3, 3)], s('total')), 12],
       ['a group of one before a task', () => group([add(1, 1)]).pipe(s('echo')), [2]],
       ['a task behind a chord', () => chord([add(1, 1), add(2, 2)], s('total')).pipe(add(10)), 16],
-    ])('%s', async (_what, compose, expected) => {
+    ])('a canvas with %s returns the expected result', async (_what, compose, expected) => {
       expect(await (await compose().applyAsync()).get(GET)).toEqual(expected);
     });
 
@@ -194,12 +194,12 @@ describe.each(['a Python worker', 'a Python and a celeriac worker'])(
       expect(await result.parent?.get(GET)).toBe(2);
     });
 
-    test('a chord whose body is a group gives its results', async () => {
+    test("a chord whose body is a group returns the group's results", async () => {
       const result = await chord([add(1, 1), add(2, 2)], group(s('total'), s('echo'))).applyAsync();
       expect(await result.get(GET)).toEqual([6, [2, 4]]);
     });
 
-    test('a chord whose header fails fails, and calls the errback of its body', async () => {
+    test('a failed header task fails the chord and calls the errback of its body', async () => {
       const key = `errback-${members.length}`;
       const body = s('total').onError(inPython('note', key).set({ immutable: true }));
       const result = await chord([add(1, 1), s('fail')], body).applyAsync();
@@ -208,7 +208,7 @@ describe.each(['a Python worker', 'a Python and a celeriac worker'])(
       await expect(result.get(GET)).rejects.toBeInstanceOf(TaskError);
     });
 
-    test('what follows a failed task of a chain fails as it did', async () => {
+    test("a chain's result throws the error of its failed task", async () => {
       const result = await chain(s('fail'), add(1), add(2)).applyAsync();
       await expect(result.get(GET)).rejects.toMatchObject({ excType: 'ValueError' });
       const first = result.parent?.parent as ResultBase;
@@ -223,7 +223,7 @@ describe.each(['a Python worker', 'a Python and a celeriac worker'])(
       expect([await notes(ok), await notes('failed')]).toEqual([[3], [failed.id]]);
     });
 
-    test('each task knows its root, its parent, its group and its place there', async () => {
+    test('each task receives its root id, parent id, group id and group index', async () => {
       type Ids = [string, string, string | null, string | null, number | null];
       const result = await chain(add(1, 1), group(s('ids'), s('ids'))).applyAsync();
       const [first, second] = (await result.get(GET)) as [Ids, Ids];
@@ -232,14 +232,14 @@ describe.each(['a Python worker', 'a Python and a celeriac worker'])(
       expect(second).toEqual([expect.any(String), root, root, result.id, 1]);
     });
 
-    test('stamps travel with every part', async () => {
+    test('stamps reach every task of a canvas', async () => {
       const canvas = chain(s('stamps'), group(s('stamps'), s('stamps'))).stamp({ customer: 'c1' });
       const result = await canvas.applyAsync();
       expect(await result.get(GET)).toEqual([{ customer: 'c1' }, { customer: 'c1' }]);
       expect(await result.parent?.get(GET)).toEqual({ customer: 'c1' });
     });
 
-    test('items are mapped in one task, in one with lists of arguments, and in chunks', async () => {
+    test('xmap, xstarmap and chunks apply a task to each item', async () => {
       expect(
         await (
           await xmap(
@@ -253,7 +253,7 @@ describe.each(['a Python worker', 'a Python and a celeriac worker'])(
       expect(await (await chunks(s('add'), pairs, 2).applyAsync()).get(GET)).toEqual([[0, 2], [4, 6], [8]]);
     });
 
-    test('a signature that went through JSON is the same canvas', async () => {
+    test('a canvas still runs correctly after a JSON round trip', async () => {
       const canvas = chain(group(add(1, 1), add(2, 2)), s('total'), add(1));
       const back = app.signature(JSON.parse(JSON.stringify(canvas)) as Record<string, unknown>);
       expect(await (await back.applyAsync()).get(GET)).toBe(7);
@@ -267,7 +267,7 @@ describe.each(['a Python worker', 'a Python and a celeriac worker'])(
     });
 
     if (members === 'a Python worker') {
-      test('what a task sent is found in its result, and collected', async () => {
+      test('children() and collect() return the results of the subtasks that a task sent', async () => {
         const result = await s('spawn', 3).applyAsync();
         expect(await result.get(GET)).toBe(3);
         const children = (await result.children()) ?? [];

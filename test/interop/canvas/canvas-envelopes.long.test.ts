@@ -33,8 +33,8 @@ afterAll(async () => {
   await server.stop();
 });
 
-test('canvases at random are composed and sent as Celery does', async () => {
-  // More than are compared: some of them Python trips over, and ours may do better.
+test('celeriac builds and sends random canvases exactly as Celery does', async () => {
+  // Generate extra cases, because Celery fails on some, and those cannot be compared.
   const cases = canvasCases(Math.ceil(COUNT * 1.3), SEED);
   const theirs = await sentByCelery(findPython() as string, server.freshDb(), cases);
   const comparable = cases

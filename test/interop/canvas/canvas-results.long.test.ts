@@ -19,7 +19,7 @@ let expected: readonly unknown[];
 let worker: TestWorker | undefined;
 const apps: Celeriac[] = [];
 
-/** Composed and run by celeriac: what the others are compared with. */
+/** Builds and runs the canvases with celeriac alone, to get the expected results. */
 beforeAll(async () => {
   server = await testRedis();
   // A task that is a group of chunks has a result that Celery itself cannot store.
@@ -46,7 +46,7 @@ afterAll(async () => {
 });
 
 test.each<CeleryVersion>(['today', '5.6'])(
-  'composed here, run by Celery: %s',
+  'Celery (%s) returns the expected results for random canvases that celeriac builds',
   async (celery) => {
     if (findPython(celery) === undefined) return;
     const url = server.freshDb();
@@ -60,7 +60,7 @@ test.each<CeleryVersion>(['today', '5.6'])(
 );
 
 test.each<CeleryVersion>(['today', '5.6'])(
-  'composed by Celery, run here: %s',
+  'celeriac returns the expected results for random canvases that Celery (%s) builds',
   async (celery) => {
     const python = findPython(celery);
     if (python === undefined) return;
@@ -68,7 +68,7 @@ test.each<CeleryVersion>(['today', '5.6'])(
     const app = appOn(url);
     worker = await startTestWorker(app, { concurrency: 4, queues: QUEUES });
     const sent = await sentByCelery(python, url, cases, { CANVAS_SEND_ONLY: '1' });
-    // Some of them Celery 5.6 cannot compose.
+    // Celery 5.6 cannot build some of the canvases.
     const composed = sent.flatMap(({ error, result }, at) => (error === undefined ? [{ at, result }] : []));
     expect(composed.length).toBeGreaterThan(COUNT * 0.7);
     const results = composed.map(({ result }) => resultFromTuple(result, app.canvas.results).get(TIMEOUT));

@@ -17,9 +17,9 @@ const imports = 'from celery import chain, chord, group\n';
 
 /** Canvases and their expected results, which are the same for any mix of workers. */
 const canvases: [what: string, program: string, result: unknown][] = [
-  ['a chain with groups within', 'chain(add.s(1, 1), group(add.s(1), add.s(2)), echo.s())()', [3, 4]],
+  ['a chain that contains a group', 'chain(add.s(1, 1), group(add.s(1), add.s(2)), echo.s())()', [3, 4]],
   [
-    'a chord in the order of its header',
+    'a chord with 30 ordered header tasks',
     'chord([add.s(i, i) for i in range(30)])(echo.s())',
     [...Array(30).keys()].map((i) => 2 * i),
   ],
@@ -29,7 +29,7 @@ const canvases: [what: string, program: string, result: unknown][] = [
     [[2, 4], 6],
   ],
   [
-    'chains in a header, and a chain as the body',
+    'a chord with chains in its header and body',
     'chord([chain(add.s(1, 1), add.s(2)), add.s(3, 3)], chain(echo.s(), echo.s()))()',
     [4, 6],
   ],
@@ -55,14 +55,14 @@ describe('a Python worker and a celeriac worker on one queue', () => {
     for (const worker of workers) await worker.stop();
   });
 
-  test.each(canvases)('%s', async (_, program, result) => {
+  test.each(canvases)('%s returns the expected result', async (_, program, result) => {
     expect(await run(url, program)).toEqual(result);
   });
 
-  test('header tasks run on both, and the body has the results of all', async () => {
+  test("a chord's header runs on both workers, and its body receives all results", async () => {
     const program = `
 names = []
-# One that is held up by the machine may leave all of a header to the other.
+# Repeat, because one worker may run the whole header while the other is stalled.
 while len(set(names)) < 2: names = chord([who.s() for i in range(60)])(echo.s()).get(timeout=60)
 print(json.dumps(names))`;
     const names = (await python({ broker: url }, imports + program)) as string[];
@@ -70,7 +70,7 @@ print(json.dumps(names))`;
     expect(new Set(names.map((name) => name.split('@')[0]))).toEqual(new Set(['node', 'python']));
   });
 
-  test('a header task that fails fails the body on whichever worker it comes last', async () => {
+  test("a failed header task fails the chord's body, whichever worker finishes last", async () => {
     const program = `
 import time
 told = []
@@ -86,7 +86,7 @@ print(json.dumps(told))`;
   });
 });
 
-describe('a celeriac worker with processes', () => {
+describe('a celeriac worker with the prefork pool', () => {
   let url: string;
   let worker: RunningWorker;
 
@@ -98,7 +98,7 @@ describe('a celeriac worker with processes', () => {
     await worker.stop();
   });
 
-  test.each(canvases)('%s', async (_, program, result) => {
+  test.each(canvases)('%s returns the expected result', async (_, program, result) => {
     expect(await run(url, program)).toEqual(result);
   });
 });

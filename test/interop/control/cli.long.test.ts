@@ -81,8 +81,8 @@ async function worker(options: Parameters<typeof startWorker>[1] = {}): Promise<
 
 const ID = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}\n$/u;
 
-describe('what both commands print and end with', () => {
-  test('purge, list bindings, and mistakes are the same', async () => {
+describe('output and exit codes of the CLI', () => {
+  test('call, purge, list bindings and usage errors have the same output and exit codes as in Celery', async () => {
     const scripts: readonly (readonly string[])[] = [
       ['call', 'tasks.add', '-a', '[2, 2]', '--queue', 'away'],
       ['call', 'tasks.add', '-a', '[2, 2]', '-k', '{"z": 1}', '--queue', 'away', '--expires', '60'],
@@ -113,7 +113,7 @@ describe('what both commands print and end with', () => {
     // Two dozen programs are started, one after the other.
   }, 900_000);
 
-  test('purge asks, and a no ends with 1 and leaves the messages', async () => {
+  test('purge asks for confirmation; declining exits with 1 and keeps the messages', async () => {
     for (const [, command] of both) {
       await run(command, ['call', 'tasks.add', '--queue', 'asked']);
       const refused = await run(command, ['purge', '-Q', 'asked'], { input: 'n\n' });
@@ -127,7 +127,7 @@ describe('what both commands print and end with', () => {
     }
   });
 
-  test('result prints as Python prints, a failed task ends with 1', async () => {
+  test('the result command prints values as Celery does, and exits with 1 for a failed task', async () => {
     await worker();
     for (const value of ['"text"', '[1, null, {"a": true}]', 'null', '1.5']) {
       const { stdout } = await run(ours, ['call', 'tasks.echo', '-a', `[${value}]`]);
@@ -141,7 +141,7 @@ describe('what both commands print and end with', () => {
     expect(mine.stderr).toContain('ValueError');
     const trace = await run(ours, ['result', id, '--traceback']);
     expect([trace.code, trace.stdout]).toEqual([0, (await run(theirs, ['result', id, '--traceback'])).stdout]);
-    // In Celery's names, and in those of the first release.
+    // The JSON has both Celery's field names and those of celeriac's first release.
     expect(JSON.parse((await run(ours, ['result', id, '--json'])).stdout)).toMatchObject({
       status: 'FAILURE',
       task_id: id,
@@ -161,7 +161,7 @@ describe('what both commands print and end with', () => {
     expect([none.code, none.stderr]).toEqual([2, expect.stringContaining('no app given')]);
   });
 
-  test('report shows the settings and no secret', async () => {
+  test('the report command shows the settings and hides secrets', async () => {
     const { code, stdout } = await run(ours, ['report'], {
       env: {
         INTEROP_SETTINGS: JSON.stringify({ redis_password: 'hush-1', task_acks_late: true }),
@@ -176,35 +176,38 @@ describe('what both commands print and end with', () => {
 });
 
 describe('the worker as a process', () => {
-  // Every message and code is that of a Python worker, looked at in the same test.
+  // The expected messages and exit codes come from a Python worker in the same test.
   test.each([
     ['TERM', ['SIGTERM']],
     ['INT', ['SIGINT']],
     ['QUIT', ['SIGQUIT']],
-  ] as const)('%s: the same words and exit code as Celery’s', async (_name, signals) => {
-    const said: unknown[] = [];
-    for (const start of [() => worker(), () => startPythonWorker({ broker }, { args: ['-P', 'solo'] })]) {
-      const started = await start();
-      workers.push(started);
-      for (const signal of signals) await started.kill(signal);
-      const code = await started.ended;
-      const words = started
-        .output()
-        .split('\n')
-        .filter((line) => line.startsWith('worker: '));
-      said.push([code, words]);
-    }
-    expect(said[0]).toEqual(said[1]);
-  });
+  ] as const)(
+    'on %s, a worker prints the same messages and exits with the same code as in Celery',
+    async (_name, signals) => {
+      const said: unknown[] = [];
+      for (const start of [() => worker(), () => startPythonWorker({ broker }, { args: ['-P', 'solo'] })]) {
+        const started = await start();
+        workers.push(started);
+        for (const signal of signals) await started.kill(signal);
+        const code = await started.ended;
+        const words = started
+          .output()
+          .split('\n')
+          .filter((line) => line.startsWith('worker: '));
+        said.push([code, words]);
+      }
+      expect(said[0]).toEqual(said[1]);
+    },
+  );
 
-  test('options from CELERY_WORKER_* variables, and settings behind the options', async () => {
+  test('a worker reads options from CELERY_WORKER_* variables, and accepts settings as trailing arguments', async () => {
     const started = await worker({
       env: { CELERY_WORKER_QUEUES: 'varied', CELERY_WORKER_HOSTNAME: 'unused@%h', CELERY_WORKER_CONCURRENCY: '7' },
       args: ['prefetch_multiplier=3'],
     });
     expect(started.output()).toContain('.> varied ');
     expect(started.output()).toContain('.> concurrency: 7 (async)');
-    // The command line comes first.
+    // The command line overrides the environment.
     expect(started.output()).toContain('node@');
     expect(await started.stop()).toBe(0);
   });
@@ -219,12 +222,12 @@ describe('the worker as a process', () => {
     [['-c', 'many'], 2, 'It must be a whole number from 0.'],
     [['worker_prefetch_multiplyer=2'], 2, 'did you mean "worker_prefetch_multiplier"?'],
     [['-l', 'loud'], 2, 'It must be one of debug, info'],
-  ])('%j is refused', async (args, code, message) => {
+  ])('the worker command rejects the arguments %j', async (args, code, message) => {
     const ran = await run(ours, ['worker', ...args]);
     expect([ran.code, ran.stderr]).toEqual([code, expect.stringContaining(message)]);
   });
 
-  test('a pidfile keeps a second worker away, and goes with the first', async () => {
+  test('a pidfile prevents a second worker from starting, and is removed on shutdown', async () => {
     const pidfile = join(folder, '%n.pid');
     const first = await worker({ args: ['--pidfile', pidfile] });
     const path = join(folder, 'node.pid');
@@ -238,7 +241,7 @@ describe('the worker as a process', () => {
     expect(existsSync(path)).toBe(false);
   });
 
-  test('--detach goes on alone, with pidfile and log, and ends on TERM', async () => {
+  test('--detach runs the worker in the background with a pidfile and a log file, until SIGTERM', async () => {
     const [pidfile, log] = [join(folder, 'detached.pid'), join(folder, 'detached.log')];
     const ran = await run(ours, [
       'worker',
@@ -265,14 +268,14 @@ describe('the worker as a process', () => {
     await until('it has ended', () => !existsSync(pidfile));
   });
 
-  test('--purge erases what waits, then starts', async () => {
+  test('--purge deletes queued messages before the worker starts', async () => {
     for (let i = 0; i < 3; i++) await run(ours, ['call', 'tasks.add', '--queue', 'stale', '--priority', '9']);
     const started = await worker({ args: ['--purge', '-Q', 'stale'] });
     expect(started.output()).toContain('purge: Erased 3 messages from the queue.\n');
     expect(started.output()).not.toContain(' received');
   });
 
-  test('--statedb: what was revoked stays revoked over a restart', async () => {
+  test('--statedb preserves revoked ids across a restart', async () => {
     // Turn off the revoke store in Redis, which would also make this test pass.
     const args = ['-S', join(folder, '%n.state'), 'celeriac_revoked_store=no', '-Q'];
     // The first worker does not get the message, or it would discard it at once.
@@ -295,7 +298,7 @@ describe('the worker as a process', () => {
     await until('the task is discarded', () => second.output().includes(`Discarding revoked task: tasks.add[${id}]`));
   });
 
-  test('what a task prints goes to the log; JSON where it is asked for', async () => {
+  test("a task's console and logger output is logged as JSON with --log-format json", async () => {
     const app = join(folder, 'printing.mjs');
     writeFileSync(
       app,
@@ -317,7 +320,7 @@ describe('the worker as a process', () => {
     );
   });
 
-  test('each line a task causes names it; its arguments stay out where that is asked for', async () => {
+  test('log lines about a task include its id and name, and celeriac_hide_arguments hides its arguments', async () => {
     const started = await worker({
       args: ['-Q', 'quiet', '--log-format', 'json', 'celeriac_hide_arguments=yes'],
       env: { ...SHORT_GRACE, CELERIAC_TASK_LOG_LEVEL: 'error' },

@@ -35,7 +35,7 @@ const patient = { timeout: 10 };
   }
 
   test.each(['mails', 'other'])(
-    'why finds what the worker of queue %s runs, has reserved and has scheduled',
+    'app.why finds the running, reserved and scheduled tasks of the Python worker on queue %s',
     async (queue) => {
       const gate = closedGate();
       const [running, reserved, scheduled, body] = (await python(
@@ -63,7 +63,7 @@ print(json.dumps([each.id for each in sent]))`,
     },
   );
 
-  test('a pause cancels the consumers of its queue, and the resume adds the queue to them alone', async () => {
+  test('pausing a queue cancels its Python consumers, and resuming restores only those consumers', async () => {
     await until('the worker to answer', async () => (await app.control.pauseQueue('mails')).told.length > 0);
     const consumers = async () =>
       (await app.control.listQueues(patient)).find(({ name }) => name === 'mails')?.consumers;

@@ -20,7 +20,7 @@ const ITEMS = 8;
 const dist = join(import.meta.dirname, '..', '..', '..', 'dist', 'index.js');
 const module = join(tmpdir(), `celeriac-fleet-${randomUUID()}.mjs`);
 
-/** Each item is noted with the process that did it; one of each job takes its time. */
+/** The task records each item with the worker's pid. One item of each job is slow. */
 const SOURCE = `
 import { Celeriac } from ${JSON.stringify(dist)};
 const url = process.env.INTEROP_BROKER;
@@ -83,7 +83,7 @@ afterAll(async () => {
   await rm(module, { force: true });
 });
 
-test(`${JOBS} jobs are paused and resumed while workers die: every item is done, and once where nobody died`, async () => {
+test(`${JOBS} jobs that are paused and resumed while workers die process every item, and repeat one only after a crash`, async () => {
   const killed = new Set<string>();
   const steering = python(
     { broker: url },
@@ -91,7 +91,7 @@ test(`${JOBS} jobs are paused and resumed while workers die: every item is done,
   ) as Promise<string[][]>;
   const doneBy = async (job: number): Promise<string[]> =>
     (await port.command('LRANGE', `done:fleet-${job}`, 0, -1)) as string[];
-  // One of the two, then the other: in the midst of all.
+  // Kill each of the two original workers while jobs are running.
   for (const [index, job] of [JOBS / 4, JOBS / 2].entries()) {
     await until(`job ${job} to be under way`, async () => (await doneBy(job)).length > 2, 60_000);
     const worker = workers[index] as RunningWorker;
@@ -107,7 +107,7 @@ test(`${JOBS} jobs are paused and resumed while workers die: every item is done,
     return status === 'SUCCESS' ? result : null;
   };
   const ids = jobs.flat();
-  // All have succeeded in the end, under each id. A busy machine may take its time, as long as they become fewer.
+  // Every job must succeed under each of its ids. The timeout restarts on any progress, to allow for a busy machine.
   for (let open = ids; open.length > 0;) {
     const before = open;
     await until(`one more of ${before.join(', ')} to succeed`, async () => {

@@ -53,7 +53,7 @@ function run(command: readonly string[], args: readonly string[], env: NodeJS.Pr
   });
 }
 
-/** Counters and clocks move between two questions. */
+/** Masks numbers, because counters and clocks change between two requests. */
 const steady = (text: string): string => text.replace(/\d+(\.\d+)?/gu, '0');
 
 const commands: readonly (readonly [args: readonly string[], code: number])[] = [
@@ -86,10 +86,10 @@ const commands: readonly (readonly [args: readonly string[], code: number])[] = 
 const addressed = ([args, code]: (typeof commands)[number]): readonly string[] =>
   code === 0 ? [...args, '-d', node, '-t', '60'] : args;
 
-/** Commands that the app brings, and celeriac's own: Python's app has neither. */
+/** The commands that only the test app and celeriac define. */
 const OWN = ['limits', 'no_data', 'queue_age'];
 
-describe('the same words and exit codes as celery', () => {
+describe('remote control commands', () => {
   let theirs: Ran[];
 
   beforeAll(async () => {
@@ -99,7 +99,7 @@ describe('the same words and exit codes as celery', () => {
   });
 
   // Skip the last command: Celery describes its commands differently.
-  test.each(commands.slice(0, -1))('%j', async (...command) => {
+  test.each(commands.slice(0, -1))("the command %j matches Celery's output and exit code", async (...command) => {
     const [args, code] = command;
     const at = commands.findIndex((each) => each[0] === args);
     const [mine, python] = [await run(ours, addressed(command)), theirs[at] as Ran];
@@ -112,12 +112,12 @@ describe('the same words and exit codes as celery', () => {
       expect(last(mine.stderr)?.replace(/\b(limits?|no_data|queue_age), /gu, '')).toBe(last(python.stderr));
   });
 
-  test('status --json is JSON and nothing else, which Celery’s is not', async () => {
+  test('status --json prints only JSON, unlike in Celery', async () => {
     const { code, stdout } = await run(ours, ['status', '--json', '-d', node, '-t', '60']);
     expect([code, JSON.parse(stdout)]).toEqual([0, { [node]: { ok: 'pong' } }]);
   });
 
-  test('no broker: code 69, with the reason, at once', async () => {
+  test('status exits with 69 and prints the reason if the broker is unreachable', async () => {
     const env = { INTEROP_BROKER: 'redis://127.0.0.1:1/0' };
     const { code, stderr } = await run(ours, ['status'], env);
     expect([code, stderr]).toEqual([
@@ -126,7 +126,7 @@ describe('the same words and exit codes as celery', () => {
     ]);
   });
 
-  test('--list has the commands, those of the app among them', async () => {
+  test("inspect --list shows Celery's commands and the custom ones", async () => {
     const { stdout } = await run(ours, ['inspect', '--list', '--json']);
     const names = (JSON.parse(stdout) as { readonly name: string }[]).map(({ name }) => name);
     const listed = (theirs.at(-1) as Ran).stdout;
@@ -135,8 +135,8 @@ describe('the same words and exit codes as celery', () => {
   });
 });
 
-describe('our client beside Celery’s', () => {
-  test('the same answers, field by field', async () => {
+describe('the control client', () => {
+  test("celeriac's and Celery's clients get identical replies from a Python worker", async () => {
     const app = new Celeriac('beside', { brokerUrl: broker });
     try {
       const inspect = app.control.inspect({ destination: [node], timeout: 60 });

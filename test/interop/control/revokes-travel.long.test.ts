@@ -19,7 +19,7 @@ afterAll(async () => {
   await redis.stop();
 });
 
-test('by mingle, there and back', async () => {
+test('mingle passes revoked ids from a Python worker to a celeriac worker, and back', async () => {
   const broker = redis.freshDb();
   const app = new Celeriac('revoking', { brokerUrl: broker, resultBackend: broker });
   const env = {
@@ -28,7 +28,7 @@ test('by mingle, there and back', async () => {
     INTEROP_BACKEND: broker,
     PYTHONPATH: `${import.meta.dirname}/../../support/python`,
   };
-  /** With mingle, which startPythonWorker leaves out. */
+  /** Starts a Python worker with mingle, which `startPythonWorker` disables. */
   const startPython = (name: string): Promise<RunningWorker> => {
     const args = ['-m', 'celery', '-A', 'interop_app', 'worker', '-l', 'info', '-P', 'solo', '-n', name, '-Q', name];
     return launch(findPython() as string, args, env, / ready\./u);

@@ -23,7 +23,7 @@ let modules: Example[];
 let others: Example[];
 let worker: RunningWorker | undefined;
 
-/** The same database for the same URL, so that pages and worker meet. */
+/** Maps each URL in the docs to one test database, so that the examples and the worker share it. */
 function urlOf(url: string): string {
   const known = databases.get(url) ?? server.freshDb();
   databases.set(url, known);
@@ -43,10 +43,10 @@ afterAll(async () => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-test('modules compile', () => {
+test('the TypeScript and JavaScript examples in the docs compile', () => {
   const files = modules.map(({ file }) => file);
   const program = ts.createProgram(files, {
-    // As `celeriac init` writes them.
+    // The compiler options that `celeriac init` writes.
     target: ts.ScriptTarget.ES2023,
     module: ts.ModuleKind.NodeNext,
     strict: true,
@@ -66,7 +66,7 @@ test('modules compile', () => {
   expect(modules.length).toBeGreaterThan(30);
 }, 120_000);
 
-test('modules do what they say', async () => {
+test('the examples in the docs run and print what their comments say', async () => {
   const scripts = modules.filter((example) => !isTest(example) && !isTracing(example));
   const definitions = scripts.filter(({ code }) => /\bapp\.task\(/.test(code));
   const imports = definitions.map(({ file }) => `import './${relative(folder, file)}';`);
@@ -74,7 +74,7 @@ test('modules do what they say', async () => {
   writeFileSync(join(folder, 'scripts.json'), JSON.stringify(scripts));
   writeFileSync(join(folder, 'run.mjs'), RUN);
   const [broker, backend] = [urlOf('redis://localhost:6379/0'), urlOf('redis://localhost:6379/1')];
-  // Weaker than what an example says itself.
+  // An example's own settings override these variables.
   const env = { ...process.env, REDIS_URL: broker, REDIS_BACKEND_URL: backend, NODE_OPTIONS: '' };
   const options = { cwd: folder, env, timeout: 120_000 };
   worker = await startWorker({ broker, backend }, { app: join(folder, 'all.ts'), env });
@@ -91,7 +91,7 @@ test('modules do what they say', async () => {
   );
 }, 300_000);
 
-test('the tracing samples put the spans of a worker into the traces of senders in both languages', async () => {
+test("the tracing examples attach a worker's spans to the traces of TypeScript and Python senders", async () => {
   const env = { ...process.env, NODE_OPTIONS: `--import ${modules.find(isTracing)?.file}`, OTEL_SERVICE_NAME: 'shop' };
   const send =
     "import { add, app } from './readme/tasks.ts';\nawait (await add.delay(2, 2)).get();\nawait app.close();";
@@ -129,7 +129,7 @@ function printedSpans(output: string, name: string): Partial<Record<'trace' | 'i
     });
 }
 
-/** Runs each script in its page's folder, one after the other, and tells what each printed. */
+/** Runs each script in its page's folder, one after the other, and prints their output as JSON. */
 const RUN = `
 import { readFileSync, writeSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -150,13 +150,13 @@ writeSync(1, JSON.stringify(printed));
 process.exit(0);
 `;
 
-test("Python's compile", async () => {
+test('the Python examples in the docs compile', async () => {
   const files = others.filter(({ language }) => language === 'python').map(({ file }) => file);
   expect(files.length).toBeGreaterThan(3);
   await run(findPython() as string, ['-m', 'py_compile', ...files]);
 });
 
-test('JSON and YAML can be read', () => {
+test('the JSON and YAML examples in the docs parse', () => {
   const data = others.filter(({ language }) => language === 'json' || language === 'yaml');
   expect(data.length).toBeGreaterThan(2);
   for (const { title, code } of data) {
@@ -164,7 +164,7 @@ test('JSON and YAML can be read', () => {
   }
 });
 
-test('commands have the options they are given', () => {
+test('the shell examples in the docs use only existing commands and options', () => {
   const lines = others
     .filter(({ language }) => language === 'sh')
     .flatMap(({ title, code }) =>
@@ -180,7 +180,7 @@ test('commands have the options they are given', () => {
 
 const celeriac = await createProgram();
 
-/** Commands and options that there are not. */
+/** Returns the unknown commands and options in a command line. */
 function unknownIn(line: string): string[] {
   const words = [...line.matchAll(/'[^']*'|"[^"]*"|\S+/g)].map(([word]) => word.replace(/^(['"])(.*)\1$/, '$2'));
   let [command, rest] = [celeriac, words.slice(words.indexOf('celeriac') + 1)];

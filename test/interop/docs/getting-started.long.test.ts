@@ -77,7 +77,7 @@ async function shell(cwd: string, line: string): Promise<string> {
   return (await promisify(execFile)('bash', ['-ec', line], options)).stdout.trim();
 }
 
-/** Starts a command that keeps running, and waits for its line. */
+/** Starts a long-running command, and waits until its output matches `ready`. */
 function start(cwd: string, line: string, env: NodeJS.ProcessEnv = {}, ready = / ready\./): Promise<RunningWorker> {
   return launch('bash', ['-ec', `cd "$0"; exec ${line}`, cwd], { ...environment(), ...env }, ready);
 }
@@ -148,7 +148,7 @@ test(
 );
 
 test(
-  "from a folder: each pool, and a bundled app, use the project's packages",
+  "when installed from a folder, celeriac uses the project's own packages in each pool and in a bundled app",
   async () => {
     const locked = readFileSync(join(clone, 'package-lock.json'), 'utf8');
     const { packages } = JSON.parse(locked) as { packages: Record<string, { version: string }> };
@@ -183,7 +183,7 @@ test(
 );
 
 test(
-  "from a tarball: the project's packages are used, also by a sender that is one bundle",
+  "when installed from a tarball, celeriac uses the project's own packages, also in a bundled sender",
   async () => {
     await shell(clone, 'npm pack');
     const project = await newProject('from-tarball', `npm install ${tarball} ${OWN_PACKAGES}`);
@@ -207,7 +207,7 @@ test(
 );
 
 test(
-  "with pnpm: the project's packages are used",
+  "when installed with pnpm, celeriac uses the project's own packages",
   async () => {
     const pnpm = join(await newProject('tools', 'npm install pnpm@10.34.9'), 'node_modules', '.bin', 'pnpm');
     const add = `${pnpm} add --store-dir ${join(folder, 'store')} ${tarball} ${OWN_PACKAGES}`;
@@ -217,7 +217,7 @@ test(
 );
 
 test(
-  "from git: it is built on the way, and the project's packages are used",
+  "when installed from git, celeriac builds itself and uses the project's own packages",
   async () => {
     const project = await newProject('from-git', `npm install git+file://${origin} ${OWN_PACKAGES}`);
     expect(existsSync(join(project, 'node_modules', 'typescript'))).toBe(false);
@@ -227,7 +227,7 @@ test(
 );
 
 test(
-  "in production nothing is built, and in the image's layout the project's packages are used",
+  "a production install never builds, and the container image's layout uses the project's own packages",
   async () => {
     const production = join(folder, 'production');
     await shell(folder, 'git clone -q origin production');

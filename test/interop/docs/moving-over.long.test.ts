@@ -20,7 +20,7 @@ beforeAll(async () => {
 afterEach(killLeftovers);
 afterAll(() => redis.stop());
 
-test('jobs run where their type and its share say, go on there, and come back when our worker has left', async () => {
+test("the documented router splits jobs by type and percentage, keeps a resumed job's queue, and allows a rollback to Python", async () => {
   const broker = redis.freshDb();
   const run = (program: string): Promise<unknown> =>
     python(
@@ -47,7 +47,7 @@ print(json.dumps([hosts(ids['report']), hosts(ids['import']), hosts(ids['other']
   expect(await run(`${hosts}print(json.dumps(hosts(${JSON.stringify(left)})))`)).toEqual(['python']);
 });
 
-test('a route of the producers sends a share of the calls to our workers, all of them, or none', async () => {
+test('the documented router sends none, some or all of the calls to celeriac workers', async () => {
   const broker = redis.freshDb();
   await Promise.all([
     startWorker({ broker }, { args: ['-Q', 'node'] }),

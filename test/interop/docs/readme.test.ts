@@ -43,12 +43,12 @@ afterAll(async () => {
   rmSync(project, { recursive: true, force: true });
 });
 
-test('a worker takes a dozen lines or so, its caller half a dozen', () => {
+test("the README's worker has at most 14 lines, and its Python caller at most 6", () => {
   expect(linesOf(block('ts'))).toBeLessThanOrEqual(14);
   expect(linesOf(block('python'))).toBeLessThanOrEqual(6);
 });
 
-test('the caller prints what README says', async () => {
+test("the README's Python caller prints the documented result", async () => {
   const expected = /print\(.*\) {2}# (\S+)/.exec(block('python'))?.[1];
   const { stdout } = await promisify(execFile)(findPython() as string, [join(project, 'caller.py')], {
     env: { ...process.env, CELERY_BROKER_URL: url, CELERY_RESULT_BACKEND: url },

@@ -31,7 +31,7 @@ beforeAll(async () => {
     export const app = new Celeriac('shop', { brokerUrl: process.env['URL']!, resultBackend: process.env['URL']! });`,
   );
   const files = [copySample('write/nestjs.md', 'tasks.module.ts'), copySample('write/middleware.md', 'orders.ts')];
-  // As Nest's own template compiles.
+  // The compiler options of Nest's project template.
   const program = ts.createProgram(files, {
     target: ts.ScriptTarget.ES2023,
     module: ts.ModuleKind.NodeNext,
@@ -65,7 +65,7 @@ async function output(program: string, variables: NodeJS.ProcessEnv = {}): Promi
   return JSON.parse(stdout);
 }
 
-test('NestJS: runs at the same time each get their own request-scoped provider', async () => {
+test('in the NestJS example, concurrent tasks each get their own request-scoped provider', async () => {
   const printed = await output(`
     import { NestFactory } from '@nestjs/core';
     import { app } from './tasks.js';
@@ -78,7 +78,7 @@ test('NestJS: runs at the same time each get their own request-scoped provider',
   expect(printed).toEqual(['A1 of acme', 'A1 of bolt', 'A1 of core']);
 });
 
-test('a transaction: an error of the handler or of the commit fails the task, and leaves no row', async () => {
+test('in the transaction example, an error in the handler or the commit fails the task and rolls back', async () => {
   const { startDatabase } = await script('bootstrap/databases');
   const server = await startDatabase('postgresql', { port: await freePort(), log: keptLog() });
   try {

@@ -42,23 +42,23 @@ async function read(bytes: Uint8Array | string, codePage: string | null = null):
 
 const csv = (...rows: string[]): string => ['Item;Quantity;Date', ...rows].join('\n');
 
-describe('a file as somebody has saved it', () => {
+describe('CSV variants', () => {
   const rows = [{ item: 'Bürostuhl', quantity: '2', date: '2026-11-13' }];
   const text = 'Item,Quantity,Date\r\nBürostuhl,2,2026-11-13\r\n';
 
   test.each([
     ['UTF-8 with a byte order mark', Buffer.from(`\ufeff${text}`)],
     ['UTF-16, with tabs', Buffer.from(`\ufeff${text.replaceAll(',', '\t')}`, 'utf16le')],
-    ['UTF-16 the other way round', Buffer.from(`\ufeff${text}`, 'utf16le').swap16()],
+    ['big-endian UTF-16', Buffer.from(`\ufeff${text}`, 'utf16le').swap16()],
     ['semicolons below a title', Buffer.from(`Orders\n\n${text.replaceAll(',', ';')}`)],
-    ['a day that Excel has counted', Buffer.from(text.replace('2026-11-13', '46339'))],
+    ['an Excel serial date', Buffer.from(text.replace('2026-11-13', '46339'))],
     ['a day before the month', Buffer.from(text.replace('2026-11-13', '13/11/2026'))],
-    ['a total below', Buffer.from(`${text},2,Total\r\n`)],
-  ])('%s', async (_name, bytes) => {
+    ['a total row', Buffer.from(`${text},2,Total\r\n`)],
+  ])('readTable reads a file with %s', async (_name, bytes) => {
     expect((await read(bytes)).rows).toEqual(rows);
   });
 
-  test('a code page is said, not guessed', async () => {
+  test('readTable requires an explicit code page for a file that is not Unicode', async () => {
     const bytes = Buffer.from(text, 'latin1');
     await expect(read(bytes)).rejects.toThrow('orders.csv: neither UTF-8 nor UTF-16');
     expect((await read(bytes, 'windows-1252')).rows).toEqual(rows);
@@ -78,13 +78,13 @@ describe('dates', () => {
     (await read(csv(...dates.map((date) => `pen;1;${date}`)))).rows.map(({ date }) => date);
 
   test.each(['3 Nov 2026', '03-NOV-26', '3rd of November, 2026', 'Nov. 3, 2026', 'Tuesday, November 3rd 2026 10:30'])(
-    '%s',
+    'readTable parses the date "%s"',
     async (date) => {
       expect(await datesOf(date)).toEqual(['2026-11-03']);
     },
   );
 
-  test('one date settles the order of day and month for its column', async () => {
+  test('one unambiguous date determines the order of day and month for its column', async () => {
     expect(await datesOf('02/10/2026', '', '30/10/2026')).toEqual(['2026-10-02', null, '2026-10-30']);
     expect(await datesOf('02/10/2026', '10/30/2026')).toEqual(['2026-02-10', '2026-10-30']);
   });
@@ -95,7 +95,7 @@ describe('dates', () => {
     [['31 Nov 2026'], 'row 2: there is no date'],
     [['3 Now 2026'], 'row 2: "3 Now 2026" is no date'],
     [['Nov 3 10:30'], 'is no date'],
-  ])('%j is refused', async (dates, message) => {
+  ])('readTable rejects the dates %j', async (dates, message) => {
     await expect(datesOf(...dates)).rejects.toThrow(message);
   });
 });
@@ -112,7 +112,7 @@ describe('rows that are not orders', () => {
     ['Yhteensä;1 255;', 'a total'],
     [';1255;', 'no item'],
     ['Thank you!;;', 'neither a quantity nor a date'],
-  ])('%s is left out', async (row, reason) => {
+  ])('readTable skips the row "%s"', async (row, reason) => {
     expect(await read(csv(...orders, row))).toMatchObject({
       rows: [{ item: 'pen' }, { item: 'ink' }],
       leftOut: [{ place: 'row 5', reason }],
@@ -120,13 +120,13 @@ describe('rows that are not orders', () => {
   });
 
   test.each(['Total care toothpaste;3;', 'Total care toothpaste;1255;2026-11-05', 'mug;5;', 'mug;;2026-11-05'])(
-    '%s is an order',
+    'readTable keeps the row "%s" as an order',
     async (row) => {
       expect(await read(csv(...orders, row))).toMatchObject({ rows: { length: 3 }, leftOut: [] });
     },
   );
 
-  test('the report lists them', async () => {
+  test('the report lists the skipped rows', async () => {
     const { leftOut } = await read(csv(...orders, 'Total;1255;'));
     const { result } = await runTask(writeReport, { args: [{ rows: [], leftOut }] });
     expect(result).toMatchObject({ orders: 0, leftOut: 1 });
@@ -140,7 +140,7 @@ describe('rows that are not orders', () => {
 describe('a workbook', () => {
   const titles = ['Item', 'Date', 'Quantity'];
 
-  test('the first sheet that has the titles is read', async () => {
+  test('readTable reads the first sheet that has the column titles', async () => {
     const workbook = writeExcelFile([
       { sheet: 'Cover', data: [['Item'], ['Exported today']] },
       { sheet: 'November', data: [['Orders'], [], titles, ['pen', 46342, 12], ['Total', null, 12]] },
@@ -152,7 +152,7 @@ describe('a workbook', () => {
     });
   });
 
-  test('a damaged one is refused', async () => {
+  test('readTable rejects a damaged workbook', async () => {
     const bytes = await writeExcelFile([{ sheet: 'Orders', data: [titles] }]).toBuffer();
     await expect(read(bytes.subarray(0, 100))).rejects.toThrow('damaged, or not an Excel file');
   });
@@ -177,7 +177,7 @@ describe('a PDF', () => {
     return document.save();
   }
 
-  test('with wrapped text, empty cells, and pages with and without titles', async () => {
+  test('readTable handles wrapped text, empty cells, and pages with and without column titles', async () => {
     const bytes = await pdf(
       [[760, 'Order 7'], TITLES, [680, 'chair with', '2', '3 Nov 2026'], [668, 'armrests'], [648, 'pen', '50']],
       [[760, 'Order 7', '', '30/11/2026'], TITLES, [680, 'ink', '1', '4 Nov 2026'], [40, 'Dora', '', 'Page 2']],
@@ -204,7 +204,7 @@ describe('a PDF', () => {
     ]);
   });
 
-  test('without text, without the titles, or damaged, is refused', async () => {
+  test('readTable rejects a PDF that is damaged, or has no text or no column titles', async () => {
     await expect(read(await pdf([]))).rejects.toThrow('a PDF without text');
     await expect(read(await pdf([[700, 'Dear Sir']]))).rejects.toThrow('no row has the titles');
     await expect(read('%PDF-1.7\nthe rest is lost')).rejects.toThrow('a damaged or protected PDF');

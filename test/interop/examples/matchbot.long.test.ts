@@ -62,18 +62,18 @@ afterAll(() => {
   expect(printed).toMatch(/camera for video calls +Webcam +\d+% by meaning/);
 });
 
-test('orders become reports, and a receiver that checks signatures is told', async () => {
+test('matchbot turns orders into reports, and sends a signed webhook for each', async () => {
   expect(printed).toMatch(/health-check\/celery: healthy/);
   const receiver = readFileSync(join(root, '.cache', 'example', 'matchbot', 'receiver.log'), 'utf8');
   expect(receiver.match(/^genuine .*"type":"report.ready"/gm)).toHaveLength(4);
 
   const reports = await Promise.all(filesIn('reports').map((path) => readSheet(path)));
   expect(reports).toHaveLength(4);
-  // A formula would be read as its value, and there is none.
+  // The cell must be text. A real formula would be read as its value, which is missing.
   expect(reports.flat()).toContainEqual(expect.arrayContaining(['=HYPERLINK("http://example.com")', 'please']));
 });
 
-test('a printed order is read, and its total is left out', () => {
+test('matchbot reads a PDF order and skips its total row', () => {
   expect(printed).toMatch(/dora\.pdf\n[^\n]*\b4 orders/);
   expect(printed).toContain('a pair of scissors for cutting paper and cardboard');
   expect(printed).toContain('left out, page 1: Total | 33 (a total)');
@@ -88,12 +88,12 @@ test('each report is attached to a mail', () => {
   for (const path of filesIn('reports')) expect(unwrapped).toContain(readFileSync(path, 'base64'));
 });
 
-test('Sentry gets the task that fails, without its arguments', () => {
+test("Sentry receives a failed task's error without its arguments", () => {
   expect(sentry.errors).toMatchObject([{ exception: { values: [{ type: 'MaxRetriesExceededError' }] } }]);
   expect(sentry.errors[0]?.extra?.['celery-job']).toEqual({ task_name: 'app.tasks.example_tasks.stumble' });
 });
 
-test('while the model is away, spelling decides', async () => {
+test('matchbot matches orders by spelling while the model is unavailable', async () => {
   process.env['OPENAI_API_KEY'] = 'none';
   const model = createServer((_request, response) => response.writeHead(503, { 'x-should-retry': 'false' }).end());
   process.env['OPENAI_BASE_URL'] = `http://${await listen(model)}`;
@@ -112,7 +112,7 @@ test('while the model is away, spelling decides', async () => {
   expect(logs).toMatchObject([{ level: 'warn', message: 'the model is away, so spelling decides' }]);
 });
 
-test('a mail that the server puts off is sent again, and one that it refuses is not', async () => {
+test('sendEmail retries after a temporary SMTP error, and fails after a permanent one', async () => {
   const report = { path: join(root, 'examples', 'matchbot', 'articles.csv'), orders: 1, doubtful: 0, leftOut: 0 };
   let greeting = '421 try again later';
   const server = createTcpServer((socket) => socket.on('error', () => undefined).end(`${greeting}\r\n`));

@@ -29,7 +29,7 @@ const missing = await programFolders(['ffmpeg'], keptLog()).then(
   });
   afterAll(() => server.stop());
 
-  test('both managers make the same video; the record of each job says how it ended', async () => {
+  test("both job managers produce the same video, and each job's record shows its outcome", async () => {
     const words = ['scripts/example/main.mjs', 'shadow-trainer', '--once', '--no-build'];
     const env = { ...process.env, NODE_OPTIONS: '', CELERIAC_REDIS_URL: server.url };
     const { stdout } = await promisify(execFile)(process.execPath, words, { cwd: root, env });
@@ -51,7 +51,7 @@ const missing = await programFolders(['ffmpeg'], keptLog()).then(
     await app.close();
   });
 
-  test('a video that fails leaves no half a video', async () => {
+  test('a failed video task deletes its partial output', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'shadow-trainer-'));
     const [input, output] = [join(folder, 'notes.txt'), join(folder, 'half.mp4')];
     writeFileSync(input, 'no video');

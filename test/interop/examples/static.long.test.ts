@@ -10,7 +10,7 @@ import { keptLog, script } from '../../support/scripts.ts';
 
 const root = join(import.meta.dirname, '..', '..', '..');
 const TESTS = 'test/interop/examples';
-/** dclint would sort what stands in the order in which it is read. */
+/** These dclint rules would sort keys that are deliberately in reading order. */
 const UNSORTED = ['service-keys-order', 'services-alphabetical-order', 'top-level-properties-order'];
 
 beforeAll(async () => {
@@ -19,14 +19,14 @@ beforeAll(async () => {
 });
 
 test.each([
-  ['types', 'typescript-7/bin/tsc', ['--project', TESTS]],
+  ['type', 'typescript-7/bin/tsc', ['--project', TESTS]],
   ['lint', 'oxlint/bin/oxlint', ['--deny-warnings', '--format', 'unix', 'examples', TESTS]],
   [
     'Compose file',
     'dclint/bin/dclint.cjs',
     ['examples/matchbot/compose.yaml', '--max-warnings', '0', ...UNSORTED.flatMap((rule) => ['--disable-rule', rule])],
   ],
-])('%s', (_name, tool, args) => {
+])('the examples pass the %s check', (_name, tool, args) => {
   const { status, stdout, stderr } = spawnSync(process.execPath, [join('node_modules', tool), ...args], {
     cwd: root,
     encoding: 'utf8',

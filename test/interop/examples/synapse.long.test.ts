@@ -11,7 +11,7 @@ const logOf = (name: string): string => readFileSync(join(root, '.cache', 'examp
 let printed: string;
 beforeAll(async () => {
   const words = ['scripts/example/main.mjs', 'synapse', '--once', '--no-build'];
-  // It fails unless the exit code is 0.
+  // This rejects unless the exit code is 0.
   const run = await promisify(execFile)(process.execPath, words, {
     cwd: root,
     env: { ...process.env, NODE_OPTIONS: '' },
@@ -19,13 +19,13 @@ beforeAll(async () => {
   printed = run.stdout;
 });
 
-test('a job goes on where it was paused, by Python and over HTTP', () => {
+test('a job resumes from its checkpoint after a pause from Python and after one over HTTP', () => {
   const [, first, second] = /paused by Python +(\d) of 9 [^]*paused over HTTP +(\d) of 9 /.exec(printed) ?? [];
   expect(Number(first)).toBeGreaterThan(0);
   expect(Number(second)).toBeGreaterThan(Number(first));
 });
 
-test('no pause and no outage of the model has an attribute done twice', () => {
+test('no attribute is processed twice, despite pauses and a model outage', () => {
   const log = logOf('data-worker');
   expect(log).toContain("InternalServerError('503 The model is overloaded')");
   const done = [...log.matchAll(/\d rules for (\w+)/g)].map(([, attribute]) => attribute);
@@ -34,7 +34,7 @@ test('no pause and no outage of the model has an attribute done twice', () => {
   );
 });
 
-test('the report counts the faults of the data', () => {
+test('the report counts the rows that violate each data rule', () => {
   expect(printed).toMatch(/customer_id +unique +100 rows/);
   expect(printed).toMatch(/name +filled +67 rows/);
   expect(printed).toMatch(/country +one_of +112 rows/);
@@ -50,6 +50,6 @@ test('each task runs in the queue of its route', () => {
   expect(logOf('llm-worker')).not.toContain('app.tasks.data_profiling.execute_rules[');
 });
 
-test('the health check of the beat finds both workers', () => {
+test('the periodic health check finds both workers', () => {
   expect(printed).toMatch(/healthy: (data|llm)@\S+, (data|llm)@/);
 });

@@ -46,7 +46,7 @@ async function listedIn(page: Page): Promise<number> {
   return runs;
 }
 
-(hasChromium ? describe : describe.skip)('the numbers of the console', () => {
+(hasChromium ? describe : describe.skip)('counts in the console', () => {
   let redis: TestRedis;
   let app: Celeriac;
   let operator: Operator;
@@ -133,9 +133,9 @@ async function listedIn(page: Page): Promise<number> {
     ['statistics', [6, 5, 5, 1, 1, 1]],
     ['statistics?by=queue&period=1h', [10, 5, 3, 1]],
     ['tasks?step=FAILURE', [4, 1]],
-  ])('in #/%s, each opens as many tasks as it says', async (view, numbers) => {
+  ])('each count on page #/%s links to a list of exactly that many tasks', async (view, numbers) => {
     const { page } = operator;
-    // A failure rate is a link too, but no count.
+    // A failure rate is also a link, but is not a count.
     const counts = page.locator(COUNTS).filter({ hasNotText: '%' });
     await operator.open(view);
     await loaded(page);
@@ -159,7 +159,7 @@ async function listedIn(page: Page): Promise<number> {
     }
   });
 
-  test('a number in a sentence opens as many tasks as it says', async () => {
+  test('a count within a sentence links to a list of exactly that many tasks', async () => {
     const { page } = operator;
     const idOf = async (query: object, at: number): Promise<string> =>
       `tasks/${(await app.control.listWaiting(query)).tasks[at]?.id}`;
@@ -178,7 +178,7 @@ async function listedIn(page: Page): Promise<number> {
     }
   });
 
-  test("a dialog's number closes it, and opens the tasks", async () => {
+  test('clicking a count in a dialog closes the dialog and lists the tasks', async () => {
     await operator.open('queues');
     await operator.button('Purge: archive').click();
     await operator.follow('55 messages', operator.page.getByRole('dialog'));
@@ -232,7 +232,7 @@ async function listedIn(page: Page): Promise<number> {
     await operator.sees('The history does not reach back to this interval');
   });
 
-  test("an earlier point of a queue's depth says that its tasks cannot be listed", async () => {
+  test('opening a past point of the queue depth chart explains that its tasks cannot be listed', async () => {
     await operator.open('queues/archive');
     await operator.page.getByRole('link', { name: 'the point waiting at' }).press('Home');
     await operator.page.keyboard.press('Enter');
@@ -240,7 +240,7 @@ async function listedIn(page: Page): Promise<number> {
     await operator.inspect('numbers-past-depth');
   });
 
-  test("the count of unreadable messages opens them, and a queue's name stays text", async () => {
+  test("the count of unreadable messages links to them, and words in a queue's name never become links", async () => {
     const queue = '3 tasks wait task_acks_late';
     await send('archive.pack', [1], { queue });
     await app.broker.command('LPUSH', queue, 'not a message', '{}');
@@ -260,7 +260,7 @@ async function listedIn(page: Page): Promise<number> {
     ['permits', 'permits/ledger?key=a-17&state=reserved'],
     ['running', 'running?worker=celery%40shop-2'],
     ['namesakes', 'workers'],
-  ])('the list of %s is accessible, and fits a phone', async (name, fragment) => {
+  ])('the list of %s passes the accessibility check and fits a phone screen', async (name, fragment) => {
     await operator.open(fragment);
     await operator.page.locator('tbody tr').first().waitFor();
     await operator.inspect(`numbers-${name}`);
@@ -278,7 +278,7 @@ async function listedIn(page: Page): Promise<number> {
     await operator.page.keyboard.press('Escape');
   });
 
-  test('confirming a dialog unchanged changes nothing', async () => {
+  test('confirming a dialog without edits sends no request', async () => {
     const { page } = operator;
     const posts: string[] = [];
     page.on('request', (request) => request.method() === 'POST' && posts.push(request.url()));
@@ -303,7 +303,7 @@ async function listedIn(page: Page): Promise<number> {
     }
   });
 
-  test("the pages of a limit's wait lists neither skip nor repeat a task when the first one leaves", async () => {
+  test("paging through a limit's waiting tasks neither skips nor repeats one when the first is removed", async () => {
     const query = { limitName: 'renderer', limitKey: 'acme' };
     const all = (await app.control.listWaiting(query)).tasks.map(({ id }) => id);
     const first = await app.control.listWaiting({ ...query, limit: 1 });
@@ -314,12 +314,12 @@ async function listedIn(page: Page): Promise<number> {
     expect(await rest()).toEqual(all.slice(1));
   });
 
-  test('filters suggest the queues that no event names', async () => {
+  test('the queue filter also suggests queues that appear in no event', async () => {
     await operator.open('waiting');
     await operator.page.locator('datalist option[value="spare"]').waitFor({ state: 'attached' });
   });
 
-  test('a selection of errors runs again', async () => {
+  test('the tasks of selected error groups can be rerun together', async () => {
     await operator.open('errors');
     await operator.row('Errors', 'stock.sync').getByRole('checkbox').check();
     await operator
@@ -339,7 +339,7 @@ async function listedIn(page: Page): Promise<number> {
     await operator.inspect('numbers-selection');
   });
 
-  test('a list that lacks some of the counted runs says so, with both figures', async () => {
+  test('a list that is shorter than the count that links to it shows a notice with both numbers', async () => {
     await app.broker.command('XTRIM', new HistoryKeys(brokerSettings(app.config, 'read').keys).events, 'MAXLEN', 0);
     await sendEach('mails.send', ['fay@example.com', 'gus@example.com']);
     await steps('SUCCESS', 2);

@@ -150,7 +150,7 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     };
   }
 
-  test('asks for a key, and refuses a wrong one', async () => {
+  test('the login page asks for an API key and rejects a wrong one', async () => {
     await page.goto(home());
     await operator.follow('celeriac_manager_api_keys');
     await operator.sees('CELERIAC_MANAGER_API_KEYS=');
@@ -182,13 +182,16 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
       ['app.conf.task_send_sent_event = True', 'taskSendSentEvent: true'],
     ],
     ['workers', () => 'workers', ['python@shop-2', 'exports.render']],
-  ])('the view %s is accessible, light and dark, and fits a phone', async (name, fragment, texts) => {
-    await operator.open(fragment());
-    for (const text of texts) await operator.sees(text);
-    await operator.inspect(name);
-  });
+  ])(
+    'the %s view passes the accessibility check in light and dark mode, and fits a phone screen',
+    async (name, fragment, texts) => {
+      await operator.open(fragment());
+      for (const text of texts) await operator.sees(text);
+      await operator.inspect(name);
+    },
+  );
 
-  test('names, arguments and errors stay text, and secrets are hidden', async () => {
+  test('HTML in task names and arguments is escaped, and secrets are masked', async () => {
     await operator.open(`tasks/${ids.hostile}`);
     await page.getByRole('heading', { name: HOSTILE }).waitFor();
     await operator.sees('<script>alert(2)</script>');
@@ -202,7 +205,7 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     expect(page.url()).toBe(`${home()}/#/tasks?search=hunter2`);
   });
 
-  test('runs failed tasks of both languages again, one or all that match', async () => {
+  test('an admin reruns failed tasks of both languages, singly or by filter', async () => {
     await operator.open(`tasks/${ids.charge}`);
     await operator.act('Run again', '1 task sent again.', async (dialog) => {
       expect(await operator.accessibilityFindings()).toEqual([]);
@@ -225,7 +228,7 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     await operator.act('Run all again: 2 tasks', '2 tasks sent again.', yes);
   });
 
-  test('changes a limit, and revokes one task or all that match', async () => {
+  test('an admin changes a limit, and revokes tasks singly or by filter', async () => {
     await operator.open('queues');
     await operator.act('Change: renderer', 'Nothing was changed.', async (dialog) => {
       expect(await dialog.getByLabel('Tasks at once').inputValue()).toBe('1');
@@ -275,7 +278,7 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     await operator.row('Waiting tasks', 'west').waitFor();
   });
 
-  test('sends a new task and shows its page; filters suggest known values', async () => {
+  test('an admin sends a task and is taken to its page, and filters suggest known values', async () => {
     await operator.open('tasks');
     await page.locator('datalist option[value="orders.charge"]').waitFor({ state: 'attached' });
     await operator.act('Send a task', /^Sent tasks\.add as task \w{8}…$/u, async (dialog) => {
@@ -294,7 +297,7 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     await operator.sees('9007199254740997');
   });
 
-  test('pauses, resumes, cancels and restarts a job', async () => {
+  test('an admin pauses, resumes, cancels and restarts a job', async () => {
     await operator.open(`jobs/${ids.job}`);
     await operator.act('Pause', 'next pause point');
     await operator.act('Resume', 'resumes from its checkpoint');
@@ -310,7 +313,7 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     ['Pause: legacy', () => 'queues', /cluster\/workers/u],
     ['Send a task', () => 'queues/legacy', /task-routes$/u],
     ['Run all again', () => 'tasks?state=FAILURE', /history\/rerun/u],
-  ])('the dialog "%s" cannot be confirmed while its check runs', async (button, fragment, check) => {
+  ])('the dialog "%s" cannot be confirmed while it checks the consequences', async (button, fragment, check) => {
     await operator.open(fragment());
     const release = await hold(check);
     await operator.button(button).click();
@@ -328,25 +331,28 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     ['Pause: legacy', 'queues', /cluster\/workers/u],
     ['Send a task', 'queues/legacy', /task-routes$/u],
     ['Run all again', 'tasks?state=FAILURE', /history\/rerun/u],
-  ])('the dialog "%s" says that its check has failed, and can still be confirmed', async (button, fragment, check) => {
-    await operator.open(fragment);
-    await page.route(check, (request) => request.fulfill({ status: 500, json: { detail: 'the check broke' } }));
-    // This answers the action itself, so that nothing changes for the later tests.
-    await page.route(/\/(?:pause|send-task|rerun)$/u, (request) =>
-      request.request().postData()?.includes('dry_run')
-        ? request.fallback()
-        : request.fulfill({ json: { message: 'Confirmed.', task_id: 'sent', warnings: [] } }),
-    );
-    await operator.act(button, 'Confirmed.', async (dialog) => {
-      await operator.sees('The consequences could not be checked: the check broke.', dialog);
-      expect(await dialog.locator('.hint').count()).toBe(1);
-      expect(await operator.accessibilityFindings()).toEqual([]);
-      if (button === 'Send a task') await dialog.getByLabel('Task name').fill('tasks.add');
-    });
-    await page.unrouteAll({ behavior: 'wait' });
-  });
+  ])(
+    'the dialog "%s" reports a failed check of the consequences, and can still be confirmed',
+    async (button, fragment, check) => {
+      await operator.open(fragment);
+      await page.route(check, (request) => request.fulfill({ status: 500, json: { detail: 'the check broke' } }));
+      // This answers the action itself, so that nothing changes for the later tests.
+      await page.route(/\/(?:pause|send-task|rerun)$/u, (request) =>
+        request.request().postData()?.includes('dry_run')
+          ? request.fallback()
+          : request.fulfill({ json: { message: 'Confirmed.', task_id: 'sent', warnings: [] } }),
+      );
+      await operator.act(button, 'Confirmed.', async (dialog) => {
+        await operator.sees('The consequences could not be checked: the check broke.', dialog);
+        expect(await dialog.locator('.hint').count()).toBe(1);
+        expect(await operator.accessibilityFindings()).toEqual([]);
+        if (button === 'Send a task') await dialog.getByLabel('Task name').fill('tasks.add');
+      });
+      await page.unrouteAll({ behavior: 'wait' });
+    },
+  );
 
-  test('a selection of lost tasks is checked whole and sent in small requests, of which one may fail', async () => {
+  test('rerunning selected lost tasks previews all of them, sends them in small batches, and survives a failed batch', async () => {
     const task = taskDocument((await app.history.get(ids.retried)) as PastTask);
     const tasks = ['a', 'b', 'c', 'd', 'e', 'f', 'g'].map((id) => ({ ...task, id, state: 'LOST' }));
     const requests: string[] = [];
@@ -373,7 +379,7 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     await page.unrouteAll({ behavior: 'wait' });
   });
 
-  test('a partial check says so, and on a phone the notice is small, avoids the selection and leaves with the page', async () => {
+  test('a partial rerun preview is flagged, and on a phone the notice stays small, avoids the selection bar and closes on navigation', async () => {
     const task = taskDocument((await app.history.get(ids.retried)) as PastTask);
     const tasks = ['a', 'b'].map((id) => ({ ...task, id, state: 'FAILURE' }));
     const sent = [{ id: 'a', notes: ['A long note. '.repeat(100)] }];
@@ -400,7 +406,7 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     await page.unrouteAll({ behavior: 'wait' });
   });
 
-  test("an expired task does not look runnable, and the age of Python's message is a lower bound", async () => {
+  test('an expired task is not shown as runnable, and the age of a Python message is shown as a lower bound', async () => {
     await app.sendTask('archive.pack', { queue: 'stale', expires: new Date(Date.now() - 1000) });
     const message = JSON.parse((await app.broker.command('RPOP', 'stale')) as string) as { properties: object };
     const properties = { ...message.properties, delivery_tag: 'without-a-time' };
@@ -414,7 +420,7 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     await app.broker.command('DEL', 'stale');
   });
 
-  test("the numbers in a chord's sentences open its parts", async () => {
+  test("the counts in a chord's description link to its parts", async () => {
     for (const sentence of [/^Task /u, /^Chord /u]) {
       for (const [number, states] of [
         ['2', ['success', 'success']],
@@ -452,7 +458,7 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     await page.getByRole('link', { name: 'orders.charge success' }).waitFor();
   });
 
-  test('a task that waits for its rateLimit is not said to wait for a slot or a shared limit', async () => {
+  test('a task that waits for its rateLimit is not shown as waiting for a slot or a shared limit', async () => {
     await result((await app.sendTask('sms.send')).id);
     const { id } = await app.sendTask('sms.send');
     await operator.open('waiting?name=sms.send');
@@ -467,7 +473,7 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     await operator.sees("{ rateLimit: '100/m' }");
   });
 
-  test('an empty queue is not said to grow, although its last sample did', async () => {
+  test('an empty queue is shown as empty, even if its last sample showed growth', async () => {
     const rates = { in: 0.1, out: 0, source: 'events' };
     const series = { depth: [], in: [], out: [] };
     const queues = [{ name: 'legacy', depth: 4, growth: 0.1, seconds_until_empty: null, rates, series }];
@@ -477,7 +483,7 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     await page.unrouteAll({ behavior: 'wait' });
   });
 
-  test('pauses, resumes and purges a queue; Escape takes a question back', async () => {
+  test('an admin pauses, resumes and purges a queue, and Escape cancels a confirmation dialog', async () => {
     await operator.open('queues');
     await operator.act('Pause: celery', 'Queue celery is paused.', yes);
     await operator.button('Pause: legacy').click();
@@ -493,7 +499,7 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     expect(await app.broker.command('LLEN', 'archive')).toBe(0);
   });
 
-  test('discards a dead letter, and sends another again', async () => {
+  test('an admin discards one dead letter and resends another', async () => {
     await operator.open('dead-letters');
     const [latest, other] = await app.deadLetters.list();
     await operator.act(`Discard: message ${latest?.id}`, '1 message discarded.', yes);
@@ -502,7 +508,7 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     expect((await app.deadLetters.list())[0]?.id).not.toBe(other?.id);
   });
 
-  test('runs a periodic task now, and disables and enables it', async () => {
+  test('an admin runs a periodic task immediately, disables it and enables it', async () => {
     await operator.open('schedules');
     await operator.act('Run now: morning-digest', 'Sent morning-digest', yes);
     await until('its run', async () => (await app.history.list({ search: 'sent to digest@' })).total === 1);
@@ -512,7 +518,7 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     expect((await redbeat.load('morning-digest'))?.enabled).toBe(true);
   });
 
-  test("cancels a Python worker's queue, and shuts that worker down", async () => {
+  test('an admin removes a queue from a Python worker, and shuts that worker down', async () => {
     await operator.open('workers');
     await operator.act('Cancel a queue: python@shop-2', 'no longer consumes spare', (dialog) =>
       dialog.getByRole('combobox').selectOption('spare'),
@@ -524,7 +530,7 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     expect(await python.ended).toBe(0);
   });
 
-  test('says when the manager or Redis is away, and recovers', async () => {
+  test('the page reports an unreachable manager or Redis, and recovers afterwards', async () => {
     await operator.open('tasks');
     await stopListening();
     await operator.sees('The manager is not responding. This page keeps retrying');
@@ -552,7 +558,7 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     expect(await page.getByText('alice').count()).toBe(0);
   });
 
-  test('no script has failed or was injected, no request has left, and the page is small', async () => {
+  test('the console has no script errors, injected scripts or external requests, and its assets stay under 250 kB', async () => {
     expect(operator.troubles).toEqual([]);
     const files = await Promise.all(
       ['/', '/console/main.js', '/console/style.css', '/console/settings.json'].map((file) => fetch(home() + file)),
@@ -562,7 +568,7 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
   });
 });
 
-test('each line that the console offers for a setting gives it the same value', () => {
+test("the console's code example and environment example for a setting produce the same value", () => {
   const advised = settingReference().settings.filter(
     ({ default: value, where }) => value !== null && where.startsWith('Set it'),
   );
@@ -582,7 +588,7 @@ test('each line that the console offers for a setting gives it the same value', 
   }
 });
 
-test('open access is refused in a server of your own', async () => {
+test('mountManager rejects celeriacManagerOpenAccess', async () => {
   await expect(mountManager(new Celeriac('open', { celeriacManagerOpenAccess: true }))).rejects.toThrow(
     'open_access is not allowed',
   );

@@ -39,17 +39,17 @@ afterAll(async () => {
   await server.stop();
 });
 
-/** Celery's output with one line for each event, as ours has it: line breaks of others' texts are `\x0a`. */
+/** Rewrites Celery's output to one line per event, escaping line breaks as `\x0a` like celeriac. */
 const inOneLine = (output: string): string => output.replace(/\n(?!\S+ \[|$)/gu, String.raw`\x0a`);
 
-/** The lines with one of the words, without what each receiver adds itself. */
+/** Returns the lines that contain any of the words, without the receiver's own timestamp. */
 const linesOf = (output: string, words: readonly string[]): string[] =>
   inOneLine(output)
     .split('\n')
     .filter((line) => words.some((word) => line.includes(word)))
     .map((line) => line.replace(/local_received=[\d.]+, /u, ''));
 
-test('--dump prints what Celery’s prints, and as JSON what was sent', async () => {
+test('events --dump prints the same lines as Celery, and the raw events with --json', async () => {
   const ready = /starting capture/u;
   const ours = await launch(process.execPath, [main, '-b', broker, 'events', '--dump'], env, ready);
   const json = await launch(process.execPath, [main, '-b', broker, 'events', '--dump', '--json'], env, null);
@@ -70,7 +70,7 @@ test('--dump prints what Celery’s prints, and as JSON what was sent', async ()
   );
   expect(linesOf(ours.output(), ids)).toEqual(linesOf(theirs.output(), ids));
   expect(linesOf(ours.output(), ids).length).toBeGreaterThanOrEqual(6);
-  // Each began to listen at an instant of its own: the first heartbeat of one may have passed before the other heard any.
+  // The monitors subscribed at different times, so one may have missed the other's first heartbeat.
   const heartbeats = (each: RunningWorker): string[] => linesOf(each.output(), [' heartbeat: active=']);
   await until('a heartbeat told alike', () => heartbeats(ours).some((line) => heartbeats(theirs).includes(line)));
 
@@ -79,7 +79,7 @@ test('--dump prints what Celery’s prints, and as JSON what was sent', async ()
     .output()
     .trim()
     .split('\n')
-    // On stderr.
+    // Warnings come from stderr, and are not JSON.
     .filter((line) => !line.startsWith('warning: '))
     .map((line) => JSON.parse(line) as Record<string, unknown>);
   expect(events).toContainEqual(
@@ -90,7 +90,7 @@ test('--dump prints what Celery’s prints, and as JSON what was sent', async ()
   await theirs.kill();
 });
 
-test('--camera calls a function with the state, again and again, and once more at the end', async () => {
+test('events --camera periodically calls a function with the cluster state', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'celeriac-camera-'));
   const [camera, film] = [join(folder, 'camera.mjs'), join(folder, 'film')];
   writeFileSync(
@@ -107,7 +107,7 @@ test('--camera calls a function with the state, again and again, and once more a
   rmSync(folder, { recursive: true });
 });
 
-test('--camera goes on in the background with --detach, and ends on TERM', async () => {
+test('events --camera --detach runs in the background until SIGTERM', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'celeriac-camera-'));
   const [camera, film, pidfile] = [join(folder, 'camera.mjs'), join(folder, 'film'), join(folder, 'pid')];
   writeFileSync(
@@ -123,8 +123,8 @@ test('--camera goes on in the background with --detach, and ends on TERM', async
   rmSync(folder, { recursive: true });
 });
 
-test('the live view shows workers and tasks, takes keys, and gives the terminal back', async () => {
-  // A terminal made by Python: it passes on what is typed into its standard input.
+test('the live view shows workers and tasks, handles key presses, and restores the terminal on exit', async () => {
+  // Python provides a pseudo-terminal, and forwards its standard input to it.
   const pty = `import os, pty, sys, fcntl, termios, struct, threading
 pid, fd = pty.fork()
 if pid == 0:
@@ -151,7 +151,7 @@ sys.exit(os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]))`;
   await until('the task is selected', () => /Selected: name=tasks\.echo .*result='seen'/u.test(screen()));
   type('i');
   await until('its page', () => screen().includes(`Task details for ${id}`));
-  // It waits for the worker's answer for a second, and may be asked again.
+  // The view waits only one second for the worker's reply, so retry.
   while (!/flagged as revoked/u.test(screen())) {
     const from = view.output().length;
     type(' c');
@@ -162,7 +162,7 @@ sys.exit(os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]))`;
   expect(view.output().trimEnd().endsWith('\u001b[?25h\u001b[?1049l')).toBe(true);
 });
 
-test('without a terminal the live view says so', async () => {
+test('the live view exits with 69 and suggests --dump if there is no terminal', async () => {
   const refused = await launch(process.execPath, [main, '-b', broker, 'events'], env, null);
   expect([await refused.ended, refused.output()]).toEqual([
     69,

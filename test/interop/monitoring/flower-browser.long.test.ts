@@ -34,7 +34,7 @@ inBrowser('in a browser (skipped where there is no Chromium on the PATH)', () =>
   });
   afterAll(async () => {
     await browser.close();
-    // By TERM, which npm passes on.
+    // npm forwards SIGTERM to Flower.
     await watched.flower.stop();
     await app.close();
     await killLeftovers();
@@ -42,14 +42,14 @@ inBrowser('in a browser (skipped where there is no Chromium on the PATH)', () =>
   });
 
   const open = (path: string): Promise<unknown> => page.goto(watched.base + path);
-  /** Looks at a page again until it has the text: Flower shows what it heard last. */
+  /** Reloads a page until it contains the text, because Flower's state lags behind. */
   const shows = (path: string, text: string): Promise<void> =>
     until(`${path} shows ${text}`, async () => {
       await open(path);
       return (await page.locator('body').innerText()).includes(text);
     });
 
-  /** Presses a button. @returns what Flower says of it. */
+  /** Clicks a button, and returns the text of Flower's notification. */
   async function press(id: string): Promise<string> {
     await page.locator(`[id="${id}"]`).click();
     const notice = page.locator('.toast').last();
@@ -63,7 +63,7 @@ inBrowser('in a browser (skipped where there is no Chromium on the PATH)', () =>
     return press(id);
   };
 
-  test('the list of workers and that of tasks fill themselves', async () => {
+  test('Flower lists the worker and its tasks', async () => {
     const done = await app.sendTask('tasks.add', { args: [2, 3] });
     const failed = await app.sendTask('tasks.fail', { args: ['no ☃'] });
     await failed.get({ timeout: 60, propagate: false });
@@ -114,7 +114,7 @@ inBrowser('in a browser (skipped where there is no Chromium on the PATH)', () =>
     expect(await chooseAction('worker-pool-restart')).toBe(`Restarting '${node}' worker's pool`);
   });
 
-  test('a running task is terminated, one for later revoked, from their pages', async () => {
+  test("Flower's task page terminates a running task and revokes a scheduled one", async () => {
     const running = await app.sendTask('tasks.sleep', { args: [600] });
     const later = await app.sendTask('tasks.add', { args: [1, 1], countdown: 600 });
     for (const [{ id }, state, button] of [
@@ -130,7 +130,7 @@ inBrowser('in a browser (skipped where there is no Chromium on the PATH)', () =>
     );
   });
 
-  test('the last button shuts the worker down; no script of a page has failed', async () => {
+  test("Flower's shutdown button stops the worker, and no page had a script error", async () => {
     await open(`/worker/${watched.node}`);
     expect(await chooseAction('worker-shutdown')).toBe('Shutting down!');
     await until('it has ended', () => watched.worker.child.exitCode === 0);

@@ -27,7 +27,7 @@ beforeAll(async () => {
   ({ worker, node, flower, base } = await startWithFlower(app, broker));
 });
 afterAll(async () => {
-  // By TERM, which npm passes on.
+  // npm forwards SIGTERM to Flower.
   await flower.stop();
   await app.close();
   await killLeftovers();
@@ -57,7 +57,7 @@ async function postOnce(path: string, form: Record<string, string>): Promise<Ans
   const response = await fetch(base + path, { method: 'POST', body: new URLSearchParams(form) });
   return { status: response.status, text: await response.text() };
 }
-/** Asks until the worker has answered in time. */
+/** Repeats the request until the worker replies in time. */
 async function post(path: string, form: Record<string, string>): Promise<Answer> {
   for (;;) {
     const answer = await postOnce(path, form);
@@ -74,8 +74,8 @@ const task = (id: string): Promise<Json> => get(`/api/task/info/${id}`).catch(()
 const reaches = (id: string, state: string): Promise<void> =>
   until(`${id} is ${state}`, async () => (await task(id))['state'] === state);
 
-describe('the worker', () => {
-  test('is online, with its counts and load', async () => {
+describe('workers in Flower', () => {
+  test('Flower shows the worker as online, with its task count and load', async () => {
     await until('it is online', async () => (await statuses())[node] === true);
     let rows: Json[] = [];
     // The first heartbeat was requested and has no load. A late heartbeat briefly marks the worker as offline.
@@ -95,7 +95,7 @@ describe('the worker', () => {
     expect(await page('/')).toContain(node);
   });
 
-  test('answers all eight questions of its page', async () => {
+  test("the worker answers all eight inspect commands that Flower's worker page needs", async () => {
     const names = ['stats', 'active_queues', 'registered', 'scheduled', 'active', 'reserved', 'revoked', 'conf'];
     await until('all are there', async () => {
       const known = await details();
@@ -115,7 +115,7 @@ describe('the worker', () => {
     expect(conf).toMatchObject({ worker_pool_restarts: true });
   });
 
-  test('has every tab on its page', async () => {
+  test("Flower's worker page renders every tab", async () => {
     const html = await page(`/worker/${node}`);
     for (const tab of ['pool', 'broker', 'queues', 'tasks', 'limits', 'config', 'system', 'other'])
       expect([tab, html.includes(`id="tab-${tab}"`)]).toEqual([tab, true]);
@@ -123,8 +123,8 @@ describe('the worker', () => {
   });
 });
 
-describe('tasks', () => {
-  test('in every state, with arguments, times and outcome', async () => {
+describe('tasks in Flower', () => {
+  test('Flower shows tasks in every state, with their arguments, timestamps and outcome', async () => {
     const done = await app.sendTask('tasks.add', { args: [2, 3] });
     const failed = await app.sendTask('tasks.fail', { args: ['no'] });
     const retried = await app.sendTask('tasks.delivery');
@@ -171,7 +171,7 @@ describe('tasks', () => {
     expect(Object.keys(found)).toContain(done.id);
   });
 
-  test('that run, wait, are for later: on the worker’s page', async () => {
+  test("Flower's worker page lists active, scheduled and revoked tasks", async () => {
     const later = await app.sendTask('tasks.add', { args: [1, 1], countdown: 600 });
     await reaches(later.id, 'RECEIVED');
     const gate = closedGate();
@@ -191,7 +191,7 @@ describe('tasks', () => {
     await Promise.all(running.map((result) => result.get({ timeout: 60 })));
   });
 
-  test('are applied, sent, and their results read: with the names of python-stub', async () => {
+  test("Flower's API sends and aborts tasks and reads their results, using the app from python-stub", async () => {
     const applied = await postJson('/api/task/apply/tasks.add', { args: [4, 5] });
     expect(applied).toMatchObject({ state: 'SUCCESS', result: 9 });
     const sent = await postJson('/api/task/async-apply/tasks.add', { args: [1, 2] });
@@ -209,7 +209,7 @@ describe('tasks', () => {
     expect(await aborted.state()).toBe('ABORTED');
   });
 
-  test('that run are terminated', async () => {
+  test('Flower terminates a running task', async () => {
     const running = await app.sendTask('tasks.sleep', { args: [600] });
     await reaches(running.id, 'STARTED');
     expect((await post(`/api/task/revoke/${running.id}`, { terminate: 'true', signal: 'SIGTERM' })).status).toBe(200);
@@ -218,14 +218,14 @@ describe('tasks', () => {
   });
 });
 
-describe('the buttons', () => {
+describe("Flower's worker controls", () => {
   const button = (name: string, form: Record<string, string>): Promise<Answer> =>
     post(`/api/worker/${name}/${node}`, form);
 
-  test('grow and shrink the pool', async () => {
+  test('Flower grows and shrinks the pool', async () => {
     const processes = async (): Promise<number> =>
       ((await details())['stats'] as { pool?: { processes?: unknown[] } } | undefined)?.pool?.processes?.length ?? 0;
-    // Once, since it would grow twice: of a late answer the effect is seen.
+    // Do not retry, because that would resize twice. If the reply is late, the test still checks the effect.
     const resize = async (how: string): Promise<void> => {
       const answer = await postOnce(`/api/worker/pool/${how}/${node}`, { n: '1' });
       if (!isLate(answer)) expect(answer.status).toBe(200);
@@ -236,13 +236,13 @@ describe('the buttons', () => {
     await until('two processes', async () => (await processes()) === 2);
   });
 
-  test('restart the pool; say that there is no autoscaler', async () => {
+  test('Flower restarts the pool, and reports that autoscaling is not enabled', async () => {
     expect((await button('pool/restart', { reload: 'false' })).status).toBe(200);
     const { status, text } = await button('pool/autoscale', { min: '1', max: '4' });
     expect([status, text]).toEqual([403, expect.stringContaining('Autoscale not enabled')]);
   });
 
-  test('add and cancel queues, whose lengths are shown', async () => {
+  test("Flower adds and cancels a consumer, and shows the queue's length", async () => {
     expect(await button('queue/add-consumer', { queue: 'extra' })).toEqual({
       status: 200,
       text: expect.stringContaining('add consumer extra'),
@@ -257,7 +257,7 @@ describe('the buttons', () => {
     await until('it is consumed no more', async () => !(await names()).includes('extra'));
   });
 
-  test('add a queue whose tasks take turns: how many wait for theirs is shown', async () => {
+  test('Flower shows the backlog of a fairly scheduled queue', async () => {
     const backlog = 'celeriac:backlog:turns';
     const sizeOf = async (queue: string): Promise<unknown> => {
       const lengths = (await get('/api/queues/length')) as unknown as { active_queues: Json[] };
@@ -268,7 +268,7 @@ describe('the buttons', () => {
     const gate = closedGate();
     const sent = [];
     for (let i = 0; i < 10; i += 1) sent.push(await app.sendTask('tasks.gated', { args: [gate.path], queue: 'turns' }));
-    // Two run.
+    // Two of the ten tasks are running.
     await until('eight to be shown', async () => (await sizeOf(backlog)) === 8);
     expect(await sizeOf('turns')).toBe(0);
     expect(await page('/broker')).toMatch(/celeriac:backlog:turns<\/td>\s*<td[^>]*>\s*8\s*</u);
@@ -282,7 +282,7 @@ describe('the buttons', () => {
     expect((await button('queue/cancel-consumer', { queue: 'turns' })).status).toBe(200);
   });
 
-  test('change limits of tasks', async () => {
+  test("Flower changes a task's rate limit and time limits", async () => {
     const rate = await post('/api/task/rate-limit/tasks.echo', { workername: node, ratelimit: '9/m' });
     expect([rate.status, rate.text]).toEqual([200, expect.stringContaining('new rate limit set successfully')]);
     await until('it is shown', async () =>
@@ -295,7 +295,7 @@ describe('the buttons', () => {
   });
 });
 
-test('Flower’s own metrics count its tasks, and Flower has nothing to complain of', async () => {
+test("Flower's metrics count the worker's tasks, and its log has no errors or clock drift warnings", async () => {
   const text = await page('/metrics');
   expect(text).toContain(`flower_worker_online{worker="${node}"} 1.0`);
   expect(text).toMatch(/flower_events_total\{.*task="tasks\.add".*type="task-succeeded".*\} \d/u);
@@ -303,7 +303,7 @@ test('Flower’s own metrics count its tasks, and Flower has nothing to complain
   expect(flower.output()).not.toMatch(/Traceback|Substantial drift/u);
 });
 
-test('the last button shuts the worker down, which is offline at once', async () => {
+test('Flower shuts the worker down, and then shows it as offline', async () => {
   expect((await post(`/api/worker/shutdown/${node}`, {})).status).toBe(200);
   await until('it has ended', () => worker.child.exitCode !== null);
   expect(worker.child.exitCode).toBe(0);

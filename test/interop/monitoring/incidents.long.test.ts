@@ -118,7 +118,7 @@ const sendPhotos = (count: number): Promise<unknown> =>
   });
   afterAll(stop);
 
-  test('orders fail since the last deploy: errors by type and origin; all or a selection run again', async () => {
+  test('the errors page groups failures by type and origin, and reruns a whole group or a selection', async () => {
     const gate = join(folder, 'fixed');
     const orders = await inPython(
       `[send('orders.ship', queue, order, '${gate}') for queue in QUEUES for order in range(4)]`,
@@ -146,7 +146,7 @@ const sendPhotos = (count: number): Promise<unknown> =>
     expect((await app.history.list({ name: 'orders.ship', state: 'FAILURE' })).total).toBe(2);
   });
 
-  test('a task type became slow: statistics sort by the trend of p95, and p95 links to the slow tasks', async () => {
+  test('the statistics page lists task types that became slower first, and p95 links to the slow tasks', async () => {
     const types = "(('thumbnails.make', 'node'), ('invoices.print', 'python'))";
     const run = async (seconds: number, times: number, total: number): Promise<void> => {
       await reach(
@@ -179,7 +179,7 @@ const sendPhotos = (count: number): Promise<unknown> =>
     await operator.sees('2 tasks in the history');
   });
 
-  test("a customer's task never ran: a search finds waiting and scheduled tasks, and says why", async () => {
+  test('a search finds waiting and scheduled tasks, and the task page explains why one has not run', async () => {
     const [, , misrouted = ''] = await inPython(
       `[*(send('mails.send', queue, 'ann@acme.example', countdown=1800) for queue in QUEUES), send('mails.send', 'mials', 'ann@acme.example')]`,
     );
@@ -198,7 +198,7 @@ const sendPhotos = (count: number): Promise<unknown> =>
     await operator.inspect('incident-why');
   });
 
-  test('a queue grows: its depth, rates, time until empty, and the tasks that fill it', async () => {
+  test("a queue's page shows its depth, rates, time until empty, and the task types that fill it", async () => {
     const workers = { destination: ['celeriac@shop-1', 'python@shop-2'], reply: true };
     const figures = operator.page.locator('.figures');
     /** Waits until the figures match, and returns the rates in and out. */
@@ -237,7 +237,7 @@ const sendPhotos = (count: number): Promise<unknown> =>
     await operator.act('Purge: photos', 'deleted from photos', yes);
   });
 
-  test('a waiting task must go, or run now: pages of a queue, revoke, and run now where that is possible', async () => {
+  test('an operator pages through waiting tasks, revokes one, and starts a scheduled one immediately', async () => {
     const backlog = await inPython(`[send('mails.send', 'backlog', f'user{at}@example.com') for at in range(60)]`);
     const later = await inPython(`[send('mails.send', queue, 'bob@example.com', countdown=1800) for queue in QUEUES]`);
     await reach('RECEIVED', later);
@@ -261,7 +261,7 @@ const sendPhotos = (count: number): Promise<unknown> =>
   });
 
   test.each(QUEUES)(
-    'a chord hangs on a %s worker: each part shows the whole graph and what blocks it',
+    'each task of a stuck chord on a %s worker shows the whole graph and the blocking task',
     async (queue) => {
       const { body, parts } = await hangingChord(queue);
       await reach('SUCCESS', parts.slice(0, 2));
@@ -279,7 +279,7 @@ const sendPhotos = (count: number): Promise<unknown> =>
     },
   );
 
-  test('a worker died: the lost worker, since when, what became of each task, and lost ones run again', async () => {
+  test('the console shows a dead worker and the state of each of its tasks, and reruns the lost ones', async () => {
     const [env, settings] = [{ SHOP_HANGS: '1' }, { result_extended: true, task_track_started: true }];
     const doomed = await Promise.all([
       nodeWorker('celeriac@doomed', 'videos', { env, settings }),
@@ -372,7 +372,7 @@ const sendPhotos = (count: number): Promise<unknown> =>
     await operator.page.getByRole('link', { name: /revoked · first run lost$/u }).waitFor();
   });
 
-  test("a periodic task did not run: the entry is overdue, and no beat is running until Python's starts", async () => {
+  test("the schedules page shows an overdue entry, and reports no running beat until Python's beat starts", async () => {
     const redbeat = new RedBeat(app);
     await redbeat.save({
       name: 'digest',
@@ -399,7 +399,7 @@ const sendPhotos = (count: number): Promise<unknown> =>
   });
 });
 
-(hasChromium ? describe : describe.skip)("with Python's default settings, the pages name what is missing", () => {
+(hasChromium ? describe : describe.skip)("the console with Python's default settings", () => {
   beforeAll(async () => {
     const schedule = { digest: { task: 'mails.send', schedule: 60 } };
     await start({}, { CELERIAC_PYTHON_BEAT_SCHEDULE: JSON.stringify(schedule) });
@@ -407,7 +407,7 @@ const sendPhotos = (count: number): Promise<unknown> =>
   });
   afterAll(stop);
 
-  test('a worker sends no events, and an admin turns them on and resizes its pool', async () => {
+  test('the workers page flags a worker that sends no events, and an admin enables them and resizes its pool', async () => {
     await operator.open('workers');
     // A Python worker cannot be asked whether it sends events. That shows only once it has run a task.
     await operator.row('Workers', /python@plain.*unknown/su).waitFor();
@@ -422,7 +422,7 @@ const sendPhotos = (count: number): Promise<unknown> =>
     await operator.row('Workers', '0 of 2').waitFor();
   });
 
-  test('queues and waits need task_send_sent_event, and a rerun needs result_extended', async () => {
+  test('the console explains that queue names and wait times need task_send_sent_event, and reruns need result_extended', async () => {
     const [id = ''] = await inPython(`[send('orders.charge', 'python', 7)]`);
     await reach('FAILURE', [id]);
     const missing = operator.page.getByRole('list', { name: 'What is missing' });
@@ -472,7 +472,7 @@ const sendPhotos = (count: number): Promise<unknown> =>
     expect(operator.troubles).toEqual([]);
   });
 
-  test('a finding that has a command in doctor has none in the page', async () => {
+  test('the console shows a doctor finding without its shell command', async () => {
     await nodeWorker('python@plain', 'node');
     await operator.open();
     await operator.page.getByText('Findings about Redis, settings and this machine').click();

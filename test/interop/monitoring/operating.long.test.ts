@@ -66,7 +66,7 @@ const waiting = async (query = '') =>
 const workers = async () => ((await ask('/cluster/workers')) as z.output<typeof documents.WorkerList>).workers;
 const result = (id: unknown) => app.asyncResult(String(id)).get({ timeout: 60 });
 
-test('scheduled tasks of both languages are found; ours start early, and a revoke outlives the Python worker', async () => {
+test("the API lists scheduled tasks of both languages, only celeriac's can start early, and a revoke survives a Python worker's restart", async () => {
   const options = { celery: '5.6', args: ['-P', 'solo', '-Q', 'legacy', '-n', 'py@h'] } as const;
   const [first] = await Promise.all([
     startPythonWorker({ broker }, options),
@@ -103,14 +103,14 @@ echo.apply_async([1], queue='unserved', task_id='queued')`,
 
   expect(await ask('/waiting/revoke', { ids: ['legacy', 'queued'] })).toMatchObject({ not_found: [] });
   await first.stop();
-  // The next worker has never heard of the revoke.
+  // The next worker did not receive the revoke.
   const next = await startPythonWorker({ broker }, { args: ['-P', 'solo', '-Q', 'legacy,unserved'] });
   await until('both to be discarded', () => next.output().match(/Discarding revoked task/gu)?.length === 2);
   expect(next.output()).not.toContain('succeeded');
   expect(await waiting()).toEqual([]);
 });
 
-test('a started task still obeys its limit, and a change of the limit leaves the other part alone', async () => {
+test("a task that is started early still obeys its limit, and changing the limit's rate keeps its concurrency", async () => {
   const fixture = join(root, 'test', 'fixtures', 'apps', 'console.mjs');
   await Promise.all([startWorker({ broker }, { app: fixture }), startManager()]);
   const send = (taskId: string, more = {}) => app.sendTask('exports.render', { args: ['acme'], taskId, ...more });
@@ -129,7 +129,7 @@ test('a started task still obeys its limit, and a change of the limit leaves the
   await until('it to run', async () => (await waiting()).length === 0);
 });
 
-test('an admin sends tasks, sees who sends no events, turns them on, and resizes pools', async () => {
+test('an admin sends tasks, finds workers that send no events, enables their events, and resizes pools', async () => {
   await Promise.all([
     startManager(),
     startWorker({ broker }, { args: ['-n', 'a@h', '-P', 'prefork', '-c', '1'] }),
@@ -180,7 +180,7 @@ test('an admin sends tasks, sees who sends no events, turns them on, and resizes
   expect(audit).not.toContain('424242');
 });
 
-test('with --enable-events, a worker that starts later is made to send events', async () => {
+test('manager --enable-events enables events on a worker that starts later', async () => {
   await startManager('--enable-events');
   const worker = await startWorker({ broker });
   await until('its events to be on', () => worker.output().includes('Events of group {task} enabled by remote'));

@@ -1,4 +1,4 @@
-/** What the history says after an operator has revoked, rerun or sent a task for a Python worker. */
+/** The history after an operator has revoked, rerun or sent a task for a Python worker. */
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import type { Warning } from '../../../src/manager/api/context.ts';
 import { closedGate } from '../../support/gate.ts';
@@ -37,7 +37,7 @@ import { until } from '../../support/until.ts';
     await server.stop();
   });
 
-  test('a task that was revoked while it waited is not said to have expired', async () => {
+  test('a task that was revoked while queued is not reported as expired', async () => {
     const { control, history } = api.app;
     const { id } = await api.app.sendTask('tasks.echo', { args: [1], queue: 'later' });
     await control.revokeWaiting([id]);
@@ -48,7 +48,7 @@ import { until } from '../../support/until.ts';
     expect((await history.get(id))?.note ?? '').not.toContain('expired');
   }, 180_000);
 
-  test('the wait and the queue of a task that an admin sends or reruns are known', async () => {
+  test('the history records the queue and send time of a task that an admin sends or reruns', async () => {
     const { history } = api.app;
     const { body } = await api.ask(keyOf('root'), 'POST', '/cluster/send-task', { name: 'tasks.fail', args: ['no'] });
     const id = String(body['task_id']);
@@ -59,7 +59,7 @@ import { until } from '../../support/until.ts';
     await until('the time of the rerun', async () => ((await history.get(id))?.sentAtMs ?? 0) >= rerunAt, 30_000);
   }, 180_000);
 
-  test('a rerun from a result warns that a whole float does not survive', async () => {
+  test('a rerun from a stored result warns that a float such as 1.0 loses its type', async () => {
     const sends = `[app.send_task('tasks.fail', [value]).id for value in (1.0, 1.05, 'it is 1.0')]`;
     const ids = (await python({ broker: url }, `print(json.dumps(${sends}))`)) as string[];
     await Promise.all(ids.map((id) => reaches(id, 'FAILURE')));
@@ -67,13 +67,13 @@ import { until } from '../../support/until.ts';
     expect(sent.map(({ notes }) => notes.join(' ').includes('whole float'))).toEqual([true, false, false]);
   }, 180_000);
 
-  test('a chord fails when its lost part is rerun or revoked, and a task that was not due has not begun', async () => {
+  test("rerunning or revoking a lost part fails its chord, and a dead worker's scheduled task is reported as not started", async () => {
     const [{ history }, gate] = [api.app, closedGate()];
     const hung = async (): Promise<unknown[]> => {
       const { warnings } = (await api.ask(keyOf('root'), 'GET', '/cluster/warnings')).body as { warnings: Warning[] };
       return warnings.flatMap(({ kind, subject }) => (kind === 'hung-chord' ? [subject] : [])).sort();
     };
-    // The caller of the third chord has the only trace of its body.
+    // Only the caller knows the id of the third chord's body.
     const caller = python(
       { broker: url },
       `from celery import chord

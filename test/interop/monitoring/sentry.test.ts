@@ -78,55 +78,58 @@ async function produceHere(url: string): Promise<string> {
   return traceId;
 }
 
-test.each(['Python', 'celeriac'])('a worker of %s', async (kind) => {
-  const urls = { broker: redis.freshDb() };
-  const env = { SINK_DSN: sink.dsn };
-  const [worker, ofPython, ofNode] = await Promise.all([
-    kind === 'Python'
-      ? startPythonWorker(urls, { app: 'sentry_app', args: ['-P', 'threads', '-c', '4'], env })
-      : startWorker(urls, { app: APP, env }),
-    python(urls, producer(sink.dsn)) as Promise<Record<string, string>>,
-    produceHere(urls.broker),
-  ]);
-  await until('all errors and check-ins have arrived', () => sink.errors.length >= 8 && sink.checkIns.length >= 8);
-  await worker.stop();
+test.each(['Python', 'celeriac'])(
+  'a %s worker reports the expected errors, users, traces and cron check-ins to Sentry',
+  async (kind) => {
+    const urls = { broker: redis.freshDb() };
+    const env = { SINK_DSN: sink.dsn };
+    const [worker, ofPython, ofNode] = await Promise.all([
+      kind === 'Python'
+        ? startPythonWorker(urls, { app: 'sentry_app', args: ['-P', 'threads', '-c', '4'], env })
+        : startWorker(urls, { app: APP, env }),
+      python(urls, producer(sink.dsn)) as Promise<Record<string, string>>,
+      produceHere(urls.broker),
+    ]);
+    await until('all errors and check-ins have arrived', () => sink.errors.length >= 8 && sink.checkIns.length >= 8);
+    await worker.stop();
 
-  const traces = { ...ofPython, [ofNode]: 'node' };
-  const errors = sink.errors.map(({ exception, contexts, user }) => [
-    traces[contexts.trace.trace_id],
-    exception.values.at(-1)?.value,
-    user?.id,
-  ]);
-  expect(errors.sort()).toEqual([
-    ['ann', 'declined for ann', 'ann'],
-    ['bob', 'declined for bob', 'bob'],
-    ['callback', 'callback', undefined],
-    ['chain', 'end of a chain', undefined],
-    ['chord', 'body of a chord', undefined],
-    ['flaky', 'attempt 1', undefined],
-    ['node', 'sent by Node', undefined],
-    ['plain', 'no user', undefined],
-  ]);
-  expect(sink.errors.find(({ user }) => user?.id === 'ann')).toMatchObject({
-    tags: { celery_task_id: expect.any(String) },
-    extra: { 'celery-job': { task_name: 'pay', args: ['ann', 1], kwargs: {} } },
-  });
+    const traces = { ...ofPython, [ofNode]: 'node' };
+    const errors = sink.errors.map(({ exception, contexts, user }) => [
+      traces[contexts.trace.trace_id],
+      exception.values.at(-1)?.value,
+      user?.id,
+    ]);
+    expect(errors.sort()).toEqual([
+      ['ann', 'declined for ann', 'ann'],
+      ['bob', 'declined for bob', 'bob'],
+      ['callback', 'callback', undefined],
+      ['chain', 'end of a chain', undefined],
+      ['chord', 'body of a chord', undefined],
+      ['flaky', 'attempt 1', undefined],
+      ['node', 'sent by Node', undefined],
+      ['plain', 'no user', undefined],
+    ]);
+    expect(sink.errors.find(({ user }) => user?.id === 'ann')).toMatchObject({
+      tags: { celery_task_id: expect.any(String) },
+      extra: { 'celery-job': { task_name: 'pay', args: ['ann', 1], kwargs: {} } },
+    });
 
-  const ofChain = sink.spans.filter((span) => traces[span.trace_id] === 'chain');
-  const runs = ofChain.filter((span) => span.is_segment && span.attributes['sentry.op']?.value === 'queue.process');
-  expect(runs.map(({ name }) => name).sort()).toEqual(['echo', 'echo', 'fail']);
-  for (const run of runs) expect(ofChain.map((span) => span.span_id)).toContain(run.parent_span_id);
+    const ofChain = sink.spans.filter((span) => traces[span.trace_id] === 'chain');
+    const runs = ofChain.filter((span) => span.is_segment && span.attributes['sentry.op']?.value === 'queue.process');
+    expect(runs.map(({ name }) => name).sort()).toEqual(['echo', 'echo', 'fail']);
+    for (const run of runs) expect(ofChain.map((span) => span.span_id)).toContain(run.parent_span_id);
 
-  for (const beat of ['python', 'node']) {
-    for (const [status, due] of [
-      ['ok', { type: 'crontab', value: '*/5 * * * *' }],
-      ['error', { type: 'interval', value: 2, unit: 'minute' }],
-    ] as const) {
-      const checkIns = sink.checkIns.filter(({ monitor_slug: slug }) => slug === `${beat}-${status}`);
-      expect(checkIns.map((checkIn) => checkIn.status).sort()).toEqual(['in_progress', status].sort());
-      expect(new Set(checkIns.map(({ check_in_id: id }) => id)).size).toBe(1);
-      for (const checkIn of checkIns) expect(checkIn.monitor_config).toEqual({ schedule: due, timezone: 'UTC' });
+    for (const beat of ['python', 'node']) {
+      for (const [status, due] of [
+        ['ok', { type: 'crontab', value: '*/5 * * * *' }],
+        ['error', { type: 'interval', value: 2, unit: 'minute' }],
+      ] as const) {
+        const checkIns = sink.checkIns.filter(({ monitor_slug: slug }) => slug === `${beat}-${status}`);
+        expect(checkIns.map((checkIn) => checkIn.status).sort()).toEqual(['in_progress', status].sort());
+        expect(new Set(checkIns.map(({ check_in_id: id }) => id)).size).toBe(1);
+        for (const checkIn of checkIns) expect(checkIn.monitor_config).toEqual({ schedule: due, timezone: 'UTC' });
+      }
     }
-  }
-  expect(sink.checkIns).toHaveLength(8);
-});
+    expect(sink.checkIns).toHaveLength(8);
+  },
+);

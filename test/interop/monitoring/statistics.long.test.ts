@@ -85,7 +85,7 @@ async function run(sender: Celeriac, name: string, queue: string, calls: unknown
 
 const times = (count: number, ...args: unknown[]): unknown[][] => Array.from({ length: count }, () => args);
 
-test('queue and wait are known of a celeriac worker, and of a Python worker only with task_send_sent_event', async () => {
+test('statistics include queue and wait time for a celeriac worker, but for a Python worker only with task_send_sent_event', async () => {
   await run(client, 'tasks.echo', 'legacy', times(3, 1));
   await until('the Python tasks', async () => (await row('tasks.echo'))?.count === 3);
   const unknown = { count: 3, setting: 'task_send_sent_event' };
@@ -124,7 +124,7 @@ test('queue and wait are known of a celeriac worker, and of a Python worker only
   });
 });
 
-test('the slowest task name comes first, and its figures link to its tasks', async () => {
+test('statistics sorted by p95 list the slowest task first, and filters find the tasks that they count', async () => {
   await run(client, 'stock.sync', 'mails', [[]]);
   await until('the retries', async () => (await row('stock.sync'))?.count === 1);
   const { rows, from } = await statistics('sort=p95');
@@ -135,7 +135,7 @@ test('the slowest task name comes first, and its figures link to its tasks', asy
   expect((await list('retried=true')).tasks).toMatchObject([{ name: 'stock.sync' }]);
 });
 
-test('failures of both languages outlast the successes, are grouped by origin, and run again by group', async () => {
+test('failures of both languages are kept after successes are trimmed, grouped by origin, and rerun by group', async () => {
   await run(client, 'orders.charge', 'mails', [[1], [2], [3]]);
   const [failed] = await run(client, 'tasks.fail', 'legacy', [[{ customer_iban: 'DE02' }], ['another text']]);
   for (let round = 0; round < 3; round += 1) await run(client, 'mails.send', 'mails', times(MAX_TASKS, 'ann'));
@@ -169,7 +169,7 @@ test('failures of both languages outlast the successes, are grouped by origin, a
   expect(await groups('name=tasks.fail')).toMatchObject([{ id: pythons?.id, count: 2 }]);
 });
 
-test('a failure that succeeds later does not come back when its success is trimmed', async () => {
+test('a successfully rerun task does not reappear as failed when its success is trimmed from the history', async () => {
   const [id = ''] = await run(client, 'tasks.add', 'legacy', [[1, 'a']]);
   await until('the failure', async () => (await groups('name=tasks.add')).length === 1);
   await api.app.history.rerun(id, { args: [1, 2] });
@@ -179,7 +179,7 @@ test('a failure that succeeds later does not come back when its success is trimm
   expect(await client.history.get(id)).toBeNull();
 });
 
-test('a queue that no worker reports on has a depth, rates and a time until it is empty', async () => {
+test('statistics show depth, rates and time until empty for a queue without worker events', async () => {
   const trend = async () =>
     (await get(documents.QueueStatistics, '/statistics/queues?period=15m&queue=celery')).queues[0];
   for (let at = 0; at < 100; at += 1) await client.sendTask('archive.pack');
@@ -196,40 +196,43 @@ test('a queue that no worker reports on has a depth, rates and a time until it i
 
 const isReleased = (await whyNotReleased('a1af68a')) === undefined;
 
-(isReleased ? test : test.skip)('managers of the last release and of this one take over from each other', async () => {
-  const checkout = await releasedCheckout('a1af68a');
-  const folder = mkdtempSync(join(tmpdir(), 'celeriac-'));
-  writeFileSync(
-    join(folder, 'app.mjs'),
-    `import { Celeriac } from ${JSON.stringify(join(checkout, 'dist', 'index.js'))};
+(isReleased ? test : test.skip)(
+  'managers of an earlier release and of this one take over history recording from each other',
+  async () => {
+    const checkout = await releasedCheckout('a1af68a');
+    const folder = mkdtempSync(join(tmpdir(), 'celeriac-'));
+    writeFileSync(
+      join(folder, 'app.mjs'),
+      `import { Celeriac } from ${JSON.stringify(join(checkout, 'dist', 'index.js'))};
     export const app = new Celeriac('old', { brokerUrl: '${broker}', resultBackend: '${broker}' });`,
-  );
-  const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('CELERIAC_TEST_')));
-  const main = [join(checkout, 'dist', 'cli', 'main.js'), '-A', join(folder, 'app.mjs')];
-  await api.stop();
-  const old = spawn(process.execPath, [...main, 'manager', '--open-access', '--port', '0'], { env, stdio: 'ignore' });
-  const ended = once(old, 'exit');
-  let id = '';
-  try {
-    await until('the old manager to record', async () => {
-      const sent = await client.sendTask('tasks.echo', { args: [1], queue: 'legacy' });
-      await sent.get({ timeout: 60 });
-      await sleep(300);
-      return (await client.history.get(sent.id)) !== null;
-    });
-    ({ id } = await client.sendTask('tasks.add', { args: [{ Cookie: 'hunter2' }, 1], queue: 'legacy' }));
-    await until('the failure', async () => (await client.history.get(id))?.state === 'FAILURE');
-    const { stdout } = await promisify(execFile)(process.execPath, [...main, 'tasks', 'list', '--json'], { env });
-    expect(stdout).toMatch(/hunter2.*sent to ann/su);
-  } finally {
-    old.kill();
-    await ended;
-    rmSync(folder, { recursive: true });
-    api = await startJobApi(broker, SETTINGS);
-  }
-  await whenRecording();
-  expect((await list('search=hunter2')).total).toBe(0);
-  for (let round = 0; round < 3; round += 1) await run(client, 'mails.send', 'mails', times(MAX_TASKS, 'ann'));
-  await until('the events of the old manager to be trimmed', async () => (await list('name=tasks.echo')).total === 0);
-  expect((await list('name=tasks.add')).tasks).toMatchObject([{ id, state: 'FAILURE' }]);
-});
+    );
+    const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('CELERIAC_TEST_')));
+    const main = [join(checkout, 'dist', 'cli', 'main.js'), '-A', join(folder, 'app.mjs')];
+    await api.stop();
+    const old = spawn(process.execPath, [...main, 'manager', '--open-access', '--port', '0'], { env, stdio: 'ignore' });
+    const ended = once(old, 'exit');
+    let id = '';
+    try {
+      await until('the old manager to record', async () => {
+        const sent = await client.sendTask('tasks.echo', { args: [1], queue: 'legacy' });
+        await sent.get({ timeout: 60 });
+        await sleep(300);
+        return (await client.history.get(sent.id)) !== null;
+      });
+      ({ id } = await client.sendTask('tasks.add', { args: [{ Cookie: 'hunter2' }, 1], queue: 'legacy' }));
+      await until('the failure', async () => (await client.history.get(id))?.state === 'FAILURE');
+      const { stdout } = await promisify(execFile)(process.execPath, [...main, 'tasks', 'list', '--json'], { env });
+      expect(stdout).toMatch(/hunter2.*sent to ann/su);
+    } finally {
+      old.kill();
+      await ended;
+      rmSync(folder, { recursive: true });
+      api = await startJobApi(broker, SETTINGS);
+    }
+    await whenRecording();
+    expect((await list('search=hunter2')).total).toBe(0);
+    for (let round = 0; round < 3; round += 1) await run(client, 'mails.send', 'mails', times(MAX_TASKS, 'ann'));
+    await until('the events of the old manager to be trimmed', async () => (await list('name=tasks.echo')).total === 0);
+    expect((await list('name=tasks.add')).tasks).toMatchObject([{ id, state: 'FAILURE' }]);
+  },
+);

@@ -113,7 +113,7 @@ print('null')`,
     await server.stop();
   });
 
-  test('a task that ends without an event has one state everywhere, and real times', async () => {
+  test('the task list, task page and why agree on ignored, replaced and resultless tasks, and timestamps are correct', async () => {
     await Promise.all(
       LANGUAGES.map(async (language) => {
         const queue = `main@${language}`;
@@ -144,7 +144,7 @@ print('null')`,
     expect([ignored?.match(/ IGNORED .*Ignore or replace/gu)?.length, started]).toEqual([2, '']);
   }, 180_000);
 
-  test('an expired task says so everywhere', async () => {
+  test('the task list, task page and why all report an expired task as REVOKED', async () => {
     for (const language of LANGUAGES) {
       const id = await send('tasks.echo', `main@${language}`, [1], { expires: new Date(Date.now() - 1000) });
       const why = await expectEverywhere(id, 'REVOKED');
@@ -153,7 +153,7 @@ print('null')`,
     }
   }, 180_000);
 
-  test('a paused job is paused, and then resumed; a rerun is pending at once', async () => {
+  test('the history shows a job as PAUSED and then RESUMED, and a rerun task as PENDING immediately', async () => {
     const id = await api.manager.createJob('incidents.job', { queue: 'main@node' });
     await listed(id, 'STARTED');
     await api.manager.pauseJob(id);
@@ -219,7 +219,7 @@ print('null')`,
     );
   }, 180_000);
 
-  test('what Python does not tell of a chord is named, with its setting; a failed chord has its error', async () => {
+  test("a Python chord's graph names the settings that would supply its missing data, and a failed chord shows its error", async () => {
     const [queue, gate] = ['main@python', closedGate()];
     await sendChord('blind', queue, [
       ['blind-fails', 'tasks.fail', queue, 'declined'],
@@ -254,7 +254,7 @@ print('null')`,
     });
   }, 180_000);
 
-  test('a worker that dies is lost, unlike one that shuts down, and that outlasts the manager', async () => {
+  test('a killed worker is reported as lost and a shut-down worker as stopped, also after the manager restarts', async () => {
     const orderly = await Promise.all(LANGUAGES.map((language) => start(language, 'orderly')));
     const gates = { node: [closedGate(), closedGate()], python: [closedGate(), closedGate()] } as const;
     await sendChord('dead', 'orderly@node', [['early-node', 'tasks.gated', 'main@node', gates.node[0].path]]);
@@ -391,7 +391,7 @@ print('null')`,
     await worker.stop();
   }, 180_000);
 
-  test('a task that ends while nothing is recorded ends in the history too, also without a manager', async () => {
+  test('the history reconciles the state of a task that finishes while no manager is running', async () => {
     const gate = closedGate();
     await listed(await send('tasks.echo', 'main@node', [0]), 'SUCCESS');
     const stored = await send('tasks.gated', 'main@node', [gate.path]);

@@ -85,12 +85,12 @@ const NAMES_PYTHON = /a later step of a chain or chord.* a Python worker/u;
   }
 
   test.each(['group', 'chord', 'chord with a chain as its body'])(
-    'a task that has replaced itself with a %s names its parts in every place',
+    'app.why lists the running and waiting parts of a task that replaced itself with a %s',
     expectPartsInEveryPlace,
     120_000,
   );
 
-  test('a chain follows its Python step with acks_late, and otherwise the advice names that possibility', async () => {
+  test('app.why finds the Python step that a chain waits for if it has acks_late, and otherwise suggests that possibility', async () => {
     const gate = closedGate();
     const after = async (name: string): Promise<Whereabouts> => {
       const step = app.signature(name, { args: [gate.path], taskId: name, ...ON_PYTHON });
@@ -104,7 +104,7 @@ const NAMES_PYTHON = /a later step of a chain or chord.* a Python worker/u;
     gate.open();
   }, 120_000);
 
-  test('a part that Python runs without a trace is not taken for lost', async () => {
+  test('app.why does not report a chord part as lost while Python runs it untracked', async () => {
     const gate = closedGate();
     const part = app.signature('tasks.gated', { args: [gate.path], taskId: 'untraced', ...ON_PYTHON });
     const { parent } = await chord([part], app.signature('tasks.echo')).applyAsync();
@@ -125,7 +125,7 @@ const NAMES_PYTHON = /a later step of a chain or chord.* a Python worker/u;
     expect(JSON.parse(await inspect('--json'))).toEqual({ 'w@python': { error: "KeyError('limits')" } });
   }, 120_000);
 
-  describe('and a history', () => {
+  describe('while a manager records the history', () => {
     let api: JobApi;
 
     beforeAll(async () => {
@@ -138,9 +138,13 @@ const NAMES_PYTHON = /a later step of a chain or chord.* a Python worker/u;
     }, 180_000);
     afterAll(() => api.stop());
 
-    test('a replaced task names its parts in every place', () => expectPartsInEveryPlace('chord'), 120_000);
+    test(
+      'app.why lists the running and waiting parts of a replaced task',
+      () => expectPartsInEveryPlace('chord'),
+      120_000,
+    );
 
-    test('the advice for a replaced task names the Python step that may precede it', async () => {
+    test('app.why suggests that a replaced task may be waiting for a Python step', async () => {
       const gate = closedGate();
       const { id } = await replaced('chain', gate.path, [['tasks.gated', 'running', ON_PYTHON]]);
       await until('the run to be recorded', async () => (await why(id)).taskState === 'IGNORED', 60_000);

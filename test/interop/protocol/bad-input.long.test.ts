@@ -58,7 +58,7 @@ async function stillWorks(): Promise<void> {
   expect(await good.get({ timeout: 60 })).toEqual([null, []]);
 }
 
-/** Nothing is held: neither the bad message nor a good one. */
+/** Waits until no message is queued or unacknowledged. */
 async function nothingHeld(): Promise<void> {
   await until(
     'nothing is held',
@@ -78,35 +78,38 @@ async function answerOf(port: RedisPort, id: string): Promise<Answer> {
     return text !== null;
   });
   const status = (JSON.parse((text as unknown as string).replaceAll(/NaN|-?Infinity/g, '0')) as Answer).status;
-  // As text: numbers of any length, NaN, and keys such as __proto__ are compared as they stand.
+  // Return the raw text, so that long numbers, NaN and keys such as __proto__ are compared exactly.
   return { status, result: /"result": (.*), "traceback"/.exec(text as unknown as string)?.[1] };
 }
 
-describe('a bad message', () => {
-  test.each(badMessages())('$what is refused for a reason, and kept', async ({ raw, reason, answered }) => {
-    await redis.command('DEL', 'celeriac:quarantine');
-    const from = worker.output().length;
-    await redis.command('LPUSH', 'celery', raw);
-    await until('it is in the quarantine', async () => (await quarantined()).length > 0);
-    await stillWorks();
-    await nothingHeld();
-    const kept = await quarantined();
-    expect(kept.map(({ message: bytes }) => bytes.equals(Buffer.from(raw as string)))).toEqual([true]);
-    expect(kept[0]?.queue).toBe('celery');
-    const problems = worker
-      .output()
-      .slice(from)
-      .split('\n')
-      .filter((line) => PROBLEM.test(line));
-    expect(problems).toEqual([expect.stringMatching(reason)]);
-    if (answered !== undefined) expect((await answerOf(redis, answered)).status).toBe('FAILURE');
-    // Those of the good tasks apart, whose ids are UUIDs.
-    const metas = ((await redis.command('KEYS', 'celery-task-meta-*')) as string[]).filter((key) => key.length < 50);
-    expect(metas).toEqual(answered === undefined ? [] : [`celery-task-meta-${answered}`]);
-    if (answered !== undefined) await redis.command('DEL', `celery-task-meta-${answered}`);
-  });
+describe('invalid messages', () => {
+  test.each(badMessages())(
+    'the worker quarantines a message and logs the reason once: $what',
+    async ({ raw, reason, answered }) => {
+      await redis.command('DEL', 'celeriac:quarantine');
+      const from = worker.output().length;
+      await redis.command('LPUSH', 'celery', raw);
+      await until('it is in the quarantine', async () => (await quarantined()).length > 0);
+      await stillWorks();
+      await nothingHeld();
+      const kept = await quarantined();
+      expect(kept.map(({ message: bytes }) => bytes.equals(Buffer.from(raw as string)))).toEqual([true]);
+      expect(kept[0]?.queue).toBe('celery');
+      const problems = worker
+        .output()
+        .slice(from)
+        .split('\n')
+        .filter((line) => PROBLEM.test(line));
+      expect(problems).toEqual([expect.stringMatching(reason)]);
+      if (answered !== undefined) expect((await answerOf(redis, answered)).status).toBe('FAILURE');
+      // Ignore the results of the valid tasks, whose ids are UUIDs.
+      const metas = ((await redis.command('KEYS', 'celery-task-meta-*')) as string[]).filter((key) => key.length < 50);
+      expect(metas).toEqual(answered === undefined ? [] : [`celery-task-meta-${answered}`]);
+      if (answered !== undefined) await redis.command('DEL', `celery-task-meta-${answered}`);
+    },
+  );
 
-  test('with headers null and no task in its body is called an unknown message, and kept with the headers it may be held with', async () => {
+  test('a message with null headers and no task is logged as unknown, and quarantined with empty headers', async () => {
     await redis.command('DEL', 'celeriac:quarantine');
     const from = worker.output().length;
     await redis.command('LPUSH', 'celery', message('null', { envelope: { headers: null } }));
@@ -122,7 +125,7 @@ describe('a bad message', () => {
   });
 });
 
-describe('beside a Python worker', () => {
+describe('compared with a Python worker', () => {
   let other: string;
   let otherRedis: RedisPort;
   let pythonWorker: RunningWorker;
@@ -142,7 +145,7 @@ describe('beside a Python worker', () => {
     ...answered.map(({ what, raw, answered: id }) => ({ what, raw: raw as string, id: id as string })),
     ...oddMessages(),
   ];
-  test.each(cases)('$what is answered alike', async ({ id, raw }) => {
+  test.each(cases)('celeriac stores the same result as Celery: $what', async ({ id, raw }) => {
     for (const port of [redis, otherRedis]) await port.command('LPUSH', 'celery', raw);
     const [ours, theirs] = [await answerOf(redis, id), await answerOf(otherRedis, id)];
     const plain = (answer: Answer): Answer => ({
@@ -157,7 +160,7 @@ describe('beside a Python worker', () => {
 describe('a body of 64 MB', () => {
   const body = `[["${'x'.repeat(64 * 1024 * 1024)}"], {}, {}]`;
 
-  test('runs where it is within the limit', async () => {
+  test('the task runs if its message is within the size limit', async () => {
     const large = await startWorker({ broker: url }, { args: ['-n', 'large@%h', '-Q', 'large'] });
     await redis.command('LPUSH', 'large', message('m1', { bodyText: body, headers: { task: 'tasks.size' } }));
     expect(await client.asyncResult('m1').get({ timeout: 60 })).toBe(64 * 1024 * 1024);
@@ -165,7 +168,7 @@ describe('a body of 64 MB', () => {
     await nothingHeld();
   });
 
-  test('is kept in the quarantine where it is beyond celeriac_max_message_bytes, and nothing else suffers', async () => {
+  test('a message over celeriac_max_message_bytes is quarantined, and the next task still runs', async () => {
     await redis.command('DEL', 'celeriac:quarantine');
     const settings = { celeriac_max_message_bytes: 1_000_000 };
     const small = await startWorker({ broker: url }, { args: ['-n', 'small@%h', '-Q', 'small'], settings });
@@ -182,7 +185,7 @@ describe('a body of 64 MB', () => {
   });
 });
 
-test('malformed messages that a worker took just before it died do not harm a Python worker that sweeps', async () => {
+test("malformed messages held by a dead worker do not break a Python worker's restore of unacked messages", async () => {
   const broker = server.freshDb();
   const own = testPort(broker);
   const proxy = await Proxy.start(broker);
@@ -210,8 +213,8 @@ test('malformed messages that a worker took just before it died do not harm a Py
   }
 });
 
-describe('a key of another type', () => {
-  test("at a queue's name is told once; the other queues go on, and so does it once the key is gone", async () => {
+describe('Redis keys of the wrong type', () => {
+  test('a queue key of the wrong type is logged once, blocks no other queue, and the queue recovers when it is deleted', async () => {
     await redis.command('SET', 'blocked', 'x');
     const own = await startWorker({ broker: url }, { args: ['-n', 'blocked@%h', '-Q', 'blocked,free'] });
     await redis.command('LPUSH', 'free', message('t1'));
@@ -228,7 +231,7 @@ describe('a key of another type', () => {
   });
 
   test.each(['unacked', 'unacked_index'])(
-    'at %s stops the taking, with the reason and growing pauses, until it is gone',
+    'if the key %s has the wrong type, the worker logs that once and retries until the key is deleted',
     async (key) => {
       const own = await startWorker({ broker: url }, { args: ['-n', 'own@%h', '-Q', 'own', '-l', 'debug'] });
       await redis.command('DEL', key);
@@ -236,11 +239,11 @@ describe('a key of another type', () => {
       await redis.command('LPUSH', 'own', message(`t-${key}`));
       await until('it is told', () => /WRONGTYPE.*used for something else/.test(own.output()));
       await until('further attempts', () => own.output().split('WRONGTYPE').length > 4);
-      // It waits where it came from, or where an idle worker got it.
+      // The message is still in its queue, or in the idle worker's inbox.
       const lists = ['own', ...((await redis.command('KEYS', 'celeriac:inbox:*:own')) as string[])];
       const lengths = (await redis.pipeline(lists.map((list) => ['LLEN', list]))) as number[];
       expect(lengths.reduce((sum, length) => sum + length, 0)).toBe(1);
-      // One line for the outage, however many tries.
+      // The error is logged once, regardless of the number of attempts.
       const told = own
         .output()
         .split('\n')

@@ -29,15 +29,15 @@ afterAll(() => server.stop());
 describe.each<[string, CeleryVersion]>([
   ["today's Celery", 'today'],
   ['Celery 5.6', '5.6'],
-])('beside members of %s', (_, version) => {
-  // Without the interpreter there is nothing to stand beside: npm test says why.
+])('with workers and clients of %s', (_, version) => {
+  // Skip if this Celery is not installed. `npm test` prints the reason.
   const withMember = findPython(version) === undefined ? test.skip : test;
   const folder = mkdtempSync(join(tmpdir(), 'celeriac-versions-'));
   const marks = join(folder, 'marks');
   let urls: { broker: string };
   let app: Celeriac;
   const ask = (program: string): Promise<unknown> => python(urls, program, {}, version);
-  /** The lines that tasks have left, each as often as it was left. */
+  /** Returns the lines that tasks have written, sorted and including duplicates. */
   const marked = (): string[] => readFileSync(marks, 'utf8').split('\n').filter(Boolean).toSorted();
 
   beforeAll(async () => {
@@ -67,7 +67,7 @@ print(json.dumps([[one.get(timeout=60) for one in sent], repr(failed.get(timeout
     expect(theirs).toEqual([values, "ValueError('no')"]);
   });
 
-  withMember('chords whose parts both workers ran call their body once, whoever sent them', async () => {
+  withMember('a chord from either client calls its body once when both workers share its parts', async () => {
     const header = (from: number) => [0, 1, 2, 3].map((x) => app.signature('tasks.add', { args: [from, x] }));
     const sent = Array.from({ length: ROUNDS }, (_each, n) =>
       chord(header(n), app.signature('tasks.mark', { args: [marks, `ours ${n}`], immutable: true })).applyAsync(),
@@ -81,7 +81,7 @@ sent = [chord([add.s(n, x) for x in range(4)], mark.si(${JSON.stringify(marks)},
     expect(marked()).toEqual(names.toSorted());
   });
 
-  withMember('a task for later that one client revokes is revoked to both', async () => {
+  withMember('a scheduled task that either client revokes is REVOKED for both clients', async () => {
     const late = await app.sendTask('tasks.add', { args: [1, 1], countdown: 600 });
     const theirs = String(await ask('print(json.dumps(add.apply_async((1, 1), countdown=600).id))'));
     await app.control.revoke(theirs);

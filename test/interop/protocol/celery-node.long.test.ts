@@ -85,7 +85,7 @@ describe('clients and workers', () => {
     [OURS, OURS, FAILED],
     // celery-node's worker does not store errors, so the client gets no details.
     [OURS, THEIRS, { message: 'FAILURE', isError: true }],
-  ])('a client of %s on a worker of %s', async (client, worker, failed) => {
+  ])('a %s client works with a %s worker', async (client, worker, failed) => {
     await startTheir(worker);
     expect(await runClient(client)).toMatchObject({
       ...PRINTED,
@@ -101,7 +101,7 @@ describe('clients and workers', () => {
     });
   });
 
-  test('the clients of both on a worker of the command line, and on a Python worker', async () => {
+  test('the clients of both libraries work with a regular celeriac worker and with a Python worker', async () => {
     for (const start of [startWorker, startPythonWorker]) {
       const worker = await start({ broker: url });
       const failed = { ...FAILED, exc_type: 'ValueError' };
@@ -113,11 +113,11 @@ describe('clients and workers', () => {
     }
   });
 
-  test('both workers on one queue: every task is answered, each takes part', async () => {
+  test('celery-node and celeriac workers share one queue, and every task gets a result', async () => {
     await Promise.all([startTheir(THEIRS), startTheir(OURS)]);
     const program = `
 answers = []
-# One that is held up by the machine may leave all of a batch to the other.
+# Repeat, because one worker may run the whole batch while the other is stalled.
 while len(set(answers)) < 2:
     results = [app.send_task('tasks.who') for _ in range(200)]
     answers += [r.get(timeout=60) for r in results]
@@ -126,7 +126,7 @@ print(json.dumps(answers))`;
     expect(new Set(answers)).toEqual(new Set([THEIRS, OURS]));
   });
 
-  test("a handler gets the arguments and, always, the keywords behind them: celery-node's convention", async () => {
+  test('a handler always receives the keyword arguments after the positional ones, as in celery-node', async () => {
     const program = `
 out = [app.send_task('tasks.args', args=a, kwargs=k).get(timeout=60) for a, k in [([1], {}), ([], {}), ([1, [2]], {'a': {'b': 3}}), ([], {'args': 1, 'kwargs': 2})]]
 print(json.dumps(out))`;
@@ -141,7 +141,7 @@ print(json.dumps(out))`;
   });
 });
 
-/** Each row: what a Python program sees with a worker of celery-node, and of celeriac/celery-node. */
+/** A Python program, and its output with a celery-node worker and with a celeriac/celery-node worker. */
 interface Row {
   readonly what: string;
   readonly program: string;
@@ -170,53 +170,53 @@ except Exception as exc:
 
 const rows: Row[] = [
   {
-    what: 'an unknown task ends nothing but itself',
+    what: 'an unknown task does not stop the worker',
     isSilent: true,
     program: `app.send_task('tasks.nobody_knows')${THEN_ADD}`,
     theirs: 'TimeoutError',
     ours: 3,
   },
   {
-    what: 'an unknown task is answered',
+    what: 'an unknown task fails with NotRegistered',
     isSilent: true,
     program: errorOf('tasks.nobody_knows'),
     theirs: ['TimeoutError', ['The operation timed out.']],
     ours: ['NotRegistered', ['tasks.nobody_knows']],
   },
   {
-    what: 'msgpack is read',
+    what: 'a msgpack message does not stop the worker',
     isSilent: true,
     program: `app.send_task('tasks.add', args=[1, 1], serializer='msgpack')${THEN_ADD}`,
     theirs: 'TimeoutError',
     ours: 3,
   },
   {
-    what: 'compressed messages are read',
+    what: 'a compressed message does not stop the worker',
     isSilent: true,
     program: `app.send_task('tasks.add', args=[1, 1], compression='zlib')${THEN_ADD}`,
     theirs: 'TimeoutError',
     ours: 3,
   },
   {
-    what: 'what an asynchronous handler throws reaches Python',
+    what: 'an error from an async handler reaches Python',
     program: errorOf('tasks.fail'),
     theirs: ['RuntimeError', ['No active exception to reraise']],
     ours: ['TypeError', ['no good']],
   },
   {
-    what: 'what a handler throws at once reaches Python',
+    what: 'a synchronously thrown error reaches Python',
     program: errorOf('tasks.fail_at_once'),
     theirs: ['RuntimeError', ['No active exception to reraise']],
     ours: ['RangeError', ['no good']],
   },
   {
-    what: 'returning nothing is None',
+    what: 'a handler without a return value yields None',
     program: errorOf('tasks.nothing'),
     theirs: ['KeyError', ['result']],
     ours: ['returned', null],
   },
   {
-    what: 'a result is no traceback',
+    what: 'a successful result has no traceback',
     program: `
 r = app.send_task('tasks.add', args=[1, 2])
 r.get(timeout=patience)
@@ -225,7 +225,7 @@ print(json.dumps(r.traceback))`,
     ours: null,
   },
   {
-    what: 'a countdown is waited for',
+    what: 'a countdown delays the task',
     program: `
 import time
 start = time.time()
@@ -245,7 +245,7 @@ except Exception as exc:
     ours: 'TaskRevokedError',
   },
   {
-    what: 'every priority is served',
+    what: 'tasks of every priority run',
     isSilent: true,
     program: `
 rs = [app.send_task('tasks.add', args=[1, p], priority=p) for p in (0, 3, 6, 9)]
@@ -258,7 +258,7 @@ print(json.dumps([r.status for r in rs]))`,
     ours: ['SUCCESS', 'SUCCESS', 'SUCCESS', 'SUCCESS'],
   },
   {
-    what: 'ignore_result is heeded',
+    what: 'ignore_result prevents storing the result',
     program: `
 r = app.send_task('tasks.add', args=[1, 2], ignore_result=True)
 app.send_task('tasks.add', args=[1, 2]).get(timeout=patience)
@@ -272,7 +272,7 @@ print(json.dumps(app.AsyncResult(r.id).status))`,
     program: `
 import time
 due = 0
-# Until a revoke was heard before its task was due.
+# Repeat until the revoke arrives before the task is due.
 while time.time() >= due:
     due = time.time() + countdown
     r = app.send_task('tasks.add', args=[1, 2], countdown=countdown)
@@ -292,7 +292,7 @@ print(json.dumps(r.status))`,
   },
 ];
 
-describe('what breaks with celery-node works here, for the same program', () => {
+describe('celery-node bugs that celeriac fixes', () => {
   test.each(rows)('$what', async (row) => {
     const seen: unknown[] = [];
     for (const module of [THEIRS, OURS] as const) {
@@ -304,7 +304,7 @@ describe('what breaks with celery-node works here, for the same program', () => 
     expect(seen).toEqual([row.theirs, row.ours]);
   });
 
-  test('stop: theirs throws, ours finishes what runs, puts back what waits and lets the process end', async () => {
+  test('stop() finishes running tasks and lets the process exit, whereas celery-node throws', async () => {
     const theirs = await startTheir(THEIRS);
     expect(await theirs.stop()).toBe(3);
     expect(theirs.output()).toContain('cannot stop: not implemented yet');
@@ -324,7 +324,7 @@ describe('what breaks with celery-node works here, for the same program', () => 
     expect(await redis.command('EXISTS', 'unacked', 'unacked_index')).toBe(0);
   });
 
-  test('whenCurrentJobsFinished settles when what runs has ended, not before', async () => {
+  test('whenCurrentJobsFinished resolves only after the running tasks have finished', async () => {
     const worker = await startTheir(OURS);
     const gate = closedGate();
     await python({ broker: url }, `app.send_task('tasks.gated', args=[${JSON.stringify(gate.path)}], task_id='runs')`);
@@ -339,11 +339,11 @@ describe('what breaks with celery-node works here, for the same program', () => 
     );
   });
 
-  test('kill -9: a task that was taken and had not started is not lost', async () => {
+  test('prefetched tasks that have not started survive a SIGKILL of the worker', async () => {
     const file = join(mkdtempSync(join(tmpdir(), 'celeriac-')), 'marks');
     const settings = { celeriacLeaseSeconds: 3, celeriacRecoveryInterval: 0.5 };
     const first = await startTheir(OURS, settings);
-    // Started: a hundred. Taken beyond that, and not started: those must survive.
+    // The first 100 tasks fill the worker. The others are at most prefetched, and must survive.
     const program = `
 for i in range(100): app.send_task('tasks.sleep', args=[60])
 for i in range(20): app.send_task('tasks.mark', args=[${JSON.stringify(file)}, i])`;

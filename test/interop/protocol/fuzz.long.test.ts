@@ -94,11 +94,11 @@ function start(args: string[], file: string, more: NodeJS.ProcessEnv = {}): Prom
   return startWorker({ broker: url }, { app, args, settings, env });
 }
 
-test(`${MESSAGES} damaged messages (CELERIAC_TEST_SEED=${SEED}) harm neither the worker nor Python members, and none vanishes`, async () => {
+test(`${MESSAGES} corrupted messages (CELERIAC_TEST_SEED=${SEED}) break neither celeriac nor Python, and none is lost`, async () => {
   process.stdout.write(`fuzz: CELERIAC_TEST_SEED=${SEED}\n`);
   for (let sent = 0, batch = 0; sent < MESSAGES; sent += BATCH, batch += 1) {
     const messages = Array.from({ length: BATCH }, () => mutate(recordings, random));
-    // Now and then the same message twice, as a publish to two queues or a producer that tries again makes it.
+    // Duplicate some messages, as a publish to two queues or a producer's retry would.
     for (let i = 0; i < BATCH / 50; i += 1) messages[random.below(BATCH)] = messages[random.below(BATCH)] as Buffer;
     const before = look();
     const restored = batch % 2 === 0 ? undefined : await throughAVictim(messages, batch % 4 === 1);
@@ -119,7 +119,7 @@ test(`${MESSAGES} damaged messages (CELERIAC_TEST_SEED=${SEED}) harm neither the
   }
   expect(troubles(live.output())).toEqual([]);
   expect(await live.stop()).toBe(0);
-  // Nothing of the worker is left. (What a victim had parked is restored by now; nobody consumes its queue, and looks.)
+  // The worker leaves no permanent keys. The killed worker's parked set remains because its queue has no consumer.
   const own = (await redis.command('KEYS', 'celeriac:*')) as string[];
   const lifetimes = (await redis.pipeline(own.map((key) => ['TTL', key]))) as number[];
   const lasting = own.filter((key, i) => lifetimes[i] === -1 && key !== `celeriac:parked:${VICTIMS_QUEUE}`);
@@ -131,7 +131,9 @@ interface Counts {
   readonly ran: readonly string[];
   readonly revoked: number;
   readonly refused: number;
-  /** Ended, and acknowledged, at the hard time limit in their headers: only where tasks do not end by themselves. */
+  /**
+   * Tasks that reached the hard time limit in their headers. This only happens on the worker whose tasks never finish.
+   */
   readonly overdue: number;
 }
 
@@ -149,9 +151,9 @@ function look(file = ledger, output = live.output()): Counts {
 }
 
 /**
- * Sends the batch to a worker whose tasks never end, so that all that is fit to be held is held at once, and kills it:
- * at any instant, or when it has taken everything. Python then restores all of it, and the live worker gets it. Returns
- * how much Python restored, and how much the victim refused and revoked before.
+ * Sends the batch to a worker whose tasks never finish, so that it holds all valid messages, and kills it at a random
+ * time or after it has fetched everything. Python then restores the messages for the surviving worker. Returns the
+ * killed worker's counts.
  */
 async function throughAVictim(messages: readonly Buffer[], isTakenWhole: boolean): Promise<Counts> {
   const file = `${ledger}.victim`;
@@ -199,7 +201,7 @@ async function push(queue: string, messages: readonly Buffer[]): Promise<void> {
   for (let i = 0; i < messages.length; i += 100) await redis.command('LPUSH', queue, ...messages.slice(i, i + 100));
 }
 
-/** Nothing waits, nothing is held; what is parked for its ETA stays in `unacked`. */
+/** Returns true if no message is queued or held. Messages parked for their ETA stay in `unacked`. */
 async function isDrained(): Promise<boolean> {
   const [lists, aside, held, inboxes, unacked, index, parked] = (await redis.pipeline([
     ['EXISTS', ...STEPS.map((step) => `celery${step}`)],
@@ -222,7 +224,7 @@ async function leftover(): Promise<string> {
   return `keys: ${keys.join(' ')}\nheld: ${held.map((field, i) => `${JSON.stringify(field)} ${String(entries[i]).slice(0, 3000)}`).join('\n')}`;
 }
 
-/** Every message is in exactly one place. */
+/** Checks that every message is accounted for exactly once. */
 async function account(
   batch: number,
   messages: readonly Buffer[],
@@ -259,13 +261,13 @@ async function account(
     });
     expect(unknown.map(({ message, reason }) => `${reason}: ${message.toString().slice(0, 500)}`)).toEqual([]);
   } else {
-    // A worker that was killed may have begun what runs again; it never leaves less.
+    // A kill can cause duplicates, but never losses.
     const sum = quarantined.length + ran.length + revoked + victim.overdue + parked.length;
     expect(sum).toBeGreaterThanOrEqual(messages.length);
   }
   await expectAnswers(quarantined);
   const refused = after.refused - before.refused + (victim?.refused ?? 0);
-  // Each was logged once; by a victim, perhaps, that had no time to do more.
+  // Each rejection is logged once, or twice if a worker was killed before it could quarantine the message.
   if (victim === undefined) expect({ ...summary, refused }).toEqual({ ...summary, refused: quarantined.length });
   else expect(refused).toBeGreaterThanOrEqual(quarantined.length);
   expect(quarantined.filter(({ reason }) => reason === '')).toEqual([]);
@@ -276,13 +278,13 @@ async function expectAnswers(quarantined: readonly { message: Buffer; reason: st
   for (const { message, reason } of quarantined) {
     if (!reason.includes('not registered') || reason.includes('no id to store a result under')) continue;
     const envelope = decodeEnvelope(message.toString());
-    // Of protocol 1 the id is elsewhere, whatever the headers say.
+    // Protocol 1 has the id in the body, regardless of the headers.
     const id = isTaskMessage(envelope) ? String(envelope.headers['id']) : '';
     if (/^[0-9a-f-]{36}$/.test(id)) expect([reason, await client.asyncResult(id).state()]).toEqual([reason, 'FAILURE']);
   }
 }
 
-/** The bytes as sent, and as they are held: with `headers` where there were none. */
+/** Returns the bytes as sent, and as stored in `unacked`, where missing `headers` are added. */
 function formsOf(message: Buffer): string[] {
   const bytes = message.toString('latin1');
   try {

@@ -1,4 +1,4 @@
-/** A serializer that a Python program registered with kombu, and ours with registerSerializer: each reads what the other wrote. */
+/** A custom serializer, registered with kombu and with `registerSerializer`, works in both directions. */
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import { join } from 'node:path';
 import { Celeriac, registerSerializer, TaskError } from '../../../src/index.ts';
@@ -38,7 +38,7 @@ print(json.dumps({
     'stored': app.backend.get(app.backend.get_key_for_task(stored.id)).decode()[:5],
 }))`;
 
-test('a worker, and its processes, run and answer what Python sends', async () => {
+test("a prefork worker handles Python's tasks and commands in a custom serialization format", async () => {
   const url = server.freshDb();
   worker = await startWorker({ broker: url }, { app, settings, args: ['-P', 'prefork', '-c', '2'] });
   expect(await python({ broker: url }, PRODUCER, settings)).toEqual({
@@ -52,7 +52,7 @@ test('a worker, and its processes, run and answer what Python sends', async () =
   });
 });
 
-test('a Python worker runs and answers what a client sends', async () => {
+test("a Python worker runs a celeriac client's tasks in a custom serialization format", async () => {
   registerSerializer('shop', {
     contentType: 'application/x-shop',
     encode: (value) => `shop:${JSON.stringify(value)}`,

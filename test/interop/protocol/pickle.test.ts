@@ -26,7 +26,7 @@ afterAll(async () => {
   await server.stop();
 });
 
-test("Python's values in protocols 2 to 5 are read, and Python reads what is written back", async () => {
+test('Python values in pickle protocols 2 to 5 survive a round trip through celeriac', async () => {
   const urls = { broker: server.freshDb() };
   const pickles = (await python(
     urls,
@@ -69,27 +69,32 @@ print(json.dumps({
     'ping': list(app.control.ping(timeout=20, limit=1)[0].values()),
 }))`;
 
-test.each(['async', 'prefork'])('pool %s answers a Python program that pickles', async (pool) => {
-  const url = server.freshDb();
-  const running = (worker = await startWorker({ broker: url }, { app, settings, args: ['-P', pool, '-c', '1'] }));
-  expect(await python({ broker: url }, PRODUCER, settings)).toEqual({
-    echo: '{1: {datetime.timedelta(days=1)}}',
-    retry: '{5}',
-    fail: "ValueError('no')",
-    chord: [1, 2, 3],
-    chain: 6,
-    ping: [{ ok: 'pong' }],
-  });
-  await until('the dead letter', () => running.output().includes('the class "argparse.Namespace"'));
-  const client = new Celeriac('client', { brokerUrl: url, ...settings });
-  try {
-    expect(await client.deadLetters.list()).toMatchObject([{ reason: expect.stringContaining('argparse.Namespace') }]);
-  } finally {
-    await client.close();
-  }
-});
+test.each(['async', 'prefork'])(
+  'a worker with pool %s handles pickled tasks and commands from Python',
+  async (pool) => {
+    const url = server.freshDb();
+    const running = (worker = await startWorker({ broker: url }, { app, settings, args: ['-P', pool, '-c', '1'] }));
+    expect(await python({ broker: url }, PRODUCER, settings)).toEqual({
+      echo: '{1: {datetime.timedelta(days=1)}}',
+      retry: '{5}',
+      fail: "ValueError('no')",
+      chord: [1, 2, 3],
+      chain: 6,
+      ping: [{ ok: 'pong' }],
+    });
+    await until('the dead letter', () => running.output().includes('the class "argparse.Namespace"'));
+    const client = new Celeriac('client', { brokerUrl: url, ...settings });
+    try {
+      expect(await client.deadLetters.list()).toMatchObject([
+        { reason: expect.stringContaining('argparse.Namespace') },
+      ]);
+    } finally {
+      await client.close();
+    }
+  },
+);
 
-test('a Python worker that pickles answers a client, with results and exceptions', async () => {
+test('a client reads pickled results and exceptions from a Python worker', async () => {
   const url = server.freshDb();
   worker = await startPythonWorker({ broker: url }, { settings, env: { C_FORCE_ROOT: '1' } });
   const client = new Celeriac('client', { brokerUrl: url, resultBackend: url, ...settings });

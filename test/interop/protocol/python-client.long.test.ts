@@ -29,7 +29,7 @@ async function traces(): Promise<string[]> {
   return keys.filter((key) => key.startsWith('unacked') || key.startsWith('celeriac:') || key === 'celery');
 }
 
-describe('with one worker', () => {
+describe('a Python client with one celeriac worker', () => {
   let worker: RunningWorker;
 
   beforeAll(async () => {
@@ -50,7 +50,7 @@ describe('with one worker', () => {
     expect(await python({ broker: url }, 'print(json.dumps(add.delay(2, 2).get(timeout=60)))')).toBe(4);
   });
 
-  test('values of every JSON kind, and typed ones, come back as they went', async () => {
+  test('JSON values and extended types survive a round trip', async () => {
     const program = `
 import datetime, decimal, uuid, math
 values = [None, True, 1.5, 2**70, -2**63, 'na\\u00efve \\u2603 \\U0001F600', [1, [2]], {'a': {'b': None}},
@@ -70,7 +70,7 @@ print(json.dumps([[repr(a), repr(b)] for a, b in zip(values, back) if a != b or 
     ]);
   });
 
-  test('a failure raises the Python class it names, with its arguments', async () => {
+  test('a failure is raised in Python as the named exception class, with its arguments', async () => {
     const program = `
 try:
     fail.delay('no good').get(timeout=60)
@@ -79,7 +79,7 @@ except ValueError as exc:
     expect(await python({ broker: url }, program)).toEqual(['ValueError', ['no good']]);
   });
 
-  test("wrong arguments are a TypeError in Python's words", async () => {
+  test("a missing argument raises a TypeError with Python's message", async () => {
     const program = `
 try:
     app.send_task('tasks.add', args=[1]).get(timeout=60)
@@ -103,7 +103,7 @@ except NotRegistered as exc:
     expect(await own.stop()).toBe(0);
   });
 
-  test('an ETA is kept, by the worker and by Redis', async () => {
+  test('a task with a countdown does not run before its ETA', async () => {
     const program = `
 import time
 start = time.time()
@@ -127,7 +127,7 @@ except TaskRevokedError as exc:
     expect(() => readFileSync(file)).toThrow();
   });
 
-  test('priorities, msgpack with accept_content off, and compressions that kombu offers', async () => {
+  test("the worker runs messages with any priority and with each of kombu's compression methods", async () => {
     const program = `
 out = [add.apply_async((1, p), priority=p).get(timeout=60) for p in (0, 3, 6, 9, 5)]
 out += [echo.apply_async(('x' * 5000,), compression=c).get(timeout=60) == 'x' * 5000 for c in ('gzip', 'bzip2', 'brotli', 'lzma', 'zstd')]
@@ -135,7 +135,7 @@ print(json.dumps(out))`;
     expect(await python({ broker: url }, program)).toEqual([1, 4, 7, 10, 6, true, true, true, true, true]);
   });
 
-  test("states on the way are stored: STARTED with pid and host, then the task's own", async () => {
+  test('the client sees STARTED with pid and hostname, then the custom state, then SUCCESS', async () => {
     const gate = JSON.stringify(closedGate().path);
     const program = `
 states = []
@@ -150,7 +150,7 @@ print(json.dumps(states))`;
     expect(states[1]?.[1]).toEqual({ current: 1, total: 2 });
   });
 
-  test('protocol 1 messages run too', async () => {
+  test('the worker runs protocol 1 messages', async () => {
     expect(
       await python({ broker: url }, 'print(json.dumps(add.delay(2, 3).get(timeout=60)))', { task_protocol: 1 }),
     ).toBe(5);
@@ -167,7 +167,7 @@ ping, active = i.ping(), i.active()
 open(gate, 'w').close()
 r.get(timeout=60)
 after = i.active()
-# A task is over a little later than its result is there.
+# A task stays active briefly after its result is stored.
 while any(after.values()): after = i.active()
 print(json.dumps([list(ping.values()), [t['name'] for t in list(active.values())[0]], after]))`;
     const [ping, active, after] = (await python({ broker: url }, program)) as [
@@ -186,7 +186,7 @@ print(json.dumps([list(ping.values()), [t['name'] for t in list(active.values())
     const program = `
 from celery.exceptions import TaskRevokedError
 import time, uuid
-# Until a revoke was heard before its task was due.
+# Repeat until the revoke arrives before the task is due.
 due = 0
 while time.time() >= due:
     file = ${JSON.stringify(folder)} + '/' + str(uuid.uuid4())
@@ -211,7 +211,7 @@ print(json.dumps(sum(r.get(timeout=60) for r in rs)))`;
   });
 });
 
-test('a warm stop finishes what runs and puts the rest back in order, for a Python member to see', async () => {
+test('a warm shutdown finishes the running task and requeues the prefetched ones in order', async () => {
   const worker = await startWorker({ broker: url }, { args: ['-c', '1'] });
   const gate = closedGate();
   await python(

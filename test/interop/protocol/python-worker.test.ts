@@ -23,13 +23,13 @@ afterAll(async () => {
   await server.stop();
 });
 
-test('a task registered here is sent typed, and runs there', async () => {
+test('a task declared in TypeScript validates its arguments and runs on the Python worker', async () => {
   const add = app.task('tasks.add', (x: number, y: number) => x + y);
   expect(await (await add.delay(2, 2)).get({ timeout: 60 })).toBe(4);
   await expect(add.applyAsync({ args: [1] as never })).rejects.toThrow("missing 1 required positional argument: 'y'");
 });
 
-test('values go there and come back as they were', async () => {
+test('values survive a round trip through a Python worker', async () => {
   const values = [
     null,
     true,
@@ -48,7 +48,7 @@ test('values go there and come back as they were', async () => {
   }
 });
 
-test('a remote failure is a TaskError with the three fields and the traceback; a registered class is thrown instead', async () => {
+test('a Python failure is thrown as a TaskError with its details and traceback, or as the registered error class', async () => {
   const result = await app.sendTask('tasks.fail', { args: ['no'] });
   const error: unknown = await result.get({ timeout: 60 }).catch((thrown: unknown) => thrown);
   expect(error).toBeInstanceOf(TaskError);
@@ -61,7 +61,7 @@ test('a remote failure is a TaskError with the three fields and the traceback; a
   );
 });
 
-test('compression, countdown, expiry and time-outs', async () => {
+test('compression, countdown, expiry and result timeouts work with a Python worker', async () => {
   for (const compression of ['gzip', 'brotli', 'zstd']) {
     const result = await app.sendTask<string>('tasks.echo', { args: ['x'.repeat(5000)], compression });
     expect(await result.get({ timeout: 60 })).toHaveLength(5000);
@@ -75,7 +75,7 @@ test('compression, countdown, expiry and time-outs', async () => {
   await expect(later.get({ timeout: 0.2 })).rejects.toBeInstanceOf(TimeoutError);
 });
 
-test('states on the way are seen, and a result can be forgotten', async () => {
+test('the client receives intermediate states, and forget() deletes a result', async () => {
   const gate = closedGate();
   const result = await app.sendTask('tasks.progress', { args: [gate.path] });
   const states: string[] = [];
@@ -90,7 +90,7 @@ test('states on the way are seen, and a result can be forgotten', async () => {
   expect(await result.state()).toBe('PENDING');
 });
 
-test('2,000 tasks sent in one turn all come back', async () => {
+test('2,000 tasks sent concurrently all return their results', async () => {
   const results = await Promise.all(
     Array.from({ length: 2000 }, (_, i) => app.sendTask<number>('tasks.add', { args: [i, 1] })),
   );

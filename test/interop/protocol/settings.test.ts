@@ -21,10 +21,10 @@ const CHOSEN = new Set([
 
 const urls = { broker: 'redis://localhost:1/0' };
 
-/** No setting of another broker stops a worker: there is a warning for each. */
+/** Settings for other brokers only cause a warning. */
 const isWarnedOf = (name: string): boolean => resolveConfig({ module: { [name]: 'x' } }).warnings.length === 1;
 
-withPython('every setting of Celery is in the table or of another broker, with the same default', async () => {
+withPython('every Celery setting has the same default in celeriac, or causes a warning', async () => {
   const theirs = (await python(
     urls,
     `from celery.app.defaults import NAMESPACES, flatten
@@ -51,7 +51,7 @@ print(json.dumps({k: None if o.default == float('inf') else plain(o.default) for
   expect(different).toEqual([]);
 });
 
-withPython('every old name that Celery reads means the same setting here', async () => {
+withPython('every legacy setting name maps to the same setting as in Celery', async () => {
   const theirs = (await python(
     urls,
     `from celery.app.defaults import _TO_NEW_KEY\nprint(json.dumps(_TO_NEW_KEY))`,
@@ -64,7 +64,7 @@ withPython('every old name that Celery reads means the same setting here', async
   expect(wrong).toEqual([]);
 });
 
-withPython("no option of kombu's Redis transport is told to have no effect", async () => {
+withPython("celeriac recognizes every option of kombu's Redis transport", async () => {
   const theirs = (await python(
     urls,
     `from kombu.transport.redis import SentinelChannel\nprint(json.dumps(SentinelChannel.from_transport_options))`,

@@ -17,7 +17,7 @@ const store = join(folder, 'store');
 let server: TestRedis;
 let worker: RunningWorker | undefined;
 
-/** Names with all that has a meaning in them. */
+/** Creates a key and a certificate whose subject contains special characters. */
 async function certify(who: string, to = store): Promise<void> {
   const subject = [String.raw`/C=DE/O=Shop, "Ltd" \+ Söhne/OU=a\+b=c+L=Köln`, who].join('/CN=');
   const files = ['-keyout', join(folder, `${who}.key`), '-out', join(to, `${who}.pem`)];
@@ -65,7 +65,7 @@ const SEND = (args: string): string => `
 from signed_app import *
 print(json.dumps([add.delay(${args}).get(timeout=60), [*app.control.inspect(timeout=20).ping().values()]]))`;
 
-test('a worker runs what Python signed, and nothing that a stranger signed or nobody', async () => {
+test('a worker runs messages that Python signed, and rejects unsigned and untrusted ones', async () => {
   const url = server.freshDb();
   worker = await startWorker({ broker: url }, { app, settings: settingsOf('node') });
   expect(await python({ broker: url }, SEND('2, 3'), settingsOf('python'))).toEqual([5, [{ ok: 'pong' }]]);
@@ -84,7 +84,7 @@ test('a worker runs what Python signed, and nothing that a stranger signed or no
   expect(await python({ broker: url }, SEND('3, 3'), settingsOf('python'))).toEqual([6, [{ ok: 'pong' }]]);
 });
 
-test('a Python worker runs what a client signed', async () => {
+test('a Python worker runs a message that a celeriac client signed', async () => {
   const url = server.freshDb();
   worker = await startPythonWorker({ broker: url }, { app: 'signed_app', settings: settingsOf('python') });
   const client = new Celeriac('client', { brokerUrl: url, resultBackend: url, ...settingsOf('node') });
@@ -100,7 +100,7 @@ test.each([
   ['nobody.key cannot be used', { security_key: join(folder, 'nobody.key') }],
   ['does not match the certificate', { security_key: join(folder, 'python.key') }],
   ['has no certificates', { security_cert_store: join(folder, 'nothing') }],
-])('wrong settings are told: %s', (words, wrong) => {
+])('setupSecurity rejects invalid settings with an error containing "%s"', (words, wrong) => {
   const client = new Celeriac('client', { ...settingsOf('node'), ...wrong });
   expect(() => client.setupSecurity()).toThrow(ConfigError);
   expect(() => client.setupSecurity()).toThrow(words);

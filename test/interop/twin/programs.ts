@@ -68,11 +68,11 @@ export function makeProgram(random: Random, levels = 2): Program {
   };
   const errback = (): Spec => {
     const name = random.pick(['t.err', 't.err_id', 't.echo', 't.fail', 'u.err']);
-    // One that gets none of the arguments it needs is an error of its own.
+    // An errback with required arguments must not be immutable, or calling it would fail.
     const isFree = !['t.err', 't.err_id'].includes(name) && often(0.1);
     return { kind: 'task', task: name, args: [], ...(isFree ? { immutable: true } : {}) };
   };
-  // One that cannot be called is not sent, and how many others are then is up to chance.
+  // Avoid callbacks with invalid arguments, which would make the number of callbacks sent unpredictable.
   const callback = (): Spec => {
     const made = task(0);
     return made.task === 't.one' ? { ...made, task: 't.echo' } : made;
@@ -112,7 +112,7 @@ export function makeProgram(random: Random, levels = 2): Program {
     ...(often(0.04) ? { stamps: { customer: 'c1' } } : {}),
   });
 
-  // Celery sends no result on to what follows: it is no JSON there.
+  // Use this task only on its own, because Celery cannot serialize an AsyncResult for a following task.
   const single: Spec = { kind: 'task', task: 't.spawn_result', args: [next++], sig: any(levels - 1) };
   const chunks: Spec = { kind: 'chunks', task: 't.echo', items: [[next++], [next++], [next++]], size: 2 };
   const spec = often(0.05) ? random.pick([single, chunks]) : any(levels);
@@ -123,7 +123,7 @@ export function makeProgram(random: Random, levels = 2): Program {
   } as Program;
 }
 
-/** Every program that is a little smaller than this one. */
+/** Yields every program that is one simplification smaller, for shrinking. */
 export function* smaller(program: Program): Generator<Program> {
   if (program.options !== undefined) yield { spec: program.spec, ...(program.then ? { then: program.then } : {}) };
   if (program.then !== undefined)

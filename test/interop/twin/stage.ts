@@ -20,7 +20,7 @@ export interface Seen {
   readonly left: Readonly<Record<string, unknown>>;
 }
 
-/** Every command of a server, in its order. */
+/** Observes a Redis server's commands in order, through MONITOR. */
 export class Monitor {
   readonly #socket: Socket;
   readonly #listeners = new Map<string, (words: readonly string[]) => void>();
@@ -178,7 +178,7 @@ export class Stage {
     this.#messages.set(`${tag} ${String(redelivered)}`, { list, headers, properties, body: decoded });
   }
 
-  /** Keys of the program: not those of the workers themselves. */
+  /** Returns the keys that the program created, without the workers' internal keys. */
   async #keys(): Promise<string[]> {
     const keys = (await this.redis.command('KEYS', '*')) as string[];
     return keys.filter((key) => !/^(?:_kombu|celeriac:|unacked|held:|inbox:|answers:)/u.test(key));

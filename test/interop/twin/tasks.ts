@@ -8,7 +8,7 @@ import { keepingLogger } from '../../support/quiet-logger.ts';
 
 const ANY = { params: ['*args', '**kwargs'] } as const;
 
-/** @param redis - where errbacks leave what they were called with. */
+/** Creates the app. Its errbacks record their arguments in `redis`. */
 export function twinApp(url: string, redis: RedisPort, settings: Readonly<Record<string, unknown>> = {}): Celeriac {
   const app = new Celeriac('twin', { brokerUrl: url, resultBackend: url, ...settings });
   app.configure({ logger: keepingLogger([]) });

@@ -18,7 +18,7 @@ import { twinApp } from './tasks.ts';
 
 const APP = join(import.meta.dirname, 'twin_app.py');
 
-/** Longer than anything takes on a machine that is busy with other things. */
+/** How long a difference must persist to count. This allows for a busy machine. */
 const PATIENCE_MS = 5000;
 
 interface Answer {
@@ -49,7 +49,7 @@ export interface Played {
   readonly differences: readonly string[];
 }
 
-/** Without ids and places in lists. */
+/** Returns the paths of the differences, with ids and list indexes masked. */
 function placesOf({ differences: all }: Played): Set<string> {
   return new Set(
     all.map((text) =>
@@ -139,7 +139,7 @@ export class Troupe {
     return played as Played;
   }
 
-  /** The smallest program found that still differs in one of the same places. */
+  /** Shrinks the program to the smallest one found that still differs at one of the same paths. */
   async smallest(program: Program, played: Played, patienceMs = 500, tries = 100): Promise<[Program, Played]> {
     const places = placesOf(played);
     let left = tries;

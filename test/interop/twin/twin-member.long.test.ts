@@ -24,7 +24,7 @@ async function expectTheSame(code: string): Promise<void> {
 }
 
 describe('remote control', () => {
-  test('of tasks that run, wait and come later', async () => {
+  test('inspect reports active, reserved and scheduled tasks as Celery does', async () => {
     await expectTheSame(`
 hold(shadow='shown')
 app.send_task('t.echo', (1, UUID(int=5)), {'k': None}, task_id='waiting', priority='3')
@@ -35,7 +35,7 @@ answer += [ask('active', safe=True)]
 answer += [list(ask('query_task', ids=ids).items()) for ids in ('held', ['later', 'no', 'waiting', 'held', 'later'])]
 answer += [ask('revoke', task_id='later')]
 let_go()`);
-    // Celery lists a revoked task until its ETA. Ours ends it at once.
+    // Celery lists a revoked task until its ETA. celeriac discards it immediately.
     const state = await troupe.runAtOurs(`
 until(lambda: not ask('scheduled'))
 answer = app.AsyncResult('later').state`);
@@ -81,11 +81,11 @@ answer = app.AsyncResult('later').state`);
     ['cancel_consumer', '', 'queue="q"', 'queue="q"'],
     ['nope', ''],
   ];
-  test.each(odd)('%s with odd arguments', (command, ...args) =>
+  test.each(odd)('the command %s handles unusual arguments as Celery does', (command, ...args) =>
     expectTheSame(`answer = [${args.map((each) => `ask('${command}'${each === '' ? '' : ', '}${each})`).join(', ')}]`),
   );
 
-  test('what a task is registered with', () =>
+  test('inspect registered reports the same task options as Celery', () =>
     expectTheSame(`
 names = '''max_retries name acks_late rate_limit default_retry_delay ignore_result serializer priority typing throws trail
   track_started store_errors_even_if_ignored resultrepr_maxsize time_limit soft_time_limit reject_on_worker_lost
@@ -93,7 +93,7 @@ names = '''max_retries name acks_late rate_limit default_retry_delay ignore_resu
   retry_backoff retry_jitter retry_backoff_max store_eager_result'''
 answer = [ask('registered'), ask('registered', taskinfoitems=names.split())]`));
 
-  test('a UUID as the id of a task', async () => {
+  test('inspect, events and revoke support a UUID object as a task id', async () => {
     await expectTheSame(`
 ids = [UUID(int=number) for number in (1, 2, 3)]
 hold(ids[0])
@@ -105,7 +105,7 @@ answer = [ask('active'), ask('reserved'), scheduled()]
 let_go()
 pass_through()
 answer += [repr(events(each)) for each in ids]`);
-    // Celery revokes it too, but answers with an error, and it cannot send what it finds.
+    // Celery also revokes the task, but replies with an error, and cannot serialize its reply to query_task.
     const id = '00000000-0000-0000-0000-000000000003';
     const found = await troupe.runAtOurs(`
 answer = [*[list(ask('query_task', ids=each)) for each in (ids[2], str(ids[2]))], ask('revoke', task_id=ids[2])]
@@ -138,13 +138,13 @@ describe('events and results', () => {
     `'t.echo', expires=-5`,
     `'t.echo', eta='nonsense'`,
     `'t.hold', soft_time_limit=1`,
-  ])('%s', (task) => expectTheSame(`answer = play(${task})`));
+  ])("events and result match Celery's for the call (%s)", (task) => expectTheSame(`answer = play(${task})`));
 
   test.each([
     ['revoked', `ask('revoke', task_id='w1')`],
     ['revoked by a stamp', `ask('revoke_by_stamped_headers', headers={'w2': ['v', 'w']})`],
     ['terminated', `ask('revoke', task_id=['w3'], terminate=True)`],
-  ])('a task that waits is %s', (_how, command) =>
+  ])('a reserved task that is %s ends as in Celery', (_how, command) =>
     expectTheSame(`
 name = '${/w\d/u.exec(command)?.[0] ?? ''}'
 hold()
@@ -159,7 +159,7 @@ answer += [end_of(name)]`),
     `ask('revoke', task_id='e1', terminate=True)`,
     `ask('terminate', task_id=['e2'], signal='KILL')`,
     `ask('revoke_by_stamped_headers', headers={'e3': 'v'}, terminate=True)`,
-  ])('a task that runs is ended by %s', (command) =>
+  ])('a running task is terminated as in Celery by %s', (command) =>
     expectTheSame(`
 name = '${/e\d/u.exec(command)?.[0] ?? ''}'
 hold(name, headers={'stamped_headers': [name], 'stamps': {name: 'v'}, name: 'v'})
@@ -168,7 +168,7 @@ until(lambda: app.AsyncResult(name).ready())
 answer += [end_of(name)]`),
   );
 
-  test('revokes of what is still to be sent, and of what has ended', () =>
+  test('revoking an unsent or a finished task has the same effect as in Celery', () =>
     expectTheSame(`
 answer = [ask('revoke', task_id='early'), app.AsyncResult('early').state]
 app.send_task('t.echo', task_id='early')
@@ -176,7 +176,7 @@ app.send_task('t.echo', task_id='done')
 pass_through()
 answer += [ask('revoke', task_id='done'), ask('revoke', task_id='done', terminate=True), end_of('early'), end_of('done')]`));
 
-  test('a group that is saved, restored, forgotten and deleted', () =>
+  test('saving, restoring, forgetting and deleting a group work as in Celery', () =>
     expectTheSame(`
 parts = [app.signature(name, args=(1,), task_id=name) for name in ('t.echo', 't.fail', 't.fail_ignored')]
 group(parts).apply_async(task_id='saved').save()

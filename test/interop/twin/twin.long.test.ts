@@ -35,12 +35,12 @@ async function expectTheSame(program: Program, what = JSON.stringify(program)): 
 const task = (name: string, ...args: unknown[]): Spec => ({ kind: 'task', task: `t.${name}`, args });
 const chord = (parts: readonly Spec[], body: Spec): Spec => ({ kind: 'chord', parts, body });
 
-/** Each of them once differed. */
+/** Regression cases. */
 test.each<[string, Spec]>([
   ['a chord of a task that was rejected', chord([task('reject')], task('echo'))],
   ['a failed header before a group', chord([task('fail')], { kind: 'group', parts: [task('echo', 1)] })],
   [
-    'what follows a chord that failed',
+    'a task after a failed chord',
     { kind: 'pipe', parts: [task('echo', 1), chord([task('fail')], task('echo')), task('echo', 2)] },
   ],
   ['a chord that follows a failure', { kind: 'chain', parts: [task('fail'), chord([task('echo', 1)], task('echo'))] }],
@@ -48,10 +48,10 @@ test.each<[string, Spec]>([
     'errbacks of a chord that failed',
     chord([task('fail')], { ...task('echo'), link_error: [{ kind: 'task', task: 't.err' }] }),
   ],
-  ['a replacement that came as JSON', { ...task('replace'), sig: task('echo', 1) }],
-])('%s', (_what, spec) => expectTheSame({ spec }));
+  ['a replacement signature passed as JSON', { ...task('replace'), sig: task('echo', 1) }],
+])('celeriac and Celery behave identically for %s', (_what, spec) => expectTheSame({ spec }));
 
-test(`${PROGRAMS} programs made up from ${SEED}`, async () => {
+test(`celeriac and Celery behave identically for ${PROGRAMS} random programs (seed ${SEED})`, async () => {
   for (let each = 0; each < PROGRAMS; each += 1) {
     await expectTheSame(makeProgram(seededRandom(SEED + each), LEVELS), `seed ${SEED + each}`);
   }

@@ -1,4 +1,4 @@
-"""The tasks of tasks.ts in Python; run as a program, the producer that sends what programs.ts has made up.
+"""The tasks of tasks.ts in Python. As a script, this is the producer that sends the programs from programs.ts.
 
 The producer reads a JSON value a line and answers each with one. Its ids are counted, not random, so that two producers
 that send the same program send the same ids.
@@ -146,7 +146,7 @@ def state_ignore(self, *args, **kwargs):
 
 
 def given(sig):
-    """A copy: what is sent of a signature is written into it, and so into the arguments that are stored."""
+    """Copies the signature, because sending mutates it, which would change the stored arguments."""
     return app.signature(copy.deepcopy(sig))
 
 
@@ -180,7 +180,7 @@ def spawn_fail(self, *args, sig=None, **kwargs):
 
 @app.task(name='t.err')
 def err(request, exc, traceback):
-    """Called by the worker itself, with what failed."""
+    """An errback that the worker calls directly, with the failed request."""
     marks.rpush('marks', json.dumps([request.id, repr(exc), traceback is not None]))
 
 
@@ -274,7 +274,7 @@ def seen(result):
 
 heard = []
 plays = itertools.count(1)
-#: Fields of replies and events that differ from run to run, as whether they are there.
+#: Fields of replies and events that vary between runs. Only their presence is compared.
 OF_THE_RUN = {'clock', 'local_received', 'pid', 'runtime', 'time_start', 'timestamp', 'traceback', 'utcoffset', 'worker_pid'}
 #: The field that a celeriac worker adds to an event; see docs/reference/compat.md.
 ONLY_OURS = ('task-received', 'queue')
@@ -317,7 +317,7 @@ def listen():
 
 
 def events(task_id):
-    """Fields in their order, but for those of the receiver."""
+    """Returns the events' fields in order, without those that the receiver adds."""
     return [[(key, value) for key, value in steady(event).items() if (event['type'], key) != ONLY_OURS]
             for event in list(heard) if event.get('uuid') == task_id]
 
@@ -349,7 +349,7 @@ def play(name, *args, again=False, fails=False, **options):
 
 
 def hold(task_id='held', **options):
-    """A task that runs until it is let go."""
+    """Starts a task that runs until `let_go` is called."""
     app.signature('t.hold').apply_async(task_id=task_id, **options)
     until(lambda: ask('active'))
 

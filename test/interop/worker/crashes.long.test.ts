@@ -59,7 +59,8 @@ function marked(): Map<string, number> {
 }
 
 /**
- * Sends tasks that leave their line when they end. `kinds`: every fifth is for later, every seventh is large.
+ * Sends tasks that append a line when they finish. With `kinds`, every fifth has a countdown and every seventh is
+ * large.
  */
 async function sendMarks(from: number, count: number, seconds: number, kinds = false): Promise<string[]> {
   const isLarge = (i: number): boolean => kinds && (from + i) % 7 === 0;
@@ -67,7 +68,7 @@ async function sendMarks(from: number, count: number, seconds: number, kinds = f
   await Promise.all(
     lines.map((line, i) =>
       client.sendTask('tasks.mark_late', {
-        // On a line of its own, also behind one that was cut short by a kill.
+        // Start a new line, in case a kill has truncated the previous one.
         args: [marks, `\n${line}`, seconds],
         taskId: idOf(line),
         ...(kinds && (from + i) % 5 === 0 ? { countdown: 1 } : {}),
@@ -85,12 +86,12 @@ async function heldNow(): Promise<number> {
   return (await redis.command('HLEN', 'unacked')) as number;
 }
 
-/** Workers that hold something: the survivor may be one of them. */
+/** Counts the workers that hold messages, which may include the survivor. */
 async function holders(): Promise<number> {
   return ((await redis.command('KEYS', 'celeriac:held:*')) as string[]).length;
 }
 
-test(`${KILLS} SIGKILLs at random instants under load lose nothing; the survivors recover it within the lease`, async () => {
+test(`no task is lost after ${KILLS} SIGKILLs at random times under load, because surviving workers recover them`, async () => {
   const start = (name: string): Promise<RunningWorker> =>
     startWorker({ broker: url }, { args: ['-n', name, '-c', '20', '-l', 'error'], settings, awaitReady: false });
   const startVictims = (): Promise<RunningWorker[]> => Promise.all(['a@%h', 'b@%h', 'c@%h', 'd@%h'].map(start));
@@ -99,10 +100,10 @@ test(`${KILLS} SIGKILLs at random instants under load lose nothing; the survivor
   let victims = await startVictims();
   let roundsThatHeld = 0;
   let rounds = 0;
-  // And on until enough of them held something: else the kills came too late or too early to prove anything.
+  // Continue until enough killed workers held messages. Other kills prove nothing.
   for (let kills = 0; kills < KILLS || roundsThatHeld * 3 <= rounds; kills += victims.length) {
     lines.push(...(await sendMarks(lines.length, 60, 0.2, true)));
-    // By turns at any instant from before the first connection, and in the middle of the load, whenever that is here.
+    // Alternate between killing at any time since the start, and killing under load.
     const isAnyInstant = rounds % 2 === 0;
     if (!isAnyInstant) await until('some of them hold something', async () => (await holders()) > 1);
     await new Promise((resolve) => setTimeout(resolve, Math.random() * (isAnyInstant ? 1800 : 150)));
@@ -132,7 +133,7 @@ test(`${KILLS} SIGKILLs at random instants under load lose nothing; the survivor
   ).toEqual([]);
 }, 900_000);
 
-test('with no celeriac worker left, a Python member takes everything over after its visibility timeout', async () => {
+test('a Python worker recovers all tasks of the last celeriac worker after the visibility timeout', async () => {
   expect(findPython()).toBeDefined();
   const worker = await startWorker({ broker: url }, { args: ['-c', '5'], settings });
   const lines = await sendMarks(0, 40, 0.3);
@@ -163,7 +164,7 @@ test('with no celeriac worker left, a Python member takes everything over after 
   expect(pythonWorker.output()).not.toContain('Traceback');
 });
 
-test('a holder that was stopped for longer than its lease never touches the entry of the one that took over', async () => {
+test('a worker that was suspended past its lease cannot acknowledge a message that another worker has taken over', async () => {
   const start = (name: string): Promise<RunningWorker> =>
     startWorker({ broker: url }, { args: ['-c', '1', '-n', name], settings });
   const workers = { 'one@test': await start('one@test'), 'two@test': await start('two@test') };
@@ -188,7 +189,7 @@ test('a holder that was stopped for longer than its lease never touches the entr
   await until('the second ends it', async () => (await heldNow()) === 0);
   expect(marked().get('once')).toBe(2);
   expect(await client.asyncResult('once').get({ timeout: 60 })).toBe('once');
-  // The first joined anew and works on.
+  // Tasks still run after the first worker has rejoined.
   await client.sendTask('tasks.add', { args: [1, 2], taskId: 'after' });
   expect(await client.asyncResult('after').get({ timeout: 60 })).toBe(3);
   expect(await Promise.all(names.map((name) => workers[name].stop()))).toEqual([0, 0]);

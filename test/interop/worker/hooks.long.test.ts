@@ -24,7 +24,7 @@ interface Scenario {
   readonly hooks: number;
 }
 
-// The number of lines each leaves: those of Celery 5.7.0.
+// `hooks` is the number of hook calls in Celery 5.7.0.
 const scenarios: readonly Scenario[] = [
   { task: 'hooks.none', how: 'ok', hooks: 3 },
   { task: 'hooks.none', how: 'fail', hooks: 3 },
@@ -66,7 +66,7 @@ async function observe(start: (url: string) => Promise<RunningWorker>): Promise<
       await until(`${hooks} hooks of ${task} ${how}; saw ${JSON.stringify(lines())}`, () => lines().length >= hooks);
       results.push({ name: `${task} ${how}`, result, lines: lines() });
     }
-    // All is settled, so whatever would still be called or stored has been.
+    // Once this task finishes, all earlier hooks have run and all states are stored.
     await client.sendTask('tasks.echo', { args: [1] }).then((result) => result.get({ timeout: 60 }));
     for (const { name, result, lines: before } of results) {
       const end = await result.info();
@@ -80,9 +80,9 @@ async function observe(start: (url: string) => Promise<RunningWorker>): Promise<
   return seen;
 }
 
-test('hooks run in the order of Celery, on the same stored states, also where one of them throws', async () => {
+test('hooks run in the same order and see the same states as in Celery, even if a hook throws', async () => {
   const ours = await observe((url) => startWorker({ broker: url }, { app, args: ['-P', 'solo'] }));
-  // Pool solo dies of an on_failure that throws twice.
+  // Celery's solo pool crashes if on_failure throws twice.
   const args = ['-P', 'prefork', '-c', '1', '-I', 'hooks_app'];
   const theirs = await observe((url) => startPythonWorker({ broker: url }, { args }));
   expect(ours).toEqual(theirs);
@@ -96,8 +96,8 @@ test('hooks run in the order of Celery, on the same stored states, also where on
   ]);
 });
 
-describe('an error class that chooses its Python face', () => {
-  test('is raised in Python as the class of that name, with its arguments', async () => {
+describe('an error class that is mapped to a Python exception', () => {
+  test('a JavaScript error is raised in Python as the mapped class, with its arguments', async () => {
     const url = server.freshDb();
     process.env['HOOKS_FILE'] = '';
     const worker = await startWorker({ broker: url }, { app });
@@ -111,7 +111,7 @@ except NotFound as exc:
     expect(await worker.stop()).toBe(0);
   });
 
-  test('is what a Python failure of its name is thrown as here', async () => {
+  test('a Python exception is thrown in JavaScript as the mapped class', async () => {
     class NotFound extends Error {
       readonly kind: string;
       readonly key: number;

@@ -40,7 +40,7 @@ const start = (
   settings: Record<string, unknown> = {},
 ): Promise<RunningWorker> => startWorker({ broker: url }, { app: APP, args, settings });
 
-/** Sends from Python, `count` of each key in turn. */
+/** Sends `count` tasks per key from Python, interleaving the keys. */
 const send = (task: string, keysOf: readonly string[], count: number, ms = 0): Promise<unknown> =>
   python(
     { broker: url },
@@ -52,7 +52,7 @@ const send = (task: string, keysOf: readonly string[], count: number, ms = 0): P
 const lines = (): Line[] => linesOf(log);
 const ended = (): number => lines().filter(({ sign }) => sign === '-').length;
 
-test('no more run at once than a key has, over two workers, and nothing of it stays', async () => {
+test('a per-key concurrency limit holds across two workers, and leaves no keys in Redis', async () => {
   const workers = [await start(), await start(['-c', '10', '-n', 'second@%h'])];
   await send('limits.by_key', ['a', 'b', 'c'], 40, 20);
   await until('all have run', () => ended() === 120);
@@ -63,22 +63,22 @@ test('no more run at once than a key has, over two workers, and nothing of it st
 }, 300_000);
 
 test.each([
-  ['over all workers', 'limits.slow'],
-  ['that this worker keeps for itself', 'limits.own_rate'],
+  ['global', 'limits.slow'],
+  ['per-worker', 'limits.own_rate'],
 ])(
-  '450 tasks with a rate %s hold up no other',
+  '450 tasks with a %s rate limit do not block other tasks',
   async (_whose, task) => {
     await send(task, ['slow'], 450);
     await send('limits.none', ['quick'], 1);
     await start(['-c', '1']);
     await until('the other has run', () => lines().some(({ key }) => key === 'quick'));
-    // One starts each six seconds: all of them take 45 minutes.
+    // One task starts every six seconds, so all of them would take 45 minutes.
     expect(lines().filter(({ key, sign }) => key === 'slow' && sign === '+').length).toBeLessThan(15);
   },
   300_000,
 );
 
-test('workers killed at random: never more at once, no key stays locked, nothing is lost', async () => {
+test('when workers are killed at random, the concurrency limit holds, no permit leaks and no task is lost', async () => {
   const settings = { celeriac_lease_seconds: 4, celeriac_recovery_interval: 0.5 };
   const random = seededRandom(7);
   await send('limits.by_key_late', ['a', 'b', 'c'], 40, 100);
@@ -97,13 +97,13 @@ test('workers killed at random: never more at once, no key stays locked, nothing
   expect(mostAtOnce(lines())).toBe(2);
   const left = async (): Promise<unknown[]> =>
     Promise.all(['unacked*', `${keys.running('')}*`].map((pattern) => redis.command('KEYS', pattern)));
-  // One that was killed between the result and its acknowledgement holds the message until its lease has run out.
+  // A worker that was killed between storing the result and the ack holds the message until its lease expires.
   await until('the dead to hold nothing', async () => (await left()).flat().length === 0);
   await workers[0]?.stop();
   expect(await left()).toEqual([[], []]);
 }, 300_000);
 
-test('what waits outlives the only worker, not in front of the queue; without one Python runs it in the end', async () => {
+test('rate-limited tasks survive a worker restart without blocking the queue, and Python can restore them', async () => {
   const first = await start(['-c', '1']);
   await send('limits.slow', ['slow'], 20);
   await until('they wait', async () => (await redis.command('ZCARD', keys.waiting('celery'))) === 19);
@@ -114,14 +114,14 @@ test('what waits outlives the only worker, not in front of the queue; without on
   await send('limits.none', ['quick'], 1);
   await until('the next runs', () => lines().some(({ key }) => key === 'quick'));
   await second.kill();
-  // Two hours later a Python member sweeps.
+  // Simulate a Python worker that restores unacked messages two hours later.
   const waiting = await redis.command('ZCARD', keys.waiting('celery'));
   expect(waiting).toBeGreaterThan(10);
   expect(await python({ broker: url }, 'import restore')).toMatchObject({ error: null, left: 0 });
   expect(await redis.command('LLEN', 'celery')).toBeGreaterThanOrEqual(Number(waiting));
 }, 300_000);
 
-test('the keys of a queue take turns: one task of another starts soon, behind a burst', async () => {
+test('with fairBy, a task starts promptly despite a burst of 3,000 tasks with another key', async () => {
   const settings = { celeriac_queue_limits: { celery: { fairBy: 'key' } } };
   await start(['-c', '2'], settings);
   await send('limits.none', ['burst'], 3000, 20);
@@ -129,12 +129,12 @@ test('the keys of a queue take turns: one task of another starts soon, behind a 
   const before = lines().length;
   await until('the other has run', () => lines().some(({ key }) => key === 'other'));
   const at = lines().findIndex(({ key }) => key === 'other');
-  // A second has place for 100 of them, each with two lines.
+  // About 100 tasks run per second, and each writes two lines.
   expect(at - before).toBeLessThan(400);
   expect(at).toBeLessThan(5000);
 }, 300_000);
 
-test('a limit is shown, and changed while the workers run', async () => {
+test('remote control shows a limit and changes it at runtime', async () => {
   await start(['-c', '10']);
   const client = new Celeriac('client', { brokerUrl: url, resultBackend: url });
   const limits = async (): Promise<Record<string, { concurrency: number; running: object; waiting: object }>> =>
@@ -158,7 +158,7 @@ test('a limit is shown, and changed while the workers run', async () => {
   }
 }, 300_000);
 
-test('a message without a key runs without the limit, or fails, as the option says', async () => {
+test("a call without a valid limit key either runs unlimited or fails, depending on the task's option", async () => {
   const worker = await start();
   const client = new Celeriac('client', { brokerUrl: url, resultBackend: url });
   try {

@@ -66,7 +66,7 @@ ifPython('a cluster of a celeriac and a Python worker', () => {
     await redis.stop();
   });
 
-  test('each worker knows the other, and logs no error of it', async () => {
+  test('the workers discover each other and log no errors', async () => {
     await until('both joined', () => ours.output().includes('py@h joined') && theirs.output().includes('js@h joined'));
     expect(ours.output()).toContain('mingle: sync with 1 nodes');
     expect(theirs.output()).toContain('sync with js@h');
@@ -75,7 +75,7 @@ ifPython('a cluster of a celeriac and a Python worker', () => {
     expect(ours.output() + theirs.output()).not.toMatch(/ERROR|CRITICAL|Traceback/);
   });
 
-  test('commands are answered alike, what went well and what did not', async () => {
+  test('both workers reply identically to valid and invalid control commands', async () => {
     const calls: [method: string, args: Record<string, unknown>][] = [
       ['ping', {}],
       ['ping', { anything: 1 }],
@@ -134,7 +134,7 @@ print(json.dumps(found))`,
     const own = new Set(['js', 'py']);
     const mended = replies.map((reply, i) => {
       if (calls[i]?.[0] !== 'active_queues') return reply;
-      // Each consumes a queue of its own besides.
+      // Ignore the queue that only this worker consumes.
       const of = (node: string): unknown => (reply[node] as { name: string }[]).filter(({ name }) => !own.has(name));
       return { 'js@h': of('js@h'), 'py@h': of('py@h') };
     });
@@ -143,7 +143,7 @@ print(json.dumps(found))`,
     );
   });
 
-  test('both tell monitors the same of the same tasks', async () => {
+  test('both workers send the same events for the same tasks', async () => {
     const events = (await python(
       urls,
       `
@@ -153,7 +153,7 @@ with app.connection() as connection:
     def on(event):
         if event['type'].startswith('task-'): seen.setdefault(event['uuid'], []).append(event)
         elif len(alive) < 2:
-            # Who hears the heartbeats of both hears their tasks.
+            # Once both heartbeats have arrived, no task event can be missed.
             alive.add(event['hostname'])
             if len(alive) == 2: send()
     receiver = app.events.Receiver(connection, handlers={'*': on})
@@ -180,7 +180,7 @@ print(json.dumps(seen))`,
     expect(told('js-')).toEqual(told('py-'));
   });
 
-  test('of running, waiting and known tasks both tell the same, and in stats a Python worker has nothing ours lacks', async () => {
+  test("both workers report active, reserved and registered tasks alike, and celeriac's stats include Python's fields", async () => {
     const gate = closedGate();
     const [replies, kinds] = (await python(
       urls,

@@ -52,10 +52,10 @@ const send = (task: string, count: number, args: unknown[] = []): Promise<AsyncR
 const hosts = async (results: readonly AsyncResult[]): Promise<string[]> =>
   Promise.all(results.map(async (result) => String(await result.get({ timeout: 120 })).split('@')[0] as string));
 
-describe.each(['today', '5.6'] as const)('beside Celery of %s', (version) => {
+describe.each(['today', '5.6'] as const)('a queue shared with Celery (%s)', (version) => {
   const run = findPython(version) === undefined ? test.skip : test;
 
-  run('each task is run by who has it, and nothing is said of those of others', async () => {
+  run("each task runs on a worker that has it, and celeriac logs nothing about Python's tasks", async () => {
     const [node, python] = await Promise.all([startNode(), startPython(version)]);
     const theirs = await send('py.only', 40, [0.02]);
     const ours = await send('tasks.who', 40);
@@ -70,13 +70,13 @@ describe.each(['today', '5.6'] as const)('beside Celery of %s', (version) => {
   });
 });
 
-test('a neighbour that is away for a while finds its tasks; ours run meanwhile, though they lie behind', async () => {
+test("a stopped Python worker's tasks stay queued until it returns, and do not block celeriac's tasks", async () => {
   const [node, python] = await Promise.all([startNode(), startPython()]);
   await until('it is known what Python runs', async () => (await redis.command('EXISTS', keys.tasks('celery'))) === 1);
   expect(await python.stop()).toBe(0);
   const theirs = await send('py.only', 10);
   const queued = async (): Promise<string[]> => (await redis.command('LRANGE', 'celery', 0, -1)) as string[];
-  // The first ones are taken for a moment.
+  // The celeriac worker briefly takes the first messages before it requeues them.
   await until('they lie there', async () => (await queued()).length === 10);
   const waiting = await queued();
   const ours = await send('tasks.who', 5);
@@ -87,7 +87,7 @@ test('a neighbour that is away for a while finds its tasks; ours run meanwhile, 
   expect(await node.stop()).toBe(0);
 });
 
-test('what nobody runs fails: at once without neighbours and beside one that answers, else when its time is over', async () => {
+test('a task fails with NotRegistered if no worker has it, or its only worker has been dead for celeriac_neighbour_memory', async () => {
   const node = await startNode({ celeriac_neighbour_memory: 4 });
   const notRegistered = async ([result]: readonly AsyncResult[]): Promise<void> => {
     await expect((result as AsyncResult).get({ timeout: 60 })).rejects.toThrow(/NotRegistered/);

@@ -47,7 +47,7 @@ afterAll(async () => {
   await server.stop();
 });
 
-test("an error arrives as the application's class only if its module is given and imported", async () => {
+test("Python raises an error as the app's own class only if the error names a module that Python has imported", async () => {
   const names = [];
   for (const module of ['one_queue_app', 'not_imported', null]) {
     const failed = await app.sendTask('cart.empty', { args: [module], queue: 'node' });
@@ -58,7 +58,7 @@ test("an error arrives as the application's class only if its module is given an
   expect(names).toEqual(['one_queue_app.CartError', 'celery.exceptions.CartError', 'celery.exceptions.Error']);
 });
 
-test('the tasks of the busy Python worker wait for it, and the worker warns once of its name', async () => {
+test('tasks wait for a busy Python worker with the same node name, and celeriac warns once about the name', async () => {
   running = (await app.sendTask('py.only', { args: [300], queue: 'python' })).id;
   await until('the task runs', async () => (await app.why(running, { timeout: 5 })).place === 'running');
   // This fills the Python worker's prefetch, so the next messages stay in their queues.
@@ -72,7 +72,7 @@ test('the tasks of the busy Python worker wait for it, and the worker warns once
   expect(log.filter((line) => line.includes('also named'))).toEqual([expect.stringContaining('-n node@%h')]);
 });
 
-test('why and doctor count the replies of both, and doctor names the clash', async () => {
+test('why and doctor use the replies of both same-named workers, and doctor reports the duplicate name', async () => {
   expect(await app.why(running, { timeout: 5 })).toMatchObject({ place: 'running', worker: { name: NAME } });
   // A Python worker does not say what keeps it from taking a message.
   expect(await app.why(queued, { timeout: 5 })).toMatchObject({
@@ -90,12 +90,12 @@ test('why and doctor count the replies of both, and doctor names the clash', asy
   expect(texts).toContainEqual(expect.stringContaining(`Several workers are named ${NAME}`));
 });
 
-test('the Python worker is still found after the celeriac worker has stopped', async () => {
+test('app.why still finds the Python worker after the same-named celeriac worker has stopped', async () => {
   await worker.stop();
   expect(await app.why(running, { timeout: 5 })).toMatchObject({ place: 'running', worker: { name: NAME } });
 });
 
-test('a worker also warns of a namesake that starts after it', async () => {
+test('a worker warns if another worker with its name starts later', async () => {
   const [url, lines] = [server.freshDb(), [] as string[]];
   const first = new Celeriac('shop', { brokerUrl: url });
   first.configure({ logger: keepingLogger(lines) });

@@ -7,7 +7,7 @@ import { killLeftovers, python, startPythonWorker, startWorker, type RunningWork
 import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
-/** Pairs of workers, each on a database of its own: as many samples in the same time. */
+/** The number of worker pairs. Each has its own database, so that they collect samples in parallel. */
 const PAIRS = 4;
 
 let server: TestRedis;
@@ -41,7 +41,10 @@ afterAll(async () => {
   expect(codes).toEqual(codes.map(() => 0));
 });
 
-/** Whether both wait, celeriac at a list for each priority. One that the machine holds up would leave its turns to the other. */
+/**
+ * Returns true if both workers block on Redis, celeriac on one list per priority. A stalled worker would skew the
+ * shares.
+ */
 async function areIdle({ url, port }: Pair): Promise<boolean> {
   const clients = String(await port.command('CLIENT', 'LIST')).split('\n');
   const blocked = clients.filter(
@@ -68,16 +71,16 @@ test.each([
   [20, 150],
   [500, 30],
   [3000, 13],
-])('at a spacing of %d ms each takes 35 to 65%% of the tasks', async (spacingMs, count) => {
+])('with a task every %d ms, a celeriac and a Python worker each take about half', async (spacingMs, count) => {
   const ran = (await Promise.all(pairs.map((pair) => hosts(pair, spacingMs, count)))).flat();
   const ours = ran.filter((host) => host.startsWith('node@')).length / ran.length;
-  // A share that is fair is off by two standard deviations now and then: 14% of these 52, 4% of those 600.
+  // Add two standard deviations for chance: 14% for 52 tasks, and 4% for 600.
   const slack = 0.15 + 1 / Math.sqrt(ran.length);
   expect(ours).toBeGreaterThan(0.5 - slack);
   expect(ours).toBeLessThan(0.5 + slack);
 });
 
-test('both sides call each other: TypeScript gets what Python computed, errors included', async () => {
+test('clients of both languages get results from a shared queue, and TypeScript also gets errors', async () => {
   const { url, client } = pairs[0] as (typeof pairs)[number];
   const results = await Promise.all(
     Array.from({ length: 40 }, (_, i) => client.sendTask<number>('tasks.add', { args: [i, i] })),

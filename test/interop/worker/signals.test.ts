@@ -44,7 +44,7 @@ settled(send('tasks.add', 'expired', [1, 1], expires=-1))
 settled(send('tasks.nobody_knows', 'unknown'))
 send('tasks.ignore', 'ignore')
 send('tasks.reject', 'reject')
-# No task at all: neither headers nor a body that says one.
+# A message that names no task in its headers or its body.
 client = r.Redis.from_url(os.environ['INTEROP_BROKER'])
 client.lpush('celery', json.dumps({'body': base64.b64encode(b'{"no": "task"}').decode(), 'content-type': 'application/json',
     'content-encoding': 'utf-8', 'headers': {}, 'properties': {'delivery_tag': str(uuid.uuid4()), 'delivery_mode': 2,
@@ -99,7 +99,7 @@ const withoutCurrentTask = (lines: readonly Line[]): Line[] => lines.map((line) 
 const ofWorker = (lines: readonly Line[]): unknown[] =>
   lines.filter(([id, signal]) => id === null && signal !== 'taskRejected').map(([, ...rest]) => rest);
 
-test('success, failure, retry, revoked, expired, unknown, ignored, rejected: as Celery sends them', async () => {
+test('a worker sends the same signals as Celery for each task outcome, and for startup and shutdown', async () => {
   const theirsWithCurrentTask = await record((file) =>
     startPythonWorker({ broker: url }, { app: 'signals_app', env: { SIGNALS_FILE: file } }),
   );
@@ -147,7 +147,7 @@ test('success, failure, retry, revoked, expired, unknown, ignored, rejected: as 
     ['workerShuttingDown', 'SIGTERM', 'Warm', 0],
     ['workerShutdown', true],
   ]);
-  // Ours logs before there is a worker.
+  // celeriac sets up logging before it creates the worker.
   const [init, logger, ...rest] = ofWorker(theirs);
   expect(ofWorker(ours)).toEqual([logger, init, ...rest]);
 });

@@ -46,7 +46,7 @@ test.each<[string, (step: AnySignature) => AnySignature]>([
   ['the next step of a chain', (step) => chain(inPython(), step)],
   ['a member of a group', (step) => chain(inPython(), group([step, inPython()]))],
   ['the body of a chord', (step) => chord([inPython(), inPython()], step)],
-])('%s displaces no newer call', async (key, around) => {
+])("a unique task's continuation that Python sends as %s does not displace a newer call", async (key, around) => {
   const call = (note: string) => app.signature('import', { args: [key, note], immutable: true });
   const [started, gate] = [deferred<undefined>(), deferred<undefined>()];
   actions.set('first', async (task) => {

@@ -41,7 +41,7 @@ beforeEach(() => {
   log = join(mkdtempSync(join(tmpdir(), 'celeriac-')), 'log');
   writeFileSync(log, '');
   client = new Celeriac('client', { brokerUrl: url, resultBackend: url });
-  // Clients know that these are unique.
+  // Declare the tasks as unique on the client too.
   for (const task of KINDS.keys()) client.task(task, { unique: { by: 'key' } }, (_log: string, key: string) => key);
 });
 afterEach(async () => {
@@ -53,7 +53,7 @@ afterAll(() => server.stop());
 
 const start = (args: readonly string[] = ['-c', '10'], settings = {}): Promise<RunningWorker> =>
   startWorker({ broker: url }, { app: APP, args, settings });
-/** A run that is given this file ends when it is there. */
+/** A task that is given this path runs until the file exists. */
 const gate = (): string => `${log}.gate`;
 /** Keys of the runs that have begun, or ended. */
 const lines = (wanted: '+' | '-'): string[] =>
@@ -61,7 +61,7 @@ const lines = (wanted: '+' | '-'): string[] =>
     .filter(({ sign }) => sign === wanted)
     .map(({ key }) => key);
 
-test('skip: duplicates from Python are revoked, their chord hears of it, and the next runs', async () => {
+test("with 'skip', a duplicate from Python is revoked and fails its chord, and a later call runs", async () => {
   await start();
   const told = await python(
     { broker: url },
@@ -85,7 +85,7 @@ print(json.dumps([first.get(), second.state, str(second.result), other, body.sta
   expect(lines('+').filter((key) => key === 'a')).toHaveLength(2);
 }, 300_000);
 
-test('a task has its key from when it is sent, though a worker comes to it later', async () => {
+test('a unique task holds its key from the time it is sent, before any worker receives it', async () => {
   const send = (task: string, write: number) => client.sendTask(task, { args: [log, task, 0, write] });
   const sent = new Map<string, Awaited<ReturnType<typeof send>>[]>();
   for (const task of KINDS.keys()) sent.set(task, [await send(task, 1), await send(task, 2)]);
@@ -98,7 +98,7 @@ test('a task has its key from when it is sent, though a worker comes to it later
   expect(await (await send('unique.skip', 3)).get({ timeout: 60 })).toBe(3);
 }, 300_000);
 
-test("until 'started': the next starts beside the first, and who was sent before that gets its outcome", async () => {
+test("with until: 'started', a later call runs concurrently with the first, and an earlier duplicate can join it", async () => {
   const send = (task: string, write: number) => client.sendTask(task, { args: [log, task, gate(), write] });
   const sent = [];
   for (const task of ['unique.started_after', 'unique.started_join'])
@@ -112,7 +112,7 @@ test("until 'started': the next starts beside the first, and who was sent before
   expect(lines('+')).toHaveLength(4);
 }, 300_000);
 
-test('join: duplicates end as the first, and what follows them goes on with its result', async () => {
+test("with 'join', duplicates get the first call's result and pass it to their chains and chords", async () => {
   await start();
   const told = await python(
     { broker: url },
@@ -134,21 +134,21 @@ print(json.dumps([first.get(), next.parent.get(), next.get(), body.get()]))`,
   expect(lines('+')).toEqual(['a']);
 }, 300_000);
 
-test('after: of those that wait the newest runs, once the first has ended', async () => {
+test("with 'after', only the newest duplicate runs once the first call has finished", async () => {
   await start();
   const send = (write: number, ms: number | string) =>
     client.sendTask('unique.after', { args: [log, 'doc', ms, write] });
   const first = await send(1, gate());
   await until('it runs', () => lines('+').length === 1);
   const [second, third, last] = [await send(2, 0), await send(3, 0), await send(4, 0)];
-  // They hear of it at once.
+  // The older duplicates are rejected before the first call finishes.
   for (const older of [second, third]) await expect(older.get({ timeout: 60 })).rejects.toThrow('duplicate');
   writeFileSync(gate(), '');
   expect([await first.get({ timeout: 60 }), await last.get({ timeout: 60 })]).toEqual([1, 4]);
   expect(lines('+')).toHaveLength(2);
 }, 300_000);
 
-test('a retry keeps the key while it waits', async () => {
+test('a unique task keeps its key while it waits for a retry', async () => {
   await start();
   const first = await client.sendTask('unique.retries', { args: [log, 'a', 0] });
   await until('it is to be retried', async () => (await first.state()) === 'RETRY');
@@ -156,7 +156,7 @@ test('a retry keeps the key while it waits', async () => {
   await expect(second.get({ timeout: 60 })).rejects.toThrow('duplicate');
 }, 300_000);
 
-test('inspect shows who has a key; a message without one runs all the same, or fails, as the option says', async () => {
+test('inspect shows which task holds a unique key, and a call without a valid key runs or fails as configured', async () => {
   const worker = await start();
   const first = await client.sendTask('unique.skip', { args: [log, 'shop:5', 60_000] });
   await until('it runs', () => lines('+').length === 1);
@@ -170,7 +170,7 @@ test('inspect shows who has a key; a message without one runs all the same, or f
   );
 }, 300_000);
 
-test('a dead worker keeps no key, though its task was acknowledged', async () => {
+test("a dead worker's unique key is released, even if its task was already acknowledged", async () => {
   const worker = await start();
   await client.sendTask('unique.skip', { args: [log, 'a', 60_000] });
   await until('it runs', () => lines('+').length === 1);
@@ -181,7 +181,7 @@ test('a dead worker keeps no key, though its task was acknowledged', async () =>
   expect(await next.get({ timeout: 60 })).toBe('a');
 }, 300_000);
 
-test('workers killed at random: never two at once, every caller hears, and no key stays', async () => {
+test('when workers are killed at random, duplicates never overlap, every caller gets a result and no key leaks', async () => {
   const settings = { celeriac_lease_seconds: 4, celeriac_recovery_interval: 0.5 };
   const random = seededRandom(5);
   const workers = await Promise.all(['a', 'b', 'c'].map((name) => start(['-c', '4', '-n', `${name}@%h`], settings)));

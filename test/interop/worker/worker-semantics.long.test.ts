@@ -26,7 +26,7 @@ afterAll(async () => {
   await server.stop();
 });
 
-/** On an empty database. One that is emptied later is a lost lease to a worker. */
+/** Empties the database and then starts a worker. Emptying it later would delete the worker's lease. */
 async function start(settings: Record<string, unknown> = {}, args: string[] = []): Promise<RunningWorker> {
   await redis.command('FLUSHDB');
   return startWorker({ broker: url }, { app: APP, settings, args });
@@ -51,7 +51,7 @@ def out(value):
 const ask = (program: string): Promise<unknown> => python({ broker: url }, PRELUDE + program);
 const marks = (): string => join(mkdtempSync(join(tmpdir(), 'celeriac-')), 'marks');
 const read = (file: string): string[] => (existsSync(file) ? readFileSync(file, 'utf8').trim().split('\n') : []);
-/** An empty object where nothing is stored. */
+/** Returns the stored result, or an empty object if there is none. */
 const stored = async (id: string): Promise<Record<string, unknown>> =>
   JSON.parse(((await redis.command('GET', `celery-task-meta-${id}`)) as string | null) ?? '{}') as Record<
     string,
@@ -62,7 +62,7 @@ const untilHeld = (count: number): Promise<void> => until(`${count} held`, async
 const untilSaid = (worker: RunningWorker, what: RegExp): Promise<void> =>
   until(String(what), () => what.test(worker.output()));
 
-describe('with one worker', () => {
+describe('a worker with default settings', () => {
   let worker: RunningWorker;
 
   beforeAll(async () => {
@@ -85,7 +85,7 @@ describe('with one worker', () => {
     ).toEqual(['celeriac:revoke-log', 'celeriac:revoked']);
   });
 
-  test('a rate-limited task starts at its rate, and holds up no other', async () => {
+  test('a rate-limited task starts at its rate, and does not block other tasks', async () => {
     const [times, others] = (await ask(`
 rated = [send('s.rated') for _ in range(4)]
 rare = [send('s.rated_rarely', n, task_id=f'rare{n}') for n in range(3)]
@@ -101,10 +101,10 @@ out([[r.get(timeout=20) for r in rated], others])`)) as [number[], unknown];
       expect(gap).toBeGreaterThan(200);
       expect(gap).toBeLessThan(60_000);
     }
-    // The first had its token; the others wait un-acknowledged, for an hour.
+    // The first task has run. The others wait unacknowledged for an hour.
     expect(await stored('rare0')).toMatchObject({ status: 'SUCCESS' });
     await untilHeld(2);
-    // They go once their limit does.
+    // The revoked tasks are discarded once the limit is removed.
     await ask(`
 for n in range(3): app.control.revoke(f'rare{n}', reply=True, limit=1, timeout=60)
 app.control.rate_limit('s.rated_rarely', 0, reply=True, limit=1, timeout=60)`);
@@ -143,7 +143,7 @@ out([result.id, states])`)) as [string, Record<string, unknown>[]];
     expect(success).toMatchObject({ status: 'SUCCESS', parent_id: id });
   });
 
-  test('when no retry is left: the error given, or MaxRetriesExceededError', async () => {
+  test('a task with no retries left fails with the given error, or with MaxRetriesExceededError', async () => {
     const answers = await ask(`out([call('s.retry_for_ever', 'k'), call('s.retry_for_ever', task_id='m1')])`);
     expect(answers).toEqual([
       ['FAILURE', ['KeyError', ['k']]],
@@ -151,7 +151,7 @@ out([result.id, states])`)) as [string, Record<string, unknown>[]];
     ]);
   });
 
-  test('listed errors are retried by themselves, others are not', async () => {
+  test('autoretryFor retries only the listed errors', async () => {
     const answers = await ask(`
 out([call('s.autoretry', 'ValueError', 2), call('s.autoretry', 'ValueError'), call('s.autoretry', 'KeyError')])`);
     expect(answers).toEqual([
@@ -167,7 +167,7 @@ out([call('s.autoretry', 'ValueError', 2), call('s.autoretry', 'ValueError'), ca
     expect(text).toMatch(/a function/);
   });
 
-  test('Reject puts a late-acknowledged message back or drops it; an early one it cannot', async () => {
+  test('Reject requeues or drops an acks_late message, but cannot requeue one that is already acknowledged', async () => {
     const answers = await ask(`
 dropped, early = send('s.reject', task_id='d1'), send('s.reject_early', task_id='e1')
 out(call('s.reject_once'))`);
@@ -192,14 +192,14 @@ out(repr(send('s.raise', *args).get(timeout=60, propagate=False).args) == repr(a
     expect(await ask(program)).toBe(true);
   });
 
-  test('a built-in exception that takes more than a message is raised as itself', async () => {
+  test('a built-in exception with several required arguments is raised in Python as its own class', async () => {
     const program = `
 try: send('s.raise', 'UnicodeDecodeError', 'utf-8', b'a', 0, 1, 'bad').get(timeout=60)
 except UnicodeDecodeError as error: out(str(error))`;
     expect(await ask(program)).toBe("'utf-8' codec can't decode byte 0x61 in position 0: bad");
   });
 
-  test('the log says of a task that had expired that it was received, and then discarded', async () => {
+  test('an expired task is logged as received and then as discarded', async () => {
     expect(await ask(`out(answer(send('s.add', 1, 1, task_id='x1', expires=-1))[0])`)).toBe('REVOKED');
     await untilSaid(worker, /Task s\.add\[x1\] received\n.*Discarding revoked task: s\.add\[x1\]/);
   });
@@ -211,12 +211,12 @@ except UnicodeDecodeError as error: out(str(error))`;
     expect(await stored('i1')).toMatchObject({ status: 'MINE', result: 1 });
   });
 
-  test('a late-acknowledged failure is dropped where it is not to be acknowledged', async () => {
+  test('a failed acks_late task is not requeued, even if acknowledging on failure is disabled', async () => {
     expect(await ask(`out(call('s.fail_late'))`)).toEqual(['FAILURE', ['ValueError', ['late']]]);
     await untilHeld(0);
   });
 
-  test('the soft limit aborts: billiard’s error, unless the handler catches it', async () => {
+  test('the soft time limit aborts a task with SoftTimeLimitExceeded, unless the handler catches it', async () => {
     const answers = await ask(`
 out([call('s.soft', False), call('s.soft', True), call('s.soft_checkpoint'), call('s.soft_checkpoint', soft_time_limit=0.1)])`);
     const failed = ['FAILURE', ['SoftTimeLimitExceeded', []]];
@@ -225,7 +225,7 @@ out([call('s.soft', False), call('s.soft', True), call('s.soft_checkpoint'), cal
     await untilSaid(worker, /Soft time limit \(0\.1s\) exceeded for s\.soft_checkpoint\[/);
   });
 
-  test('the hard limit fails the task at once; what its handler does later changes nothing, and is reported', async () => {
+  test("the hard time limit fails a task immediately, and the handler's late completion is logged and ignored", async () => {
     const gate = closedGate();
     const answer = await ask(`out(call('s.hard_gated', ${JSON.stringify(gate.path)}, task_id='h1'))`);
     expect(answer).toEqual(['FAILURE', ['TimeLimitExceeded', [0.4]]]);
@@ -239,7 +239,7 @@ out([call('s.soft', False), call('s.soft', True), call('s.soft_checkpoint'), cal
     expect(worker.output()).toMatch(/Hard time limit \(0\.4s\) exceeded for s\.hard_gated\[h1\]/);
   });
 
-  test('the limits of the call win over those of the task', async () => {
+  test("a call's time limit overrides the task's", async () => {
     const answers = await ask(`
 out([call('s.hard', 0.6, time_limit=600), call('s.sleep', 3, time_limit=0.2)])`);
     expect(answers).toEqual([
@@ -248,14 +248,14 @@ out([call('s.hard', 0.6, time_limit=600), call('s.sleep', 3, time_limit=0.2)])`)
     ]);
   });
 
-  test('a late-acknowledged task that ran out of time goes back to its queue where it is not to be acknowledged', async () => {
+  test('a timed-out acks_late task is requeued if acknowledging on timeout is disabled', async () => {
     const file = marks();
     await ask(`send('s.hard_late', ${JSON.stringify(file)}, task_id='hl1')`);
     await until('its second run', async () => (await stored('hl1'))['result'] === 'survived');
     expect(read(file)).toEqual(['run redelivered=false', 'run redelivered=true']);
   });
 
-  test('what a task sends are its children, in states of every kind, unless its trail is off', async () => {
+  test("subtasks are stored as a task's children on success and on failure, unless trail is off", async () => {
     const [ids, children, grandchild] = (await ask(`
 result = send('s.parent')
 ids = result.get(timeout=60)
@@ -281,30 +281,30 @@ out([ids, [c.id for c in result.children], result.children[0].get(timeout=60)])`
     ['throw_proxy', 'FAILURE', ['Error', []]],
     ['thenable_twice', 'SUCCESS', 'once'],
     ['thenable_throws', 'FAILURE', ['Error', ['no then']]],
-  ])('a handler of kind "%s" ends in %s', async (name, state, answer) => {
+  ])('the misbehaving handler "%s" ends in state %s', async (name, state, answer) => {
     expect(await ask(`out(call('bad.${name}'))`)).toEqual([state, answer]);
   });
 
-  test('a big integer is one in Python; 100 MB of text arrive', async () => {
+  test('a bigint result and a 100 MB string result both reach Python', async () => {
     expect(await ask(`out([call('bad.bigint')[1] == 2**70, len(answer(send('bad.large'), timeout=60)[1])])`)).toEqual([
       true,
       100_000_000,
     ]);
   });
 
-  test('a result that nobody stores may be anything', async () => {
+  test('an ignored result need not be serializable', async () => {
     await ask(`send('bad.ignored_cycle', task_id='c1', ignore_result=True)`);
     await until('its end', () => worker.output().includes('Task bad.ignored_cycle[c1] succeeded'));
   });
 
-  test('a handler that changes its arguments fails alone, and cannot send them on', async () => {
+  test('a handler that makes its arguments unserializable still reports its own error, but cannot retry', async () => {
     const [failed, [state, [excType]]] = (await ask(`
 out([call('bad.changes_arguments', [], {}), call('bad.changes_and_retries', [])])`)) as [unknown, [string, string[]]];
     expect(failed).toEqual(['FAILURE', ['Error', ['done changing']]]);
     expect([state, excType]).toEqual(['FAILURE', 'EncodeError']);
   });
 
-  test('errors that tasks leave behind are logged with the task, and the worker stays', async () => {
+  test("a task's uncaught asynchronous errors are logged with its id, and the worker keeps running", async () => {
     const before = worker.pid;
     expect(
       await ask(`
@@ -322,13 +322,13 @@ out([call('bad.floating_rejection', task_id='l1'), call('bad.late_throw', task_i
   });
 });
 
-test('worker_disable_rate_limits lets everything through', async () => {
+test('worker_disable_rate_limits makes a worker ignore rate limits', async () => {
   const worker = await start({ worker_disable_rate_limits: true });
   expect(await ask(`out([answer(r)[1] for r in [send('s.rated_rarely', n) for n in range(3)]])`)).toEqual([0, 1, 2]);
   expect(await worker.stop()).toBe(0);
 });
 
-test('a limit for all tasks comes from task_default_rate_limit; what waits goes back on a warm stop', async () => {
+test('task_default_rate_limit applies to all tasks, and a warm shutdown requeues the waiting ones', async () => {
   const worker = await start({ task_default_rate_limit: '1/h' });
   await ask(`
 first = call('s.add', 1, 1)
@@ -342,7 +342,7 @@ rest = [send('s.add', n, 1, task_id=f't{n}') for n in range(3)]`);
   expect(ids.toReversed()).toEqual(['t0', 't1', 't2']);
 });
 
-test('a task of which a SUCCESS is stored is not run again, if worker_deduplicate_successful_tasks says so', async () => {
+test('worker_deduplicate_successful_tasks skips a redelivered task that has already succeeded', async () => {
   const [file] = [marks()];
   let worker = await start();
   expect(await ask(`out(call('s.store_then_reject', task_id='a1'))`)).toEqual(['SUCCESS', 'first time']);
@@ -354,13 +354,13 @@ test('a task of which a SUCCESS is stored is not run again, if worker_deduplicat
   await untilSaid(worker, /\[b1\] Task already completed successfully\./);
   expect(worker.output()).not.toMatch(/\[b1\] succeeded/);
   await untilHeld(0);
-  // One that did not succeed is run again.
+  // A redelivered task that has not succeeded runs again.
   expect(await ask(`out(call('s.reject_once'))`)).toEqual(['SUCCESS', 'second time']);
   expect(await worker.stop()).toBe(0);
   expect(read(file)).toEqual([]);
 });
 
-test('extended results tell name, arguments, worker, retries and queue, also of what failed, was retried or never ran', async () => {
+test('result_extended stores name, arguments, worker, retries and queue, also for failed, retried and revoked tasks', async () => {
   const worker = await start({ result_extended: true });
   const metas = (await ask(`
 states = []
@@ -403,10 +403,10 @@ out(states)`)) as Record<string, unknown>[];
   expect(await worker.stop()).toBe(0);
 });
 
-describe('naive times', () => {
-  test('of protocol 2 are UTC, of protocol 1 in the zone of the worker where the message says so', async () => {
+describe('ETAs without a time zone', () => {
+  test("a protocol 1 ETA is read as UTC or in the worker's time zone, depending on the message's utc flag", async () => {
     const worker = await start({ timezone: 'Asia/Tokyo', enable_utc: false });
-    // Tokyo is 9 hours ahead: a naive "in an hour, by the clock of Tokyo" is 8 hours ago, were it UTC's.
+    // Tokyo is 9 hours ahead of UTC, so an ETA that is read in the wrong zone is off by 9 hours.
     const program = `
 import datetime, base64, uuid
 start = time.time()
@@ -434,8 +434,8 @@ out(done)`;
   });
 });
 
-describe('stopping', () => {
-  test('warm, then cold: no longer waits; what acknowledges late goes back, what runs is told', async () => {
+describe('shutdown', () => {
+  test('a cold shutdown during a warm one aborts running tasks, and requeues those with acks_late', async () => {
     const worker = await start({}, ['-c', '2', '--prefetch-multiplier', '2']);
     const [file, early] = [marks(), marks()];
     await ask(`
@@ -458,7 +458,7 @@ for n in range(8): send('s.mark', ${JSON.stringify(file)}, 'waits', task_id=f'w{
     expect(await stored('u1')).toEqual({});
   });
 
-  test('soft: what runs gets worker_soft_shutdown_timeout, then it ends as a cold one, also after a warm one', async () => {
+  test('a soft shutdown gives running tasks worker_soft_shutdown_timeout before aborting them, also after a warm shutdown', async () => {
     const worker = await start({ worker_soft_shutdown_timeout: 1.5 });
     const [file, short] = [marks(), marks()];
     await ask(`
@@ -477,7 +477,7 @@ send('s.sleep', 1, ${JSON.stringify(short)}, task_id='short')`);
   });
 });
 
-test('task_inherit_parent_priority gives what a task sends its priority, unless it has one', async () => {
+test("task_inherit_parent_priority gives a subtask its parent's priority, unless it has its own", async () => {
   const worker = await start({ task_inherit_parent_priority: true });
   const priorities = await ask(`
 result = send('s.parent', priority=6)

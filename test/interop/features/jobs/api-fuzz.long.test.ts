@@ -60,7 +60,7 @@ afterAll(async () => {
 
 const urlOf = (): string => /manager ready at (http:\S+)\/api\/v1/u.exec(manager.output())?.[1] ?? '';
 
-test('the page to try the API has all its files beside it, and its policy lets them in', async () => {
+test('the API docs page loads all its assets from the manager, as its content security policy allows', async () => {
   for (const path of ['/docs', '/docs/', '/api/v1/docs']) {
     const page = await fetch(urlOf() + path);
     const text = await page.text();
@@ -92,13 +92,13 @@ test.each([
     ],
   ],
 ])(
-  'every answer for %s is one that the document promises, to valid requests and to broken ones',
+  'the routes for %s answer valid and invalid requests as the OpenAPI document specifies',
   async (_whom, least, selection) => {
     // prettier-ignore
     const args = [
     '-m', 'schemathesis.cli', '--no-color', 'run', `${urlOf()}/openapi.json`, '--header', `X-API-Key: ${KEY}`,
     '--seed', '7', '--max-examples', '5', '--generation-database', 'none', '--continue-on-failure', '--no-shrink',
-    // A slow machine is no finding, and a stream ends when its job does.
+    // A slow machine must not fail the test. Streams are excluded because they stay open until their job ends.
     '--suppress-health-check', 'all', '--request-timeout', '120', '--exclude-operation-id', 'streamJob', ...selection,
   ];
     const env = {

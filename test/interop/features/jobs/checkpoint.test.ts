@@ -14,9 +14,9 @@ afterAll(async () => {
   await server.stop();
 });
 
-test('a checkpoint that Python left is gone on from, and what we save is read there', async () => {
+test('a task resumes from a checkpoint saved by Python, and Python reads the checkpoint that the task saves', async () => {
   const url = server.freshDb();
-  // The prefix is the results' alone: Python's client knows none.
+  // The prefix applies only to results. Python's raw Redis client stores checkpoints without it.
   const app = new Celeriac('checkpoints', {
     brokerUrl: url,
     resultBackend: url,

@@ -14,8 +14,8 @@ const dist = join(import.meta.dirname, '..', '..', '..', '..', 'dist', 'index.js
 const module = join(tmpdir(), `celeriac-jobs-${randomUUID()}.mjs`);
 
 /**
- * Items are noted in Redis, so that what is done twice is seen. From the item `slow_from` on each takes longer than the one
- * before: no job ends before it is steered. What was resumed is not to be steered, and hurries.
+ * The task records its items in Redis, to reveal repeats. It slows down from item `slow_from` on, so that it cannot
+ * finish before the test acts on it. A resumed job runs at full speed.
  */
 const SOURCE = `
 import { Celeriac } from ${JSON.stringify(dist)};
@@ -77,7 +77,7 @@ async function untilStatus(id: string, status: JobStatus): Promise<void> {
   await until(`job ${id} to be ${status}`, async () => (await manager.findJob(id))?.status === status);
 }
 
-test('a job that Python creates, pauses by its key alone and resumes with the whole checkpoint', async () => {
+test('Python creates a job, pauses it through the pause key, and resumes it from its checkpoint', async () => {
   const id = (await py(`
 manager = JobManager()
 print(json.dumps(manager.create_job('jobs.steps', name='a', count=1500, metadata={'user_id': 7, 'call': {'name': 'a', 'count': 1500}})))`)) as string;
@@ -92,7 +92,7 @@ print(json.dumps(manager.get_job_status('${id}')))`)) as Record<string, unknown>
   const before = await done('a');
   expect(seen).toMatchObject({ status: 'paused', progress: { current: before.length, total: 1500 } });
   expect(await port.command('TTL', `job:pause:${id}`)).toBe(-1);
-  // An expired key is no resume.
+  // An expired pause key must not resume the job.
   await port.command('DEL', `job:pause:${id}`);
   expect((await manager.getJob(id)).status).toBe('paused');
   const waiting = app.asyncResult(id).get({ timeout: 60 });
@@ -104,7 +104,7 @@ print(json.dumps(manager.get_job_status('${id}')))`)) as Record<string, unknown>
   expect(await done('a')).toEqual(all(1500));
 });
 
-test('a job of ours is read by Python while it runs, and cancelled by it', async () => {
+test('Python reads the status of a running celeriac job, and cancels it', async () => {
   const id = await manager.createJob('jobs.steps', { args: ['b', 1000], metadata: { note: 'ours' } });
   await until('it to run', async () => (await done('b')).length > 25);
   const seen = (await py(`
@@ -133,7 +133,7 @@ test('a paused job is cancelled by a revoke from Python', async () => {
 });
 
 test.each([true, false])(
-  'an older manager pauses a running job by a revoke and a mark, the mark first: %s',
+  'a legacy Python manager pauses a running job by revoking it and marking it as paused (marked first: %s)',
   async (first) => {
     const name = `old-${String(first)}`;
     const id = (await py(`
@@ -155,14 +155,14 @@ print(json.dumps(id))`)) as string;
   },
 );
 
-test('an older manager pauses a job that waits: it is paused, and can be resumed, although its message is gone', async () => {
+test('a waiting job that a legacy Python manager pauses can be resumed, although its message was discarded', async () => {
   const [id, name] = (await py(`
 import time, uuid
 manager = OldJobManager()
 metadata = {'job_type': 'x', 'metadata': {}}
 broker = app.connection().default_channel.client
 due = 0
-# Until a pause was heard before the job was due.
+# Repeat until the pause arrives before the job is due.
 while time.time() >= due:
     name, due = str(uuid.uuid4()), time.time() + 1.5
     id = app.send_task('jobs.steps', kwargs={'name': name, 'count': 5, '_job_metadata': metadata}, countdown=1.5).id
@@ -180,7 +180,7 @@ print(json.dumps([id, name]))`)) as [string, string];
   expect(await done(name)).toEqual(all(5));
 });
 
-test('what was to follow a paused job follows the one it is resumed as, once', async () => {
+test('a chain continues after its paused job is resumed, and no item is repeated', async () => {
   const program = `
 from celery import chain, signature
 result = chain(signature('jobs.steps', args=('d', 1500), app=app), signature('jobs.after', app=app)).apply_async()
@@ -194,7 +194,7 @@ print(json.dumps([result.parent.id, result.id]))`;
   expect(await done('d')).toEqual(all(1500));
 });
 
-test('a job is paused and its worker killed again and again: no step is lost, at most the unsaved one repeated each time', async () => {
+test('a job loses no step across a pause and repeated worker kills, and repeats at most one step per kill', async () => {
   const count = 1000;
   let id = await manager.createJob('jobs.steps', { kwargs: { name: 'kill', count, slow_from: 400 } });
   let kills = 0;
