@@ -30,7 +30,7 @@ interface Service {
 const root = join(import.meta.dirname, '..', '..');
 const read = (name: string): string => readFileSync(join(root, name), 'utf8');
 
-/** Compose's own rules: ${NAME:?complaint} and ${NAME:-default}. */
+/** Substitutes ${NAME:?error} and ${NAME:-default} as Compose does. */
 function interpolate(text: string, variables: Readonly<Record<string, string>>): string {
   return text.replace(
     /\$\{(\w+):([?-])([^}]*)\}/g,
@@ -58,17 +58,17 @@ afterAll(() => rmSync(bin, { recursive: true }));
 
 function words(command: Service['command']): string[] {
   if (typeof command !== 'string') return [...(command ?? [])];
-  // Compose would take quotes apart; there are none to take apart.
+  // Splitting at spaces matches Compose only if the command has no quotes, escapes or variables.
   expect(command).not.toMatch(/["'\\$]/);
   return command.split(' ');
 }
 
-describe('what stands in the files', () => {
-  test.each(Object.entries(compose.services))('the log of %s has a limit', (_name, { logging }) => {
+describe('docker-compose.yml and the Dockerfiles', () => {
+  test.each(Object.entries(compose.services))('the log size of the service %s is limited', (_name, { logging }) => {
     expect(logging?.options['max-size']).toMatch(/^\d+m$/);
   });
 
-  test('there is no way in without a password of the user', () => {
+  test('the user must set every password, and ports are published only on loopback', () => {
     expect(() => interpolate(read('docker-compose.yml'), {})).toThrow(/set REDIS_PASSWORD/);
     const halfway = { REDIS_PASSWORD: password };
     expect(() => interpolate(read('docker-compose.yml'), halfway)).toThrow(/set FLOWER_BASIC_AUTH/);
@@ -85,7 +85,7 @@ describe('what stands in the files', () => {
     expect(new Set(read('.env.example').match(/^(?:# )?[A-Z_]+=.*$/gmu))).toEqual(new Set(used));
   });
 
-  test('each build has its file, and each file copies what there is', () => {
+  test('every Dockerfile exists, and copies only paths that exist and are not ignored', () => {
     const files = [worker, flower, producer].map(({ build }) =>
       typeof build === 'string' ? 'Dockerfile' : (build?.dockerfile ?? fail('a service without an image')),
     );
@@ -110,7 +110,7 @@ describe('what stands in the files', () => {
     expect([python, existsSync(join(root, script ?? ''))]).toEqual(['python', true]);
   });
 
-  test('the workers differ in their queues and names alone', () => {
+  test('the two worker services differ only in their commands, and consume different queues', () => {
     const { command: first, ...same } = worker;
     const { command: second, ...other } = slow;
     expect(other).toEqual(same);
@@ -118,7 +118,7 @@ describe('what stands in the files', () => {
     expect(queues).toEqual([['celery'], ['slow', 'reports']]);
   });
 
-  test('no container runs as root, and each that stays says whether it is well', () => {
+  test('the images do not run as root, and long-running services have health checks', () => {
     for (const file of ['Dockerfile', 'flower.Dockerfile']) {
       expect(read(file)).toMatch(/^USER [1-9]\d*:[1-9]\d*$/m);
       expect(read(file)).toMatch(/^HEALTHCHECK /m);
@@ -130,7 +130,7 @@ describe('what stands in the files', () => {
     }
   });
 
-  test('the variables mean something to celeriac', () => {
+  test('the environment variables are valid celeriac settings', () => {
     const config = resolveConfig({ env: worker.environment });
     expect(config.warnings).toEqual([]);
     expect(config.brokerUrl).toBe(`redis://:${password}@redis:6379/0`);
@@ -139,7 +139,7 @@ describe('what stands in the files', () => {
   });
 });
 
-describe('running', () => {
+describe('the Compose services, run without Docker', () => {
   let server: TestServer;
   let admin: RedisPort;
   let child: ChildProcess;
@@ -164,7 +164,7 @@ describe('running', () => {
       value === '8080' ? String(probePort) : value,
     ]);
     const env = { ...process.env, ...(Object.fromEntries(own) as Record<string, string>), ...localUrls() };
-    // A group of its own, so that nothing of it outlives a failed test.
+    // Use a separate process group, so that cleanup can kill all its processes after a failed test.
     child = spawn(command, rest, { cwd: root, env, stdio: ['ignore', 'pipe', 'pipe'], detached: true });
     exited = once(child, 'exit');
     for (const stream of [child.stdout, child.stderr])
@@ -178,14 +178,14 @@ describe('running', () => {
     try {
       process.kill(-(child.pid as number), 'SIGKILL');
     } catch {
-      // Nothing of it is left, as it should be.
+      // The process group has already exited.
     }
     await killLeftovers();
     await admin.close();
     await server.stop();
   });
 
-  test('Redis wants the password, persists, and refuses rather than evicts', async () => {
+  test('Redis requires the password, persists its data, and does not evict keys', async () => {
     const stranger = testPort(`${server.url}/0`);
     await expect(stranger.command('PING')).rejects.toThrow(/NOAUTH|password/i);
     stranger.destroy();
@@ -193,7 +193,7 @@ describe('running', () => {
     expect(await admin.command('CONFIG', 'GET', 'appendonly')).toEqual(['appendonly', 'yes']);
   });
 
-  /** As the engine runs it in the container: its own addresses, with the ports of this machine. */
+  /** Runs a service's health check, with the container's ports replaced by local ones. */
   async function isHealthy(
     service: Service,
     ports: Readonly<Record<string, number>>,
@@ -210,7 +210,7 @@ describe('running', () => {
     return code === 0;
   }
 
-  // Some of the ways to a server bring no client along.
+  // Some installations of Redis do not include redis-cli.
   const hasClient = spawnSync('redis-cli', ['--version']).status === 0;
   (hasClient ? test : test.skip)("Redis' health check passes, and fails with the wrong password", async () => {
     const check = (redis.healthcheck?.test[1] ?? '').replace('redis-cli', `redis-cli -p ${server.port}`);
@@ -219,7 +219,7 @@ describe('running', () => {
     expect(await isHealthy(shell, {}, { REDISCLI_AUTH: 'wrong' })).toBe(false);
   });
 
-  test("the worker's health check passes, and fails where nobody is", async () => {
+  test("the worker's health check passes, and fails if nothing listens on the port", async () => {
     expect(await isHealthy(worker, { 8080: probePort })).toBe(true);
     expect(await isHealthy(worker, { 8080: 1 })).toBe(false);
     const { status } = await fetch(`http://127.0.0.1:${probePort}/metrics`);
@@ -228,7 +228,7 @@ describe('running', () => {
 
   const withFlower = findPython() === undefined ? test.skip : test;
   withFlower(
-    'Flower wants the login, shows the worker, and its health check passes without one',
+    'Flower requires a login, shows the worker, and its health check passes without one',
     async () => {
       const port = await freePort();
       const [program = '', ...args] = words(flower.command).map((word) => word.replace('5555', String(port)));
@@ -247,7 +247,7 @@ describe('running', () => {
     300_000,
   );
 
-  test('the worker answers', async () => {
+  test('the worker runs a task and returns its result', async () => {
     const app = new Celeriac('compose', {
       brokerUrl: local(worker.environment?.['CELERY_BROKER_URL']),
       resultBackend: local(worker.environment?.['CELERY_RESULT_BACKEND']),
@@ -260,7 +260,7 @@ describe('running', () => {
   });
 
   withFlower(
-    'the producer, plain Python, is answered',
+    'the Python producer gets its results',
     async () => {
       const [program = '', ...args] = words(producer.command);
       const env = { ...process.env, ...producer.environment, ...localUrls() };
@@ -271,7 +271,7 @@ describe('running', () => {
     300_000,
   );
 
-  test('the manager answers who has the key, and its health check passes', async () => {
+  test('the manager requires its API key, and its health check passes', async () => {
     const port = await freePort();
     const [program = '', ...args] = words(manager.command).map((word) => word.replace('8000', String(port)));
     const env = { ...process.env, ...manager.environment, ...localUrls() };
@@ -303,7 +303,7 @@ describe('running', () => {
     expect(await running.stop()).toBe(0);
   });
 
-  test('TERM, as docker stop sends it to the command, ends the worker warm and leaves none of its connections', async () => {
+  test("SIGTERM, as sent by docker stop, causes a warm shutdown that closes all the worker's connections", async () => {
     child.kill('SIGTERM');
     const [code] = await exited;
     expect([code, output]).toEqual([0, expect.stringContaining('Warm shutdown')]);

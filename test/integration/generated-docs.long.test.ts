@@ -7,7 +7,7 @@ import * as celeriac from '../../src/index.ts';
 const root = join(import.meta.dirname, '..', '..');
 const reference = (): string => readFileSync(join(root, 'docs', 'reference', 'api', 'celeriac.md'), 'utf8');
 
-test('the generated pages are what the code says', () => {
+test('the generated documentation is up to date', () => {
   const args = ['--import', 'tsx', 'scripts/docs/generate.ts', '--check'];
   const { status, stdout, stderr } = spawnSync(process.execPath, args, { cwd: root, encoding: 'utf8' });
   expect({ status, stdout, stderr }).toMatchObject({ status: 0, stdout: '' });

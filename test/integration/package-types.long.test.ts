@@ -14,7 +14,7 @@ let project: string;
 beforeAll(() => {
   project = realpathSync(mkdtempSync(join(tmpdir(), 'celeriac-types-')));
   const modules = join(project, 'node_modules');
-  // A copy, not a link: the compiler names a linked package by the place it really has.
+  // Copy the package, because the compiler would resolve a link to its real path.
   mkdirSync(join(modules, 'celeriac'), { recursive: true });
   cpSync(join(root, 'dist'), join(modules, 'celeriac', 'dist'), {
     recursive: true,
@@ -106,20 +106,23 @@ test.each([
   ['nodenext', 'module', ts.ModuleKind.NodeNext, ts.ModuleResolutionKind.NodeNext],
   ['node16', 'commonjs', ts.ModuleKind.Node16, ts.ModuleResolutionKind.Node16],
   ['bundler', 'module', ts.ModuleKind.Preserve, ts.ModuleResolutionKind.Bundler],
-])('%s in a project of type %s', (_name, type, module, resolution) => {
-  writeFileSync(join(project, 'package.json'), JSON.stringify({ type }));
-  writeFileSync(join(project, 'usual.ts'), USUAL);
-  expect(problems([join(project, 'usual.ts')], settings(module, resolution))).toEqual([]);
-});
+])(
+  'exported tasks and workflows compile with %s resolution in a project of type %s',
+  (_name, type, module, resolution) => {
+    writeFileSync(join(project, 'package.json'), JSON.stringify({ type }));
+    writeFileSync(join(project, 'usual.ts'), USUAL);
+    expect(problems([join(project, 'usual.ts')], settings(module, resolution))).toEqual([]);
+  },
+);
 
-test('whatever a public class gives can be exported', () => {
+test('a project can export the type of every public member and method result', () => {
   writeFileSync(join(project, 'package.json'), JSON.stringify({ type: 'module' }));
   writeFileSync(join(project, 'all.ts'), allThatIsGiven());
   const options = settings(ts.ModuleKind.NodeNext, ts.ModuleResolutionKind.NodeNext);
   expect(problems([join(project, 'all.ts')], options)).toEqual([]);
 });
 
-test('routes, queues and periodic tasks have types; values of unknown type are taken besides', () => {
+test('the types of routes, queues and beat schedules catch typos, and the settings also accept unknown values', () => {
   writeFileSync(join(project, 'package.json'), JSON.stringify({ type: 'module' }));
   writeFileSync(
     join(project, 'entries.ts'),

@@ -55,7 +55,7 @@ test('require and import give the same objects', async () => {
   expect(result).toEqual({ count: exported.length, other: [], app: 'function' });
 });
 
-test('an ES module that imports the file which require finds gets each name', async () => {
+test('importing the CommonJS entry from an ES module provides every export', async () => {
   const result = await node(
     'by-file.mjs',
     `import { createRequire } from 'node:module';
@@ -85,7 +85,7 @@ test('an ES module and a CommonJS module in one process share apps and errors', 
   expect(result).toEqual([true, true, 'who']);
 });
 
-test("jest's default mode, which cannot require ES modules, gets the package and its helpers too", async () => {
+test("celeriac and celeriac/testing load in jest's default CommonJS mode", async () => {
   writeFileSync(join(project, 'package.json'), '{ "type": "commonjs" }');
   writeFileSync(
     join(project, 'add.test.js'),
@@ -108,7 +108,7 @@ test("jest's default mode, which cannot require ES modules, gets the package and
   expect(stderr).toMatch(/Tests: +1 passed, 1 total/);
 });
 
-test('a bundle can hold a program that sends; one that holds a worker says what to do', async () => {
+test('a bundled client works, and a bundled worker fails with advice on how to fix it', async () => {
   const bundle = async (name: string, source: string): Promise<string> => {
     const outfile = join(project, `${name}.bundle.cjs`);
     await build({
@@ -137,14 +137,14 @@ test('a bundle can hold a program that sends; one that holds a worker says what 
   expect((await run(process.execPath, [works])).stdout).toMatch(/^celeriac was bundled, .*--packages=external/);
 });
 
-test('webpack, Vite and Next.js take no file for one to pack, and no module for one to look for now', () => {
+test('the built code has no asset URLs or dynamic imports that webpack, Vite or Next.js would try to resolve', () => {
   const files = readdirSync(join(root, 'dist'), { recursive: true, encoding: 'utf8' });
   const code = files.filter((file) => /\.js$/.test(file) && !file.includes('swagger-ui'));
   const texts = code.map((file) => readFileSync(join(root, 'dist', file), 'utf8'));
   expect(texts.join('\n')).toContain('import.meta.url');
   for (const text of texts)
     expect(text).not.toMatch(/new URL\([^)]*import\.meta|\bimport\((?!["')]|\/\* webpackIgnore: true \*\/)/);
-  // Turbopack follows variables, too, and its build fails where it finds no module at such a place.
+  // Turbopack also traces variables, and fails the build if such a URL does not point to a module.
   const places = texts.flatMap((text) => /function placeInDist[^]*?\n\}/.exec(text) ?? []);
   expect(places.length).toBeGreaterThan(4);
   expect(places.filter((place) => place.includes('new URL('))).toEqual([]);
@@ -176,7 +176,7 @@ test('ioredis, commander and uuid are imported, and the bill of materials lists 
   expect(read('dist/LICENSES.txt')).toContain(`msgpackr ${String(versions.msgpackr)}\n`);
 });
 
-test('the types stand beside the code', () => {
+test('every file that package.json lists in exports and bin exists', () => {
   const { exports, bin } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as {
     exports: Targets;
     bin: Record<string, string>;
@@ -189,7 +189,7 @@ test('the types stand beside the code', () => {
     expect([file, existsSync(join(root, file))]).toEqual([file, true]);
 });
 
-test('the command tells its version, and 2 for what it does not know', async () => {
+test('the CLI prints its version, and exits with 2 for invalid commands and flags', async () => {
   const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as { version: string };
   const main = join(root, 'dist', 'cli', 'main.js');
   expect((await run(process.execPath, [main, '--version'])).stdout.trim()).toBe(version);
@@ -203,7 +203,7 @@ test('the command tells its version, and 2 for what it does not know', async () 
   }
 });
 
-test('a package made of it holds what runs and what explains it, and no tests', async () => {
+test('npm pack includes the built code and the docs, but no sources or tests', async () => {
   const { stdout } = await run('npm', ['pack', '--dry-run', '--json', '--ignore-scripts'], {
     cwd: root,
     maxBuffer: 1 << 25,
@@ -222,7 +222,7 @@ test('a package made of it holds what runs and what explains it, and no tests', 
       'dist/LICENSES.txt',
     ]),
   );
-  // Entries that other files start by path, which no import leads to.
+  // These entry points are started by path, and are never imported.
   expect(paths).toEqual(expect.arrayContaining(['dist/cli/main.js', 'dist/broker/leases/lease-thread.js']));
   // No entry imports the declarations of the command.
   expect(paths.filter((path) => /^dist\/cli\/.*\.d\.ts$/.test(path))).toEqual([]);

@@ -10,7 +10,7 @@ import { testRedis } from '../support/redis.ts';
 
 const index = JSON.stringify(pathToFileURL(join(import.meta.dirname, '..', '..', 'dist', 'index.js')).href);
 
-test('tracers of ioredis hear nothing of the commands of celeriac', async () => {
+test("celeriac's Redis commands do not appear on the tracing channels of ioredis", async () => {
   const server = await testRedis();
   const program = `
     import { tracingChannel } from 'node:diagnostics_channel';

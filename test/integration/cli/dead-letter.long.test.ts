@@ -46,7 +46,7 @@ function deadLetter(args: readonly string[], input = ''): Promise<Ended> {
   });
 }
 
-test('a message is listed, shown, put back and discarded, the last only after a yes', async () => {
+test('dead-letter lists, shows and requeues messages, and discards them only after a confirmation', async () => {
   const condemn = async (message: string): Promise<string> =>
     (await redis.command(
       'XADD',

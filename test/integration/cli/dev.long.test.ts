@@ -84,7 +84,7 @@ test('dev says how to start Redis, and then serves a console that keeps its addr
   }
 });
 
-test('--reload follows what the app loads, also in a child process, and not what its tasks write', async () => {
+test('--reload restarts the worker when a loaded file changes, and ignores files that tasks write', async () => {
   await celeriac('init', '--js');
   mkdirSync(join(folder, 'more'));
   write('more/first.mjs', '');
@@ -118,7 +118,7 @@ test('--reload follows what the app loads, also in a child process, and not what
   expect(await worker.stop()).toBe(0);
 });
 
-test('an app that cannot load starts when its missing module is written; a wrong -A ends the command', async () => {
+test('--reload starts a broken app once its missing module is created, and dev exits on a wrong -A', async () => {
   await celeriac('init', '--js');
   appendFileSync(join(folder, 'tasks.mjs'), "import './missing.mjs';");
   const worker = await start(['worker', '--reload', '-l', 'info', '--without-mingle'], /starts again when/u);
@@ -129,7 +129,7 @@ test('an app that cannot load starts when its missing module is written; a wrong
   expect([await wrong.ended, wrong.output()]).toEqual([2, expect.stringMatching(/^Error: .*no such module.*\n$/u)]);
 });
 
-test("dev shows only the user's lines of an app that cannot load, and exits with 0 after Ctrl+C", async () => {
+test("dev reports a load error without the loader's stack, and exits with 0 after Ctrl+C", async () => {
   await celeriac('init');
   write('price.ts', 'export const price = ;');
   appendFileSync(join(folder, 'tasks.ts'), "import './price.js';");

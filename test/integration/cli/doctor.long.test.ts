@@ -36,12 +36,12 @@ afterEach(async () => {
   await Promise.all(apps.splice(0).map((app) => app.close()));
 });
 
-/** As `cost: text`. */
+/** Returns the findings, each as a line `cost: text`. */
 async function findings(app: Celeriac): Promise<string> {
   return (await examine(app, 1)).map(({ cost, text }) => `${cost}: ${text}`).join('\n');
 }
 
-describe('a sound server', () => {
+describe('doctor, with a correctly configured Redis,', () => {
   let server: TestServer;
   let next = 0;
   const freshUrl = (): string => `${server.url}/${next++}`;
@@ -50,17 +50,17 @@ describe('a sound server', () => {
   });
   afterAll(() => server.stop());
 
-  test('with a worker gives nothing to tell', async () => {
+  test('reports nothing if a worker is running', async () => {
     const url = freshUrl();
     const app = appOf(url);
     await start(app);
     expect(await findings(app)).toBe('');
   });
 
-  test('where nobody works, tasks wait and dead workers are not recovered; nothing is changed', async () => {
+  test('reports missing workers, unconsumed queues and tasks of dead workers, and writes no keys', async () => {
     const app = appOf(freshUrl());
     await app.sendTask('shop.pay', { queue: 'mails' });
-    // For its turn.
+    // This task is in a limit's wait list.
     await app.broker.command('ZADD', keys.waiting('mails'), 9e9, 'c');
     await app.broker.command('ZADD', keys.members, 1, 'dead');
     await app.broker.command('ZADD', keys.held('dead'), 1, 'a', 1, 'b');
@@ -73,7 +73,7 @@ describe('a sound server', () => {
     expect(found).toMatch(/^delays: 2 tasks are held by dead workers \(1\).*celeriac recover$/mu);
   });
 
-  test('dead letters that could not run are reported, and those of failed tasks are not', async () => {
+  test('reports dead letters that could not run, but not those of failed tasks', async () => {
     const app = appOf(freshUrl(), { task_dead_letter_queue: 'failed' });
     app.task('shop.fail', () => Promise.reject(new Error('no')));
     await start(app);
@@ -93,7 +93,7 @@ describe('a sound server', () => {
     );
   });
 
-  test('a paused queue is reported as paused', async () => {
+  test('reports a paused queue as paused, not as unconsumed', async () => {
     const app = appOf(freshUrl());
     await app.sendTask('shop.pay', { queue: 'mails' });
     await app.control.pauseQueue('mails');
@@ -106,9 +106,9 @@ describe('a sound server', () => {
     ['keys', ['~celery*', '~unacked*', '~_kombu*', '&*', '+@all']],
     ['commands', ['~*', '&*', '+@all', '-lmove']],
     ['channels', ['~*', 'resetchannels', '+@all']],
-    ['hear', ['~*', '&*', '+@all', '-subscribe']],
+    ['subscribe', ['~*', '&*', '+@all', '-subscribe']],
     ['priorities', ['~celery', '~celeriac*', '~unacked*', '~_kombu*', '~celery-task-meta-*', '&*', '+@all']],
-  ])('a user who lacks rights to %s is told the rule', async (name, rules) => {
+  ])('prints the ACL rule for a Redis user with missing permissions: %s', async (name, rules) => {
     const admin = testPort(server.url);
     await admin.command('ACL', 'SETUSER', name, 'on', '>secret', ...rules);
     await admin.close();
@@ -118,7 +118,7 @@ describe('a sound server', () => {
   });
 });
 
-test('a user who may not keep results is told so', async () => {
+test('doctor prints the ACL rule for a Redis user that may not store results', async () => {
   const server = await startServer(['--appendonly', 'yes']);
   const admin = testPort(server.url);
   try {
@@ -141,7 +141,7 @@ test('a user who may not keep results is told so', async () => {
   }
 });
 
-test('a server that forgets, its replica, and one that is not there lose work: exit code 1', async () => {
+test('doctor reports eviction, missing persistence and a read-only replica, and exits with 1 if Redis is down', async () => {
   const server = await startServer(['--maxmemory', '100mb', '--maxmemory-policy', 'allkeys-lru']);
   const replica = await startServer(['--replicaof', '127.0.0.1', String(server.port)]);
   try {

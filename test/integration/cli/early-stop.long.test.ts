@@ -37,16 +37,16 @@ describe.each([
   ['worker', worker],
   ['beat', ['beat', '-s', schedule]],
   ['manager', manager],
-])('%s', (_name, command) => {
-  test('as soon as it listens to signals at all', async () => {
+])('celeriac %s', (_name, command) => {
+  test('exits cleanly on a signal that arrives right after its handler is installed', async () => {
     const hook = join(folder, 'hook.mjs');
     writeFileSync(hook, `process.once('newListener', (name) => setImmediate(() => process.kill(process.pid, name)));`);
     const service = await start(interop, command, server.url, `--import=${hook}`);
-    // Newer versions of Node.js load all modules before they look for signals, so it may have begun to serve.
+    // Newer versions of Node.js load all modules before they handle signals, so the service may have started.
     expect([await service.ended, service.output()]).toEqual([0, expect.not.stringMatching(/ERROR|CRITICAL|Error:/u)]);
   });
 
-  test('while it loads the app', async () => {
+  test('exits cleanly on SIGTERM while it loads the app', async () => {
     const begun = join(folder, `${command[0]}-begun`);
     const app = `${begun}.mjs`;
     const source = `import { writeFileSync } from 'node:fs';
@@ -63,7 +63,7 @@ test.each([
   ['worker', worker],
   ['worker -P prefork -B', [...worker, '-P', 'prefork', '-B', '-s', schedule]],
   ['manager', manager],
-])('%s, while Redis does not answer', async (_name, command) => {
+])('celeriac %s exits cleanly on SIGTERM while it waits for Redis to reply', async (_name, command) => {
   const proxy = await Proxy.start(server.freshDb());
   try {
     const held = proxy.hold('command', named('INFO'));

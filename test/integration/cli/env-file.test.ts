@@ -26,7 +26,7 @@ test('--env-file sets the variables that are not set yet', async () => {
   expect(printed).not.toContain('was not read');
 });
 
-test('a .env that is not read is mentioned, with the names of its settings', async () => {
+test('report warns about a .env file that was not read, and names its settings', async () => {
   const printed = await report([]);
   expect(printed).toMatch(/\.env sets CELERY_\w+, CELERY_\w+, but was not read/u);
   expect(printed).not.toMatch(/task_time_limit: 77/u);

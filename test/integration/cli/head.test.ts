@@ -17,7 +17,7 @@ beforeAll(async () => {
 afterAll(() => server.stop());
 
 test.each([['events', '--dump'], ['report'], ['python-stub'], ['jobs', 'list']])(
-  '%s ends quietly',
+  'celeriac %s exits without an error if its stdout is closed',
   async (...command) => {
     const broker = server.freshDb();
     // The test runner's variables would cause warnings about unknown settings.

@@ -63,10 +63,10 @@ async function stored(port: RedisPort | undefined): Promise<Record<string, unkno
   return all;
 }
 
-test('every value arrives, byte for byte, and both may be broken off and repeated', async () => {
+test('jobs export and import copy every value exactly, and both can be repeated after an interruption', async () => {
   const ids: string[] = [];
   for (let i = 0; i < 5; i += 1) {
-    // Beyond 2 KB a message is kept compressed.
+    // Messages larger than 2 KB are stored compressed.
     ids.push(
       await manager.createJob('reports.build', { args: ['é'.repeat(2000 * i)], jobType: 'report', userId: 'ann' }),
     );
@@ -77,7 +77,7 @@ test('every value arrives, byte for byte, and both may be broken off and repeate
   await source?.command('RPUSH', `job:log:${id}`, '{"message": "one"}', 'two');
   await source?.command('HSET', `celeriac:job-results:${id}`, '0', '1.0', '1', Buffer.from([0xff, 0]));
   await source?.command('SET', `celery-task-meta-${id}`, '{"status": "SUCCESS", "result": 1}', 'EX', 1000);
-  // The index has never heard of it.
+  // This job is not in the index.
   await source?.command('SET', 'job:meta:python', '{"task_name": "old", "created_at": "2026-01-01T00:00:00"}');
 
   expect(jobs(from, ['export', '-o', file])).toEqual({ code: 0, stdout: '6 jobs exported\n', stderr: '' });
@@ -113,7 +113,7 @@ test.each([
   ['checkpoint', 'string', ['[]']],
   ['record', 'hash', ['message', '{}']],
   ['record', 'hash', ['message_z', 'not compressed']],
-])('a job whose %s cannot be read is refused whole: %s %j', async (name, kind, items) => {
+])('import stores nothing of a job whose %s is corrupt: %s %j', async (name, kind, items) => {
   const log = { kind: 'list', items: ['one'], expires_at: null };
   const line = { job_id: 'damaged', created: 1, values: { log, [name]: { kind, items, expires_at: null } } };
   const archive = await manager.archive();
@@ -121,7 +121,7 @@ test.each([
   expect(await source?.command('KEYS', '*damaged')).toEqual([]);
 });
 
-test('a line that is none costs that line, and a file that is no export stays as it is', () => {
+test('import skips invalid lines, and export refuses to change a file that is not an export', () => {
   const good = JSON.stringify({
     job_id: 'good',
     created: 1,

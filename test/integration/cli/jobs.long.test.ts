@@ -49,7 +49,7 @@ test('jobs are listed by status, type and user, page by page', async () => {
   expect(second.next_cursor).toBeNull();
 });
 
-test('jobs of one task are listed, without those that were restarted', async () => {
+test('jobs list filters by task name, and --not-restarted omits restarted jobs', async () => {
   const [ended, other] = [await manager.createJob('mails.send'), await manager.createJob('mails.sort')];
   await manager.cancelJob(ended);
   const again = await manager.restartJob(ended);
@@ -83,7 +83,7 @@ test('a job is paused, resumed, cancelled, restarted, and shown', async () => {
   expect(restarted).not.toContain(id);
 });
 
-test('logs says on stderr why it does not show all that a job has logged', async () => {
+test('jobs logs explains on stderr why earlier lines are missing', async () => {
   const id = await manager.createJob('reports.build');
   const { store } = await manager.parts();
   const log = (count: number): Promise<unknown> =>
@@ -113,7 +113,7 @@ test('logs names the job under which the log of a resumed job continues', async 
   expect(jobs(['logs', id]).stderr).toBe(`The job was resumed, and its log continues: celeriac jobs logs ${next}\n`);
 });
 
-test('a job that has ended is forgotten, and no other', async () => {
+test('jobs forget deletes a finished job, and refuses an unfinished one', async () => {
   const id = await manager.createJob('reports.build');
   expect(jobs(['forget', id])).toMatchObject({ code: 1, stderr: expect.stringContaining('cancel it first') });
   await manager.cancelJob(id);
@@ -121,7 +121,7 @@ test('a job that has ended is forgotten, and no other', async () => {
   expect(jobs(['show', id]).code).toBe(1);
 });
 
-test('whoever names a job makes no lines, and steers no terminal', async () => {
+test('jobs commands escape newlines and terminal control codes in job data', async () => {
   const evil = 'x\x1b[2J\n4f1b4c4e-06d5-4d59-9b07-a1a1b3b4f1a5  completed\x9b';
   const id = await manager.createJob(evil, { userId: evil, jobType: 'evil', metadata: { evil } });
   const { store } = await manager.parts();
@@ -139,16 +139,16 @@ test('whoever names a job makes no lines, and steers no terminal', async () => {
 test.each([
   ['an unknown id', ['show', 'nobody'], 1],
   ['an unknown status', ['list', '--status', 'sleeping'], 2],
-  ['an age that is none', ['list', '--older-than', 'long'], 2],
-  ['a cursor that is none', ['list', '--cursor', 'none'], 2],
+  ['an invalid age', ['list', '--older-than', 'long'], 2],
+  ['an invalid cursor', ['list', '--cursor', 'none'], 2],
   ['no id', ['pause'], 2],
-])('%s ends it with a word on the error output', (_what, args, code) => {
+])('a jobs command with %s fails with an error on stderr', (_what, args, code) => {
   const ended = jobs(args);
   expect(ended).toMatchObject({ code, stdout: '' });
   expect(ended.stderr).toMatch(/^error: /iu);
 });
 
-test('while Redis is away it ends with 69', () => {
+test('jobs list exits with code 69 if Redis is unreachable', () => {
   expect(jobs(['list'], 'redis://127.0.0.1:1/0')).toMatchObject({
     code: 69,
     stderr: expect.stringContaining('Could not connect'),

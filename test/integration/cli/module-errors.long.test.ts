@@ -1,4 +1,4 @@
-/** An error in a module of the user's is shown with its file, line and stack, as Node.js shows it. */
+/** An error in a user's module is shown with its file, line and stack, as Node.js shows it. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { execFile } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -32,7 +32,7 @@ test.each([
   ['requires.cjs', "require('./syntax.cjs');\n", /syntax\.cjs:2\nconst y = ;/],
   ['thrown.cjs', '\nundefinedName();\n', /ReferenceError.*\n.*thrown\.cjs:2:1/],
   ['lacks.mjs', "import { b } from './thrown.mjs';\n", /lacks\.mjs:1\n.*\n\s+\^/],
-])('%s', async (name, code, expected) => {
+])('a load error of the app %s is printed with its file and line', async (name, code, expected) => {
   writeFileSync(join(folder, name), code);
   const { code: exitCode, stderr } = await report('-A', `./${name}`);
   expect(stderr).toMatch(expected);
@@ -41,7 +41,7 @@ test.each([
   expect(exitCode).toBe(2);
 });
 
-test('without -A the app is found in package.json, here or in src', async () => {
+test('without -A, the app is taken from package.json, and a missing app or invalid JSON is reported', async () => {
   const missing = await report();
   expect(missing).toEqual({ code: 2, stderr: expect.stringMatching(/-A.*\n.*CELERY_APP/) });
   writeFileSync(join(folder, 'package.json'), JSON.stringify({ celeriac: { app: './thrown.mjs' } }));

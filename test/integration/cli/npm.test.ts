@@ -21,13 +21,13 @@ afterAll(async () => {
   rmSync(folder, { recursive: true });
 });
 
-test('a worker stops warm when the npm that started it is gone', async () => {
+test('a worker does a warm shutdown when the npm process that started it exits', async () => {
   const scripts = { worker: `${command} worker -l info` };
   writeFileSync(join(folder, 'package.json'), JSON.stringify({ name: 'shop', private: true, scripts }));
   const broker = server.freshDb();
   const env = { ...process.env, INTEROP_BROKER: broker, INTEROP_BACKEND: broker };
   const npm = await launch('npm', ['--prefix', folder, 'run', 'worker'], env, / ready\./);
-  // Its output ends when the last process that writes to it has ended.
+  // This also waits for the worker, because the output stays open until the last writer exits.
   await npm.stop();
   expect(npm.output()).toContain('worker: Warm shutdown (MainProcess)');
 });

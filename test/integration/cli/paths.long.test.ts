@@ -65,17 +65,17 @@ test.each<[line: string, reason: RegExp]>([
   ['jobs import folder', /folder: it is a folder/u],
   ['jobs import jobs.gz', /jobs\.gz is compressed/u],
   ['manager --port 99999', /It must be a port/u],
-])('%s', (line, reason) => {
+])('celeriac %s fails with a one-line error', (line, reason) => {
   const { status, stderr } = celeriac(line);
   expect(stderr.trimEnd().split('\n')).toEqual([expect.stringMatching(reason)]);
   expect(status).toBeGreaterThan(0);
 });
 
-test('a port that is in use', () => {
+test('the manager fails with a one-line error if its port is in use', () => {
   const { status, stderr } = celeriac(`manager --open-access --port ${server.port}`);
   expect([status, stderr]).toEqual([1, expect.stringMatching(/^Error: .*address already in use.*\n$/u)]);
 });
 
-test('an empty export is not an error', () => {
+test('jobs import accepts an empty file', () => {
   expect(celeriac('jobs import empty')).toMatchObject({ status: 0, stdout: '0 jobs imported, 0 already existed\n' });
 });

@@ -28,9 +28,9 @@ function celeriac(...args: string[]): Promise<{ stdout: string; stderr: string }
   return promisify(execFile)(process.execPath, [join(dist, 'cli', 'main.js'), ...args], { cwd: folder, env });
 }
 
-test('the app of the project, though its module keeps the process alive', async () => {
+test("commands find the project's app, and exit even if its module keeps a timer running", async () => {
   const url = server.freshDb();
-  // As an editor of Windows saves it.
+  // Starts with a byte order mark, as Windows editors write it.
   writeFileSync(join(folder, 'package.json'), '\uFEFF{ "name": "shop" }');
   writeFileSync(
     join(folder, 'tasks.mjs'),
@@ -40,7 +40,7 @@ test('the app of the project, though its module keeps the process alive', async 
   );
   expect((await celeriac('list', 'bindings')).stdout).toContain('Routing Key');
   expect((await celeriac('report')).stdout).toContain(`transport:${url}`);
-  // The name of a service, which would go on.
+  // This queue is named like a long-running command, which must not keep the process alive.
   expect((await celeriac('purge', '-f', '-Q', 'beat')).stdout).toContain('No messages purged');
   const manager = await launch(
     process.execPath,
@@ -61,7 +61,7 @@ test('the app of the project, though its module keeps the process alive', async 
   expect(await manager.stop()).toBe(0);
 });
 
-test('nothing is looked for where the broker is given', async () => {
+test("a command does not load the project's app if -b gives the broker", async () => {
   writeFileSync(join(folder, 'tasks.mjs'), 'export const nothing = 1;');
   const { stdout, stderr } = await celeriac('-b', server.freshDb(), 'list', 'bindings');
   expect(stdout).toContain('Routing Key');

@@ -26,7 +26,7 @@ afterAll(async () => {
   await server.stop();
 });
 
-/** Not by spawnSync: an event loop that is blocked for long ends its process, as a member's. */
+/** Avoids spawnSync, because a process that holds a lease is ended if its event loop blocks for too long. */
 function recover(...args: string[]): Promise<{ code: ExecFileException['code']; stdout: string; stderr: string }> {
   return new Promise((resolve) => {
     execFile(process.execPath, [main, '-b', url, 'recover', ...args], (error, stdout, stderr) =>
@@ -37,8 +37,8 @@ function recover(...args: string[]): Promise<{ code: ExecFileException['code']; 
 
 const message = (tag: string): string => envelope({}, { delivery_tag: tag });
 
-test('what was held, in an inbox, set aside or parked goes back to its queue; of the living nothing', async () => {
-  // The living one would do it too, and is not to: it looks once, before there is anything, and is never taken for dead.
+test('recover requeues every message that dead workers held, and skips live workers', async () => {
+  // Long intervals keep the live worker from recovering the messages itself, and from being declared dead.
   const living = testChannel(url, {
     queues: [{ name: 'q', exchange: 'q', exchangeType: 'direct', routingKey: 'q' }],
     leaseSeconds: 600,
@@ -77,7 +77,7 @@ test('what was held, in an inbox, set aside or parked goes back to its queue; of
   expect(await recover('--json')).toMatchObject({ stdout: '{"messages":0}\n', stderr: '' });
 });
 
-test('what waits for a limit goes back in its order, as if nobody had seen it', async () => {
+test('recover requeues tasks that wait for a limit unchanged and in order', async () => {
   const queue = 'reports:big';
   const sent = ['first', 'second'].map((tag) => ({ tag, text: message(tag) }));
   for (const [i, { tag, text }] of sent.entries()) {
@@ -89,7 +89,7 @@ test('what waits for a limit goes back in its order, as if nobody had seen it', 
   expect(await redis.command('EXISTS', keys.waiting(queue), keys.unacked)).toBe(0);
 });
 
-test('an interrupted task goes back ahead of those that waited for its limit', async () => {
+test('recover requeues an interrupted task ahead of the tasks that waited for its limit', async () => {
   const queue = 'imports';
   const dying = testChannel(url, {
     queues: [{ name: queue, exchange: queue, exchangeType: 'direct', routingKey: queue }],
@@ -106,7 +106,7 @@ test('an interrupted task goes back ahead of those that waited for its limit', a
   expect(await redis.command('LINDEX', queue, -1)).toContain('interrupted');
 });
 
-test('--dry-run is for orphans alone', async () => {
+test('recover rejects --dry-run without --orphans', async () => {
   const { code, stderr } = await recover('--dry-run');
   expect(code).not.toBe(0);
   expect(stderr).toContain('--orphans');

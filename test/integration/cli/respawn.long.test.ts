@@ -35,7 +35,7 @@ afterAll(async () => {
 test.each([
   ['worker', ['worker', '-DE'], / ready\./u],
   ['beat', ['beat', '--detach'], /Sending due task often/u],
-])('a %s in the background, in the folder of --workdir', async (name, command, working) => {
+])('a detached %s writes its pid file and log in the --workdir folder', async (name, command, working) => {
   const args = ['--workdir', 'shop', ...command, '--pidfile', `${name}.pid`, '-f', `${name}.log`, '-l', 'info'];
   execFileSync(process.execPath, [main, ...args], { cwd: folder, env });
   const [pidfile, log] = ['pid', 'log'].map((end) => join(folder, 'shop', `${name}.${end}`)) as [string, string];
@@ -44,7 +44,7 @@ test.each([
   await until('it has ended', () => !existsSync(pidfile));
 });
 
-test('--reload starts a worker in the folder of --workdir, which warns of nothing', async () => {
+test('--reload with a relative --workdir starts the worker without warnings', async () => {
   copyFileSync(join(folder, 'shop', 'tasks.mjs'), join(folder, 'tasks.mjs'));
   const args = ['-c', 'cd "$1" && shift && exec "$@"', 'sh', folder, process.execPath, main];
   const worker = await launch(

@@ -48,7 +48,7 @@ async function lengthOf(queue: string): Promise<unknown> {
 async function exit(worker: RunningWorker, signals: readonly NodeJS.Signals[]): Promise<number | null> {
   const exited = once(worker.child, 'exit') as Promise<[number | null]>;
   for (const [index, signal] of signals.entries()) {
-    // Each is heard before the next comes.
+    // Wait until the worker has logged each signal before sending the next.
     const before = worker.output().length;
     worker.child.kill(signal);
     if (index < signals.length - 1) await until('it is heard', () => worker.output().includes('shutdown', before));
@@ -56,7 +56,7 @@ async function exit(worker: RunningWorker, signals: readonly NodeJS.Signals[]): 
   return (await exited)[0];
 }
 
-test('TERM: what runs is finished, what waits goes back', async () => {
+test('on SIGTERM, the worker finishes running tasks and requeues prefetched ones', async () => {
   const worker = await start({ args: ['-c', '1'] });
   const gate = closedGate();
   const running = await app.sendTask('tasks.gated', { args: [gate.path] });
@@ -74,7 +74,7 @@ test.each([
   ['QUIT', ['SIGQUIT'], 0],
   ['INT twice', ['SIGINT', 'SIGINT'], 1],
   ['TERM, then QUIT', ['SIGTERM', 'SIGQUIT'], 0],
-] as const)('%s: what runs and acknowledges late goes back at once', async (_name, signals, code) => {
+] as const)('on %s, the worker immediately requeues a running acksLate task', async (_name, signals, code) => {
   const worker = await start();
   // Far longer than a test may take.
   await app.sendTask('tasks.sleep_late', { args: [3600] });
@@ -83,7 +83,7 @@ test.each([
   expect(await lengthOf('celery')).toBe(1);
 });
 
-test('QUIT with worker_soft_shutdown_timeout: short tasks end meanwhile, long ones go back with another', async () => {
+test('a soft shutdown lets a short task finish, and a second SIGQUIT requeues a long one', async () => {
   const worker = await start({ settings: { worker_soft_shutdown_timeout: 3600 } });
   const gate = closedGate();
   const short = await app.sendTask('tasks.gated', { args: [gate.path] });
@@ -97,7 +97,7 @@ test('QUIT with worker_soft_shutdown_timeout: short tasks end meanwhile, long on
   expect(await lengthOf('celery')).toBe(1);
 });
 
-test('QUIT with worker_soft_shutdown_timeout: long tasks go back when it is over', async () => {
+test('a soft shutdown requeues running tasks when worker_soft_shutdown_timeout expires', async () => {
   const worker = await start({ settings: { worker_soft_shutdown_timeout: 0.5 } });
   await app.sendTask('tasks.sleep_late', { args: [3600] });
   await until('it runs', () => worker.output().includes(' received'));
@@ -105,7 +105,7 @@ test('QUIT with worker_soft_shutdown_timeout: long tasks go back when it is over
   expect(await lengthOf('celery')).toBe(1);
 });
 
-test('REMAP_SIGTERM=SIGQUIT makes TERM a cold stop', async () => {
+test('REMAP_SIGTERM=SIGQUIT makes SIGTERM start a cold shutdown', async () => {
   const worker = await start({ env: { REMAP_SIGTERM: 'SIGQUIT' } });
   await app.sendTask('tasks.sleep_late', { args: [3600] });
   await until('it runs', () => worker.output().includes(' received'));
@@ -114,7 +114,7 @@ test('REMAP_SIGTERM=SIGQUIT makes TERM a cold stop', async () => {
   expect(await lengthOf('celery')).toBe(1);
 });
 
-test('routes and annotations of the settings take effect', async () => {
+test('task_routes and task_annotations apply to clients and workers', async () => {
   const settings = { task_annotations: { 'tasks.mark': { max_retries: 7 }, 'tasks.sleep': { time_limit: 0.3 } } };
   await start({ settings, args: ['-Q', 'sums,celery'] });
   const client = new Celeriac('routed', {

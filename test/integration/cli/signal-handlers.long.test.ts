@@ -81,7 +81,7 @@ test.each([
   expect(worker.output()).not.toMatch(/will terminate all|still running/u);
 });
 
-test("handlers that a task adds wait too, even if it removes all others, including the worker's", async () => {
+test('signal handlers that a task adds run after the shutdown, even if the task removes all other handlers', async () => {
   const { worker, gate, logged } = await busyWorker({ early: 'last', late: ['replaces', 'exits', 'removed'] });
   await worker.kill('SIGTERM');
   await logged('Warm shutdown');
@@ -108,7 +108,7 @@ test('handlers that hang or throw are reported, and stop neither the others nor 
   expect(notesOf(worker.pid)).toEqual(['shutting down', 'last SIGTERM']);
 });
 
-test('QUIT logs the task that it stops, and a failure code of a handler is kept', async () => {
+test("on SIGQUIT, the worker logs the interrupted task, and keeps the exit code that the app's handler sets", async () => {
   const { worker, result } = await busyWorker({ early: 'fails' });
   await worker.kill('SIGQUIT');
   expect(await worker.ended).toBe(7);
@@ -146,7 +146,7 @@ test('prefork: the signal that terminates a revoked task reaches its handlers at
 test.each([
   ['beat', ['-l', 'info', '-s', join(folder, 'schedule')], /beat: Starting/u],
   ['manager', ['--port', '0', '--open-access'], /open access/u],
-])('%s stops before the handlers run', async (name, args, ready) => {
+])("celeriac %s shuts down before the app's signal handlers run", async (name, args, ready) => {
   const service = await start([...command, name, ...args], 'fails,last', ready);
   expect(await service.stop()).toBe(7);
   expect(service.output()).toContain("The app's SIGTERM handlers run after the shutdown");
@@ -155,7 +155,7 @@ test.each([
 test.each([
   ['exit', 0],
   ['crash', 1],
-])('a task that makes the process %s leaves the ids of the running tasks in the log', async (name, code) => {
+])('the worker logs the ids of running tasks if a task makes the process %s', async (name, code) => {
   const { worker, result } = await busyWorker();
   await app.sendTask(name);
   expect(await worker.ended).toBe(code);

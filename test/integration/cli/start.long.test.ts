@@ -29,12 +29,15 @@ afterAll(async () => {
   rmSync(folder, { recursive: true });
 });
 
-test.each(['async', 'prefork'])('a TypeScript app where a loader is installed, in pool %s', async (pool) => {
-  worker = await startWorker({ broker: server.url }, { app: typed, args: ['-P', pool], env: { NODE_OPTIONS: '' } });
-  expect(worker.output()).toContain('. tasks.typed');
-});
+test.each(['async', 'prefork'])(
+  'a worker with the %s pool loads a TypeScript app if a loader is installed',
+  async (pool) => {
+    worker = await startWorker({ broker: server.url }, { app: typed, args: ['-P', pool], env: { NODE_OPTIONS: '' } });
+    expect(worker.output()).toContain('. tasks.typed');
+  },
+);
 
-test('without a loader the error says what to do', () => {
+test('loading a TypeScript app without a loader fails with the advice to install tsx', () => {
   if (Reflect.get(process.features, 'typescript')) return;
   const app = join(folder, 'typed.ts');
   copyFileSync(typed, app);
@@ -45,7 +48,7 @@ test('without a loader the error says what to do', () => {
   expect([status, stderr]).toEqual([2, expect.stringContaining('install tsx in the project')]);
 });
 
-(isRoot ? test : test.skip)('--uid: root becomes the user, and its files are that user’s', async () => {
+(isRoot ? test : test.skip)('--uid switches from root to the given user, who then owns the pid file', async () => {
   const pidfile = join(folder, 'user.pid');
   worker = await startWorker({ broker: server.url }, { args: ['--uid', 'nobody', '--pidfile', pidfile] });
   const { uid } = statSync(pidfile);
@@ -53,14 +56,14 @@ test('without a loader the error says what to do', () => {
   expect(statSync(`/proc/${worker.pid}`).uid).toBe(uid);
 });
 
-test('--uid: nobody of that name', () => {
+test('--uid fails for an unknown user', () => {
   const app = join(root, 'test', 'fixtures', 'apps', 'interop.mjs');
   const args = [join(root, 'dist', 'cli', 'main.js'), '-A', app, 'worker', '--uid', 'no-such-user'];
   const { status, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8' });
   expect([status, stderr]).toEqual([1, 'Error: User does not exist: no-such-user\n']);
 });
 
-test('a working folder that was deleted is told as such', () => {
+test('a worker reports that its working folder was deleted', () => {
   const command = 'mkdir gone && cd gone && rmdir ../gone && exec "$0" "$@"';
   const args = ['-c', command, process.execPath, join(root, 'dist', 'cli', 'main.js'), '-A', typed, 'worker'];
   const { status, stderr } = spawnSync('sh', args, { cwd: folder, encoding: 'utf8' });

@@ -26,7 +26,7 @@ test.each([
   ['beat', ['beat', '-l', 'info', '-s', '/dev/null'], /Starting\.\.\./u],
   ['manager', ['manager', '--port', '0', '--open-access'], /job manager ready/u],
   ['events', ['events', '--dump'], /starting capture/u],
-])('%s', async (_name, args, ready) => {
+])('celeriac %s warns once about a misspelled setting and once about an invalid route', async (_name, args, ready) => {
   const output = await outputOf(args, ready, { CELERY_TASK_ACK_LATE: '1', CELERY_TASK_ROUTES: '{"tasks.add": 5}' });
   expect(output.match(/did you mean CELERY_TASK_ACKS_LATE\?/gu)).toHaveLength(1);
   expect(
@@ -34,7 +34,7 @@ test.each([
   ).toHaveLength(1);
 });
 
-test('-c beside --autoscale, which wins as in Celery', async () => {
+test('--autoscale overrides -c, as in Celery, and the worker warns about it', async () => {
   const output = await outputOf(['worker', '-l', 'info', '-c', '5', '--autoscale', '10,3'], / ready\./u);
   expect(output).toContain('concurrency: {min=3, max=10}');
   expect(output).toContain('worker_concurrency (-c) has no effect');

@@ -45,7 +45,7 @@ test.each<[editor: string, save: (path: string, text: string) => void]>([
       unlinkSync(`${path}~`);
     },
   ],
-])('an editor that %s, five times', async (_editor, save) => {
+])('the watcher detects every save of an editor that %s', async (_editor, save) => {
   const path = join(folder, 'lib', 'tasks.mjs');
   for (let i = 1; i <= 5; i += 1) {
     heard.length = 0;
@@ -54,7 +54,7 @@ test.each<[editor: string, save: (path: string, text: string) => void]>([
   }
 });
 
-test('files of new folders, and of folders that were replaced; nothing of what is left out', async () => {
+test('the watcher detects files in new and recreated folders, and ignores excluded folders', async () => {
   const fresh = join(folder, 'new', 'deep');
   mkdirSync(fresh, { recursive: true });
   writeFileSync(join(fresh, 'a.mjs'), '');

@@ -77,15 +77,18 @@ const BY_NODE = [
   kind(undefined, [], { 'tasks.ts': requires }),
 ];
 
-test.each([...JAVASCRIPT, ...BY_TSX, ...(isNative ? BY_NODE : [])])('%s', async (_name, type, packages, files) => {
-  expect(await load(type, packages, files)).toContain('tasks.add');
-});
+test.each([...JAVASCRIPT, ...BY_TSX, ...(isNative ? BY_NODE : [])])(
+  'the CLI loads an app from %s',
+  async (_name, type, packages, files) => {
+    expect(await load(type, packages, files)).toContain('tasks.add');
+  },
+);
 
 test.each<[string, Files]>([
   ['enum', { 'tasks.ts': typed(imports('two.ts')), 'two.ts': two }],
-  ['the name that a module will have', { 'tasks.ts': imports('two.js'), 'two.ts': two }],
+  ['a .js import of a .ts file', { 'tasks.ts': imports('two.js'), 'two.ts': two }],
   ['CommonJS', { 'tasks.cts': typed(requires) }],
-])('what Node.js does not run without tsx says so: %s', async (_what, files) => {
+])('the load error suggests tsx for TypeScript that Node.js cannot run: %s', async (_what, files) => {
   const said = await load('module', [], files);
   expect(said).toMatch(/cannot load .*tasks\.c?ts: /);
   expect(said).toContain('install tsx in the project');

@@ -74,23 +74,23 @@ function answer({ ticket, reply_to }: Asked, body: unknown, headers = {}): Promi
 
 const pong = { ok: 'pong' };
 const bindings = (): Promise<unknown> => admin.command('SMEMBERS', keys.binding(exchange));
-/** Without what kombu 5.7 keeps of the deadlines of reply queues. */
+/** Returns all keys except the one in which kombu 5.7 stores the deadlines of reply queues. */
 const all = async (): Promise<unknown[]> =>
   ((await admin.command('KEYS', '*')) as string[]).filter((key) => key !== '_kombu.binding_deadlines');
 
-describe('waiting for answers', () => {
-  test('ends with as many as the destination has names, long before the time', async () => {
+describe('a remote control request', () => {
+  test('returns as soon as every destination has replied', async () => {
     onAsked = (asked) => void answer(asked, { a: pong });
     const replies = await app.control.ping({ destination: ['a'], timeout: 600 });
     expect(replies).toEqual([{ a: pong }]);
   });
 
-  test('ends with as many as limit allows', async () => {
+  test('returns as soon as the number of replies reaches the limit option', async () => {
     onAsked = (asked) => ['a', 'b', 'c'].forEach((node) => void answer(asked, { [node]: pong }));
     expect(await app.control.ping({ limit: 2, timeout: 600 })).toHaveLength(2);
   });
 
-  test('begins anew with each answer', async () => {
+  test('restarts its timeout after each reply', async () => {
     onAsked = (asked) => ['a', 'b', 'c'].forEach((node) => void answer(asked, { [node]: pong }));
     const [set, cleared] = [jest.spyOn(globalThis, 'setTimeout'), jest.spyOn(globalThis, 'clearTimeout')];
     try {
@@ -112,16 +112,16 @@ describe('waiting for answers', () => {
     }
   });
 
-  test('ends without any after the time: null from inspect, an empty list from control', async () => {
+  test('without replies returns null from inspect and an empty list from control', async () => {
     expect(await app.control.inspect({ timeout: 0.05 }).ping()).toBeNull();
     expect(await app.control.ping({ timeout: 0.05 })).toEqual([]);
   });
 
-  test('leaves workers their time although the line to Redis takes longer', async () => {
+  test('extends its timeout by the network latency', async () => {
     const line = await SlowLine.start(url, { delayMs: 300 });
     const far = new Celeriac('far', { brokerUrl: line.url });
     try {
-      // The way to a worker and back is as long as ours.
+      // The simulated worker has the same latency as the client.
       onAsked = (asked) => void setTimeout(() => void answer(asked, { a: pong }), 600);
       expect(await far.control.inspect({ timeout: 0.05 }).ping()).toEqual({ a: pong });
     } finally {
@@ -130,7 +130,7 @@ describe('waiting for answers', () => {
     }
   });
 
-  test('hears workers although something on the way forgot its connections since the last call', async () => {
+  test("gets replies after the network has silently dropped the client's idle connections", async () => {
     const line = await SlowLine.start(url);
     const far = new Celeriac('far', { brokerUrl: line.url });
     try {
@@ -144,26 +144,26 @@ describe('waiting for answers', () => {
     }
   });
 
-  test('many calls at once each get their own answers', async () => {
+  test('gets only its own replies while other requests run concurrently', async () => {
     onAsked = (asked) => void answer(asked, { a: asked.method });
     const inspect = app.control.inspect({ limit: 1, timeout: 600 });
     const [active, stats, revoked] = await Promise.all([inspect.active(), inspect.stats(), inspect.revoked()]);
     expect([active, stats, revoked]).toEqual([{ a: 'active' }, { a: 'stats' }, { a: 'revoked' }]);
   });
 
-  test('a call right after one that ended hears its answers', async () => {
+  test('gets replies right after an earlier request has timed out', async () => {
     await app.control.ping({ timeout: 0.05 });
     onAsked = (asked) => void answer(asked, { a: pong });
     expect(await app.control.ping({ limit: 1, timeout: 600 })).toEqual([{ a: pong }]);
   });
 
-  test('outlasts a connection that is lost meanwhile', async () => {
+  test('gets replies even if its connection is lost while it waits', async () => {
     onAsked = (asked) =>
       void admin.command('CLIENT', 'KILL', 'TYPE', 'normal', 'SKIPME', 'yes').then(() => answer(asked, { a: pong }));
     expect(await app.control.ping({ limit: 1, timeout: 600 })).toEqual([{ a: pong }]);
   });
 
-  test('ends when the app is closed, with what it has', async () => {
+  test('returns the replies so far when the app is closed', async () => {
     onAsked = (asked) => void answer(asked, { a: pong });
     const heard: unknown[] = [];
     const replies = app.control.ping({ timeout: 600, callback: (reply) => heard.push(reply) });
@@ -182,8 +182,8 @@ describe('waiting for answers', () => {
   });
 });
 
-describe('what is no good answer', () => {
-  test('late, expired, unreadable and foreign ones are dropped, and told where somebody has to mend something', async () => {
+describe('errors in remote control replies', () => {
+  test('late and expired replies are dropped silently, and unreadable ones with a log line', async () => {
     const answers = async (asked: Asked): Promise<void> => {
       await answer({ ...asked, ticket: 'another' }, { late: pong });
       await answer(asked, { expired: pong }, { expires: 1 });
@@ -204,13 +204,13 @@ describe('what is no good answer', () => {
     expect(log.filter((line) => line.includes("can't be read and is dropped"))).toHaveLength(4);
   });
 
-  test('two workers of one name are warned of', async () => {
+  test('replies from two workers with the same name cause a warning', async () => {
     onAsked = (asked) => [1, 2].forEach((n) => void answer(asked, { a: n }));
     expect(await app.control.inspect({ limit: 2, timeout: 600 }).ping()).toEqual({ a: 2 });
     expect(log).toEqual([expect.stringMatching(/^WARNING Received multiple replies from node name: a\./)]);
   });
 
-  test('a callback that throws ends its call, and no other', async () => {
+  test('a callback that throws rejects only its own request', async () => {
     onAsked = (asked) => void answer(asked, { a: pong });
     const other = app.control.ping({ limit: 1, timeout: 600 });
     const callback = (): never => {
@@ -226,7 +226,7 @@ test.each([
   [{ timeout: -1 }, 'timeout must be a number of seconds from 0, not -1'],
   [{ timeout: NaN }, 'timeout must be'],
   [{ limit: 0 }, 'limit must be a whole number from 1, not 0'],
-])('%j is refused before anything is sent', async (options, message) => {
+])('ping rejects the options %j before it sends anything', async (options, message) => {
   const sent: Asked[] = [];
   onAsked = (asked) => sent.push(asked);
   await expect(app.control.ping(options as never)).rejects.toThrow(message);
@@ -235,8 +235,8 @@ test.each([
   expect(sent.map(({ method }) => method)).toEqual(['after']);
 });
 
-describe('what stays in Redis', () => {
-  test('nothing, after answers heard, missed and late', async () => {
+describe('cleanup of reply queues', () => {
+  test('no keys remain after received, unread and late replies', async () => {
     const late: Asked[] = [];
     onAsked = (asked) => {
       late.push(asked);
@@ -248,7 +248,7 @@ describe('what stays in Redis', () => {
     expect(await all()).toEqual([]);
   });
 
-  test('nothing, after a call so long that its queue was to be made known again', async () => {
+  test('no keys remain after a request that ran long enough to renew its reply queue', async () => {
     const clock = jest.spyOn(Date, 'now');
     try {
       const now = Date.now();
@@ -258,7 +258,7 @@ describe('what stays in Redis', () => {
         'the reader has ended',
         async () => !/flags=b .*cmd=brpop/.test(String(await admin.command('CLIENT', 'LIST'))),
       );
-      // Goes the way that all the reader has sent went before.
+      // This uses the same connection, so the reader's earlier commands have completed when it returns.
       await app.control.broadcast('after');
       expect(await all()).toEqual([]);
     } finally {
@@ -266,7 +266,7 @@ describe('what stays in Redis', () => {
     }
   });
 
-  test('what an asker left that died is swept; who still waits, and who is not ours, is left alone', async () => {
+  test('a sweep deletes the reply queue of a dead client, and keeps those of live and Python clients', async () => {
     const open = (): ReplyQueue => new ReplyQueue({ exchange, keys, redis: admin, blocking: admin });
     const [dead, living] = [open(), open()];
     await dead.open();
@@ -284,7 +284,7 @@ describe('what stays in Redis', () => {
   });
 });
 
-test('without a broker a call rejects', async () => {
+test('a remote control request rejects if the broker is unreachable', async () => {
   const lost = new Celeriac('lost', {
     brokerUrl: 'redis://127.0.0.1:1/0',
     broker_connection_retry_on_startup: false,

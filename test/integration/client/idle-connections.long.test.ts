@@ -32,7 +32,7 @@ afterAll(async () => {
   await server.stop();
 });
 
-/** A program of a user's, with an app. */
+/** Runs the code as a separate program, in which `app` is defined. */
 function script(code: string, redis = url) {
   const source = `
     import { Celeriac, group, JobManager } from ${JSON.stringify(dist)};
@@ -48,7 +48,7 @@ function script(code: string, redis = url) {
 }
 
 test.each([
-  ['sends', `await app.sendTask('add', { args: [1, 2] }); console.log('sent');`, 'sent'],
+  ['sends a task', `await app.sendTask('add', { args: [1, 2] }); console.log('sent');`, 'sent'],
   [
     'sends without waiting for Redis',
     `void app.sendTask('add', { args: [1, 2] }).then(() => console.log('sent'));`,
@@ -62,15 +62,15 @@ test.each([
      for await (const [, value] of result.iterate()) if (value !== 3) console.log(value);`,
     '50',
   ],
-  ['asks the workers', `console.log((await app.control.ping()).length);`, '1'],
+  ['pings the workers', `console.log((await app.control.ping()).length);`, '1'],
   ['reads a job', `console.log((await new JobManager(app).listJobs()).jobs.length);`, /^\d+$/],
-])('one that %s', async (_name, code, expected) => {
+])('a script that %s exits without calling app.close()', async (_name, code, expected) => {
   const { code: exitCode, output } = await script(code).ended;
   expect(output).toEqual(typeof expected === 'string' ? expected : expect.stringMatching(expected));
   expect(exitCode).toBe(0);
 });
 
-test('one that waits for one result after the other, however long', async () => {
+test('a script stays alive while it waits for a result', async () => {
   const redis = testPort(url);
   const running = script(
     `const sent = [await app.sendTask('add', { args: [1, 2] }), await app.sendTask('gated', { taskId: 'gated' })];
@@ -87,7 +87,7 @@ test('one that waits for one result after the other, however long', async () => 
   await redis.close();
 });
 
-test('one whose Redis goes away while it does something else, and one that needs it again', async () => {
+test('a script that has lost Redis gets a connection error from its next send, and exits', async () => {
   const own = await startServer();
   const running = script(
     `await app.sendTask('add', { args: [1, 2] });

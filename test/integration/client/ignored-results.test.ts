@@ -38,7 +38,7 @@ async function reasonOf(sending: Promise<ResultBase>, timeout = 0.01): Promise<s
 const ignored = (task: string): string =>
   `the result of ${task} is ignored, so it is not stored. To get it, set ignoreResult: false on the call, or in a chain on that step`;
 
-test('the timeout names an option of the call, the task or its Python decorator, also in a canvas', async () => {
+test('a timeout error says that the result is ignored, if the call, the task or its Python decorator ignores it', async () => {
   open();
   expect(await reasonOf(app.sendTask('other', { ignoreResult: true }))).toBe(ignored('other'));
   expect(await reasonOf(app.remote('other', { ignoreResult: true }).delay())).toBe(ignored('other'));
@@ -49,7 +49,7 @@ test('the timeout names an option of the call, the task or its Python decorator,
   }
 });
 
-test('it does not blame a result that is stored', async () => {
+test('a timeout error does not mention ignoreResult if the result is stored', async () => {
   open();
   expect(await reasonOf(app.sendTask('other'))).toBe('');
   expect(await reasonOf(s('plain').applyAsync())).toBe('');
@@ -60,7 +60,7 @@ test('it does not blame a result that is stored', async () => {
   expect(await reasonOf(chain(s('plain'), s('quiet').set({ ignoreResult: false })).applyAsync())).toBe('');
 });
 
-test('task_ignore_result is certain only for a task that this app defines', async () => {
+test('with task_ignore_result, a timeout error says "probably not stored" for a task that this app does not define', async () => {
   open({ taskIgnoreResult: true });
   expect(await reasonOf(s('plain').applyAsync())).toBe(ignored('plain'));
   expect(await reasonOf(app.remote('other').delay())).toMatch(
@@ -69,14 +69,14 @@ test('task_ignore_result is certain only for a task that this app defines', asyn
   expect(await reasonOf(app.remote('py.stored').delay())).toBe('');
 });
 
-test('the reason why the task has not started is still named', async () => {
+test('a timeout error for an ignored result also says why the task has not started', async () => {
   open();
   const ports = { ...app.canvas.results, whyPending: () => Promise.resolve('it waits') };
   const result = new AsyncResult('id', ports, null, { task: 'quiet', ignoreResult: undefined });
   expect(await reasonOf(Promise.resolve(result), 1.6)).toBe(`it waits. Also, ${ignored('quiet')}`);
 });
 
-test('a wait without a timeout warns once for each task, and still gets what is stored', async () => {
+test('waiting for an ignored result without a timeout warns once per task name, and still returns a stored result', async () => {
   open();
   const results = await Promise.all(['quiet', 'quiet', 'plain', 'py.quiet'].map((task) => app.sendTask(task)));
   const values = Promise.all(results.map((result) => result.get()));

@@ -36,10 +36,13 @@ function client(settings: Settings): Celeriac {
 }
 
 test.each<[string, Settings]>([
-  ['as its policy says', { taskPublishRetryPolicy: { max_retries: 2, interval_start: 0, interval_step: 0.01 } }],
+  [
+    'as often as the retry policy allows',
+    { taskPublishRetryPolicy: { max_retries: 2, interval_start: 0, interval_step: 0.01 } },
+  ],
   ['once, without task_publish_retry', { taskPublishRetry: false }],
-  ['for a moment, by default', {}],
-])('gives up after it has tried %s; the next message is sent, and no other', async (_how, settings) => {
+  ['briefly, by default', {}],
+])('a send to an unreachable broker fails after trying %s, and is not delivered later', async (_how, settings) => {
   const app = client(settings);
   const sent = [app.sendTask('t.lost'), app.sendTask('t.lost')];
   for (const result of sent) await expect(result).rejects.toThrow(BrokerConnectionError);
@@ -52,7 +55,7 @@ test.each<[string, Settings]>([
   expect(queued.map((raw) => (JSON.parse(raw) as { headers: { id: string } }).headers.id)).toEqual([id]);
 });
 
-test('for ever, where it belongs to a worker', async () => {
+test("a worker's app retries a send until the broker is reachable", async () => {
   const app = client({ taskPublishRetry: false });
   app.outlastOutages();
   const sent = app.sendTask('t.patient');
@@ -61,7 +64,7 @@ test('for ever, where it belongs to a worker', async () => {
   expect((await sent).id).toHaveLength(36);
 });
 
-test("does not give up where Redis is there and runs somebody's script: what is sent then is in the queue once", async () => {
+test('a send is retried while Redis is busy with a script, and is queued exactly once', async () => {
   const server = await startServer([], { port });
   closing.push(() => server.stop());
   const [known, fresh] = [client({}), client({})];
@@ -78,7 +81,7 @@ test("does not give up where Redis is there and runs somebody's script: what is 
   expect(queued.map((raw) => (JSON.parse(raw) as { headers: { id: string } }).headers.id).sort()).toEqual(ids.sort());
 });
 
-test('limits of a call are compared as numbers, also where they are texts', async () => {
+test('time limits that are given as strings are compared as numbers', async () => {
   const app = client({ taskPublishRetry: false });
   const send = (timeLimit: string, softTimeLimit: string): Promise<unknown> =>
     app.sendTask('t.limited', { timeLimit, softTimeLimit } as never);

@@ -14,7 +14,7 @@ beforeAll(async () => {
 });
 afterAll(() => server.stop());
 
-test('a time-out names the queue, and only one without a worker', async () => {
+test("a timeout error names the task's queue only if no worker consumes it", async () => {
   const url = server.freshDb();
   const app = new Celeriac('shop', {
     brokerUrl: url,

@@ -50,9 +50,9 @@ const manifests = files.flatMap((name) =>
 const named = (kind: string, name: string): Manifest =>
   manifests.find((each) => each.kind === kind && each.metadata.name === name) as Manifest;
 
-describe('for Kubernetes', () => {
+describe('Kubernetes manifests', () => {
   const python = findPython();
-  (python === undefined ? test.skip : test)('its own schemas know every field', async () => {
+  (python === undefined ? test.skip : test)('the manifests are valid against the Kubernetes schemas', async () => {
     const { fileFromWheel } = await script('bootstrap/wheel');
     const { silentLog } = await script('bootstrap/log');
     const schemas = await fileFromWheel({
@@ -61,7 +61,7 @@ describe('for Kubernetes', () => {
       folder: 'kubernetes',
       log: silentLog,
     });
-    // KEDA's kind is none of Kubernetes' own; prometheus.long.test.ts runs its query.
+    // KEDA's resource is not in these schemas. prometheus.long.test.ts runs its query.
     const own = manifests.filter(({ apiVersion }) => !apiVersion.startsWith('keda.sh/'));
     const program = `
 import json, jsonschema_rs, sys
@@ -75,7 +75,7 @@ for manifest in json.loads(sys.argv[2]):
     const check = async (documents: readonly unknown[]): Promise<string> =>
       (await promisify(execFile)(python as string, ['-c', program, schemas, JSON.stringify(documents)])).stdout;
     expect(await check(own)).toBe('');
-    // It would say so.
+    // Verify that the check detects a misspelled field.
     expect(await check([{ ...named('Deployment', 'beat'), sepc: {} }])).toContain('sepc');
   });
 
@@ -91,7 +91,7 @@ for manifest in json.loads(sys.argv[2]):
     );
   });
 
-  test('an empty cluster gets the namespace, every image, and the Redis that the secret names', () => {
+  test('the manifests define the namespace, every image, and the Redis service that the secret refers to', () => {
     expect(named('Namespace', namespace)).toBeDefined();
     const used = manifests.flatMap(({ spec }) => spec?.template?.spec.containers.map(({ image }) => image) ?? []);
     expect(new Set(used)).toEqual(new Set(images.map(({ name }) => name)));
@@ -103,12 +103,12 @@ for manifest in json.loads(sys.argv[2]):
     }
   });
 
-  test('a worker has longer to end than its tasks have', () => {
+  test("the worker's termination grace period is longer than its soft shutdown timeout", () => {
     const softLimit = Number(named('ConfigMap', 'celeriac').data?.['CELERY_WORKER_SOFT_SHUTDOWN_TIMEOUT']);
     expect(named('Deployment', 'worker').spec?.template?.spec.terminationGracePeriodSeconds).toBeGreaterThan(softLimit);
   });
 
-  describe('each command runs as it stands there', () => {
+  describe('container commands', () => {
     let server: TestRedis;
     let url: string;
     const project = mkdtempSync(join(tmpdir(), 'celeriac-deploy-'));
@@ -129,47 +129,50 @@ for manifest in json.loads(sys.argv[2]):
       rmSync(project, { recursive: true, force: true });
     });
 
-    test.each(['worker', 'beat', 'manager'])('%s', async (name) => {
-      const { terminationGracePeriodSeconds = 30, containers } = named('Deployment', name).spec?.template?.spec ?? {};
-      const [{ args, ports = [], livenessProbe, readinessProbe }] = containers as readonly [Container];
-      const [program, ...flags] = args;
-      expect(program).toBe('celeriac');
-      const port = String(await freePort());
-      const given = flags.map((flag) =>
-        ports.some(({ containerPort }) => flag === String(containerPort)) ? port : flag,
-      );
-      const running = await launch(
-        process.execPath,
-        [main, ...given],
-        {
-          PATH: process.env['PATH'],
-          ...named('ConfigMap', 'celeriac').data,
-          ...named('Secret', 'celeriac').stringData,
-          CELERY_APP: join(project, 'tasks.mjs'),
-          CELERY_BROKER_URL: url,
-          CELERY_RESULT_BACKEND: url,
-        },
-        name === 'beat' ? /beat/i : null,
-      );
-      for (const probe of [livenessProbe, readinessProbe]) {
-        if (probe === undefined) continue;
-        await until(`${probe.httpGet.path} to say yes`, async () =>
-          fetch(`http://127.0.0.1:${port}${probe.httpGet.path}`).then(
-            ({ ok }) => ok,
-            () => false,
-          ),
+    test.each(['worker', 'beat', 'manager'])(
+      'the %s starts, passes its probes, and stops within its grace period',
+      async (name) => {
+        const { terminationGracePeriodSeconds = 30, containers } = named('Deployment', name).spec?.template?.spec ?? {};
+        const [{ args, ports = [], livenessProbe, readinessProbe }] = containers as readonly [Container];
+        const [program, ...flags] = args;
+        expect(program).toBe('celeriac');
+        const port = String(await freePort());
+        const given = flags.map((flag) =>
+          ports.some(({ containerPort }) => flag === String(containerPort)) ? port : flag,
         );
-      }
-      const stoppedAt = performance.now();
-      expect(await running.stop()).toBe(0);
-      expect(performance.now() - stoppedAt).toBeLessThan(terminationGracePeriodSeconds * 1000);
-    });
+        const running = await launch(
+          process.execPath,
+          [main, ...given],
+          {
+            PATH: process.env['PATH'],
+            ...named('ConfigMap', 'celeriac').data,
+            ...named('Secret', 'celeriac').stringData,
+            CELERY_APP: join(project, 'tasks.mjs'),
+            CELERY_BROKER_URL: url,
+            CELERY_RESULT_BACKEND: url,
+          },
+          name === 'beat' ? /beat/i : null,
+        );
+        for (const probe of [livenessProbe, readinessProbe]) {
+          if (probe === undefined) continue;
+          await until(`${probe.httpGet.path} to say yes`, async () =>
+            fetch(`http://127.0.0.1:${port}${probe.httpGet.path}`).then(
+              ({ ok }) => ok,
+              () => false,
+            ),
+          );
+        }
+        const stoppedAt = performance.now();
+        expect(await running.stop()).toBe(0);
+        expect(performance.now() - stoppedAt).toBeLessThan(terminationGracePeriodSeconds * 1000);
+      },
+    );
   });
 });
 
-describe('for systemd', () => {
+describe('systemd units', () => {
   const isThere = spawnSync('systemd-analyze', ['--version']).status === 0;
-  (isThere ? test : test.skip)('systemd takes each unit, and celeriac its command', () => {
+  (isThere ? test : test.skip)('systemd-analyze accepts every unit, and celeriac accepts its command', () => {
     const folder = mkdtempSync(join(tmpdir(), 'celeriac-units-'));
     try {
       mkdirSync(join(folder, 'node_modules', '.bin'), { recursive: true });

@@ -57,7 +57,7 @@ const scaling = parse(readFileSync(join(root, 'deploy', 'kubernetes', 'scaling.y
     expect(rules.filter(({ alert }) => !tested.includes(`alertname: ${alert}\n`))).toEqual([]);
   });
 
-  describe('that scrapes a worker at work', () => {
+  describe('that scrapes a busy worker', () => {
     const data = mkdtempSync(join(tmpdir(), 'celeriac-prometheus-'));
     let server: TestRedis;
     let client: Celeriac;
@@ -119,7 +119,7 @@ const scaling = parse(readFileSync(join(root, 'deploy', 'kubernetes', 'scaling.y
     test('every panel shows data, with the labels that its legend names', async () => {
       const empty = new Set(targets.map(({ expr }) => expr));
       await until(`each panel to have data; still empty: ${[...empty].join('\n')}`, async () => {
-        // As long as work comes, what counts by the second has something to count.
+        // Keep sending tasks, so that rate queries have data.
         await client.sendTask('tasks.add', { args: [1, 2] });
         await client.sendTask('tasks.fail_again');
         for (const { expr, legendFormat } of targets) {
@@ -135,7 +135,7 @@ const scaling = parse(readFileSync(join(root, 'deploy', 'kubernetes', 'scaling.y
       });
     });
 
-    test('every metric of the rules is there, and they are well', async () => {
+    test('every metric in the alert rules exists, all rules are healthy, and none fires', async () => {
       const names = new Set(rules.flatMap(({ expr }) => expr.match(/\bcelery_\w+/gu) ?? []));
       for (const name of names) expect([name, await query(`count(${name})`)]).toEqual([name, [expect.anything()]]);
       const response = await fetch(`${address}/api/v1/rules`);
@@ -147,7 +147,7 @@ const scaling = parse(readFileSync(join(root, 'deploy', 'kubernetes', 'scaling.y
       expect(told.filter(({ state }) => state === 'firing')).toEqual([]);
     });
 
-    test('the number that workers are scaled by is one number', async () => {
+    test('the autoscaling query returns a single value', async () => {
       expect(await query(scaling.spec.triggers[0].metadata.query)).toHaveLength(1);
     });
   });

@@ -82,7 +82,7 @@ async function bearer(sign: Signer, kid: string, user: string): Promise<{ author
   return { authorization: `Bearer ${token}` };
 }
 
-test('tokens are proved by a key set; a key that was rotated in is known soon, one that was rotated out no more', async () => {
+test('tokens are verified against the JWKS, and a rotation enables the new key and disables the old one', async () => {
   const [first, second, strange] = await Promise.all([newKey('one'), newKey('two'), newKey('one')]);
   shown = [first.shown];
   const { port } = keySet.address() as AddressInfo;
@@ -92,9 +92,9 @@ test('tokens are proved by a key set; a key that was rotated in is known soon, o
   await until('the key set to be read', async () => (await ask(server, '/jobs', old)).status !== 503);
   const { status, body } = await ask(server, '/jobs', old);
   expect([status, body]).toEqual([200, { jobs: [], count: 0, total: 0, next_cursor: null }]);
-  // The name of a key is not the key.
+  // A different key with the same key id is rejected.
   expect((await ask(server, '/jobs', await bearer(strange.sign, 'one', 'ann'))).status).toBe(401);
-  // A public key is no secret to sign with.
+  // The public key must not be accepted as an HMAC secret.
   const forged = await new SignJWT({ role: 'admin' })
     .setProtectedHeader({ alg: 'HS256', kid: 'one' })
     .setSubject('eve')
@@ -106,7 +106,7 @@ test('tokens are proved by a key set; a key that was rotated in is known soon, o
   expect((await ask(server, '/jobs', old)).status).toBe(401);
 });
 
-test('a key set that cannot be read refuses, for now, and says nothing about where it is', async () => {
+test('tokens get 503 while the JWKS is unavailable, and the response does not reveal its address', async () => {
   shown = null;
   const { port } = keySet.address() as AddressInfo;
   const server = await start({ celeriacManagerJwksUrl: `http://127.0.0.1:${port}/keys` });
@@ -155,7 +155,7 @@ test.each([
   }
 });
 
-test('who asks too often is told so, with when to come again; others, and probes, are not held up', async () => {
+test('a user over the rate limit gets 429 with Retry-After, while other users and health checks are unaffected', async () => {
   const server = await start({ celeriacManagerRateLimit: 5 });
   const alice = { 'x-api-key': ALICE };
   for (let i = 0; i < 5; i += 1) expect((await ask(server, '/jobs', alice)).status).toBe(200);
@@ -167,7 +167,7 @@ test('who asks too often is told so, with when to come again; others, and probes
   for (let i = 0; i < 7; i += 1) expect((await ask(server, '/health-check/redis', {})).status).toBe(200);
 });
 
-test("a user's keys, tokens and WebSockets count together; failed proofs over WebSocket count by address", async () => {
+test("a user's API keys, tokens and WebSockets share one rate limit, and failed WebSocket logins are limited by address", async () => {
   const server = await start({ celeriacManagerRateLimit: 6, celeriacManagerJwtSecret: SECRET });
   const open = async (protocols: string[]): Promise<string> => {
     const socket = new WebSocket(`${server.url.replace('http', 'ws')}/api/v1/jobs/some/events`, protocols);
@@ -185,7 +185,7 @@ test("a user's keys, tokens and WebSockets count together; failed proofs over We
   expect((await ask(server, '/jobs', { 'x-api-key': BOB })).status).toBe(200);
 });
 
-test('guesses are counted by address, and lock out nobody who has a key', async () => {
+test('wrong API keys are rate-limited by address, without locking out valid keys', async () => {
   const server = await start({ celeriacManagerRateLimit: 5 });
   const statuses: number[] = [];
   for (let i = 0; i < 7; i += 1)
@@ -194,7 +194,7 @@ test('guesses are counted by address, and lock out nobody who has a key', async 
   expect((await ask(server, '/jobs', { 'x-api-key': BOB })).status).toBe(200);
 });
 
-test('open access is for this machine, not for the pages of others that its browser shows', async () => {
+test('open access rejects requests with a foreign Origin or Host header', async () => {
   const server = await start({ celeriacManagerApiKeys: {}, celeriacManagerOpenAccess: true });
   const elsewhere = { origin: 'https://elsewhere.example' };
   expect((await ask(server, '/jobs', {})).status).toBe(200);
@@ -209,7 +209,7 @@ test('open access is for this machine, not for the pages of others that its brow
   expect(await refused({})).toContain('404');
 });
 
-test('while Redis is away each answer is a problem document that names no address, and all is well when it is back', async () => {
+test('during a Redis outage the API returns 503 without revealing the Redis address, and it recovers afterwards', async () => {
   const server = await start({});
   const alice = { 'x-api-key': ALICE };
   expect((await ask(server, '/jobs', alice)).status).toBe(200);
@@ -224,7 +224,7 @@ test('while Redis is away each answer is a problem document that names no addres
     ask(server, '/health-check/redis', {}),
     ask(server, '/health-check/celery', {}),
   ]);
-  // About a second; the rest is for a busy machine.
+  // This takes about a second. The margin is for a busy machine.
   expect(performance.now() - askedAt).toBeLessThan(60_000);
   expect(answers.map(({ status }) => status)).toEqual([503, 503, 503, 503, 503, 503]);
   for (const { headers, body } of answers) {

@@ -19,6 +19,9 @@ afterAll(async () => {
   await world.end();
 });
 
-test.each(seeds)('seed %i: each job ends as it was told, in one place, and is followed once', async (seed) => {
-  await playLives(world, seed);
-});
+test.each(seeds)(
+  'under random operations and restarts, each job ends as requested and its follow-up runs once (seed %i)',
+  async (seed) => {
+    await playLives(world, seed);
+  },
+);

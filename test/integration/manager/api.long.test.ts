@@ -118,7 +118,7 @@ async function untilStatus(id: string, status: string): Promise<Record<string, u
   return job;
 }
 
-test('a job is created, paused within one item, resumed as a new job and completed; who waits for the old id gets the outcome', async () => {
+test('a paused job resumes from its checkpoint under a new id, and the old id gets the final result', async () => {
   const gate = deferred<undefined>();
   gates.set('paused', gate);
   const id = await create({
@@ -158,7 +158,7 @@ test('a job is created, paused within one item, resumed as a new job and complet
   expect(log['logs']).toMatchObject([{ level: 'INFO', message: 'works on 60', name: 'paused' }]);
 });
 
-test('a job that waits is held before it starts, and one for later is scheduled', async () => {
+test('a scheduled job that is paused does not start until it is resumed', async () => {
   const later = await create({ task_name: 'jobs.add', args: [1, 2], countdown: 3600 });
   expect((await ask('GET', `/jobs/${later}`)).body).toMatchObject({ status: 'scheduled' });
   expect((await ask('POST', `/jobs/${later}/pause`)).body).toMatchObject({ status: 'paused' });
@@ -171,7 +171,7 @@ test('a job that waits is held before it starts, and one for later is scheduled'
   expect(await untilStatus(body['job_id'] as string, 'completed')).toMatchObject({ result: 3 });
 });
 
-test('cancel works while a job waits, runs, is paused and has ended', async () => {
+test('cancel stops a waiting, running or paused job, and leaves a completed job unchanged', async () => {
   const waiting = await create({ task_name: 'jobs.add', args: [1, 2], countdown: 3600 });
   expect((await ask('DELETE', `/jobs/${waiting}`)).body).toMatchObject({ status: 'cancelled' });
   const running = await create({ task_name: 'jobs.steps', args: ['cancelled', 100_000] });
@@ -190,7 +190,7 @@ test('cancel works while a job waits, runs, is paused and has ended', async () =
   expect((await ask('POST', `/jobs/${ended}/cancel`)).body).toMatchObject({ status: 'completed' });
 });
 
-test('a failed job tells why, and runs again from its start', async () => {
+test('a failed job reports its error, and can be restarted', async () => {
   const id = await create({ task_name: 'jobs.fail' });
   expect(await untilStatus(id, 'failed')).toMatchObject({ error: { type: 'Error', message: 'as it should' } });
   const { body } = await ask('POST', `/jobs/${id}/restart`);
@@ -198,7 +198,7 @@ test('a failed job tells why, and runs again from its start', async () => {
   await untilStatus(body['job_id'] as string, 'failed');
 });
 
-test('100 jobs at once complete, and are listed by pages', async () => {
+test('100 concurrent jobs complete, and pagination lists each of them once', async () => {
   const ids = await Promise.all(
     Array.from({ length: 100 }, (_, i) => create({ task_name: 'jobs.add', args: [i, 1], job_type: 'many' })),
   );
@@ -215,37 +215,37 @@ test('100 jobs at once complete, and are listed by pages', async () => {
   expect(found.toSorted()).toEqual(ids.toSorted());
 });
 
-describe('what is refused', () => {
+describe('the job API rejects', () => {
   test.each([
     ['an unknown id', 'GET', '/jobs/nobody', undefined, 404],
     ['an unknown id to pause', 'POST', '/jobs/nobody/pause', undefined, 404],
     ['an unknown path', 'GET', '/nothing', undefined, 404],
-    ['a body that is no JSON', 'POST', '/jobs', '{', 400],
+    ['a body that is not JSON', 'POST', '/jobs', '{', 400],
     ['an unknown status', 'GET', '/jobs?status=odd', undefined, 400],
-    ['a cursor that is none', 'GET', '/jobs?cursor=odd', undefined, 400],
-    ['another method', 'PUT', '/jobs', undefined, 405],
+    ['an invalid cursor', 'GET', '/jobs?cursor=odd', undefined, 400],
+    ['an unsupported method', 'PUT', '/jobs', undefined, 405],
     ['a body that is too large', 'POST', '/jobs', { task_name: 'x', parameters: { x: 'y'.repeat(20_000) } }, 413],
-  ])('%s', async (_what, method, path, body, status) => {
+  ])('%s, with a problem+json response', async (_what, method, path, body, status) => {
     const answer = await ask(method, path, body);
     expect(answer.status).toBe(status);
     expect(answer.headers.get('content-type')).toContain('application/problem+json');
     expect(answer.body).toMatchObject({ status });
   });
 
-  test('invalid bodies, each fault with its path', async () => {
+  test('an invalid body, and lists the path of each error', async () => {
     const { status, body } = await ask('POST', '/jobs', { task_name: 5, metadata: [], priorty: 1 });
     expect(status).toBe(400);
     const paths = (body['errors'] as { path: string }[]).map(({ path }) => path);
     expect(paths.toSorted()).toEqual(['metadata', 'priorty', 'task_name']);
   });
 
-  test('arguments that do not fit a task that is known here', async () => {
+  test("arguments that do not match a registered task's parameters", async () => {
     const { status, body } = await ask('POST', '/jobs', { task_name: 'jobs.add', args: [1] });
     expect(status).toBe(400);
     expect(body['detail']).toBe("add() missing 1 required positional argument: 'y'");
   });
 
-  test('nobody, wrong keys, and tokens of others', async () => {
+  test('missing credentials, wrong API keys, and tokens without a valid signature', async () => {
     expect((await ask('GET', '/jobs', undefined, {})).status).toBe(401);
     expect((await ask('GET', '/jobs', undefined, { 'x-api-key': 'wrong-key-0123456789' })).status).toBe(401);
     const token = await new SignJWT({ role: 'admin' })
@@ -258,7 +258,7 @@ describe('what is refused', () => {
   });
 });
 
-test('owners see and steer their own jobs only, admins all; each change leaves an audit entry without arguments', async () => {
+test('users access only their own jobs, admins access all, and changes are audited without arguments', async () => {
   const id = await create({ task_name: 'jobs.add', args: [1, 'a secret argument'] });
   const bob = { 'x-api-key': KEYS.bob.key };
   expect((await ask('GET', `/jobs/${id}`, undefined, bob)).status).toBe(403);
@@ -280,7 +280,7 @@ test('owners see and steer their own jobs only, admins all; each change leaves a
   expect(lines.join('\n')).not.toMatch(/key-0123/);
 });
 
-test("a user's job reaches no other's, and no key of the broker", async () => {
+test('a new job cannot claim to continue another job, or use an internal Redis key as its queue', async () => {
   const root = { 'x-api-key': KEYS.root.key };
   const created = await ask(
     'POST',
@@ -327,7 +327,7 @@ test("a user's job reaches no other's, and no key of the broker", async () => {
   expect((await ask('POST', '/jobs', mistyped)).status).toBe(403);
 });
 
-test('an idempotency key makes one job of a request that is sent twice', async () => {
+test('a request that is repeated with the same idempotency key creates one job', async () => {
   const headers = { 'x-api-key': KEYS.alice.key, 'idempotency-key': 'once' };
   const body = { task_name: 'jobs.add', args: [4, 4] };
   const [first, second] = [await ask('POST', '/jobs', body, headers), await ask('POST', '/jobs', body, headers)];
@@ -336,7 +336,7 @@ test('an idempotency key makes one job of a request that is sent twice', async (
   expect((await ask('POST', '/jobs', { ...body, args: [5, 5] }, headers)).status).toBe(400);
 });
 
-test('a status that has not changed is not sent again', async () => {
+test('an unchanged job status returns 304 for its ETag', async () => {
   const id = await create({ task_name: 'jobs.add', args: [1, 2] });
   await untilStatus(id, 'completed');
   await until('a status that stays', async () => {
@@ -349,7 +349,7 @@ test('a status that has not changed is not sent again', async () => {
   });
 });
 
-test('changes are told as server-sent events and over WebSocket until the job has ended', async () => {
+test('job updates are streamed as server-sent events and over WebSocket until the job ends', async () => {
   const gate = deferred<undefined>();
   gates.set('told', gate);
   const id = await create({ task_name: 'jobs.steps', args: ['told', 40] });
@@ -379,7 +379,7 @@ test('changes are told as server-sent events and over WebSocket until the job ha
   expect(refusal).toContain('401');
 });
 
-test('corrupt JSON is told of its job and breaks no list', async () => {
+test('a job with corrupt JSON reports an error, and the job list still loads', async () => {
   const id = await create({ task_name: 'jobs.add', args: [1, 2] });
   await untilStatus(id, 'completed');
   await port.command('SET', `job_meta:${id}`, '{');
@@ -393,8 +393,8 @@ test('corrupt JSON is told of its job and breaks no list', async () => {
   expect(JSON.stringify(page.body)).toContain(id);
 });
 
-test('health, queues, workers, tasks and metrics', async () => {
-  // Each is given a second or so to answer.
+test('the API reports health, queues, workers, registered tasks and metrics', async () => {
+  // Poll, because each health check times out after about a second.
   const wellness = async (what: string): Promise<unknown> =>
     (await ask('GET', `/health-check/${what}`, undefined, {})).body['status'];
   await until('the worker to answer', async () => (await wellness('celery')) === 'healthy');
@@ -420,7 +420,7 @@ test('health, queues, workers, tasks and metrics', async () => {
   expect((await ask('GET', '/metrics')).status).toBe(403);
 });
 
-test('admins learn why a task waits, in the shape that the document gives', async () => {
+test('GET /tasks/{id}/why explains why a task waits, in the documented schema', async () => {
   const admin = { 'x-api-key': KEYS.root.key };
   const { body: job } = await ask('POST', '/jobs', { task_name: 'jobs.add', args: [1, 2], countdown: 3600 });
   const why = async () => (await ask('GET', `/tasks/${String(job['job_id'])}/why`, undefined, admin)).body;
@@ -430,7 +430,7 @@ test('admins learn why a task waits, in the shape that the document gives', asyn
   expect(body).toMatchObject({ task_name: 'jobs.add', queue: 'celery', waits_for: { kind: 'time' } });
 });
 
-test('the document describes each path, and is OpenAPI 3.1', async () => {
+test('/openapi.json is an OpenAPI 3.1 document that lists every route', async () => {
   const document = (await (await fetch(`${server.url}/openapi.json`)).json()) as {
     openapi: string;
     paths: Record<string, unknown>;
@@ -469,7 +469,7 @@ test('the document describes each path, and is OpenAPI 3.1', async () => {
   );
 });
 
-test('without anybody to let in it does not start, and openly on a loopback address only', async () => {
+test('the server refuses to start without authentication, and allows open access only on a loopback address', async () => {
   const url = redis.freshDb();
   const closed = new Celeriac('closed', { brokerUrl: url, resultBackend: url });
   await expect(serve(new JobManager(closed), { port: 0 })).rejects.toThrow('no authentication configured');

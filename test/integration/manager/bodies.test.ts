@@ -38,7 +38,7 @@ async function resultOf(id: string): Promise<unknown> {
   return job['result'];
 }
 
-test('whole numbers beyond 2^53 arrive as they were sent', async () => {
+test('integers above 2^53 reach the task without losing precision', async () => {
   const body = '{"task_name": "t.types", "args": [9007199254740993, -123456789012345678901234567890, 1e3, 0.5]}';
   const { status, body: job } = await api.ask(alice, 'POST', '/jobs', body);
   expect(status).toBe(201);
@@ -50,7 +50,7 @@ test('whole numbers beyond 2^53 arrive as they were sent', async () => {
   ]);
 });
 
-test('changes are told of a job that has such numbers, and its owner may be one', async () => {
+test('integers above 2^53 keep their precision in job events and as user ids', async () => {
   const body = '{"task_name": "t.one", "args": [9007199254740993], "user_id": 175928847299117063}';
   const { status, body: job } = await api.ask(keyOf('root'), 'POST', '/jobs', body);
   expect([status, job['user_id']]).toEqual([201, '175928847299117063']);
@@ -60,13 +60,13 @@ test('changes are told of a job that has such numbers, and its owner may be one'
   expect((await api.ask(user, 'GET', '/jobs')).body['count']).toBe(1);
 });
 
-test('a countdown of 0 is none: the job waits for its time', async () => {
+test("a countdown of 0 does not override a job's eta", async () => {
   const eta = '2999-01-01T00:00:00+00:00';
   const { body } = await api.ask(alice, 'POST', '/jobs', { task_name: 't.one', args: [1], countdown: 0, eta });
   expect([body['status'], Date.parse(body['eta'] as string)]).toEqual(['scheduled', Date.parse(eta)]);
 });
 
-test('a byte order mark, other line ends and blanks around names do not count', async () => {
+test('the API ignores a byte order mark, CRLF line endings and spaces around names', async () => {
   const body = '\uFEFF{\r\n"task_name": " t.one ",\r\n"args": [" 1 "], "job_type": "report "}';
   const { status, body: job } = await api.ask(alice, 'POST', '/jobs', body);
   expect([status, job['task_name'], job['job_type'], job['warnings']]).toEqual([201, 't.one', 'report', []]);
@@ -77,7 +77,7 @@ test.each([
   ["{'task_name': 't.one'}", 'JSON has double quotes'],
   ['{"task_name": "t.one", "args": [True]}', 'JSON has true, false and null'],
   ['{"task_name": "t.one",}', 'JSON has no comma after the last item'],
-])('%s is no JSON, and the answer says what to write', async (text, advice) => {
+])('the invalid JSON %s is rejected with a hint', async (text, advice) => {
   const { status, body } = await api.ask(alice, 'POST', '/jobs', text);
   expect([status, body['errors']]).toEqual([400, [{ path: '', message: expect.stringContaining(`; ${advice}`) }]]);
 });
@@ -87,17 +87,17 @@ test.each([
   [{ task_name: 't.one', arg: [1] }, 'arg', 'did you mean "args"?'],
   [{ task_name: 't.one', eta: '2026-12-31 10:00' }, 'eta', 'such as 2026-12-31T23:59:00+01:00'],
   [{ task_name: ' ' }, 'task_name', 'must not be blank'],
-])('%j is refused, with what to write', async (job, path, advice) => {
+])('the job %j is rejected with a hint', async (job, path, advice) => {
   const { body } = await api.ask(alice, 'POST', '/jobs', job);
   expect(body['errors']).toContainEqual({ path, message: expect.stringContaining(advice) });
 });
 
-test('an empty name is one fault', async () => {
+test('an empty task name produces exactly one validation error', async () => {
   const { body } = await api.ask(alice, 'POST', '/jobs', { task_name: '' });
   expect(body['errors']).toEqual([{ path: 'task_name', message: expect.any(String) }]);
 });
 
-test('null is as good as left out', async () => {
+test('null in an optional field is treated as omitted', async () => {
   const job = {
     task_name: 't.one',
     args: [1],
@@ -113,15 +113,15 @@ test('null is as good as left out', async () => {
 });
 
 test.each([
-  ['a number beyond doubles', '{"task_name": "t.one", "args": [{"x": [1e999]}]}', 'args.0.x.0'],
+  ['a number too large for a double', '{"task_name": "t.one", "args": [{"x": [1e999]}]}', 'args.0.x.0'],
   ['NaN', '{"task_name": "t.one", "args": [NaN]}', 'args.0'],
-  ['metadata nested too deep to travel', `{"task_name": "t.one", "args": [1], "metadata": ${nested(99)}}`, 'metadata'],
-  ['a typed value that is none', '{"task_name": "t.one", "args": [{"__type__": "x", "__value__": 1}]}', ''],
-  ['what expires before it may start', '{"task_name": "t.one", "args": [1], "countdown": 60, "expires": 5}', 'expires'],
+  ['metadata that is nested too deeply', `{"task_name": "t.one", "args": [1], "metadata": ${nested(99)}}`, 'metadata'],
+  ['an unknown __type__', '{"task_name": "t.one", "args": [{"__type__": "x", "__value__": 1}]}', ''],
+  ['an expiry before its countdown', '{"task_name": "t.one", "args": [1], "countdown": 60, "expires": 5}', 'expires'],
   ['null', 'null', ''],
-  ['null for a text', '{"task_name": null}', 'task_name'],
-  ['an owner who is none', '{"task_name": "t.one", "args": [1], "metadata": {"user_id": [1]}}', 'metadata.user_id'],
-])('%s is refused', async (what, text, path) => {
+  ['null in place of a string', '{"task_name": null}', 'task_name'],
+  ['an invalid user_id', '{"task_name": "t.one", "args": [1], "metadata": {"user_id": [1]}}', 'metadata.user_id'],
+])('a request body with %s is rejected, with the path of the error', async (what, text, path) => {
   const { status, body } = await api.ask(alice, 'POST', '/jobs', text);
   expect(status).toBe(400);
   const [fault] = body['errors'] as { path: string; message: string }[];
@@ -134,7 +134,7 @@ function nested(levels: number): string {
   return `${'{"a": '.repeat(levels)}1${'}'.repeat(levels)}`;
 }
 
-test('metadata as deep as can travel does', async () => {
+test('a job runs with metadata at the maximum nesting depth', async () => {
   const { status, body } = await api.ask(
     alice,
     'POST',
@@ -145,13 +145,13 @@ test('metadata as deep as can travel does', async () => {
   expect(await resultOf(body['job_id'] as string)).toBe(1);
 });
 
-test('a refused request spends no idempotency key', async () => {
+test('a rejected request does not use up its idempotency key', async () => {
   const once = { ...alice, 'idempotency-key': 'mended' };
   expect((await api.ask(once, 'POST', '/jobs', { task_name: 't.one', args: [] })).status).toBe(400);
   expect((await api.ask(once, 'POST', '/jobs', { task_name: 't.one', args: [1] })).status).toBe(201);
 });
 
-test('a repeated request finds its job although that could not be made any more', async () => {
+test("a repeated idempotent request returns its job, even after the job's expiry time has passed", async () => {
   const once = { ...alice, 'idempotency-key': 'late' };
   const expires = new Date(Date.now() + 1000);
   const job = { task_name: 't.one', args: [1], expires: expires.toISOString() };
@@ -163,7 +163,7 @@ test('a repeated request finds its job although that could not be made any more'
   expect((await api.ask(alice, 'POST', '/jobs', job)).status).toBe(400);
 });
 
-test('users whose ids are numbers have jobs, and null names nobody else', async () => {
+test('user_id may be a number, and null means the caller', async () => {
   const user = await tokenOf('42');
   const claims = [
     { user_id: 42 },

@@ -38,12 +38,12 @@ async function endlessly(headers: Readonly<Record<string, string>>): Promise<str
   return answer.split('\r\n')[0];
 }
 
-test('a body that never ends is cut off: after a 401, and where it is too large', async () => {
+test('the server closes the connection of an endless request body after responding with 401 or 413', async () => {
   expect(await endlessly({})).toBe('HTTP/1.1 401 Unauthorized');
   expect(await endlessly(keyOf('alice'))).toBe('HTTP/1.1 413 Payload Too Large');
 });
 
-test('behind a proxy that is trusted the caller is who it says: for the limit, the audit and WebSockets', async () => {
+test('behind a trusted proxy, X-Forwarded-For identifies the client for rate limits, the audit log and WebSockets', async () => {
   const url = redis.freshDb();
   const trusting = await startJobApi(url, {
     celeriacManagerTrustedProxies: ['loopback'],
@@ -66,7 +66,7 @@ test('behind a proxy that is trusted the caller is who it says: for the limit, t
   await expect(startJobApi(url, { celeriacManagerTrustedProxies: ['nonsense'] })).rejects.toThrow('trusted_proxies');
 });
 
-test('pages of other origins may ask where the settings name them, and nobody is bound to HTTPS', async () => {
+test('CORS allows only the configured origins, and responses have no HSTS header', async () => {
   const page = { origin: 'https://app.example' };
   const preflight = { ...page, 'access-control-request-method': 'POST' };
   const closed = await api.ask(preflight, 'OPTIONS', '/jobs');
@@ -76,7 +76,7 @@ test('pages of other origins may ask where the settings name them, and nobody is
   const allowed = await open.ask(preflight, 'OPTIONS', '/jobs');
   expect([allowed.status, allowed.headers.get('access-control-allow-origin')]).toEqual([204, page.origin]);
   expect(allowed.headers.get('access-control-allow-headers')).toContain('X-API-Key');
-  // As the browser's side of a tracing tool has it.
+  // Tracing libraries in the browser add this header.
   const traced = { ...preflight, 'access-control-request-headers': 'traceparent,x-api-key' };
   const { headers } = await open.ask(traced, 'OPTIONS', '/jobs');
   expect(headers.get('access-control-allow-headers')).toContain('traceparent');
@@ -85,7 +85,7 @@ test('pages of other origins may ask where the settings name them, and nobody is
   await open.stop();
 });
 
-test('a job that has ended is forgotten where that is asked for', async () => {
+test('DELETE with forget=true deletes a finished job, and refuses an unfinished one', async () => {
   const alice = keyOf('alice');
   const id = await api.create(alice, { task_name: 'x' });
   expect((await api.ask(alice, 'DELETE', `/jobs/${id}?forget=true`)).status).toBe(409);
@@ -96,7 +96,7 @@ test('a job that has ended is forgotten where that is asked for', async () => {
   expect((await api.ask(alice, 'GET', `/jobs/${id}`)).status).toBe(404);
 });
 
-test('who only asks for the head of a stream gets it; who follows a job is told when the manager stops', async () => {
+test('an event stream answers HEAD requests, and open streams close cleanly when the manager stops', async () => {
   const other = await startJobApi(redis.freshDb());
   const alice = keyOf('alice');
   const id = await other.create(alice, { task_name: 'x' });
@@ -115,7 +115,7 @@ test('who only asks for the head of a stream gets it; who follows a job is told 
   await stopped;
 });
 
-test('no answer is for others, or for later; a time whose plus was not escaped is understood', async () => {
+test('responses are marked private and no-cache, and an unescaped plus in a query timestamp is accepted', async () => {
   const alice = keyOf('alice');
   for (const path of ['/jobs?since=2026-12-01T23:59:00+01:00', '/jobs/none', '/queues']) {
     const { status, headers } = await api.ask(alice, 'GET', path);
@@ -127,7 +127,7 @@ test('no answer is for others, or for later; a time whose plus was not escaped i
   }
 });
 
-test('an EventSource that comes again after the end is told that there is no more', async () => {
+test('an EventSource that reconnects after the final event gets 204', async () => {
   const alice = keyOf('alice');
   const id = await api.create(alice, { task_name: 'x' });
   await api.ask(alice, 'DELETE', `/jobs/${id}`);

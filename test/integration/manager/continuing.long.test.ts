@@ -11,7 +11,7 @@ const [alice, bob] = [keyOf('alice'), keyOf('bob')];
 let redis: TestRedis;
 let api: JobApi;
 let worker: TestWorker;
-/** Of `jobs.wait`, under way. */
+/** The number of `jobs.wait` handlers that are running. */
 let runs = 0;
 
 function setUp(app: Celeriac): void {
@@ -48,12 +48,12 @@ async function untilStatus(caller: Record<string, string>, id: string, status: s
   });
 }
 
-test("a job whose message names another user's paused job, restarted or run as it is, leaves that job as it was", async () => {
+test("a job that claims to continue another user's paused job does not change that job", async () => {
   const held = await api.create(bob, { task_name: 'jobs.wait' });
   await untilStatus(bob, held, 'running');
   await api.ask(bob, 'POST', `/jobs/${held}/pause`);
   await untilStatus(bob, held, 'paused');
-  // As other programs may have sent it, which write to the same Redis.
+  // Bypass the HTTP API, like another program that writes to the same Redis.
   const foreign = await api.manager.createJob('jobs.add', {
     args: [40, 2],
     userId: 'alice',

@@ -28,7 +28,7 @@ beforeAll(async () => {
   const url = redis.freshDb();
   port = testPort(url);
   app = new Celeriac('client', { brokerUrl: url, resultBackend: url });
-  // Known here, so that a resume sends its message anew.
+  // Register the task, so that a resume sends a new message.
   app.task('t.add', (x: number, y: number) => x + y);
   manager = new JobManager(app);
   ({ store, backend } = await manager.parts());
@@ -36,7 +36,7 @@ beforeAll(async () => {
   await port.command('ZADD', new BrokerKeys().members, Date.now() / 1000 + 86_400, 'worker');
 });
 
-/** It looks after nothing until a test starts it. */
+/** The manager does no background maintenance until a test starts it. */
 beforeEach(() => manager.close());
 
 afterAll(async () => {
@@ -48,7 +48,7 @@ afterAll(async () => {
 
 const ttl = async (key: string): Promise<number> => Number(await port.command('TTL', key));
 
-/** As a worker leaves a job that it has stopped. */
+/** Creates a job in the state in which a worker leaves it after a pause. */
 async function pausedJob(progress: unknown): Promise<string> {
   const id = await manager.createJob('t.add', { args: [1, 2] });
   const message = await store.message(id);
@@ -62,7 +62,7 @@ test.each([
   ['resumed', true, { last: 3 }],
   ['restarted', false, undefined],
 ] as const)(
-  'a job is %s, and whoever did it dies before there is a new one: a manager makes it',
+  'the manager creates the new job if the client that %s a job died before creating it',
   async (verb, takesProgress, progress) => {
     const [id, next] = [await pausedJob({ last: 3 }), randomUUID()];
     await store.nameSuccessor(id, { id: next, seenInstance: null, takesProgress, isSent: false });
@@ -77,7 +77,7 @@ test.each([
   },
 );
 
-test('who restarts a job again, since the answer never came, gets the one job that was claimed', async () => {
+test('repeating an interrupted restart returns the job id that was already reserved', async () => {
   const [id, next] = [await pausedJob({ last: 3 }), randomUUID()];
   await store.nameSuccessor(id, { id: next, seenInstance: null, takesProgress: true, isSent: false });
   expect(await manager.restartJob(id)).toBe(next);
@@ -85,7 +85,7 @@ test('who restarts a job again, since the answer never came, gets the one job th
   await expect(manager.restartJob(id)).rejects.toMatchObject({ code: 'CELERIAC_JOB_CONFLICT' });
 });
 
-test('a paused job is resumed by two people, or restarted by two: each gets the one new job', async () => {
+test('two managers that both resume or both restart a paused job get the same new job', async () => {
   const other = new JobManager(app);
   const resumed = await pausedJob({ last: 3 });
   const next = await manager.resumeJob(resumed);
@@ -95,7 +95,7 @@ test('a paused job is resumed by two people, or restarted by two: each gets the 
   const anew = await manager.restartJob(restarted);
   expect(await other.restartJob(restarted)).toBe(anew);
   await expect(other.resumeJob(restarted)).rejects.toThrow(`continues as ${anew}`);
-  // A quick one has ended before a proxy asks again.
+  // A short job may finish before a proxy repeats the request.
   const end = { status: 'completed', startedAt: null, completedAt: new Date().toISOString() } as const;
   for (const id of [anew, restarted]) {
     await backend.store({ taskId: id, state: 'SUCCESS', result: 3, traceback: null, children: [] });
@@ -108,7 +108,7 @@ test('a paused job is resumed by two people, or restarted by two: each gets the 
   expect(await other.restartJob(restarted)).toBe(later);
 });
 
-test('a resumed job ends where nobody knows what it goes on with: the old one ends with it', async () => {
+test("the manager copies a resumed job's outcome to the original job if the worker did not", async () => {
   const [done, failed] = [await pausedJob({ last: 3 }), await pausedJob({ last: 3 })];
   const next = await manager.resumeJob(done);
   const unknown = await manager.resumeJob(failed);
@@ -123,13 +123,13 @@ test('a resumed job ends where nobody knows what it goes on with: the old one en
   });
   expect(await manager.getJob(done)).toMatchObject({ status: 'completed', result: 3, resumedAs: next });
   expect(await manager.getJob(failed)).toMatchObject({ status: 'failed', error: { type: 'NotRegistered' } });
-  // Once a worker knows the task, it goes on from where it stopped, whichever of its ids is known.
+  // The job can be resumed again by its old id, and continues from its checkpoint.
   const again = await manager.resumeJob(failed);
   expect(await manager.getJob(again)).toMatchObject({ status: 'pending', resumedFrom: unknown });
   expect((await store.message(again))?.kwargs['resume_from']).toEqual({ last: 3 });
 });
 
-test('a job waits, and is resumed while a worker is about to keep it back: it runs', async () => {
+test('a waiting job runs if it is resumed just before a worker acts on its pause', async () => {
   const id = await manager.createJob('py.slow');
   await manager.pauseJob(id);
   const message = await store.message(id);
@@ -142,17 +142,17 @@ test('a job waits, and is resumed while a worker is about to keep it back: it ru
   expect(await store.shelve(id, message, null)).toBe('shelved');
 });
 
-test('a job waits for the one it goes on with, and is paused meanwhile: it goes on from where that stopped', async () => {
+test("a resumed job that is paused before it starts keeps the original job's checkpoint", async () => {
   const id = await pausedJob(null);
   await port.command('SET', store.keys.checkpoint(id), '{"task_name": "t.add", "data": {"last": 8}}');
-  // As a manager in Python resumes it, whose message a worker has parked.
+  // Simulate a resume by a Python manager, whose message a worker has parked.
   const next = await manager.createJob('t.add', { args: [1, 2], queue: 'nobody' });
   await manager.pauseJob(next);
   expect(await manager.getJobCheckpoint(next)).toMatchObject({ data: null });
   const claim = { seenInstance: null, takesProgress: true, isSent: true };
   expect(await store.nameSuccessor(id, { id: next, ...claim })).toEqual({ id: next, isSent: true });
   expect(await manager.getJobCheckpoint(next)).toMatchObject({ data: { last: 8 } });
-  // One that has not begun says where it was itself to begin.
+  // A job that has not started reports the checkpoint from which it would have started.
   const other = await manager.createJob('t.add', { args: [1, 2], queue: 'nobody' });
   await manager.pauseJob(other);
   const message = await store.message(other);
@@ -161,7 +161,7 @@ test('a job waits for the one it goes on with, and is paused meanwhile: it goes 
   expect(await manager.getJobCheckpoint(other)).toMatchObject({ data: { last: 5 } });
 });
 
-test('a manager in Python describes a job that has ended already: it stays so when its result has expired', async () => {
+test('a completed job stays completed if a Python manager later writes its status as pending', async () => {
   const id = await manager.createJob('t.add', { args: [1, 2], jobType: 'quick' });
   const completedAt = '2026-01-02T03:04:05.000000+00:00';
   await closeJob(store, id, { status: 'completed', startedAt: null, completedAt });
@@ -172,7 +172,7 @@ test('a manager in Python describes a job that has ended already: it stays so wh
   expect(await manager.restartJob(id)).not.toBe(id);
 });
 
-test('a job is paused before its time, and resumed: it still waits for that', async () => {
+test('a scheduled job keeps its ETA after a pause and resume', async () => {
   const eta = new Date(Date.now() + 30 * DAY * 1000);
   const id = await manager.createJob('t.add', { args: [1, 2], eta });
   await manager.pauseJob(id);
@@ -183,7 +183,7 @@ test('a job is paused before its time, and resumed: it still waits for that', as
   expect(Date.parse(own.find((headers) => headers.id === next.jobId)?.eta ?? '')).toBe(eta.getTime());
 });
 
-test('a job that waits stays paused for as long as it is known, whoever paused it', async () => {
+test('the pause flag of a waiting job lasts as long as the job, even if another program set it', async () => {
   const id = await manager.createJob('t.add', { args: [1, 2], countdown: 30 * DAY });
   await manager.pauseJob(id);
   expect(await ttl(store.keys.pause(id))).toBeGreaterThan(30 * DAY);
@@ -196,7 +196,7 @@ test('a job that waits stays paused for as long as it is known, whoever paused i
   expect(await ttl(store.keys.record(held))).toBe(-1);
 });
 
-test('a job is forgotten while its worker notes its end: nothing of it comes back', async () => {
+test('forgetting a job while its worker records its completion leaves no keys behind', async () => {
   const id = await manager.createJob('t.add', { args: [1, 2] });
   await store.start(id, { instance: 'worker', worker: 'w@here' });
   await backend.store({ taskId: id, state: 'SUCCESS', result: 3, traceback: null, children: [] });
@@ -215,7 +215,7 @@ test('a job is forgotten while its worker notes its end: nothing of it comes bac
   expect(await port.command('KEYS', `*${id}*`)).toEqual([]);
 });
 
-test('a job is cancelled, and whoever did it dies before its worker is told: the next cancel tells it', async () => {
+test("repeating an interrupted cancel revokes the job's task", async () => {
   const id = await manager.createJob('t.add', { args: [1, 2] });
   await store.start(id, { instance: 'worker', worker: 'w@here' });
   await store.cancel(id);
@@ -223,7 +223,7 @@ test('a job is cancelled, and whoever did it dies before its worker is told: the
   expect(await port.command('ZSCORE', new BrokerKeys().revoked, id)).not.toBeNull();
 });
 
-test('a job fails while it is cancelled: it stays failed, in lists and when its result has expired, too', async () => {
+test('a job that fails during a cancel stays failed, also in lists and after its result expires', async () => {
   const id = await manager.createJob('t.add', { args: [1, 2], jobType: 'fails' });
   const other = new JobManager(app);
   const look = other.getJob.bind(other);
@@ -243,13 +243,13 @@ test('a job fails while it is cancelled: it stays failed, in lists and when its 
   expect(await manager.getJob(id)).toMatchObject({ status: 'failed' });
 });
 
-test('what stands in place of its data and is no text does not keep a job from being cancelled', async () => {
+test('a job can be cancelled even if its stored metadata is binary garbage', async () => {
   const id = await manager.createJob('t.add', { args: [1, 2] });
   await port.command('SET', store.keys.meta(id), Buffer.from([0x80, 0x04, 0x95, 0xff]));
   expect(await manager.cancelJob(id)).toMatchObject({ status: 'cancelled', problems: [] });
 });
 
-test('a job that a Python worker runs is to pause, and has not seen that yet: a resume takes it back', async () => {
+test('a resume withdraws a pause request that a Python worker has not seen yet', async () => {
   await port.command('SET', store.keys.meta('in-python'), '{"task_name": "py.slow"}');
   await port.command(
     'SET',
@@ -261,7 +261,7 @@ test('a job that a Python worker runs is to pause, and has not seen that yet: a 
   expect(await manager.getJob('in-python')).toMatchObject({ status: 'running', isPauseRequested: false });
 });
 
-test('who cannot resume a job is told why', async () => {
+test('resuming a failed job without a checkpoint is rejected with that reason', async () => {
   await port.command('SET', store.keys.meta('no-checkpoint'), '{"task_name": "t.add", "status": "failed"}');
   await expect(manager.resumeJob('no-checkpoint')).rejects.toThrow('it has saved no checkpoint');
 });

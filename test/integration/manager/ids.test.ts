@@ -20,7 +20,7 @@ afterAll(async () => {
   await redis.stop();
 });
 
-test('lists have them, page by page', async () => {
+test('pagination lists jobs whose ids contain special characters', async () => {
   const found: unknown[] = [];
   for (let cursor: unknown = ''; cursor !== null;) {
     const more = cursor === '' ? '' : `&cursor=${encodeURIComponent(cursor as string)}`;
@@ -33,12 +33,12 @@ test('lists have them, page by page', async () => {
 });
 
 test.each(IDS.map((id) => [id.slice(0, 20), id]))(
-  '%j is looked at, steered and found where the answer says',
+  'a job with the id %j can be read, paused, resumed, cancelled and deleted over HTTP',
   async (_, id) => {
     const path = `/jobs/${encodeURIComponent(id)}`;
     expect(await api.ask(root, 'GET', path)).toMatchObject({ status: 200, body: { job_id: id, status: 'pending' } });
     expect(await api.ask(root, 'POST', `${path}/pause`)).toMatchObject({ status: 200, body: { status: 'paused' } });
-    // Its message waits, so it goes on under its own id.
+    // Its message is still queued, so the job keeps its id.
     const resumed = await api.ask(root, 'POST', `${path}/resume`);
     expect(resumed).toMatchObject({ status: 200, body: { new_job_id: id, status: 'pending' } });
     expect(resumed.headers.get('location')).toBe(`/api/v1${path}`);
@@ -49,7 +49,7 @@ test.each(IDS.map((id) => [id.slice(0, 20), id]))(
   },
 );
 
-test('a job without an id is none', async () => {
+test('createJob rejects an empty job id', async () => {
   await expect(api.manager.createJob('t.nobody', { jobId: '' })).rejects.toMatchObject({ code: 'CELERIAC_INPUT' });
 });
 

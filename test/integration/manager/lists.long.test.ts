@@ -34,7 +34,7 @@ afterAll(async () => {
 const entry = (id: string, createdMs: number) =>
   ({ id, createdMs, status: 'completed', jobType: 'import', userId: 'ann', taskName: 'x' }) as const;
 
-/** All that a query finds, by pages. */
+/** Returns the ids on all pages of a query. */
 async function listed(query: Parameters<JobManager['listJobs']>[0], limit: number): Promise<string[]> {
   const ids: string[] = [];
   let cursor: string | null = null;
@@ -46,7 +46,7 @@ async function listed(query: Parameters<JobManager['listJobs']>[0], limit: numbe
   return ids;
 }
 
-test('thousands of jobs of one moment are listed by pages, each once, and so are those before 1970', async () => {
+test('pagination lists each job once, including thousands with the same timestamp and jobs dated before 1970', async () => {
   const created = '2026-01-02T03:04:05+00:00';
   const ids = Array.from({ length: 3000 }, (_, i) => `${i % 2 === 0 ? 'A' : 'b'}-${String(i).padStart(4, '0')}`);
   const meta = JSON.stringify({ task_name: 'x', created_at: created, status: 'completed', job_type: 'import' });
@@ -65,7 +65,7 @@ test('thousands of jobs of one moment are listed by pages, each once, and so are
   expect(await listed({ until: since }, 1)).toEqual(['early-2', 'early-1']);
 });
 
-test('a page that ends with the last job is the last page', async () => {
+test('a full page that ends with the last job has no next cursor', async () => {
   for (const id of ['one', 'two']) {
     await port.command('SET', store.keys.meta(id), '{"task_name": "x", "job_type": "two"}');
     await store.index.put([{ ...entry(id, 1000), jobType: 'two' }]);
@@ -74,14 +74,14 @@ test('a page that ends with the last job is the last page', async () => {
   expect((await manager.listJobs({ jobType: 'two', limit: 1 })).nextCursor).toBe('1000_two');
 });
 
-test('what has expired goes from the index although nobody lists it; a job that is paused stays, however old', async () => {
+test('the manager removes expired jobs from the index in the background, and keeps old paused jobs', async () => {
   const old = Date.now() - 8 * DAY_MS;
   await store.index.put(Array.from({ length: 600 }, (_, i) => entry(`gone-${i}`, old + i)));
   await store.index.put([entry('paused', old)]);
   await port.command('SET', store.keys.meta('paused'), '{"task_name": "x", "paused": true}');
   // The index of an unused job type, with an id that no other index has.
   await port.command('ZADD', store.keys.index('type', 'forgotten'), old, 'gone-1');
-  // A key with the right beginning that is no job's holds up nothing.
+  // A key with the job prefix but no id must not stop the cleanup.
   await port.command('SET', store.keys.meta(''), '{}');
   await manager.start();
   await until('the index to be clean', async () => {
@@ -93,7 +93,7 @@ test('what has expired goes from the index although nobody lists it; a job that 
   expect(await manager.getJob('paused')).toMatchObject({ status: 'paused' });
 });
 
-test('a page is bounded in bytes: large results are left out, and said to be, in whatever form they are stored', async () => {
+test('job lists omit large results and errors, and set isResultOmitted', async () => {
   const large = 'x'.repeat(300_000);
   const meta = (more: object): string => JSON.stringify({ status: 'SUCCESS', result: large, ...more });
   const results: [string, string | Buffer][] = [
@@ -117,7 +117,7 @@ test('a page is bounded in bytes: large results are left out, and said to be, in
   expect(await manager.getJob('large')).toMatchObject({ result: large });
 });
 
-test('a page ends where it is large, and the next one goes on from there', async () => {
+test('a page of jobs ends early at its size limit, and the next page continues from there', async () => {
   const metadata = { much: 'x'.repeat(1_000_000) };
   const ids = Array.from({ length: 20 }, (_, i) => `wide-${i}`);
   const meta = JSON.stringify({ task_name: 'x', job_type: 'wide', metadata });
@@ -129,7 +129,7 @@ test('a page ends where it is large, and the next one goes on from there', async
   expect((await listed({ jobType: 'wide' }, 100)).toSorted()).toEqual(ids.toSorted());
 });
 
-test("a page that ends before it is full names nobody else's job, and the next one goes on from there", async () => {
+test("the cursor of an incomplete scan does not reveal another user's job id, and the next page continues from it", async () => {
   const fill = "for i = 1, 110000 do redis.call('ZADD', KEYS[1], ARGV[2], redis.sha1hex(ARGV[1] .. i)) end";
   await port.command('EVAL', fill, 1, store.keys.index('status', 'completed'), 'bobs-', 5000);
   await port.command('EVAL', fill, 1, store.keys.index('user', 'eve'), 'eves-', 7000);
@@ -143,7 +143,7 @@ test("a page that ends before it is full names nobody else's job, and the next o
   expect(await listed({ userId: 'eve', status: 'completed' }, 100)).toEqual(['eves']);
 });
 
-test('jobs are listed by their task, also those that members of 0.1.0 put into the index', async () => {
+test('jobs can be listed by task name, including jobs that release 0.1.0 indexed', async () => {
   const ids = ['by-us', 'by-older'];
   for (const id of ids) await port.command('SET', store.keys.meta(id), '{"task_name": "reports.new"}');
   await store.index.put(ids.map((id) => ({ ...entry(id, 1000), taskName: 'reports.new' })));

@@ -21,7 +21,7 @@ beforeAll(async () => {
   const url = redis.freshDb();
   port = testPort(url);
   proxy = await Proxy.start(url);
-  // It acknowledged early, started, and its worker's lease ran out long ago.
+  // This job was acknowledged early and started, and its worker's lease expired long ago.
   await port.command('HSET', STANDARD_KEYS.record(ID), 'instance', 'dead', 'acks_late', '0');
   await port.command(
     'SET',
@@ -50,11 +50,11 @@ function managerWith(leaseSeconds: number): JobManager {
 
 const statusBy = async (manager: JobManager): Promise<string> => (await manager.getJob(ID)).status;
 
-test('where Redis has just been started, nobody has had the time to renew a lease: the job passes for running', async () => {
+test("right after Redis starts, a job is reported as running even though its worker's lease has expired", async () => {
   expect(await statusBy(managerWith(86_400))).toBe('running');
 });
 
-test('a job has failed when its worker did not renew its lease; after an outage it is given the time to', async () => {
+test("a job is reported as failed if its worker's lease has expired, except for a grace period after an outage", async () => {
   const manager = managerWith(5);
   await until('the lease to count', async () => (await statusBy(manager)) === 'failed');
   await until('the doubt after an outage', async () => {

@@ -55,7 +55,7 @@ const audited = async (): Promise<string[]> => {
   );
 };
 
-test('Redis falls silent while a job is created: the caller is told, the job is made to its end, and the same key finds it', async () => {
+test('if Redis stalls during job creation, the caller gets 503, and a retry with the same idempotency key finds the job', async () => {
   const isPush = ([name]: readonly string[]): boolean => name?.toUpperCase() === 'LPUSH';
   const held = proxy.hold('command', isPush);
   const key = { 'idempotency-key': 'once' };
@@ -74,14 +74,14 @@ test('Redis falls silent while a job is created: the caller is told, the job is 
   expect(await waiting()).toBe(1);
 });
 
-test('what is refused while Redis is away is not done when it is back, and stands in the log', async () => {
+test('a request that is rejected during a Redis outage is logged, and is not executed afterwards', async () => {
   const [before, known] = [await waiting(), (await audited()).length];
   lines.length = 0;
   proxy.refuse(true);
   await until('Redis to be known as away', async () => (await list()).status === 503);
   for (let i = 0; i < 3; i += 1) expect((await create()).status).toBe(503);
   proxy.refuse(false);
-  // One that Redis was too slow for is made all the same: with a key it is the one that is asked for again.
+  // A request that timed out may still create its job, so retries need an idempotency key.
   const key = { 'idempotency-key': 'back' };
   await until('Redis to be known as back', async () => (await create(key)).status === 201);
   expect(await waiting()).toBe(before + 1);
@@ -89,7 +89,7 @@ test('what is refused while Redis is away is not done when it is back, and stand
   expect(lines.filter((line) => line.includes('audit: alice create: 503')).length).toBeGreaterThanOrEqual(3);
 });
 
-test('a manager whose Redis is away stops when it is told to', async () => {
+test('the manager can be stopped during a Redis outage', async () => {
   proxy.refuse(true);
   await until('the outage to be noticed', async () => (await list()).status === 503);
   let isStopped = false;

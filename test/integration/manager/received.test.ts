@@ -45,7 +45,7 @@ const mark = (id: string): Promise<unknown> => redis.command('SET', `job_meta:${
 const resume = (id: string): Promise<AsyncResult> =>
   app.sendTask('import', { kwargs: { resume_from: {}, original_job_id: id } });
 
-/** Sends a job for later as a part of a canvas, and waits until a worker has parked it. */
+/** Sends a delayed job as part of a canvas, and waits until a worker has parked it. */
 async function sendIn(canvas: 'chord' | 'chain'): Promise<{ id: string; whole: AsyncResult }> {
   const id = randomUUID();
   const [job, next] = [
@@ -70,18 +70,21 @@ async function revoke(id: string): Promise<void> {
 test.each([
   ['chord', 'before'],
   ['chain', 'after'],
-] as const)('a pause by revoke does not fail a %s, with the mark %s the revoke', async (canvas, when) => {
-  const { id, whole } = await sendIn(canvas);
-  if (when === 'before') await mark(id);
-  await revoke(id);
-  if (when === 'after') await mark(id);
-  await until('the pause', async () => (await app.asyncResult(id).state()) === 'PAUSED');
-  expect(await whole.state()).toBe('PENDING');
-  await resume(id);
-  expect(await whole.get({ timeout: 60 })).toEqual(canvas === 'chord' ? [id] : id);
-});
+] as const)(
+  'pausing a job by revoking it does not fail its %s, if the paused flag is set %s the revoke',
+  async (canvas, when) => {
+    const { id, whole } = await sendIn(canvas);
+    if (when === 'before') await mark(id);
+    await revoke(id);
+    if (when === 'after') await mark(id);
+    await until('the pause', async () => (await app.asyncResult(id).state()) === 'PAUSED');
+    expect(await whole.state()).toBe('PENDING');
+    await resume(id);
+    expect(await whole.get({ timeout: 60 })).toEqual(canvas === 'chord' ? [id] : id);
+  },
+);
 
-test('a revoke without a mark fails the chord after the grace', async () => {
+test('revoking a job without a paused flag fails its chord after the grace period', async () => {
   const { id, whole } = await sendIn('chord');
   await revoke(id);
   await expect(whole.get({ timeout: 60 })).rejects.toThrow('revoked');
@@ -100,7 +103,7 @@ test('a job that waits for a limit is listed, and can be cancelled, or paused an
   await manager.pauseJob(paused.id);
   const successor = await resume(paused.id);
   await reaches(paused.id, 'resumed');
-  // It has the key of the first call's arguments, and so it waits too.
+  // The resumed job gets its limit key from the original arguments, so it waits too.
   expect(runs).not.toContain('paused');
   gate.resolve(undefined);
   expect([await successor.get({ timeout: 60 }), await paused.get({ timeout: 60 })]).toEqual(['acme', 'acme']);

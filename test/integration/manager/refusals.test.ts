@@ -37,7 +37,7 @@ afterAll(async () => {
 const sendJob = (taskId: string): Promise<unknown> =>
   app.sendTask('tasks.add', { args: [40, 2], taskId, headers: { metadata: {} } });
 
-test('full for a while: the job waits, and runs when there is room', async () => {
+test('a job waits while the result backend is out of memory, and runs afterwards', async () => {
   const id = randomUUID();
   await port.command('CONFIG', 'SET', 'maxmemory', '1');
   await sendJob(id);
@@ -48,7 +48,7 @@ test('full for a while: the job waits, and runs when there is room', async () =>
   expect(worker.output()).not.toContain('INTERNAL ERROR');
 });
 
-test("somebody else's value stands under its key: the job runs all the same", async () => {
+test("a job still runs if its record's key has the wrong Redis type", async () => {
   const id = randomUUID();
   await port.command('SET', `celeriac:job:${id}`, 'not a hash');
   await sendJob(id);
@@ -59,7 +59,7 @@ test("somebody else's value stands under its key: the job runs all the same", as
   expect(worker.output()).not.toContain('INTERNAL ERROR');
 });
 
-test('full when the message of a job has been sent: whoever created it has its id, not an error', async () => {
+test('createJob returns the job id if the result backend runs out of memory after the message was sent', async () => {
   const proxy = await Proxy.start(`${results.url}/0`);
   const creator = new Celeriac('creator', { brokerUrl: app.config.brokerUrl, resultBackend: proxy.url });
   const lines: string[] = [];

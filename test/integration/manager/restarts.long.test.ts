@@ -15,7 +15,7 @@ let port: RedisPort;
 let app: Celeriac;
 let manager: JobManager;
 
-/** A worker closes the one it is started with. */
+/** Creates a new app each time, because a worker closes its app when it stops. */
 function makeApp(): Celeriac {
   const made = new Celeriac('client', { brokerUrl: url, resultBackend: url });
   made.task('reports.sum', (x: number, y: number) => x + y);
@@ -37,7 +37,7 @@ afterAll(async () => {
   await redis.stop();
 });
 
-/** As a Python manager and a Python worker leave a job that failed. */
+/** Stores a failed job as a Python manager and worker would. */
 async function failedInPython(id: string, extended: object): Promise<void> {
   const error = { exc_type: 'ValueError', exc_message: ['no'], exc_module: 'builtins' };
   const meta = { status: 'FAILURE', result: error, traceback: null, children: [], task_id: id, ...extended };
@@ -56,14 +56,14 @@ test('a job of a Python worker is restarted from its extended result, in its que
 });
 
 test.each([{}, { name: 'reports.build', args: "('v1',)", kwargs: '{}' }])(
-  'without arguments that can be sent, %j, the way out is told',
+  'restarting a job without usable arguments (%j) fails with the advice to set result_extended',
   async (extended) => {
     await failedInPython('unknown', extended);
     await expect(manager.restartJob('unknown')).rejects.toThrow('result_extended');
   },
 );
 
-test('a job that waits for its time longer than jobs are kept is there until then, whoever sent it', async () => {
+test('a job whose ETA is beyond the retention period is kept until that ETA, whichever client sent it', async () => {
   const worker = await startTestWorker(makeApp());
   const eta = new Date(Date.now() + 30 * DAY * 1000);
   const ours = await manager.createJob('reports.sum', { args: [1, 2], eta });
@@ -80,7 +80,7 @@ test('a job that waits for its time longer than jobs are kept is there until the
   expect(await daysOf(`job:meta:${ours}`)).toBeGreaterThan(29);
 });
 
-test('what a restart needs goes with its job, when somebody has cleaned that up', async () => {
+test("the manager deletes a job's restart data after another program has deleted the job", async () => {
   const worker = await startTestWorker(makeApp());
   const ids = [
     await manager.createJob('reports.sum', { args: [1, 2] }),
@@ -98,15 +98,15 @@ test('what a restart needs goes with its job, when somebody has cleaned that up'
   expect(await manager.restartJob(kept)).not.toBe(kept);
 });
 
-test('a job that has ended is restarted by two people at once: one job runs it again, until that has ended too', async () => {
+test('concurrent or repeated restarts of a finished job return the same new job', async () => {
   await failedInPython('asked-twice', { name: 'reports.sum', args: [1, 2], kwargs: {} });
   const other = new JobManager(app);
   const [first, second] = await Promise.all([manager.restartJob('asked-twice'), other.restartJob('asked-twice')]);
   expect(second).toBe(first);
-  // The answer was lost, and a proxy asks again.
+  // Repeat the request, as a proxy does after a lost response.
   expect(await manager.restartJob('asked-twice')).toBe(first);
   expect(await manager.getJob('asked-twice')).toMatchObject({ status: 'failed', restartedAs: first });
-  // It was paused, and goes on under another id.
+  // The new job is paused, and continues under another id.
   await manager.pauseJob(first);
   const worker = await startTestWorker(makeApp());
   await until('it to be held', async () => (await manager.getJob(first)).state === 'PAUSED');
@@ -115,7 +115,7 @@ test('a job that has ended is restarted by two people at once: one job runs it a
   expect(await manager.restartJob('asked-twice')).toBe(resumed);
   const { store, backend } = await manager.parts();
   await backend.store({ taskId: resumed, state: 'SUCCESS', result: 3, traceback: null, children: [] });
-  // It had ended before the proxy asked.
+  // The new job has finished before the request is repeated.
   expect(await manager.restartJob('asked-twice')).toBe(resumed);
   await store.changeMeta(first, (meta) => ({ ...meta, created_at: '2026-01-01T00:00:00+00:00' }));
   const later = await manager.restartJob('asked-twice');
@@ -124,7 +124,7 @@ test('a job that has ended is restarted by two people at once: one job runs it a
   expect(await manager.restartJob('asked-twice')).not.toBe(later);
 });
 
-test('whoever restarts a job dies before there is a new one: the next restart makes the one that was claimed', async () => {
+test('after an interrupted restart of a failed job, the next restart creates the job under the reserved id', async () => {
   await failedInPython('half-restarted', { name: 'reports.sum', args: [1, 2], kwargs: {} });
   const { store } = await manager.parts();
   await store.nameRerun('half-restarted', 'claimed', null);

@@ -141,7 +141,7 @@ afterAll(async () => {
   await redis.stop();
 });
 
-/** 401, 403, or 'let in', whatever came of it then. */
+/** Returns 401, 403, or 'let in' if the request should pass authorization. */
 function expected(
   rule: Rule,
   { method }: Pick<Operation, 'method'>,
@@ -172,17 +172,17 @@ async function statusOf({ id, method, path }: Operation, { headers }: Caller, ow
   return response.status;
 }
 
-test('each route of the document has a rule', () => {
+test('every route in the OpenAPI document has an authorization rule in this test', () => {
   expect(operations.map(({ id }) => id).toSorted()).toEqual(Object.keys(RULES).toSorted());
 });
 
-test('each route lets in whom its rule says, and nobody else', async () => {
+test('every route admits exactly the users that its authorization rule allows', async () => {
   const wrong: string[] = [];
   const look = async (operation: Operation, name: string, owner: string | null): Promise<void> => {
     const caller = callers[name] as Caller;
     const status = await statusOf(operation, caller, owner);
-    // 409: the job is in another state; 503: there are no workers.
-    // The routes for operators get no body, and the id of a job.
+    // These statuses come after authorization: 409 for a job in another state, and 503 because no worker runs.
+    // Operator routes return 400 or 404, because they get no body and a job's id.
     const isRefusedLater =
       /^\/(?:history|waiting|cluster|dead-letters|schedules)/u.test(operation.path) && [400, 404].includes(status);
     const seen = isRefusedLater || [200, 201, 409, 503].includes(status) ? 'let in' : status;
@@ -190,14 +190,14 @@ test('each route lets in whom its rule says, and nobody else', async () => {
     if (seen !== wanted) wrong.push(`${operation.id} of ${owner} by ${name}: ${status}, not ${wanted}`);
   };
   for (const operation of operations) {
-    // A list without a user is everybody's own.
+    // A list without user_id is open to every user, so it has its own test.
     const owners = operation.id === 'listJobs' ? OWNERS.slice(0, 2) : OWNERS;
     await Promise.all(owners.flatMap((owner) => Object.keys(callers).map((name) => look(operation, name, owner))));
   }
   expect(wrong).toEqual([]);
 });
 
-test('a token makes a viewer by the claim that a setting names', async () => {
+test('celeriac_manager_jwt_viewer_claim lets a token grant the viewer role', async () => {
   const other = await startJobApi(redis.freshDb(), { celeriacManagerJwtViewerClaim: 'role' });
   try {
     expect((await other.ask(await tokenOf('vera', 'viewer'), 'GET', '/me')).body).toEqual({
@@ -209,7 +209,7 @@ test('a token makes a viewer by the claim that a setting names', async () => {
   }
 });
 
-test('a list without a user has the jobs that its reader may see', async () => {
+test('a job list without user_id contains only the jobs that the caller may see', async () => {
   for (const owner of OWNERS)
     await api.manager.createJob('x', { jobType: 'listed', ...(owner === null ? {} : { userId: owner }) });
   for (const [name, { headers, user, isAdmin, isViewer = false }] of Object.entries(callers)) {
@@ -220,14 +220,14 @@ test('a list without a user has the jobs that its reader may see', async () => {
   }
 });
 
-test('events over WebSocket have the same rule', async () => {
+test("only the owner, viewers and admins can open a job's WebSocket", async () => {
   for (const [name, caller] of Object.entries(callers)) {
     for (const owner of OWNERS) {
       const job = await api.manager.createJob('x', owner === null ? {} : { userId: owner });
       const socket = new WebSocket(`${api.server.url.replace('http', 'ws')}/api/v1/jobs/${job}/events`, {
         headers: caller.headers,
       });
-      // Its end, which we do not wait for.
+      // Ignore the error that terminating the socket causes.
       socket.on('error', () => undefined);
       const seen = await new Promise((resolve) => {
         socket.on('message', () => resolve('let in'));
@@ -239,7 +239,7 @@ test('events over WebSocket have the same rule', async () => {
   }
 });
 
-test('a key proves the same by whichever header it comes', async () => {
+test('an API key is accepted as a bearer token, but not in two headers at once', async () => {
   const bearer = { authorization: `Bearer ${API_KEYS.alice.key}` };
   expect((await api.ask(bearer, 'GET', '/jobs')).status).toBe(200);
   expect((await api.ask({ ...bearer, ...keyOf('alice') }, 'GET', '/jobs')).status).toBe(401);

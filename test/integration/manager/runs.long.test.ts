@@ -113,7 +113,7 @@ async function untilStatus(id: string, status: JobStatus, timeoutMs = 15_000): P
   await until(`job ${id} to be ${status}`, async () => (await manager.findJob(id))?.status === status, timeoutMs);
 }
 
-test('a result that is kept is returned without a run, by name or by place; other arguments are another result', async () => {
+test('a cached result is reused for the same arguments, whether they are positional or named', async () => {
   const run = async (args: unknown[], kwargs = {}): Promise<unknown> => {
     const id = await manager.createJob('jobs.profile', { args, kwargs });
     return app.asyncResult(id).get({ timeout: 60 });
@@ -132,7 +132,7 @@ test('a result that is kept is returned without a run, by name or by place; othe
   expect(Number(await port.command('TTL', key as string))).toBeGreaterThan(0);
 });
 
-test('a worker is killed: a job it had acknowledged has failed, one it had not runs again elsewhere', async () => {
+test('after a worker is killed, its early-ack job fails and its late-ack job runs on another worker', async () => {
   const [early, late] = [
     await manager.createJob('jobs.hangEarly', { args: ['early'] }),
     await manager.createJob('jobs.hangLate', { args: ['late'] }),
@@ -152,7 +152,7 @@ test('a worker is killed: a job it had acknowledged has failed, one it had not r
   expect(await length('hung:early')).toBe(1);
 });
 
-test('a worker dies after a job has succeeded, before its message is given up: the job does not run again', async () => {
+test('a completed job does not run again if its message is redelivered', async () => {
   const queue = 'one-by-one';
   const id = await manager.createJob('jobs.steps', { args: ['died', 3], queue });
   const text = String(await port.command('LINDEX', queue, 0));
@@ -171,7 +171,7 @@ test('a worker dies after a job has succeeded, before its message is given up: t
   expect(await manager.getJob(id)).toMatchObject({ status: 'completed', result: 3 });
 });
 
-test('a job that had been acknowledged dies with its worker: its chord and the rest of its chain fail with it', async () => {
+test('an early-ack job that is lost with its worker fails its chord and the rest of its chain', async () => {
   const lost = signature('jobs.hangEarly', { args: ['header'] }, app);
   const sum = signature('jobs.sum', { args: ['lost'] }, app);
   const body = await chord([lost, signature('jobs.add', { args: [1, 2] }, app)], sum).applyAsync();
@@ -187,7 +187,7 @@ test('a job that had been acknowledged dies with its worker: its chord and the r
   expect(await length('summed:lost')).toBe(0);
 });
 
-test('a job that had been acknowledged is cancelled, and its worker dies before it has stopped: its chord hears of it', async () => {
+test('a cancelled job fails its chord even if its worker dies before stopping it', async () => {
   const id = randomUUID();
   const lost = signature('jobs.hangEarly', { args: ['stopping'], taskId: id }, app);
   const body = await chord([lost], signature('jobs.sum', { args: ['stopping'] }, app)).applyAsync();
@@ -205,7 +205,7 @@ test('a job that had been acknowledged is cancelled, and its worker dies before 
   worker = await startOne();
 });
 
-/** A chord of steps, under an id of ours, and of a task that is done at once. */
+/** Returns a chord of a checkpointing job and a quick task, and the id of that job. */
 function steppingChord(name: string, count: number): { readonly id: string; readonly workflow: Chord } {
   const id = randomUUID();
   const header = [
@@ -215,7 +215,7 @@ function steppingChord(name: string, count: number): { readonly id: string; read
   return { id, workflow: chord(header, signature('jobs.sum', { args: [name] }, app)) };
 }
 
-test('a header job of a chord is paused and resumed: the body runs once, with its result, for who waits', async () => {
+test("a chord's body runs once with the result of a header job that was paused and resumed", async () => {
   const { id, workflow } = steppingChord('chord', 300);
   const result = await workflow.applyAsync();
   const waiting = result.get({ timeout: 60 });
@@ -233,7 +233,7 @@ test('a header job of a chord is paused and resumed: the body runs once, with it
   expect(await length('summed:chord')).toBe(1);
 });
 
-test('a job is resumed twice at once, by two managers: it goes on as one job, which runs once', async () => {
+test('concurrent resumes by two managers create one new job, which runs once', async () => {
   const other = new JobManager(app);
   const id = await manager.createJob('jobs.steps', { args: ['twice', 300] });
   await until('it to run', async () => (await length('done:twice')) > 3);
@@ -247,8 +247,8 @@ test('a job is resumed twice at once, by two managers: it goes on as one job, wh
   expect(await length('done:twice')).toBe(300);
 });
 
-test('a job is resumed by one manager while another has looked at it and not acted: both name the same new job', async () => {
-  // Held before its message was in its queue: a worker keeps such a job without ever having stored a state of it.
+test('a manager whose resume is overtaken by another manager returns the same new job', async () => {
+  // Pause the job before it is sent, so that the worker holds it back without starting it.
   const id = randomUUID();
   await port.command('SET', `job:pause:${id}`, '1');
   await app.sendTask('jobs.steps', { taskId: id, args: ['looked', 3], headers: { metadata: {} } });
@@ -278,7 +278,7 @@ test('a job is resumed by one manager while another has looked at it and not act
   }
 });
 
-test('a job is resumed before it has stopped: it runs on under its id, also where its run has seen the pause', async () => {
+test('a job that is resumed while it is still pausing continues under the same id', async () => {
   const id = await manager.createJob('jobs.seesPause', { args: ['resumed'] });
   await until('it to run', async () => (await length('sees-pause:resumed')) === 1);
   expect(await manager.pauseJob(id)).toMatchObject({ status: 'running', isPauseRequested: true });
@@ -289,7 +289,7 @@ test('a job is resumed before it has stopped: it runs on under its id, also wher
   expect(await app.asyncResult(id).get({ timeout: 60 })).toBe('ran on');
 });
 
-test('a job is resumed before it has stopped, and an older worker stops it all the same: it goes on', async () => {
+test('the manager resumes a job that an older worker paused although the pause had been withdrawn', async () => {
   const id = randomUUID();
   await port.command('SET', `job:pause:${id}`, '1');
   await app.sendTask('jobs.steps', { taskId: id, args: ['missed', 3], headers: { metadata: {} } });
@@ -300,9 +300,9 @@ test('a job is resumed before it has stopped, and an older worker stops it all t
   expect(await length('done:missed')).toBe(3);
 });
 
-test('a job that was resumed, and cannot go on, holds up no other', async () => {
+test('a corrupt job that cannot be resumed does not block the resume of other jobs', async () => {
   const [sound, damaged] = ['sound', 'damaged'].map((name) => `${name}-${randomUUID()}`) as [string, string];
-  // The later one is looked at first.
+  // The manager checks the newer job first.
   for (const id of [sound, damaged]) {
     await port.command('SET', `job:pause:${id}`, '1');
     await app.sendTask('jobs.steps', { taskId: id, args: [id, 3], headers: { metadata: {} } });
@@ -314,14 +314,14 @@ test('a job that was resumed, and cannot go on, holds up no other', async () => 
   expect((await manager.getJob(damaged)).status).toBe('paused');
 });
 
-test('a job is cancelled while it stops for a pause: it stays cancelled, and its chord fails', async () => {
+test('a job that is cancelled while it is pausing stays cancelled, and fails its chord', async () => {
   const id = randomUUID();
   const header = [signature('jobs.seesPause', { args: ['cancelled'], taskId: id }, app)];
   const result = await chord(header, signature('jobs.sum', { args: ['cancelled'] }, app)).applyAsync();
   await until('it to run', async () => (await length('sees-pause:cancelled')) === 1);
   await manager.pauseJob(id);
   await until('it to see the pause', async () => (await length('sees-pause:cancelled')) === 2);
-  // As a manager in Python does it, of whose revoke the worker has not heard yet.
+  // Cancel it like a Python manager whose revoke has not reached the worker yet.
   const { store } = await manager.parts();
   await store.changeMeta(id, (meta) => ({ ...meta, status: 'cancelled' }));
   await port.command('RPUSH', 'sees-pause:cancelled', 'go');
@@ -330,7 +330,7 @@ test('a job is cancelled while it stops for a pause: it stays cancelled, and its
   await until('its state to be that, too', async () => (await manager.getJob(id)).state === 'REVOKED');
 });
 
-test('a job is paused and resumed again and again, at once: each step is done once', async () => {
+test('a job processes each item once despite 20 rapid pauses and resumes', async () => {
   const first = await manager.createJob('jobs.steps', { args: ['at-once', 60] });
   let id = first;
   for (let pauses = 1; pauses <= 20; pauses += 1) {
@@ -342,7 +342,7 @@ test('a job is paused and resumed again and again, at once: each step is done on
   expect(await length('done:at-once')).toBe(60);
 });
 
-test('a paused job is cancelled, or let go, while another manager pauses it again: the last word holds, and is told', async () => {
+test('a repeated pause is rejected after a concurrent cancel, and takes effect after a concurrent resume', async () => {
   /** Pauses a job again, and runs `act` right after the manager has read the job. */
   const pausedAgain = async (act: (id: string) => Promise<unknown>): Promise<Job> => {
     const id = await manager.createJob('jobs.steps', { args: ['again', 3], countdown: 600 });
@@ -365,7 +365,7 @@ test('a paused job is cancelled, or let go, while another manager pauses it agai
   expect(await pausedAgain((id) => manager.resumeJob(id))).toMatchObject({ status: 'paused' });
 });
 
-test('whoever creates a job is killed before its message is sent: a manager that runs sends it', async () => {
+test("the manager sends a job's message if the job's creator was killed before sending it", async () => {
   const proxy = await Proxy.start(url);
   const id = randomUUID();
   const program = `
@@ -382,7 +382,7 @@ test('whoever creates a job is killed before its message is sent: a manager that
   expect(await app.asyncResult(id).get({ timeout: 60 })).toBe(42);
 });
 
-test('a header job of a chord is cancelled while it is paused: who waits for the body hears of it, once', async () => {
+test("cancelling a paused header job fails the chord's body with a ChordError", async () => {
   const { id, workflow } = steppingChord('cancelled', 300);
   const result = await workflow.applyAsync();
   const waiting = result.get({ timeout: 60, propagate: false });
@@ -392,14 +392,14 @@ test('a header job of a chord is cancelled while it is paused: who waits for the
   await manager.cancelJob(id);
   expect(String(await waiting)).toContain(`ChordError: Dependency ${id} raised TaskRevokedError('revoked')`);
   expect(await app.asyncResult(result.id).state()).toBe('FAILURE');
-  // Again, and by others: it has ended, and stays so.
+  // Further cancels and revokes change nothing.
   await manager.cancelJob(id);
   await app.control.revoke(id);
   expect(await manager.getJob(id)).toMatchObject({ status: 'cancelled' });
   expect(await length('summed:cancelled')).toBe(0);
 });
 
-test('a job is cancelled while its worker stops it for a pause, and notes that last: it stays cancelled', async () => {
+test('a cancelled job stays cancelled if its worker stores PAUSED afterwards', async () => {
   const id = await manager.createJob('jobs.add', { args: [1, 2], queue: 'nobody' });
   await manager.cancelJob(id);
   const { store, backend } = await manager.parts();
@@ -409,14 +409,14 @@ test('a job is cancelled while its worker stops it for a pause, and notes that l
   await until('its state to be that, too', async () => (await manager.getJob(id)).state === 'REVOKED');
 });
 
-test('a header job that is cancelled while it waits fails its chord, and a held one the rest of its chain', async () => {
+test('cancelling a waiting job fails its chord, and revoking a paused job fails the rest of its chain', async () => {
   const held = randomUUID();
   const steps = signature('jobs.steps', { args: ['chained', 300], taskId: held }, app);
   const tail = await chain(steps, signature('jobs.add', { args: [1] }, app)).applyAsync();
   await until('it to run', async () => (await length('done:chained')) > 3);
   await manager.pauseJob(held);
   await untilStatus(held, 'paused');
-  // As AsyncResult.revoke has it: no manager is asked.
+  // Revoke it without a manager, as AsyncResult.revoke does.
   await app.control.revoke(held);
   expect(String(await tail.get({ timeout: 60, propagate: false }))).toContain('TaskRevokedError');
 
@@ -427,7 +427,7 @@ test('a header job that is cancelled while it waits fails its chord, and a held 
   expect(await length('done:waited')).toBe(0);
 });
 
-test('a job that has ended is restarted and that one cancelled: the old one stays completed, in lists too', async () => {
+test('cancelling the restart of a completed job leaves the original job completed', async () => {
   await port.command('RPUSH', 'hung:again', 'run');
   const old = await manager.createJob('jobs.hangLate', { args: ['again'], jobType: 'again' });
   await untilStatus(old, 'completed');
@@ -443,7 +443,7 @@ test('a job that has ended is restarted and that one cancelled: the old one stay
   expect((await manager.getJob(next)).metadata).toEqual({ restarted_from: old });
 });
 
-test('a job whose result has expired and whose meta somebody has cleaned up is gone, from lists too', async () => {
+test('a job disappears from lookups and lists once its result and metadata are deleted', async () => {
   const id = await manager.createJob('jobs.add', { args: [1, 2], jobType: 'gone' });
   await untilStatus(id, 'completed');
   await until('its end to be noted', async () =>
@@ -454,7 +454,7 @@ test('a job whose result has expired and whose meta somebody has cleaned up is g
   expect((await manager.listJobs({ jobType: 'gone' })).jobs).toEqual([]);
 });
 
-test('jobs that have ended are forgotten: one by one, or by the task that a beat sends', async () => {
+test('finished jobs are deleted by forgetJob or by the task celery.cleanup_completed_jobs', async () => {
   const add = (): Promise<string> => manager.createJob('jobs.add', { args: [1, 2], jobType: 'past', userId: 'ann' });
   const [one, other] = [await add(), await add()];
   const waiting = await manager.createJob('jobs.add', { args: [1, 2], jobType: 'past', countdown: 600 });

@@ -15,7 +15,7 @@ beforeAll(async () => {
 });
 afterAll(() => server.stop());
 
-test('secret keys are masked in the limits and in why, and a masked key selects its tasks', async () => {
+test('secret limit and unique keys are masked in API responses, and the masked key works as a filter', async () => {
   const gate = deferred<null>();
   const api = await startJobApi(server.freshDb(), { workerSendTaskEvents: true }, (app: Celeriac) => {
     const run = (_key: string): Promise<null> => gate.promise;
@@ -72,7 +72,7 @@ test.each([
   ['fairBy', { fairBy: 'iban' }, 'turns/celery'],
   ['a limit of a queue with fairBy', { by: 'iban', fairBy: 'apiKey', concurrency: 1 }, 'queue/celery'],
 ])(
-  'the secret key of %s is masked, and selects its tasks',
+  'the secret key of %s is masked, and the masked key works as a filter',
   async (_name, limit, name) => {
     const gate = deferred<null>();
     const settings = { celeriacQueueLimits: { celery: limit }, celeriacSecretNames: ['iban'] };

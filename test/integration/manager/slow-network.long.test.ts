@@ -29,7 +29,7 @@ afterEach(async () => {
   await redis.stop();
 });
 
-test('it asks the workers, and a line of seconds is not taken for a Redis that is away', async () => {
+test('the API can query workers over a slow network, and does not mistake seconds of latency for a Redis outage', async () => {
   const status = async (): Promise<number> => (await api.ask(keyOf('root'), 'GET', '/jobs')).status;
   await until('it has connected', async () => (await status()) === 200);
   const { body } = await api.ask(keyOf('root'), 'GET', '/tasks');

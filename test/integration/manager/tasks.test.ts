@@ -31,7 +31,7 @@ afterAll(async () => {
   await redis.stop();
 });
 
-test('what may not be created may not be started again either', async () => {
+test('celeriac_manager_tasks restricts restarts as well as new jobs', async () => {
   expect((await api.ask(alice, 'POST', '/jobs', { task_name: 't.quick' })).status).toBe(201);
   expect((await api.ask(alice, 'POST', '/jobs', { task_name: 't.other' })).status).toBe(403);
   const id = await api.manager.createJob('t.other', { userId: 'alice' });
@@ -40,7 +40,7 @@ test('what may not be created may not be started again either', async () => {
   expect((await api.ask(root, 'POST', `/jobs/${id}/restart`)).status).toBe(403);
 });
 
-test("Celery's own tasks are not for users, unless a pattern names them", async () => {
+test("only admins can run Celery's built-in tasks, unless celeriac_manager_tasks lists them", async () => {
   const body = { task_name: 'celery.backend_cleanup' };
   const open = await startJobApi(url, {}, setUp);
   const named = await startJobApi(url, { celeriacManagerTasks: ['celery.b*'] }, setUp);

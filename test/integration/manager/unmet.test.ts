@@ -42,23 +42,23 @@ async function workOff(): Promise<void> {
   const worker = await startTestWorker(makeApp());
   const last = await app.sendTask('t.sum', { args: [[]] });
   await last.get({ timeout: 60 });
-  // A revoked part of a chord is parked for its grace.
+  // A revoked part of a chord is parked for a grace period.
   await worker.idle({ scheduled: true });
   await worker.stop();
 }
 
-test('a job is cancelled and forgotten while it waits: it does not come back, nor run when its revoke is forgotten too', async () => {
+test('a queued job that is cancelled and forgotten neither runs nor reappears, even after its revoke expires', async () => {
   const body = signature('t.sum', {}, app);
   const id = randomUUID();
   const note = signature('t.note', { args: ['forgotten'], taskId: id, kwargs: { _job_metadata: {} } }, app);
   const known = await manager.createJob('t.note', { args: ['known'] });
   const result = await chord([note], body).applyAsync();
   await manager.pauseJob(known);
-  // As a manager in Python describes it.
+  // Store the metadata as a Python manager does.
   await port.command('SET', `job:meta:${id}`, '{"task_name": "t.note"}');
   for (const each of [known, id]) {
     await manager.cancelJob(each);
-    // It is looked after, and its end is noted.
+    // Listing the job makes the manager record its end.
     await manager.listJobs({ status: 'cancelled' });
     await manager.forgetJob(each);
     expect(await manager.findJob(each)).toBeNull();
@@ -72,7 +72,7 @@ test('a job is cancelled and forgotten while it waits: it does not come back, no
   expect((await manager.listJobs()).jobs).toEqual([]);
 });
 
-test('a part of a canvas that expires, or is revoked, before a worker has met it is in the lists', async () => {
+test("a chord's job that expires or is revoked before a worker receives it is listed as cancelled", async () => {
   const [expired, revoked] = [randomUUID(), randomUUID()];
   const kwargs = { _job_metadata: { job_type: 'part' } };
   const past = new Date(Date.now() - 1000);

@@ -27,7 +27,7 @@ afterAll(async () => {
   await redis.stop();
 });
 
-test('a job for a task that no living worker knows is created with a warning, or refused where it is to be', async () => {
+test('a job for a task that no live worker knows is created with a warning, or rejected in strict mode', async () => {
   const create = async (task_name: string, strict?: boolean, queue?: string) =>
     api.ask(alice, 'POST', '/jobs', { task_name, strict, queue });
   expect((await create('tasks.add')).body['warnings']).toEqual(['no worker is online to run tasks.add']);
@@ -50,7 +50,7 @@ test('a job for a task that no living worker knows is created with a warning, or
   await worker.kill('SIGCONT');
   await fresh.stop();
 
-  // It is killed, and starts anew with other tasks under the same name.
+  // Replace the worker with one that has the same name but different tasks.
   await until('it to answer', async () => (await create('limits.none', true)).status === 400);
   await worker.kill();
   expect((await create('limits.none', true, 'new')).status).toBe(403);
@@ -60,7 +60,7 @@ test('a job for a task that no living worker knows is created with a warning, or
   expect((await create('limits.none', true)).status).toBe(201);
 });
 
-test('a task whose name has spaces is known, with or without a rate limit', async () => {
+test('the manager recognizes task names that contain spaces, with or without a rate limit', async () => {
   const own = redis.freshDb();
   const app = new Celeriac('reports', { brokerUrl: own, resultBackend: own });
   app.task('send report', () => null);

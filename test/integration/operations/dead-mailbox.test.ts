@@ -42,7 +42,7 @@ async function ping(timeout: number, destination?: string[]): Promise<string[]> 
   return [...(await fleet.request('ping', {}, destination)).keys()].sort();
 }
 
-test('a killed worker is waited for once, and is heard again when it is back', async () => {
+test('requests wait for a killed worker only once, and get its replies again after it restarts', async () => {
   await start('alive@h');
   await until('a reply in time', async () => (await ping(0.2)).length === 1);
   expect(await ping(FOREVER)).toEqual(['alive@h']);
@@ -52,6 +52,6 @@ test('a killed worker is waited for once, and is heard again when it is back', a
   expect(await ping(FOREVER, ['killed@h'])).toEqual(['killed@h']);
 });
 
-test('the only worker is waited for once', async () => {
+test('requests wait only once if the only worker was killed', async () => {
   expect([await ping(0.05), await ping(FOREVER)]).toEqual([[], []]);
 });

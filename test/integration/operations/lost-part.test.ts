@@ -29,7 +29,7 @@ const finish = (taskId: string, groupIndex: number, state = 'SUCCESS'): Promise<
   chords.add({ groupId: 'group', groupIndex, taskId, state, result: 1 }, taskId);
 const progress = async (): Promise<unknown[]> => [await chords.size('group'), await app.asyncResult('body').state()];
 
-test('a part counts once, and the last of several lost parts fails the body', async () => {
+test("a lost chord part is counted once, and the last lost part fails the chord's body", async () => {
   await Promise.all([fail('a'), fail('a')]);
   await fail('a');
   expect(await progress()).toEqual([2, 'PENDING']);
@@ -38,14 +38,14 @@ test('a part counts once, and the last of several lost parts fails the body', as
   expect(await chordAwaiting(ports, 'b', 'group')).toBeNull();
 });
 
-test('a part whose failure its worker has counted is not counted again', async () => {
+test('a lost chord part is not counted again if its worker has already counted its failure', async () => {
   await finish('a', 0, 'FAILURE');
   await fail('a');
   expect(await progress()).toEqual([2, 'PENDING']);
   expect(await finish('b', 1)).toBe('complete');
 });
 
-test('a call that was interrupted before it stored the failure can be repeated', async () => {
+test('failLostPart can be repeated after it failed to store the failure', async () => {
   await finish('a', 0);
   jest.spyOn(await app.backend(), 'store').mockRejectedValueOnce(new Error('gone'));
   await expect(fail('b')).rejects.toThrow('gone');

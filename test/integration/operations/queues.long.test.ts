@@ -61,7 +61,7 @@ async function celeriac(...args: string[]): Promise<string> {
     .stdout;
 }
 
-test('the list counts each place, and knows the age of the oldest message and the consumers', async () => {
+test('listQueues reports task counts by state, the age of the oldest message, and the consumers', async () => {
   await worker('a', { task_dead_letter_queue: 'failed' });
   const gate = closedGate();
   await app.sendTask('limits.fails');
@@ -83,7 +83,7 @@ test('the list counts each place, and knows the age of the oldest message and th
   );
 });
 
-test('after a pause under load no worker starts a task, also one that starts later, and the resume runs each task once', async () => {
+test('no worker starts a task from a paused queue, not even a new worker, and each task runs once after the resume', async () => {
   await Promise.all([worker('a'), worker('b')]);
   const gate = closedGate();
   const keys = Array.from({ length: 600 }, (_, i) => `k${i}`);
@@ -116,7 +116,7 @@ test('after a pause under load no worker starts a task, also one that starts lat
   expect(await celeriac('resume', 'celery')).toBe('Queue "celery" was not paused.\n');
 });
 
-test('parked and limited tasks wait through a pause, also on a worker without remote control', async () => {
+test('a queue pause holds back delayed and limited tasks, even on a worker without remote control', async () => {
   await worker('a', { worker_enable_remote_control: false, celeriac_recovery_interval: 0.2 });
   const gate = closedGate();
   const limited = await Promise.all([1, 2, 3].map(() => send('limits.by_key', 'same', gate.path)));
@@ -134,7 +134,7 @@ test('parked and limited tasks wait through a pause, also on a worker without re
   await Promise.all([...limited, parked].map((result) => result.get({ timeout: 60 })));
 });
 
-test('the command names a worker that does not confirm, which follows the pause when it goes on', async () => {
+test('queues pause reports a suspended worker as unconfirmed, and that worker applies the pause when it wakes up', async () => {
   const frozen = await worker('a');
   await frozen.kill('SIGSTOP');
   await expect(celeriac('pause', 'celery', '-t', '0.2')).rejects.toMatchObject({

@@ -73,7 +73,7 @@ async function shop(settings: Settings = {}) {
   return { app, runs, hook, charge, hooked, echo, worker, outcome, fail, clientBehindProxy };
 }
 
-test.each(SOURCE_NAMES)('%s: a caller that has seen the failure can rerun at once', async (source) => {
+test.each(SOURCE_NAMES)('rerun from the %s: works immediately after the caller sees the failure', async (source) => {
   const { app, fail, outcome } = await shop(SOURCES[source]);
   for (let order = 0; order < 10; order += 1) {
     const id = await fail(`order ${order}`);
@@ -83,40 +83,46 @@ test.each(SOURCE_NAMES)('%s: a caller that has seen the failure can rerun at onc
   expect([await app.deadLetters.list(), (await app.history.list()).total]).toEqual([[], 0]);
 });
 
-test.each(SOURCE_NAMES)('%s: wherever a client stalls, another one sends the task, and only once', async (source) => {
-  const { app, runs, fail, outcome, clientBehindProxy } = await shop(SOURCES[source]);
-  const { proxy, client } = await clientBehindProxy();
-  // Redis must know the scripts, or the proxy would hold a call that has no effect.
-  await client.history.rerun(await fail('first'));
-  for (const script of [BEGIN_RERUN, SEND_RERUN]) {
-    const id = await fail(script.name);
-    const holding = proxy.hold('command', calls(script));
-    const stalled = client.history.rerun(id).catch((error: unknown) => error);
-    const held = await holding;
-    const { advice } = await app.why(id);
-    if (script === SEND_RERUN) expect(advice).toContain(source === 'dead letter' ? 'requeue' : `tasks rerun ${id}`);
-    else expect(advice).not.toContain('tasks rerun');
-    await app.broker.command('DEL', historyKeys.rerunLock(id));
-    await app.history.rerun(id);
-    expect(await outcome(id)).toBe(script.name);
-    held.pass();
-    expect(String(await stalled)).toContain('cannot run again');
-    expect([await outcome(id), runs.filter((order) => order === script.name).length]).toEqual([script.name, 2]);
-  }
-  expect(await app.broker.command('KEYS', `${keys.own}rerun-unsent:*`)).toEqual([]);
-});
+test.each(SOURCE_NAMES)(
+  'rerun from the %s: if one client stalls, another can send the task, and it runs only once',
+  async (source) => {
+    const { app, runs, fail, outcome, clientBehindProxy } = await shop(SOURCES[source]);
+    const { proxy, client } = await clientBehindProxy();
+    // Redis must know the scripts, or the proxy would hold a call that has no effect.
+    await client.history.rerun(await fail('first'));
+    for (const script of [BEGIN_RERUN, SEND_RERUN]) {
+      const id = await fail(script.name);
+      const holding = proxy.hold('command', calls(script));
+      const stalled = client.history.rerun(id).catch((error: unknown) => error);
+      const held = await holding;
+      const { advice } = await app.why(id);
+      if (script === SEND_RERUN) expect(advice).toContain(source === 'dead letter' ? 'requeue' : `tasks rerun ${id}`);
+      else expect(advice).not.toContain('tasks rerun');
+      await app.broker.command('DEL', historyKeys.rerunLock(id));
+      await app.history.rerun(id);
+      expect(await outcome(id)).toBe(script.name);
+      held.pass();
+      expect(String(await stalled)).toContain('cannot run again');
+      expect([await outcome(id), runs.filter((order) => order === script.name).length]).toEqual([script.name, 2]);
+    }
+    expect(await app.broker.command('KEYS', `${keys.own}rerun-unsent:*`)).toEqual([]);
+  },
+);
 
-test.each(SOURCE_NAMES)('%s: after a lost reply the task is sent once, and reported as sent', async (source) => {
-  const { app, fail, worker, clientBehindProxy } = await shop(SOURCES[source]);
-  const { proxy, client } = await clientBehindProxy();
-  const id = await fail('order');
-  await worker.stop();
-  await Promise.all([proxy.lose('reply', calls(SEND_RERUN)), client.history.rerun(id)]);
-  expect([await app.asyncResult(id).state(), await app.broker.command('LLEN', 'celery')]).toEqual(['PENDING', 1]);
-  await expect(app.history.rerun(id)).rejects.toThrow('cannot run again');
-});
+test.each(SOURCE_NAMES)(
+  'rerun from the %s: sends the task once and succeeds if the Redis reply is lost',
+  async (source) => {
+    const { app, fail, worker, clientBehindProxy } = await shop(SOURCES[source]);
+    const { proxy, client } = await clientBehindProxy();
+    const id = await fail('order');
+    await worker.stop();
+    await Promise.all([proxy.lose('reply', calls(SEND_RERUN)), client.history.rerun(id)]);
+    expect([await app.asyncResult(id).state(), await app.broker.command('LLEN', 'celery')]).toEqual(['PENDING', 1]);
+    await expect(app.history.rerun(id)).rejects.toThrow('cannot run again');
+  },
+);
 
-test('a rerun waits for the worker that still settles the failure, and keeps its chain', async () => {
+test('a rerun waits until the worker has finished handling the failure, and then continues the chain', async () => {
   const { app, hook, hooked, echo, outcome, clientBehindProxy } = await shop({ resultExtended: true });
   const { proxy, client } = await clientBehindProxy();
   const ended = deferred<undefined>();
@@ -131,7 +137,7 @@ test('a rerun waits for the worker that still settles the failure, and keeps its
   expect([(await rerun).notes, await outcome(id)]).toEqual([[], 'order']);
 });
 
-test('the groups and chords later in a chain are pending again, and then complete', async () => {
+test('a rerun resets the later groups and chords of its chain to PENDING, and they then complete', async () => {
   const { app, charge, echo, worker, outcome } = await shop();
   const step = (taskId: string) => echo.s().set({ taskId });
   await chain(
@@ -150,7 +156,7 @@ test('the groups and chords later in a chain are pending again, and then complet
   expect(await outcome('last')).toEqual(['x', 'x']);
 });
 
-test('a chord that failed through a part stays failed, and the chain of that part completes', async () => {
+test("rerunning a failed chord part completes that part's chain, but the chord stays failed", async () => {
   const { app, charge, echo, outcome } = await shop();
   const part = chain(charge.s('x').set({ taskId: 'first' }), echo.s().set({ taskId: 'second' }));
   const { id } = await chord([part, echo.s('y')], echo.s()).applyAsync();
@@ -159,7 +165,7 @@ test('a chord that failed through a part stays failed, and the chain of that par
   expect([await outcome('second'), await app.asyncResult(id).state()]).toEqual(['x', 'FAILURE']);
 });
 
-test('a dry run reports the notes and refusals, and changes nothing', async () => {
+test('a dry run of rerunAll reports warnings and refusals, and changes nothing', async () => {
   const { app, runs, fail } = await shop(SOURCES['extended result']);
   const id = await fail('order');
   expect(await app.history.rerunAll([id, 'unknown'], { dryRun: true })).toEqual({
@@ -169,7 +175,7 @@ test('a dry run reports the notes and refusals, and changes nothing', async () =
   expect([await app.asyncResult(id).state(), runs]).toEqual(['FAILURE', ['order']]);
 });
 
-test('a rerun from a result goes to the queue that its routing key leads to, and never to two', async () => {
+test('a rerun from a result resolves the routing key to its queue, and is refused if several queues match', async () => {
   const { app, fail } = await shop(SOURCES['extended result']);
   const bind = (queue: string) =>
     app.broker.command('SADD', keys.binding('shop'), ['order.#', '^order\\..*?$', queue].join(keys.separator));
@@ -196,7 +202,7 @@ test('a task that was not registered can be rerun at once', async () => {
   await until('its second failure', async () => (await app.asyncResult(id).state()) === 'FAILURE');
 });
 
-test('a task that never ran is refused, with the task that failed before it', async () => {
+test('a rerun of a task that never ran is refused, and the error names the earlier task that failed', async () => {
   const { app, charge, echo, outcome } = await shop({ resultExtended: true });
   await chain(charge.s('x').set({ taskId: 'first' }), echo.s().set({ taskId: 'second' })).applyAsync();
   await Promise.all(['first', 'second'].map(outcome));

@@ -34,14 +34,17 @@ function record(type: string, fields = {}): Promise<unknown> {
   return app.broker.command('XADD', new HistoryKeys(new BrokerKeys()).events, '*', 'tasks', 0, 'batch', batch);
 }
 
-test.each(['expired', 'terminated', 'duplicate', 'purged'])('the stored reason %s is given', async (reason) => {
-  await storeRevoked(reason);
-  await record('task-revoked');
-  const { note, summary } = await app.why('t');
-  expect([note, summary]).toEqual([expect.stringContaining(reason), expect.stringContaining(reason)]);
-});
+test.each(['expired', 'terminated', 'duplicate', 'purged'])(
+  'why reports the revoke reason "%s" from the stored result',
+  async (reason) => {
+    await storeRevoked(reason);
+    await record('task-revoked');
+    const { note, summary } = await app.why('t');
+    expect([note, summary]).toEqual([expect.stringContaining(reason), expect.stringContaining(reason)]);
+  },
+);
 
-test('a purged task is known as such, with or without events, until it is sent again', async () => {
+test('why reports a task as purged, with or without events, until it is sent again', async () => {
   const send = (taskId: string) => app.sendTask('mail', { taskId, queue: 'mails' });
   await Promise.all([send('t'), send('unrecorded'), record('task-sent', { queue: 'mails' })]);
   await app.control.purge({ queues: ['mails'] });
@@ -63,7 +66,7 @@ test('a purged task is known as such, with or without events, until it is sent a
   expect(await app.why('t')).toMatchObject({ place: 'queued', taskState: 'PENDING' });
 });
 
-test('a task is not said to be purged because an earlier call with its id was, or another program deleted it', async () => {
+test('why does not report a missing task as purged unless a purge removed this very call', async () => {
   await record('task-sent');
   expect((await app.why('t')).taskState).toBe('UNKNOWN');
   await app.broker.command('ZADD', new HistoryKeys(new BrokerKeys()).purged, Date.now() / 1000 - 600, 't');
@@ -73,23 +76,30 @@ test('a task is not said to be purged because an earlier call with its id was, o
 test.each([
   ['many', 10_600, 0, 10_000],
   ['large', 30, 1_000_000, 18],
-])('a purge of %s messages remembers a bounded number of the newest', async (_name, count, size, atMost) => {
-  const message = (id: number) =>
-    JSON.stringify({
-      body: 'x'.repeat(size),
-      headers: { id: `t${id}`, task: 'mail' },
-      properties: { delivery_tag: `${id}`, delivery_info: { exchange: '', routing_key: 'mails' } },
-    });
-  await app.broker.command('LPUSH', 'mails', ...Array.from({ length: count }, (_, id) => message(id)));
-  await app.sendTask('mail', { taskId: 'earlier', queue: 'others' });
-  await app.control.purge({ queues: ['others'] });
-  expect(await app.control.purge({ queues: ['mails'] })).toBe(count);
-  const ids = (await app.broker.command('ZRANGE', new HistoryKeys(new BrokerKeys()).purged, 0, -1)) as string[];
-  expect(ids.filter((id) => id !== 'earlier').length).toBeLessThanOrEqual(atMost);
-  expect([ids.includes(`t${count - 1}`), ids.includes('t0'), ids.includes('earlier')]).toEqual([true, false, size > 0]);
-});
+])(
+  'a purge of %s messages records only a limited number of the newest task ids',
+  async (_name, count, size, atMost) => {
+    const message = (id: number) =>
+      JSON.stringify({
+        body: 'x'.repeat(size),
+        headers: { id: `t${id}`, task: 'mail' },
+        properties: { delivery_tag: `${id}`, delivery_info: { exchange: '', routing_key: 'mails' } },
+      });
+    await app.broker.command('LPUSH', 'mails', ...Array.from({ length: count }, (_, id) => message(id)));
+    await app.sendTask('mail', { taskId: 'earlier', queue: 'others' });
+    await app.control.purge({ queues: ['others'] });
+    expect(await app.control.purge({ queues: ['mails'] })).toBe(count);
+    const ids = (await app.broker.command('ZRANGE', new HistoryKeys(new BrokerKeys()).purged, 0, -1)) as string[];
+    expect(ids.filter((id) => id !== 'earlier').length).toBeLessThanOrEqual(atMost);
+    expect([ids.includes(`t${count - 1}`), ids.includes('t0'), ids.includes('earlier')]).toEqual([
+      true,
+      false,
+      size > 0,
+    ]);
+  },
+);
 
-test('a plain revoke has no reason', async () => {
+test('why gives no reason for a plain revoke', async () => {
   await storeRevoked('revoked');
   expect((await app.why('t')).summary).toBe('Task t has ended with state REVOKED.');
 });
@@ -98,12 +108,15 @@ test.each([
   ['expired', 'expired'],
   ['terminated', 'terminated'],
   ['celeriac_duplicate', 'duplicate'],
-])("an event's flag %s is given, until the id runs again", async (flag, reason) => {
-  await record('task-received');
-  await record('task-revoked', { [flag]: true });
-  expect((await app.why('t')).summary).toContain(reason);
-  expect((await app.history.get('t'))?.note).toContain(reason);
-  for (const type of ['task-received', 'task-started', 'task-succeeded']) await record(type);
-  const task = await app.history.get('t');
-  expect([task?.state, task?.note]).toEqual(['SUCCESS', undefined]);
-});
+])(
+  'why and the history report the flag %s of a task-revoked event, until the task runs again',
+  async (flag, reason) => {
+    await record('task-received');
+    await record('task-revoked', { [flag]: true });
+    expect((await app.why('t')).summary).toContain(reason);
+    expect((await app.history.get('t'))?.note).toContain(reason);
+    for (const type of ['task-received', 'task-started', 'task-succeeded']) await record(type);
+    const task = await app.history.get('t');
+    expect([task?.state, task?.note]).toEqual(['SUCCESS', undefined]);
+  },
+);

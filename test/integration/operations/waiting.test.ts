@@ -30,7 +30,7 @@ const pop = (count: number) => app.broker.command('RPOP', 'celery', count) as Pr
 const park = async (key: string, wait: number): Promise<string> =>
   (await app.sendTask('later', { debounce: { key, wait } })).id;
 
-test('pages list scheduled tasks by their ETA, then queued ones by priority and age', async () => {
+test('listWaiting pages through scheduled tasks by ETA, then queued tasks by priority and age', async () => {
   await send(range(2, 5), 'mail', { priority: 9 });
   await send(range(0, 2));
   const [second, first] = [await park('a', 900), await park('b', 600)];
@@ -51,7 +51,7 @@ test('pages list scheduled tasks by their ETA, then queued ones by priority and 
   await expect(app.control.listWaiting({ cursor: 'bm9uZQ' })).rejects.toThrow('the cursor is invalid');
 });
 
-test('the next page neither skips nor repeats a task when messages are taken, returned and sent', async () => {
+test('listWaiting neither skips nor repeats a task if the queue changes between pages', async () => {
   await send(range(0, 2000));
   const { nextCursor } = await app.control.listWaiting({ limit: 1500 });
   const next = () => idsOf({ cursor: nextCursor as string, limit: 3 });
@@ -64,7 +64,7 @@ test('the next page neither skips nor repeats a task when messages are taken, re
   expect(await next()).toEqual(range(1600, 1603));
 });
 
-test('a search that runs out of time says so, and its cursor finds the rest', async () => {
+test('a search of waiting tasks that times out sets stoppedEarly, and continues from its cursor', async () => {
   await send(range(0, 1200));
   await send(['wanted'], 'mail', { args: ['Zoë "Z" O\'Neil'], queue: 'other' });
   const pages = [];
@@ -79,7 +79,7 @@ test('a search that runs out of time says so, and its cursor finds the rest', as
   expect(await idsOf({ name: 'm[ab]i*', queue: 'other' })).toEqual(['wanted']);
 });
 
-test('hidden values are neither shown nor found', async () => {
+test('listWaiting neither shows nor searches secret and hidden arguments', async () => {
   await send(['masked'], 'pay', { kwargs: { user: 'ann', password: 'hunter2', iban: 'DE89' } });
   await send(['custom'], 'pay', { args: ['4111'], argsrepr: '(<card>,)' });
   await send(['long'], 'pay', { args: [`${'x'.repeat(300_000)}tail`] });
@@ -119,7 +119,7 @@ test('a sample covers the whole queue, and a short queue is counted exactly', as
   });
 });
 
-test('unreadable messages and abandoned ones are listed, and can be selected', async () => {
+test('listWaiting includes unreadable and abandoned messages, and can filter by them', async () => {
   await send(['old', 'recent', 'queued']);
   const now = Date.now() / 1000;
   for (const [at, raw] of (await pop(2)).entries()) {
@@ -136,7 +136,7 @@ test('unreadable messages and abandoned ones are listed, and can be selected', a
   ]);
 });
 
-test('an expired task is marked, and a revoked one is not marked as expired', async () => {
+test('listWaiting marks an expired task as expired, but not a revoked one', async () => {
   await send(['expired'], 'mail', { expires: new Date(Date.now() - 1000) });
   await send(['valid', 'revoked'], 'mail', { expires: 3600 });
   await app.control.revokeWaiting(['revoked']);
@@ -157,7 +157,7 @@ test('revoking changes only the expiry time of the selected messages', async () 
 });
 
 test.each(['/history/revoke', '/waiting/revoke'])(
-  '%s expires the messages, for workers that start later',
+  'POST %s marks queued messages as expired, so that workers that start later discard them',
   async (path) => {
     await send(range(0, 600));
     await send(['elsewhere'], 'mail', { queue: 'unserved' });
@@ -178,7 +178,7 @@ test.each(['/history/revoke', '/waiting/revoke'])(
   },
 );
 
-test('a task that several callers start at once is queued once, and a revoked one not at all', async () => {
+test('concurrent startWaiting calls queue a task once, and a revoked task cannot be started', async () => {
   await send(['first']);
   const [id, revoked] = [await park('a', 600), await park('b', 600)];
   const reports = await Promise.all([1, 2, 3].map(() => app.control.startWaiting(id, { queue: 'celery' })));

@@ -56,7 +56,7 @@ function celeriac(...args: string[]): Promise<{ stdout: string }> {
   ]);
 }
 
-test('a task in a queue that nobody consumes or has configured', async () => {
+test('why reports a task in a queue without consumers, and suggests starting a worker', async () => {
   await send('limits.none', 'first', 0, { queue: 'tpyo' });
   const id = await send('limits.none', 'second', 0, { queue: 'tpyo' });
   const summary = `Task limits.none[${id}] is in queue "tpyo" with 1 message ahead of it, and no responding worker consumes this queue.`;
@@ -80,7 +80,7 @@ test('a task in a queue that nobody consumes or has configured', async () => {
   expect(await app.why(id)).toMatchObject({ place: 'queued', willBeDiscarded: 'revoked', advice: null });
 });
 
-test('a task with an ETA', async () => {
+test('why reports a task with an ETA as scheduled until that time', async () => {
   const eta = new Date(Date.now() + 3_600_000);
   const answer = await whyOnceIn('scheduled', await send('limits.none', 'later', 0, { eta }));
   expect(answer).toMatchObject({
@@ -91,7 +91,7 @@ test('a task with an ETA', async () => {
   });
 });
 
-test('tasks that run, wait for their limit, and have ended', async () => {
+test('why distinguishes tasks that are running, waiting for a limit, and finished', async () => {
   const gate = closedGate();
   const ids: string[] = [];
   for (let i = 0; i < 4; i += 1) ids.push(await send('limits.by_key', 'acme:1', gate.path));
@@ -117,7 +117,7 @@ test.each([
     /^ValueError\('no login at redis:\/\/ann:\*+@db'\)\.$/u,
   ],
   ['shortened if it is long', 'word '.repeat(100), /^ValueError\('[a-z ]{188} \[\.{3}\]\.$/u],
-])('the summary of a failed task has its error, %s', async (_, message, error) => {
+])('why includes the error of a failed task, %s', async (_, message, error) => {
   const id = randomUUID();
   const result = { exc_type: 'ValueError', exc_message: [message], exc_module: 'builtins' };
   await redis.command('SET', `celery-task-meta-${id}`, JSON.stringify({ task_id: id, status: 'FAILURE', result }));
@@ -125,7 +125,7 @@ test.each([
   expect(summary.replace(`Task ${id} has ended with state FAILURE: `, '')).toMatch(error);
 });
 
-test('a duplicate names the task that holds its unique key', async () => {
+test('why names the task that holds the unique key for which a duplicate waits', async () => {
   const gate = closedGate();
   const holder = await send('unique.after', 'shop 5', gate.path);
   await whyOnceIn('running', holder);
@@ -135,7 +135,7 @@ test('a duplicate names the task that holds its unique key', async () => {
   gate.open();
 });
 
-test('a dead letter, and an id that nobody knows', async () => {
+test('why explains a dead letter, and reports an id that does not exist as unknown', async () => {
   const { deadLetter, advice } = await whyOnceIn('dead-letter', (await app.sendTask('limits.fails')).id);
   expect(deadLetter?.reason).toContain('always');
   expect(advice).toContain(`dead-letter requeue ${(await app.deadLetters.list())[0]?.id}`);
@@ -143,7 +143,7 @@ test('a dead letter, and an id that nobody knows', async () => {
   await expect(app.why('')).rejects.toThrow('needs the id of a task');
 });
 
-test('the body of a chord names its missing parts, and the next task of a chain the one before it', async () => {
+test("why names the missing parts for a chord's body, and the previous task for a chain's step", async () => {
   const gate = closedGate();
   const part = (taskId: string, path: string | 0, options = {}) =>
     app.signature('limits.none', { args: ['/dev/null', 'part', path], taskId, ...options });
@@ -169,7 +169,7 @@ test('the body of a chord names its missing parts, and the next task of a chain 
   gate.open();
 });
 
-test('the next task of a chain names the one before it, also if JSON escapes its id', async () => {
+test("why names the previous task of a chain's step whose id needs JSON escapes", async () => {
   const first = app.signature('tasks.echo', { args: [1], taskId: 'first', queue: 'nobody' });
   const next = await chain(first, app.signature('tasks.echo', { taskId: 'Bestellung "für" Zoë' })).applyAsync();
   expect((await app.why(next.id)).waitsFor).toEqual({ kind: 'task', taskId: 'first' });
@@ -180,7 +180,7 @@ test.each(['why some-id', 'queues', 'queues tasks'])('%s exits with 69 if Redis 
   await expect(celeriac('-b', closed, ...line.split(' '))).rejects.toMatchObject({ code: 69 });
 });
 
-test('a paused job, and the same job after its resume', async () => {
+test('why reports a job as paused, and names the new job after a resume', async () => {
   const manager = new JobManager(app);
   const id = await manager.createJob('tasks.echo', { args: [1], queue: 'jobs' });
   await manager.pauseJob(id);
@@ -194,7 +194,7 @@ test('a paused job, and the same job after its resume', async () => {
   );
 });
 
-test('a task that a dead worker holds', async () => {
+test('why reports a task that a dead worker holds, and suggests a rerun', async () => {
   const own = server.freshDb();
   const client = new Celeriac('why', { brokerUrl: own, resultBackend: own });
   const worker = await startWorker({ broker: own }, { settings: { celeriac_lease_seconds: 1 } });
@@ -213,7 +213,7 @@ test('a task that a dead worker holds', async () => {
   await client.close();
 });
 
-test('a long search reports its progress, and where it gave up', async () => {
+test('why reports its progress through a long queue, and says when it reaches maxMessages', async () => {
   const id = randomUUID();
   await redis.command(
     'LPUSH',

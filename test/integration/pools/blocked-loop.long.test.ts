@@ -23,7 +23,7 @@ afterAll(async () => {
   await server.stop();
 });
 
-test('pool async: a thread answers ping and sends heartbeats meanwhile', async () => {
+test('a worker answers ping and sends heartbeats while a task blocks its event loop', async () => {
   const url = server.freshDb();
   // A limit of 100 years does not fit 32 bits.
   const settings = { celeriac_lease_seconds: 3, celeriac_loop_block_limit: 3_153_600_000 };
@@ -40,7 +40,7 @@ test('pool async: a thread answers ping and sends heartbeats meanwhile', async (
     'an answer to ping while it computes',
     async () => (await client.control.ping({ timeout: 1, limit: 1 })).length === 1,
   );
-  // So that monitors never take it for dead. One may have been on its way; with two more the lease would have run out.
+  // Wait for three heartbeats: one may have been in flight, and two more take longer than the lease.
   await until('heartbeats', () => beats.length >= since + 3);
   expect(await result.state()).toBe('PENDING');
   gate.open();
@@ -48,7 +48,7 @@ test('pool async: a thread answers ping and sends heartbeats meanwhile', async (
   await until('the log to name it', () =>
     /The event loop was blocked for \d+\.\ds by task pools\.compute_gated\[.*--pool prefork/.test(worker.output()),
   );
-  // Nothing was taken from it, and it answers by itself again.
+  // The worker has kept its lease, and its main thread answers again.
   await until('its own answer', async () => (await client.control.ping({ timeout: 1, limit: 1 })).length === 1);
   expect(worker.output()).not.toContain('membership');
   await receiver.stop();
@@ -56,7 +56,7 @@ test('pool async: a thread answers ping and sends heartbeats meanwhile', async (
   expect(await worker.stop()).toBe(0);
 });
 
-test('a worker that is blocked beyond its limit ends, though nobody reads its log', async () => {
+test('a worker exits when its event loop is blocked beyond the limit, even if its stderr is closed', async () => {
   const url = server.freshDb();
   const worker = await startWorker({ broker: url }, { app: APP, settings: { celeriac_loop_block_limit: 1 } });
   worker.child.stderr?.destroy();
@@ -66,14 +66,14 @@ test('a worker that is blocked beyond its limit ends, though nobody reads its lo
   expect(await worker.ended).not.toBe(0);
 });
 
-/** As a limit of threads does, or Node's permission model. */
+/** Makes thread creation fail, as a thread limit or Node's permission model does. */
 const REFUSE_THREADS = `
   import threads from 'node:worker_threads';
   import { syncBuiltinESMExports } from 'node:module';
   threads.Worker = function () { throw new Error('no more threads'); };
   syncBuiltinESMExports();`;
 
-test('a worker that gets no thread renews its lease all the same, and says so once', async () => {
+test('a worker that cannot start a thread still renews its lease, and logs the problem once', async () => {
   const url = server.freshDb();
   const NODE_OPTIONS = `--import data:text/javascript,${encodeURIComponent(REFUSE_THREADS)}`;
   const settings = { celeriac_lease_seconds: 1 };

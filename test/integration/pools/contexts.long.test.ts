@@ -25,10 +25,10 @@ test.each([
   ['threads', ['-c', '1']],
   ['prefork', ['-c', '1']],
   ['prefork', ['-c', '1', '--child-concurrency', '2']],
-])('pool %s %j', async (pool, args) => {
+])("a task's async context does not leak into other tasks (pool %s %j)", async (pool, args) => {
   const url = server.freshDb();
   client = new Celeriac('client', { brokerUrl: url, resultBackend: url });
-  // They wait when the worker starts, so that one run begins where another has just ended.
+  // Queue the tasks before the worker starts, so that each run begins right after another one ends.
   const names = Array.from({ length: 20 }, (_, nth) => (nth % 2 === 0 ? 'contexts.enter' : 'contexts.entered'));
   const sent = [];
   for (const name of names) sent.push(await client.sendTask(name));

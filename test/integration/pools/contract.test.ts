@@ -28,7 +28,7 @@ const POOLS = [
   ['async', ['-c', '10']],
   ['threads', ['-c', '2']],
   ['prefork', ['-c', '2']],
-  ['prefork with neighbours', ['-c', '1', '--child-concurrency', '4']],
+  ['prefork with --child-concurrency', ['-c', '1', '--child-concurrency', '4']],
 ] as const;
 
 describe.each(POOLS)('pool %s', (title, args) => {
@@ -67,7 +67,7 @@ describe.each(POOLS)('pool %s', (title, args) => {
     return [error.excType, error.excMessage, error.excModule];
   };
 
-  test('arguments are bound, and results come back', async () => {
+  test('a task receives positional and keyword arguments, and returns its result', async () => {
     const kwargs = client.sendTask('pools.kwargs', { args: [1], kwargs: { b: 2 } });
     expect(
       await Promise.all([run('add', 1), run('add', 20, 22), run('nothing'), kwargs.then((sent) => sent.get())]),
@@ -79,7 +79,7 @@ describe.each(POOLS)('pool %s', (title, args) => {
     ]);
   });
 
-  test('typed values keep their types both ways', async () => {
+  test('dates, decimals, bytes and big integers keep their types as arguments and results', async () => {
     const given = [
       new DateTime('2026-01-02T03:04:05.000006+05:30'),
       new Decimal('1.10'),
@@ -92,7 +92,7 @@ describe.each(POOLS)('pool %s', (title, args) => {
     expect([String(back[1]), back[2].toString(), back[3], back[4]]).toEqual(['1.10', 'bytes', 2n ** 70n, 'é\u2028"']);
   });
 
-  test('failures keep class, arguments and module; what is no data fails', async () => {
+  test('a failure keeps its class, arguments and module, and an unserializable result fails unless it is ignored', async () => {
     expect(await failed('fail')).toEqual(['KeyError', ['k', 2], 'proj.errors']);
     expect(await failed('unencodable')).toEqual([
       'EncodeError',
@@ -104,7 +104,7 @@ describe.each(POOLS)('pool %s', (title, args) => {
     await until('the line in the log', () => worker.output().includes('INFO/MainProcess] Task pools.expected'));
   });
 
-  test('retries, by hand and automatic', async () => {
+  test('manual and automatic retries run the task again until it succeeds or runs out of retries', async () => {
     expect(await run('retry', [])).toEqual([0, 1]);
     expect(await run('autoretry')).toBe(2);
     expect(await run('retry_changed', { count: 0 })).toBe(3);
@@ -116,9 +116,9 @@ describe.each(POOLS)('pool %s', (title, args) => {
     ]);
   });
 
-  // In pool solo what it waits for would wait behind it.
+  // The solo pool would deadlock, because this task waits for a second task.
   if (pool !== 'solo') {
-    test('progress is seen while it runs', async () => {
+    test("a client can read a task's progress while it runs", async () => {
       const gate = crypto.randomUUID();
       const result = await send('progress', gate);
       await until('PROGRESS', async () => (await result.state()) === 'PROGRESS');
@@ -134,7 +134,7 @@ describe.each(POOLS)('pool %s', (title, args) => {
     });
   }
 
-  test('checkpoints, the current task, the log, events', async () => {
+  test('a task can use checkpoints, read its own request, log, and send events', async () => {
     expect(await run('checkpoint')).toEqual([null, { at: 7 }, null]);
     const result = await send('current');
     expect(await result.get({ timeout: 60 })).toEqual([
@@ -155,7 +155,7 @@ describe.each(POOLS)('pool %s', (title, args) => {
       await until(String(line), () => line.test(worker.output()));
   });
 
-  test('hooks are called in order, after the result is stored; resources follow the outcome', async () => {
+  test('hooks run in order, and resources are committed or rolled back according to the outcome', async () => {
     const [well, ill, committed, undone] = await Promise.all([
       send('hooks', false),
       send('hooks', true),
@@ -180,7 +180,7 @@ describe.each(POOLS)('pool %s', (title, args) => {
     ]);
   });
 
-  test('a hook that never ends is held to the hard time limit, and frees its slot', async () => {
+  test('the hard time limit stops a hook that never returns, and frees its slot', async () => {
     const hooked = isOwn ? ['endless_hook', 'busy_hook'] : ['endless_hook'];
     for (const name of hooked) {
       // Retry, because the limit also applies to the run itself, which may exceed it on a stalled machine.
@@ -196,7 +196,7 @@ describe.each(POOLS)('pool %s', (title, args) => {
     expect(await run('add', 1)).toBe(2);
   });
 
-  test('tasks send tasks, and put others in their place', async () => {
+  test('a task can send another task, or replace itself with one', async () => {
     const parent = await send('parent');
     const child = (await parent.get({ timeout: 60 })) as string;
     expect(await client.asyncResult(child).get({ timeout: 60 })).toBe(42);
@@ -215,7 +215,7 @@ describe.each(POOLS)('pool %s', (title, args) => {
     expect(await run('add', 1)).toBe(2);
   });
 
-  test('a time limit that changes holds for what runs', async () => {
+  test('changing a time limit by remote control affects a task that is already running', async () => {
     const result = await send('wait_unlimited');
     await until('STARTED', async () => (await result.state()) === 'STARTED');
     const [answer] = await client.control.timeLimit('pools.wait_unlimited', {
@@ -242,7 +242,7 @@ describe.each(POOLS)('pool %s', (title, args) => {
     expect(await run('add', 1)).toBe(2);
   });
 
-  test('what asks to be left alone is', async () => {
+  test('Ignore leaves a task PENDING, and Reject without requeue fails it', async () => {
     const [ignored, rejected] = [await send('ignore'), await send('reject')];
     expect(await run('add', 1)).toBe(2);
     await until(

@@ -37,7 +37,7 @@ function start(url: string, pool: string, limit: number, ready: RegExp | null): 
 }
 
 test.each(['async', 'threads', 'prefork'])(
-  'pool %s',
+  'a worker with the %s pool reports how many more file descriptors it needs, and runs with that many',
   async (pool) => {
     const url = server.freshDb();
     const refused = await start(url, pool, TOO_FEW, null);

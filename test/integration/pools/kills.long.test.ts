@@ -68,7 +68,10 @@ const stats = async (): Promise<PoolStats> => {
   return Object.values(answers)[0] as PoolStats;
 };
 
-/** Late-acknowledged tasks around the killers: each must have ended, and run at least once. */
+/**
+ * Sends the crashing tasks between 80 acksLate tasks, which must all succeed. Returns the outcomes of the crashing
+ * tasks.
+ */
 async function underLoad(killers: readonly (readonly [name: string, ...args: unknown[]])[]): Promise<unknown[]> {
   const before = await Promise.all(Array.from({ length: 40 }, (_, i) => send('mark', `m${i}`, 0.01)));
   const fatal = await Promise.all(killers.map(([name, ...given]) => send(name, ...given)));
@@ -85,7 +88,7 @@ const lost = (how: string): unknown => [
   expect.stringContaining(`Worker exited prematurely: ${how} Job: `),
 ];
 
-test('prefork: whatever a process dies of, its task fails alone', async () => {
+test('prefork: any kind of child process crash fails only the task that caused it', async () => {
   await start(['-P', 'prefork', '-c', '2', '--prefetch-multiplier', '2'], { NODE_OPTIONS: '--max-old-space-size=60' });
   const outcomes = await underLoad([
     ['exit', 3],
@@ -111,7 +114,7 @@ test('prefork: whatever a process dies of, its task fails alone', async () => {
   expect(await worker.stop()).toBe(0);
 });
 
-test('threads: what a thread can die of fails its task alone, and the process goes on', async () => {
+test('threads: a thread crash fails only the task that caused it, and the worker keeps running', async () => {
   await start(['-P', 'threads', '-c', '2', '--prefetch-multiplier', '2']);
   const outcomes = await underLoad([
     ['exit', 3],
@@ -134,7 +137,7 @@ test('threads: what a thread can die of fails its task alone, and the process go
   expect(await worker.stop()).toBe(0);
 });
 
-test('prefork: a process leaves its last words, and no program that its task has started', async () => {
+test('prefork: when a child process ends, its last output is logged and the programs that its task spawned are killed', async () => {
   await start(['-P', 'prefork', '-c', '1'], { CELERIAC_TERMINATE_GRACE: '0' });
   expect(await ended(await send('last_words', 2000))).toEqual(lost('exitcode 0'));
   await until('the last word', () => worker.output().includes('word 2000.'));
@@ -151,7 +154,7 @@ test('prefork: a process leaves its last words, and no program that its task has
 });
 
 test.each(['prefork', 'threads'])(
-  '%s: what a task has left behind does not end the next one; its process is replaced after it',
+  '%s: a late exception from a finished task does not fail the next task, and the child is then replaced',
   async (pool) => {
     await start(['-P', pool, '-c', '1', '-l', 'info']);
     const pid = await ended(await send('leave_behind'));
@@ -165,7 +168,7 @@ test.each(['prefork', 'threads'])(
   300_000,
 );
 
-test('a task that catches the signal it is terminated with keeps no slot', async () => {
+test('a terminated task frees its slot even if it catches SIGTERM', async () => {
   await start(['-P', 'prefork', '-c', '1'], { CELERIAC_TERMINATE_GRACE: '0' });
   const deaf = await send('catches_term');
   await until('it to listen', () => read().includes('deaf'));
@@ -177,9 +180,9 @@ test('a task that catches the signal it is terminated with keeps no slot', async
   expect(await worker.stop()).toBe(0);
 });
 
-test('as many tasks run at once as there are to be, also where each has a process of its own', async () => {
+test('the concurrency limit holds while --max-tasks-per-child replaces the process after every task', async () => {
   await start(['-P', 'prefork', '-c', '1', '--max-tasks-per-child', '1']);
-  // Long enough for a successor to be there.
+  // Each task runs long enough for a replacement process to start.
   const sent = await Promise.all(['a', 'b', 'c'].map((id) => send('span', id, 2)));
   await Promise.all(sent.map((result) => ended(result)));
   const spans = read().filter((line) => /^(begin|end) /.test(line));
@@ -187,7 +190,7 @@ test('as many tasks run at once as there are to be, also where each has a proces
   expect(await worker.stop()).toBe(0);
 });
 
-test('processes with neighbours: a limit ends one, and the others are finished', async () => {
+test('with --child-concurrency, a task that exceeds its time limit does not fail other tasks in its process', async () => {
   await start(['-P', 'prefork', '-c', '1', '--child-concurrency', '3']);
   const [neighbour, over] = [await send('mark', 'm1', 1), await send('hard')];
   expect(await ended(over)).toEqual(['TimeLimitExceeded', 0.3]);
@@ -197,8 +200,8 @@ test('processes with neighbours: a limit ends one, and the others are finished',
   expect(await worker.stop()).toBe(0);
 });
 
-describe('prefork, while its processes compute', () => {
-  test('control is answered, leases are kept, a terminated task ends at once, and a killed process is replaced at once', async () => {
+describe('prefork with CPU-bound tasks', () => {
+  test('the worker answers remote control, terminates a task, and replaces its process with a spare', async () => {
     await start(['-P', 'prefork', '-c', '2']);
     await until('both processes and a spare', () => read().filter((line) => line.startsWith('init ')).length === 3);
     const gate = closedGate();
@@ -213,7 +216,7 @@ describe('prefork, while its processes compute', () => {
     const spare = begun.find((each) => each > 0 && !processes.includes(each));
     await client.control.revoke(one.id, { terminate: true, signal: 'SIGKILL' });
     await until('REVOKED', async () => (await one.state()) === 'REVOKED');
-    // The other one still computes: it is the spare that answers, which had begun before it was needed.
+    // The other process is still busy, so this task runs in the spare, which was started in advance.
     expect(await ended(await send('where'))).toEqual([spare, 0]);
     expect(await other.state()).toBe('PENDING');
     gate.open();
@@ -221,7 +224,7 @@ describe('prefork, while its processes compute', () => {
     expect(await worker.stop()).toBe(0);
   });
 
-  test('a worker that is killed takes its processes along', async () => {
+  test('child processes exit when the worker is killed', async () => {
     await start(['-P', 'prefork', '-c', '1']);
     const result = await send('compute_endless');
     const pids = (await stats()).pool.processes;
@@ -239,7 +242,7 @@ describe('prefork, while its processes compute', () => {
   });
 });
 
-test('processes are replaced after so many tasks, and when the module changes, without losing any', async () => {
+test('--max-tasks-per-child and a pool restart replace child processes without losing tasks', async () => {
   await start(['-P', 'prefork', '-c', '2', '--max-tasks-per-child', '5', 'worker_pool_restarts=true']);
   const first = await Promise.all(Array.from({ length: 30 }, () => send('where')));
   const places = (await Promise.all(first.map((result) => ended(result)))) as [number, number][];
@@ -256,11 +259,11 @@ test('processes are replaced after so many tasks, and when the module changes, w
   expect(await worker.stop()).toBe(0);
 });
 
-test('threads that are told to go while they load leave no file open', async () => {
+test('threads that are stopped while they load modules leak no file descriptors', async () => {
   await start(['-P', 'threads', '-c', '2', 'worker_pool_restarts=true']);
   for (let i = 0; i < 10; i += 1) {
     await client.control.poolRestart({ reply: true, timeout: 60, limit: 1 });
-    // Ends the loading at another place each time.
+    // Interrupt the loading at a different point each time.
     await sleep(20 * i);
   }
   expect(await ended(await send('add', 1))).toBe(2);
@@ -276,11 +279,11 @@ test('threads that are told to go while they load leave no file open', async () 
   expect(await worker.stop()).toBe(0);
 });
 
-test('a module that does not load in processes keeps the worker from starting, and says why', async () => {
+test('a worker fails to start, and reports the error, if its child processes cannot load the app', async () => {
   await expect(start(['-P', 'prefork', '-c', '2'], { POOLS_CRASH: '1' })).rejects.toThrow('it does not load');
 });
 
-test('the pool follows the work between its bounds', async () => {
+test('--autoscale grows the pool under load and shrinks it when idle', async () => {
   await start(['-P', 'prefork', '--autoscale', '3,1'], { AUTOSCALE_KEEPALIVE: '0.5' });
   expect(worker.output()).toContain('.> concurrency: {min=1, max=3} (prefork)');
   const gate = closedGate();

@@ -19,46 +19,52 @@ afterAll(async () => {
 });
 afterEach(killLeftovers);
 
-test.each(['async', 'prefork', 'threads'])('lines of a task in pool %s have its id, printed ones too', async (pool) => {
-  const broker = server.freshDb();
-  const client = new Celeriac('client', { broker_url: broker, result_backend: broker });
-  try {
-    const worker = await startWorker({ broker }, { app: APP, args: ['-P', pool, '--log-format', 'json'] });
-    const { id } = await client.sendTask('pools.log');
-    const lines = (): Record<string, unknown>[] =>
-      worker
-        .output()
-        .split('\n')
-        .filter((line) => line.startsWith('{') && line.endsWith('}'))
-        .map((line) => JSON.parse(line) as Record<string, unknown>);
-    await until('the printed line', () => lines().some(({ message }) => message === 'from print'));
-    const common = { task_id: id, task_name: 'pools.log', correlation_id: id };
-    expect(lines()).toEqual(
-      expect.arrayContaining([
-        expect.objectContaining({ ...common, message: 'from the logger', more: 1 }),
-        expect.objectContaining({
-          ...common,
-          message: 'with an error',
-          error: expect.stringMatching(/^Error: the cause\n/),
-        }),
-        expect.objectContaining({ ...common, message: 'from print' }),
-      ]),
-    );
-  } finally {
-    await client.close();
-  }
-});
+test.each(['async', 'prefork', 'threads'])(
+  "a task's log lines and console output carry its id (pool %s)",
+  async (pool) => {
+    const broker = server.freshDb();
+    const client = new Celeriac('client', { broker_url: broker, result_backend: broker });
+    try {
+      const worker = await startWorker({ broker }, { app: APP, args: ['-P', pool, '--log-format', 'json'] });
+      const { id } = await client.sendTask('pools.log');
+      const lines = (): Record<string, unknown>[] =>
+        worker
+          .output()
+          .split('\n')
+          .filter((line) => line.startsWith('{') && line.endsWith('}'))
+          .map((line) => JSON.parse(line) as Record<string, unknown>);
+      await until('the printed line', () => lines().some(({ message }) => message === 'from print'));
+      const common = { task_id: id, task_name: 'pools.log', correlation_id: id };
+      expect(lines()).toEqual(
+        expect.arrayContaining([
+          expect.objectContaining({ ...common, message: 'from the logger', more: 1 }),
+          expect.objectContaining({
+            ...common,
+            message: 'with an error',
+            error: expect.stringMatching(/^Error: the cause\n/),
+          }),
+          expect.objectContaining({ ...common, message: 'from print' }),
+        ]),
+      );
+    } finally {
+      await client.close();
+    }
+  },
+);
 
-test.each(['async', 'prefork', 'threads'])('a task in pool %s may print what nobody reads', async (pool) => {
-  const broker = server.freshDb();
-  const client = new Celeriac('client', { broker_url: broker, result_backend: broker });
-  try {
-    const worker = await startWorker({ broker }, { app: PRINTING, args: ['-P', pool, '-c', '1'] });
-    worker.child.stdout?.destroy();
-    worker.child.stderr?.destroy();
-    const result = await client.sendTask('printing.write', { args: ['text\n'] });
-    expect(typeof (await result.get({ timeout: 60 }))).toBe('boolean');
-  } finally {
-    await client.close();
-  }
-});
+test.each(['async', 'prefork', 'threads'])(
+  "a task can print after the worker's stdout and stderr were closed (pool %s)",
+  async (pool) => {
+    const broker = server.freshDb();
+    const client = new Celeriac('client', { broker_url: broker, result_backend: broker });
+    try {
+      const worker = await startWorker({ broker }, { app: PRINTING, args: ['-P', pool, '-c', '1'] });
+      worker.child.stdout?.destroy();
+      worker.child.stderr?.destroy();
+      const result = await client.sendTask('printing.write', { args: ['text\n'] });
+      expect(typeof (await result.get({ timeout: 60 }))).toBe('boolean');
+    } finally {
+      await client.close();
+    }
+  },
+);

@@ -58,7 +58,7 @@ const inRedis = async (): Promise<string[]> => {
     return (JSON.parse(atob(body)) as [[string]])[0][0];
   });
 };
-/** After these tasks all processes of the pool are at work. */
+/** Runs enough tasks for all processes of the pool to be ready. */
 const warmUp = async (): Promise<string[]> => {
   const texts = names('warm', 100);
   await Promise.all((await sendAll(texts)).map((result) => result.get({ timeout: 60 })));
@@ -66,33 +66,36 @@ const warmUp = async (): Promise<string[]> => {
 };
 
 describe.each(['prefork', 'threads'])('pool %s', (pool) => {
-  test.each(ACKS)('%s acks: a task that computes holds up none; if all do, what waits is in Redis', async (acks) => {
-    await start(pool, acks);
-    const warm = await warmUp();
-    const [one, other] = [closedGate(), closedGate()];
-    const around = [...names('a', 50), ...names('b', 50)];
-    const first = await sendAll(around.slice(0, 50));
-    const computing = [await send('compute', one.path)];
-    const second = await sendAll(around.slice(50));
-    for (const result of [...first, ...second]) await result.get({ timeout: 60 });
-    expect(noted().sort()).toEqual([...warm, ...around].sort());
+  test.each(ACKS)(
+    'a CPU-bound task delays no other task, and waiting tasks stay in Redis while all slots are busy (%s acks)',
+    async (acks) => {
+      await start(pool, acks);
+      const warm = await warmUp();
+      const [one, other] = [closedGate(), closedGate()];
+      const around = [...names('a', 50), ...names('b', 50)];
+      const first = await sendAll(around.slice(0, 50));
+      const computing = [await send('compute', one.path)];
+      const second = await sendAll(around.slice(50));
+      for (const result of [...first, ...second]) await result.get({ timeout: 60 });
+      expect(noted().sort()).toEqual([...warm, ...around].sort());
 
-    const texts = names('c', 50);
-    const waiting = await sendAll(texts.slice(0, 10));
-    computing.push(await send('compute', other.path));
-    waiting.push(...(await sendAll(texts.slice(10))));
-    await until('both compute', () => one.hasBegun() && other.hasBegun());
-    await until('all others are in Redis, where they are safe', async () => {
-      const known = [...noted(), ...(await inRedis())];
-      return known.filter((text) => texts.includes(text)).length === texts.length;
-    });
-    one.open();
-    other.open();
-    for (const result of [...waiting, ...computing]) await result.get({ timeout: 60 });
-    expect(noted().sort()).toEqual([...warm, ...around, ...texts].sort());
-  });
+      const texts = names('c', 50);
+      const waiting = await sendAll(texts.slice(0, 10));
+      computing.push(await send('compute', other.path));
+      waiting.push(...(await sendAll(texts.slice(10))));
+      await until('both compute', () => one.hasBegun() && other.hasBegun());
+      await until('all others are in Redis, where they are safe', async () => {
+        const known = [...noted(), ...(await inRedis())];
+        return known.filter((text) => texts.includes(text)).length === texts.length;
+      });
+      one.open();
+      other.open();
+      for (const result of [...waiting, ...computing]) await result.get({ timeout: 60 });
+      expect(noted().sort()).toEqual([...warm, ...around, ...texts].sort());
+    },
+  );
 
-  test('if the worker is killed, only early acks that had a slot are gone', async () => {
+  test('killing the worker loses only the early-ack tasks that were running', async () => {
     const at = 300;
     const texts = names('m', 400);
     await Promise.all(texts.map((text, i) => send(i === at ? 'kill_worker' : 'mark', text)));
@@ -102,7 +105,7 @@ describe.each(['prefork', 'threads'])('pool %s', (pool) => {
     const begun = noted();
     expect(begun).toContain(texts[at]);
     expect(begun.filter((text) => kept.includes(text))).toEqual([]);
-    // The task in the other slot may not have come to its note.
+    // The task in the other slot may not have recorded its start yet.
     expect(texts.filter((text) => !begun.includes(text) && !kept.includes(text)).length).toBeLessThanOrEqual(1);
   });
 
@@ -123,7 +126,7 @@ describe.each(['prefork', 'threads'])('pool %s', (pool) => {
     },
   );
 
-  test('a cold stop puts back what has not begun', async () => {
+  test('a cold shutdown requeues the tasks that have not started', async () => {
     const worker = await start(pool, 'early');
     const warm = await warmUp();
     const texts = names('m', 3000);
@@ -135,7 +138,7 @@ describe.each(['prefork', 'threads'])('pool %s', (pool) => {
     expect(new Set(begun).size).toBe(begun.length);
     const redis = testPort(url);
     const back = Number(await redis.command('LLEN', 'celery'));
-    // In each of the two processes one can have begun, and not have come to its note.
+    // In each of the two processes, one task may have started without recording it yet.
     expect(begun.length + back).toBeGreaterThanOrEqual(texts.length - 2);
     expect(begun.length + back).toBeLessThanOrEqual(texts.length);
     expect(back).toBeGreaterThan(0);
@@ -143,30 +146,33 @@ describe.each(['prefork', 'threads'])('pool %s', (pool) => {
   });
 });
 
-test.each(ACKS)('mostly %s acks: quick, slow and fatal tasks, mixed at random, each run once', async (acks) => {
-  await start('prefork', acks);
-  const warm = await warmUp();
-  const random = seededRandom(57);
-  const texts = names('m', 1000);
-  const tasks = texts.map(() => {
-    const at = random.below(100);
-    return at === 0 ? 'die' : at === 1 ? 'hang' : at < 10 ? 'nap' : at < 20 ? 'late' : at < 30 ? 'early' : 'mark';
-  });
-  const results: AsyncResult[] = [];
-  for (const [i, text] of texts.entries())
-    results.push(await send(tasks[i] as string, text, ...(tasks[i] === 'nap' ? [random.below(40)] : [])));
-  const outcomes: unknown[] = [];
-  for (const result of results) {
-    outcomes.push(
-      await result.get({ timeout: 120 }).catch((error: unknown) => (error as { excType?: string }).excType),
-    );
-  }
-  const fatal: Record<string, string> = { die: 'WorkerLostError', hang: 'TimeLimitExceeded' };
-  expect(outcomes).toEqual(texts.map((text, i) => fatal[tasks[i] as string] ?? text));
-  expect(noted().sort()).toEqual([...warm, ...texts].sort());
-});
+test.each(ACKS)(
+  'each task in a random mix of quick, slow and crashing tasks runs once (mostly %s acks)',
+  async (acks) => {
+    await start('prefork', acks);
+    const warm = await warmUp();
+    const random = seededRandom(57);
+    const texts = names('m', 1000);
+    const tasks = texts.map(() => {
+      const at = random.below(100);
+      return at === 0 ? 'die' : at === 1 ? 'hang' : at < 10 ? 'nap' : at < 20 ? 'late' : at < 30 ? 'early' : 'mark';
+    });
+    const results: AsyncResult[] = [];
+    for (const [i, text] of texts.entries())
+      results.push(await send(tasks[i] as string, text, ...(tasks[i] === 'nap' ? [random.below(40)] : [])));
+    const outcomes: unknown[] = [];
+    for (const result of results) {
+      outcomes.push(
+        await result.get({ timeout: 120 }).catch((error: unknown) => (error as { excType?: string }).excType),
+      );
+    }
+    const fatal: Record<string, string> = { die: 'WorkerLostError', hang: 'TimeLimitExceeded' };
+    expect(outcomes).toEqual(texts.map((text, i) => fatal[tasks[i] as string] ?? text));
+    expect(noted().sort()).toEqual([...warm, ...texts].sort());
+  },
+);
 
-test.each(ACKS)('%s acks, two at once in each process: one that never ends keeps no other', async (acks) => {
+test.each(ACKS)('with --child-concurrency 2, a hanging task does not block other tasks (%s acks)', async (acks) => {
   await start('prefork', acks, '--child-concurrency', '2');
   const warm = await warmUp();
   const texts = names('m', 300);
@@ -180,7 +186,7 @@ test.each(ACKS)('%s acks, two at once in each process: one that never ends keeps
   expect(noted().sort()).toEqual([...warm, ...hanging, ...texts].sort());
 });
 
-test.each(ACKS)('%s acks: a process that dies takes only its own task with it', async (acks) => {
+test.each(ACKS)('a crashing child process fails only its own task (%s acks)', async (acks) => {
   await start('prefork', acks);
   const warm = await warmUp();
   const texts = names('m', 200);

@@ -33,7 +33,7 @@ afterEach(async () => {
 const start = (args: readonly string[], settings = {}): Promise<RunningWorker> =>
   startWorker({ broker: url }, { app: APP, args, settings, env: { SINK_DSN: sink.dsn } });
 
-/** Runs a task with a monitor of its name. */
+/** Runs a task with a Sentry cron monitor that is named after it. */
 async function run(task: string, ...args: unknown[]): Promise<void> {
   const headers = {
     'sentry-trace': `${TRACE}-${'d'.repeat(16)}-1`,
@@ -44,7 +44,7 @@ async function run(task: string, ...args: unknown[]): Promise<void> {
 }
 
 test.each(['async', 'threads', 'prefork'])(
-  'pool %s reports each failure once, and closes its check-in',
+  'the %s pool reports each failure to Sentry once, and closes its cron check-in',
   async (pool) => {
     const worker = await start(['-P', pool, '-c', '1'], { celeriacHideArguments: true });
     const hasChildren = pool !== 'async';
@@ -72,7 +72,7 @@ test.each(['async', 'threads', 'prefork'])(
   },
 );
 
-test('a process that is replaced after each task sends its error and its span first', async () => {
+test('a child process flushes its Sentry errors and spans before it is replaced', async () => {
   const worker = await start(['-P', 'prefork', '-c', '1', '--max-tasks-per-child', '1']);
   for (const text of ['one', 'two', 'three']) await run('fail', text);
   expect(await worker.stop()).toBe(0);
@@ -82,7 +82,7 @@ test('a process that is replaced after each task sends its error and its span fi
   expect(spans.map(({ name, status }) => `${name} ${status}`)).toEqual(Array(3).fill('fail error'));
 });
 
-test('equal errors of different runs are all reported, and grouped as they would be', async () => {
+test('identical errors from different runs all reach Sentry, with unchanged fingerprints', async () => {
   const worker = await start([]);
   const calls = [['decline'], ['decline', 'cards'], ['rethrow'], ['complain']] as const;
   for (const [task, ...args] of calls) for (const user of ['ann', 'bob']) await run(task, user, ...args);
@@ -110,14 +110,14 @@ test('without an initialized SDK, tasks run and the log has one warning', async 
   expect(worker.output().match(/WARNING.*found no initialized @sentry\/node/g)).toHaveLength(1);
 });
 
-test('a Sentry that does not answer keeps no worker from ending', async () => {
+test('a worker shuts down even if Sentry does not respond', async () => {
   const worker = await start(['-P', 'prefork', '-c', '1']);
   sink.stall();
   await run('fail', 'unheard');
   expect(await worker.stop()).toBe(0);
 });
 
-test("1,000 interleaved runs never see each other's user", async () => {
+test('1,000 concurrent tasks each report their own Sentry user', async () => {
   const random = seededRandom(37);
   const users = Array.from({ length: 1000 }, (_, i) => `user${i}`);
   await Promise.all(users.map((user) => client.sendTask('pay', { args: [user, random.below(100) / 1000] })));

@@ -13,7 +13,7 @@ afterEach(() => {
   for (const folder of folders.splice(0)) rmSync(folder, { recursive: true, force: true });
 });
 
-/** Test files by name; `FIRST` in their code is true in the first run only. */
+/** Creates a jest project with these test files. `FIRST` in their code is true only in the first run. */
 function project(files: Record<string, string>) {
   const folder = realpathSync(mkdtempSync(join(tmpdir(), 'celeriac-jest-')));
   folders.push(folder);
@@ -28,13 +28,13 @@ function project(files: Record<string, string>) {
   return { projects: ['tried'], config, env: process.env, quiet: true };
 }
 
-/** Without the time that each took. */
+/** Returns the results by file name, without their durations. */
 const byName = <T extends object>(results: ReadonlyMap<string, T>) =>
   Object.fromEntries(
     [...results].map(([file, result]) => [basename(file, '.long.test.js'), { ...result, seconds: undefined }]),
   );
 
-test('what fails by chance passes when it is run alone, and what is broken stays failed', async () => {
+test('the test runner retries failed files alone: a flaky file passes, and a broken file still fails', async () => {
   const tried = project({
     steady: `test('holds', () => undefined);`,
     chance: `test('is in time', () => expect(FIRST).toBe(false)); test('holds', () => undefined);`,
@@ -60,9 +60,9 @@ test('what fails by chance passes when it is run alone, and what is broken stays
 
 test.each([
   ['kills jest', `process.kill(process.pid, 'SIGKILL');`, 'SIGKILL'],
-  ['ends jest as if all were well', `process.reallyExit(0);`, 'code 0'],
-  ['blocks jest for ever', `for (;;);`, 'still running after 4 s'],
-])('a file that %s has failed, and the files behind it still run', async (_, harm, reason) => {
+  ['exits jest with code 0', `process.reallyExit(0);`, 'code 0'],
+  ['blocks jest forever', `for (;;);`, 'still running after 4 s'],
+])('a test file that %s is reported as failed, and later files still run', async (_, harm, reason) => {
   const tried = project({
     before: `test('holds', () => undefined);`,
     guilty: `test('holds', () => { if (FIRST) ${harm} });`,
@@ -79,7 +79,7 @@ test.each([
   expect(byName(await runJest({ ...tried, files: guilty, workers: 1 }))).toEqual({ guilty: well });
 });
 
-test('a file that leaves something open has failed', async () => {
+test('a test file that leaves a handle open is reported as failed', async () => {
   const tried = project({ open: `test('holds', () => void setInterval(() => undefined, 1000));` });
   const results = byName(await runJest({ ...tried, workers: 1, lingerMs: 1_000 }));
   expect(results['open']).toEqual({
@@ -88,7 +88,7 @@ test('a file that leaves something open has failed', async () => {
   });
 });
 
-test('a jest that finds no configuration is an error, not a run without tests', async () => {
+test('the test runner throws if the jest configuration is missing', async () => {
   const config = join(tmpdir(), 'celeriac-no-such-config.json');
   await expect(runJest({ projects: ['tried'], config, env: process.env, workers: 1, quiet: true })).rejects.toThrow(
     /jest/,

@@ -35,7 +35,7 @@ withServer('with a server on the PATH', () => {
   });
   afterAll(() => started.stop());
 
-  test('it is started on a port of its own, on loopback only, with nothing kept on disk', async () => {
+  test('the server starts on a free loopback port, without persistence', async () => {
     expect(started.kind).toBe('path');
     expect(started.port).not.toBe(6379);
     const [bind, save, appendonly] = await askRedis(started.url, [
@@ -50,7 +50,7 @@ withServer('with a server on the PATH', () => {
     ]);
   });
 
-  test('a server named by an URL is used in an empty database, and what is in it stays', async () => {
+  test('a server that is given by URL is used in an empty database, and its existing keys are kept', async () => {
     await askRedis(started.urlOf(0), [['SET', 'precious', '1']]);
     process.env[VARIABLE] = started.url;
     const log = keptLog();
@@ -62,7 +62,7 @@ withServer('with a server on the PATH', () => {
     expect(await askRedis(started.urlOf(0), [['GET', 'precious'], ['PING']])).toEqual(['1', 'PONG']);
   });
 
-  test('tests, which empty databases, refuse a server with keys in any of them', async () => {
+  test('wholeServer rejects a server that has keys in any database', async () => {
     await askRedis(started.urlOf(5), [['SET', 'precious', '1']]);
     process.env[VARIABLE] = started.urlOf(2);
     await expect(startRedis({ log: keptLog(), urlFrom: VARIABLE, wholeServer: true })).rejects.toThrow(
@@ -70,13 +70,13 @@ withServer('with a server on the PATH', () => {
     );
   });
 
-  test('under its usual name on the PATH it is found wherever it lies', () => {
+  test('putOnPath makes the binary available as redis-server', () => {
     const binary = started.binary ?? '';
     process.env['PATH'] = putOnPath(binary, "/it's/a path");
     expect(execFileSync('redis-server', ['--version'], { encoding: 'utf8' })).toMatch(/v=\d/);
   });
 
-  test('stopping it ends it', async () => {
+  test('stop shuts the server down, and can be called twice', async () => {
     const second = await startRedis({ log: keptLog(), urlFrom: VARIABLE });
     await second.stop();
     await expect(checkServer(second.url)).rejects.toThrow('ECONNREFUSED');
@@ -84,14 +84,14 @@ withServer('with a server on the PATH', () => {
   });
 });
 
-test('an URL at which nobody answers is an error, not a reason to start another server', async () => {
+test('startRedis fails for an unreachable URL instead of starting another server', async () => {
   process.env[VARIABLE] = 'redis://me:secret@127.0.0.1:1/0';
   await expect(startRedis({ log: keptLog(), urlFrom: VARIABLE })).rejects.toThrow(
     /redis:\/\/me:\*\*\*@127\.0\.0\.1:1\/0 can't be used: .*ECONNREFUSED/,
   );
 });
 
-test('where nothing works one error names every way with its reason, and one command', async () => {
+test('if no Redis is available, the error says why each source failed and gives an install command', async () => {
   process.env['PATH'] = folder;
   process.env['CELERIAC_BOOTSTRAP_SKIP'] = 'deb,docker';
   const failure = await startRedis({ log: keptLog(), urlFrom: VARIABLE }).catch((error: unknown) => error as Error);
@@ -105,7 +105,7 @@ test('where nothing works one error names every way with its reason, and one com
   expect(message).toContain('sudo apt-get install -y redis-server');
 });
 
-test('a server program that fails at start gives its own last words as the reason', async () => {
+test('startRedis reports the error output of a server that fails to start', async () => {
   const bin = join(folder, 'bin');
   mkdirSync(bin);
   writeFileSync(join(bin, 'valkey-server'), '#!/bin/sh\necho "Fatal: no such luck" >&2\nexit 3\n', { mode: 0o755 });
@@ -114,10 +114,10 @@ test('a server program that fails at start gives its own last words as the reaso
   await expect(startRedis({ log: keptLog(), urlFrom: VARIABLE })).rejects.toThrow('valkey-server: Fatal: no such luck');
 });
 
-test('a server that is too old is not used', async () => {
+test('startRedis rejects a server older than 6.2', async () => {
   const bin = join(folder, 'old');
   mkdirSync(bin);
-  // As much of an old Redis as it takes to be asked for its version.
+  // A fake server that only reports an old version.
   const program = `require('net').createServer((s) => s.on('data', () => s.write('$21\\r\\nredis_version:6.0.16\\r\\n\\r\\n')))
     .listen(Number(process.argv[process.argv.indexOf('--port') + 1]), '127.0.0.1')`;
   writeFileSync(join(bin, 'server.cjs'), program);
@@ -134,7 +134,7 @@ test('a server that is too old is not used', async () => {
 });
 
 (hasServer ? test : test.skip)(
-  "where Debian's package can't be had it comes from conda-forge, and is kept",
+  'startRedis falls back to conda-forge if the Debian package is unavailable, and caches the server',
   async () => {
     const server = which('redis-server', 'valkey-server') ?? '';
     const bin = join(folder, 'installer');
@@ -160,7 +160,7 @@ while [ "$1" != --prefix ]; do shift; done
   },
 );
 
-test('the launchers that an earlier run made are no server: one would start itself', async () => {
+test('startRedis does not mistake its own launcher scripts on the PATH for a server', async () => {
   process.env['PATH'] = putOnPath(join(folder, 'redis-server'), undefined);
   process.env['CELERIAC_BOOTSTRAP_SKIP'] = 'cache,deb,conda,apt,docker';
   await expect(startRedis({ log: keptLog(), urlFrom: VARIABLE })).rejects.toThrow(

@@ -31,7 +31,7 @@ describe.each([
   ['without a key prefix', '', 0],
   ['with a key prefix', 'shop:', 1],
 ])('%s', (_name, prefix, database) => {
-  test('a worker of such a user runs tasks, hears control messages, and may do nothing else', async () => {
+  test('the documented ACL rule lets a worker run tasks and receive control messages, and denies other commands', async () => {
     const rule = aclRule(new BrokerKeys({ globalKeyprefix: prefix })).split(' ');
     await admin.command('ACL', 'SETUSER', 'worker', 'reset', 'on', '>secret', ...rule);
     const url = `redis://worker:secret@127.0.0.1:${server.port}/${database}`;
@@ -60,7 +60,7 @@ describe.each([
   });
 });
 
-test('with what the page adds for jobs, jobs are created over HTTP, once for each key, and run', async () => {
+test('the documented ACL rule for jobs is enough to create a job over HTTP and run it', async () => {
   const page = readFileSync(new URL('../../../docs/reference/redis-keys.md', import.meta.url), 'utf8');
   const forJobs = /Jobs need `([^`]+)`/.exec(page.replaceAll('\n', ' '))?.[1] ?? '';
   const forHistory = /history needs `([^`]+)`/.exec(page.replaceAll('\n', ' '))?.[1]?.replace('/0.', '/2.') ?? '';

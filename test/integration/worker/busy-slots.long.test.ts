@@ -56,14 +56,14 @@ async function withWorker(pool: string, use: (rig: Rig) => Promise<void>): Promi
   }
 }
 
-describe('while every slot computes', () => {
+describe('while every slot runs a CPU-bound task', () => {
   test.each(['prefork', 'threads'])(
     'pool %s: each inspect command is answered within a second',
     (pool) =>
       withWorker(pool, async ({ app, active }) => {
         const inspect = app.control.inspect({ timeout: 60, limit: 1 });
         const parked = await app.sendTask('pools.add', { args: [1, 2], countdown: 600 });
-        // While a slot is free: nothing is taken from the queue later.
+        // Wait for this while a slot is free, because a busy worker takes nothing more from the queue.
         await until(
           'it to be parked',
           async () => Object.values((await inspect.scheduled()) ?? {}).flat().length === 1,
@@ -91,7 +91,7 @@ describe('while every slot computes', () => {
         expect(answers.get('registered')).toContain('pools.add');
         expect(answers.get('stats')).toMatchObject({ pool: { 'max-concurrency': 2 } });
         expect(answers.get('active_queues')).toMatchObject([{ name: 'celery' }]);
-        // Not one of the slots got free meanwhile.
+        // No slot became free in the meantime.
         expect((await active()).map(({ id }) => id).toSorted()).toEqual(ids('active'));
         expect(await waiting.state()).toBe('PENDING');
       }),
@@ -100,7 +100,7 @@ describe('while every slot computes', () => {
 });
 
 test(
-  'prefork: a terminated task that hears no signal is killed with its process after the grace time, and its sibling goes on',
+  'prefork: a terminated task that ignores its abort signal is killed after the grace period, and other tasks continue',
   () =>
     withWorker('prefork', async ({ app, worker, active }) => {
       const gate = closedGate();
@@ -117,11 +117,11 @@ test(
       const [reply] = await app.control.revoke(deaf.id, { terminate: true, reply: true, limit: 1, timeout: 60 });
       expect(reply).toEqual({ 'busy@h': { ok: `terminate: ${deaf.id}` } });
       await until('its process to be gone', () => !isAlive(deafPid));
-      // Its signal alone does nothing to a loop that computes.
+      // The abort signal cannot stop a busy loop, so the whole grace period must have passed.
       expect(performance.now() - since).toBeGreaterThan(GRACE_SECONDS * 1000 - 10);
       await until('it to be revoked', async () => (await deaf.state()) === 'REVOKED');
       expect(await pidOf(sibling.id)).toBe(siblingPid);
-      // The slot is free again, while the sibling computes on, and ends well.
+      // The slot is free again, and the other task keeps running until it succeeds.
       expect(await (await app.sendTask('pools.add', { args: [1, 2] })).get({ timeout: 60 })).toBe(3);
       expect(await sibling.state()).toBe('PENDING');
       gate.open();

@@ -13,7 +13,7 @@ beforeAll(async () => {
 });
 afterAll(() => server.stop());
 
-test('of each task that a cold stop ends, monitors hear that it was cancelled, and nothing later', async () => {
+test('task-cancelled is the last event of each task that a cold shutdown interrupts', async () => {
   const url = server.freshDb();
   const app = new Celeriac('test', { brokerUrl: url, resultBackend: url, workerSendTaskEvents: true });
   const running = new Set<string>();
@@ -48,7 +48,7 @@ test('of each task that a cold stop ends, monitors hear that it was cancelled, a
   await Promise.all([events.stop(), monitor.close(), client.close()]);
 });
 
-test('tasks that compute, and wait for each other when a cold stop comes, go back although they are acknowledged', async () => {
+test('a cold shutdown requeues acknowledged tasks that have not started because the event loop was busy', async () => {
   const url = server.freshDb();
   const app = new Celeriac('test', { brokerUrl: url, resultBackend: url });
   const count = 200;

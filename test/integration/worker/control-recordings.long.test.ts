@@ -28,7 +28,7 @@ interface Exchange {
 }
 
 const exchanges = readRecording<Exchange>('control', loads);
-/** Those from one command to another. */
+/** Returns the recorded exchanges from the command `first` through the command `last`. */
 const session = (first: string, last: string): readonly Exchange[] =>
   exchanges.slice(
     exchanges.findIndex(({ command }) => command === first),
@@ -49,7 +49,7 @@ const DIFFERS: ReadonlySet<string> = new Set([
   // To JavaScript 1000 and 1000.0 are one number.
   'hello with integer timestamp',
   'revoked after integer-timestamp hello (not merged)',
-  // A heap snapshot, where Python wants a library that was not there.
+  // celeriac takes a heap snapshot, while the recorded Python worker lacked the library.
   'objgraph (library missing)',
 ]);
 
@@ -87,7 +87,7 @@ const start = (name: string, ...args: string[]): Promise<RunningWorker> =>
     { app: join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'recorded.mjs'), args: ['-n', name, ...args] },
   );
 
-/** The answer's envelope and what it says; undefined where none was recorded. */
+/** Sends a recorded request. Returns the reply's envelope and body, or undefined if no reply was recorded. */
 async function replay({ traffic = [] }: Exchange): Promise<[envelope: Recorded, body: Recorded] | undefined> {
   const [request] = traffic;
   if (request?.channel === undefined) throw new Error('no request was recorded');
@@ -130,7 +130,7 @@ const common = (from: unknown, other: unknown, except?: ReadonlySet<string>): un
       .filter(([key]) => key in (other as Recorded) && except?.has(key) !== true)
       .toSorted(([a], [b]) => (a < b ? -1 : 1)),
   );
-/** Settings that the two apps have set differently, or that are written differently: Python masks what is not set, too. */
+/** Settings that differ between the two apps, or are printed differently because Python also masks unset values. */
 const OF_THE_APP: ReadonlySet<string> = new Set([
   'include',
   'deprecated_settings',
@@ -141,7 +141,7 @@ const OF_THE_APP: ReadonlySet<string> = new Set([
   'result_expires',
   'result_backend_max_retries',
 ]);
-/** Without those that look after jobs, which Celery does not have. */
+/** Omits the tasks for job maintenance, which Celery does not have. */
 const tasksOfApp = (lines: unknown): unknown =>
   (lines as string[]).filter((line) =>
     /^(?:celery\.(?!cleanup_completed_jobs|health_check)|t\.(?:add|sleep)\b)/u.test(line),
@@ -163,7 +163,7 @@ const ESSENCE: Readonly<Record<string, (reply: unknown, other: unknown) => unkno
   revoke: (reply) => ({
     ok: String((reply as Recorded)['ok']).replace(/'.*'/u, (ids) => ids.split(', ').toSorted().join(', ')),
   }),
-  // The ids alone, as Celery 5.7 answers; that of the recording had the times of its clock beside them.
+  // Compare only the ids, as Celery 5.7 sends them. The recorded version also sent timestamps.
   hello: (reply) => {
     const revoked = (reply as { revoked: object } | null)?.revoked ?? [];
     return [Object.keys(reply ?? {}), sorted(Array.isArray(revoked) ? revoked : Object.keys(revoked))];
@@ -205,7 +205,7 @@ async function count(asked: Promise<Readonly<Record<string, unknown>> | null>): 
 }
 
 describe('a worker answers each recorded request as the Python worker did', () => {
-  test('pool prefork, with tasks that run, wait and are for later', async () => {
+  test('with the prefork pool and active, reserved and scheduled tasks', async () => {
     const worker = await start(
       'w1@w1-host',
       '-P',
@@ -252,11 +252,11 @@ describe('a worker answers each recorded request as the Python worker did', () =
     expect(await redis.command('KEYS', '*reply.celery.pidbox')).toEqual([]);
   });
 
-  test('an election with nobody else', async () => {
+  test('in an election without other workers', async () => {
     const name = 'election with a single worker (5.6.3: the worker crashes with IndexError)';
     const worker = await start('w1b@w1b-host', '-P', 'solo');
     const [exchange] = session(name, name) as [Exchange];
-    // Celery's ends with it.
+    // Skip the offline event: the recorded Python worker crashed during this election.
     const traffic = exchange.traffic?.filter(({ channel }) => channel !== '/0.celeryev/worker.offline') ?? [];
     await expectSame({ ...exchange, traffic });
     await until('it has won, and run the task', () =>
@@ -265,12 +265,12 @@ describe('a worker answers each recorded request as the Python worker did', () =
     await worker.stop();
   });
 
-  // Not what follows for pool threads: Celery's cannot end a task, nor grow.
+  // Later exchanges of the threads pool are skipped, because Celery's cannot terminate a task or grow.
   test.each([
     ['w2@w2-host', ['-P', 'prefork', '--autoscale', '3,1'], 'autoscale', 'stats autoscaler'],
     ['w3solo@w3solo-host', ['-P', 'solo'], 'stats pool=solo', 'stats pool=solo'],
     ['w3threads@w3threads-host', ['-P', 'threads', '-c', '2'], 'stats pool=threads', 'active pool=threads'],
-  ])('%s', async (name, args, first, last) => {
+  ])('with the pool options of the recorded worker %s', async (name, args, first, last) => {
     const worker = await start(name, ...args);
     const [taskId] = recordedIds(last);
     if (taskId !== undefined) {

@@ -66,13 +66,13 @@ const OF_ONE_RUN = new Set(['hostname', 'pid', 'clock', 'timestamp', 'utcoffset'
 const comparable = (event: Recorded): Recorded =>
   Object.fromEntries(
     Object.entries(event).map(([key, value]) => {
-      // The time of a retry is the worker's own.
+      // The ETA of a retry depends on the worker's clock.
       const isOwn = OF_ONE_RUN.has(key) || (key === 'eta' && event['retries'] !== 0 && value !== null);
       return [key, isOwn ? typeof value : value];
     }),
   );
 
-/** By task. The start of a run and the message of a retry overtake each other. */
+/** Groups events by task and sorts them, because the events of a run and of its retry can arrive in any order. */
 function byTask(events: readonly Recorded[]): Record<string, string[]> {
   const tasks: Record<string, string[]> = {};
   for (const event of events) (tasks[String(event['uuid'])] ??= []).push(JSON.stringify(comparable(event)));
@@ -94,7 +94,7 @@ async function listen(): Promise<[url: string, events: Recorded[]]> {
   return [url, events];
 }
 
-test('the same events with the same fields', async () => {
+test('a worker sends the same events, with the same fields, as the recorded Python worker', async () => {
   const [url, events] = await listen();
   const app = new Celeriac('recorded', { brokerUrl: url, resultBackend: url, workerSendTaskEvents: true });
   app.configure({ logger: keepingLogger([]) });
@@ -130,7 +130,7 @@ test('the same events with the same fields', async () => {
   }
 });
 
-test('a client tells of what it sends as Celery’s does, where it is to', async () => {
+test('with task_send_sent_event, a client sends the same task-sent event as Celery', async () => {
   const [recorded] = steps
     .filter(({ by, channel }) => by === 'client' && channel === '/0.celeryev/task.sent')
     .map(({ body_decoded: body }) => body as Recorded);

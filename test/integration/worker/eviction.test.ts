@@ -61,7 +61,7 @@ const memberLeases = async (): Promise<number[]> =>
     .filter((_, i) => i % 2 === 1)
     .map(Number);
 
-/** Until Redis refuses: then it has nothing left that it may evict. */
+/** Writes data until Redis reports OOM, at which point it has evicted every key that it may. */
 async function fill(): Promise<void> {
   const used = Number(infoFields(await infoText(admin)).get('used_memory'));
   await admin.command('CONFIG', 'SET', 'maxmemory', used + 5_000_000);
@@ -75,7 +75,7 @@ async function fill(): Promise<void> {
 }
 
 describe.each(['volatile-lru', 'volatile-lfu', 'volatile-random', 'volatile-ttl'])('a full Redis with %s', (policy) => {
-  test('takes results and nothing that a worker needs: no task runs twice', async () => {
+  test('evicts results but no worker state, so no task runs twice', async () => {
     await admin.command('CONFIG', 'SET', 'maxmemory-policy', policy);
     await admin.command('CONFIG', 'SET', 'maxmemory', '1gb');
     let end: () => void = () => undefined;
@@ -120,7 +120,7 @@ describe.each(['volatile-lru', 'volatile-lfu', 'volatile-random', 'volatile-ttl'
     expect(await admin.command('EXISTS', ...needed)).toBe(needed.length);
     const held = await Promise.all(instances.map((id) => admin.command('ZCARD', keys.held(id))));
     expect(held.reduce((sum: number, count) => sum + Number(count), 0)).toBe(4);
-    // Room for their results; it stays as good as full.
+    // Free just enough memory for the results.
     await admin.command('DEL', ...Array.from({ length: 10 }, (_, i) => `ballast:${i}`));
     expect((await debounce('second')).id).toBe(waiting.id);
     expect(await admin.command('HLEN', keys.unacked)).toBe(5);
@@ -132,7 +132,7 @@ describe.each(['volatile-lru', 'volatile-lfu', 'volatile-random', 'volatile-ttl'
   });
 });
 
-describe('a Redis that evicts any key', () => {
+describe('a Redis with an allkeys eviction policy', () => {
   const warningOf = (policy: string): string =>
     `Redis may evict waiting tasks when its memory is full (maxmemory-policy ${policy}): set maxmemory-policy to noeviction`;
   const evict = async (policy: string): Promise<void> => {
@@ -140,13 +140,13 @@ describe('a Redis that evicts any key', () => {
     await admin.command('CONFIG', 'SET', 'maxmemory', '1gb');
   };
 
-  test.each(['allkeys-lru', 'allkeys-lfu', 'allkeys-random'])('%s is what the doctor warns of', async (policy) => {
+  test.each(['allkeys-lru', 'allkeys-lfu', 'allkeys-random'])('causes a warning from doctor (%s)', async (policy) => {
     await evict(policy);
     const found = await examine(appOf([]), 0.1);
     expect(found).toContainEqual({ cost: 'loses', text: expect.stringContaining(warningOf(policy)) });
   });
 
-  test('is warned of at the start, by /readyz and by the report', async () => {
+  test('causes a warning at worker startup, in /readyz and in celeriac report', async () => {
     await evict('allkeys-lru');
     const warning = warningOf('allkeys-lru');
     const port = await freePort();

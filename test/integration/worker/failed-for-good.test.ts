@@ -8,7 +8,7 @@ import { until } from '../../support/until.ts';
 let redis: TestRedis;
 let app: Celeriac;
 let worker: TestWorker;
-/** Retries that each run began with. */
+/** The retry count of each run. */
 let runs: number[];
 let isMended: boolean;
 
@@ -55,28 +55,31 @@ test.each([
   ['early', {}],
   ['late', {}],
   ['late', { headers: { metadata: { user_id: 'ann' } } }],
-])('one that acknowledges %s, sent with %j, runs again with all its retries', async (task, options) => {
-  const sent = await app.sendTask(task, { args: ['ann'], expires: 600, ...options });
-  await expect(sent.get({ timeout: 60 })).rejects.toThrow('no ann');
-  const letter = await letterOf(sent.id);
-  expect(letter).toMatchObject({ queue: 'celery', deadLetterQueue: 'failed_tasks', taskName: task });
-  expect(letter.reason).toContain('no ann');
-  expect(runs).toEqual([0, 1, 2]);
-  expect((await app.deadLetters.list({ queue: 'failed_tasks' })).map(({ id }) => id)).toEqual([letter.id]);
+])(
+  'a task that exhausts its retries becomes a dead letter, and a requeue resets its retries (%s ack, options %j)',
+  async (task, options) => {
+    const sent = await app.sendTask(task, { args: ['ann'], expires: 600, ...options });
+    await expect(sent.get({ timeout: 60 })).rejects.toThrow('no ann');
+    const letter = await letterOf(sent.id);
+    expect(letter).toMatchObject({ queue: 'celery', deadLetterQueue: 'failed_tasks', taskName: task });
+    expect(letter.reason).toContain('no ann');
+    expect(runs).toEqual([0, 1, 2]);
+    expect((await app.deadLetters.list({ queue: 'failed_tasks' })).map(({ id }) => id)).toEqual([letter.id]);
 
-  isMended = true;
-  expect(await app.deadLetters.requeue({ queue: 'failed_tasks' })).toEqual([letter.id]);
-  await until('its success', async () => (await app.asyncResult(sent.id).state()) === 'SUCCESS');
-  expect(await app.asyncResult(sent.id).get()).toBe('hello ann');
-  expect(runs).toEqual([0, 1, 2, 0]);
-  expect(await app.deadLetters.list()).toEqual([]);
-  if (!('headers' in options)) return;
-  const manager = new JobManager(app);
-  await until('the job to be completed', async () => (await manager.findJob(sent.id))?.status === 'completed');
-  await manager.close();
-});
+    isMended = true;
+    expect(await app.deadLetters.requeue({ queue: 'failed_tasks' })).toEqual([letter.id]);
+    await until('its success', async () => (await app.asyncResult(sent.id).state()) === 'SUCCESS');
+    expect(await app.asyncResult(sent.id).get()).toBe('hello ann');
+    expect(runs).toEqual([0, 1, 2, 0]);
+    expect(await app.deadLetters.list()).toEqual([]);
+    if (!('headers' in options)) return;
+    const manager = new JobManager(app);
+    await until('the job to be completed', async () => (await manager.findJob(sent.id))?.status === 'completed');
+    await manager.close();
+  },
+);
 
-test("a task's own option names another list, or none", async () => {
+test("a task's deadLetterQueue option overrides or disables the default dead letter queue", async () => {
   const dropped = await app.sendTask('dropped');
   await expect(dropped.get({ timeout: 60 })).rejects.toThrow('for nobody');
   const refused = await app.sendTask('refused');

@@ -22,16 +22,16 @@ afterAll(() => server.stop());
 
 test.each<[string, Record<string, unknown>, Record<string, unknown>, unknown]>([
   ['without delivery_info', {}, {}, {}],
-  ['with headers called headers', { headers: { tenant: 'a' } }, { delivery_info: {} }, { tenant: 'a' }],
+  ['with nested headers', { headers: { tenant: 'a' } }, { delivery_info: {} }, { tenant: 'a' }],
   [
     // As Sentry 2.30 and OpenTelemetry write them together.
-    'with headers in both places',
+    'with both top-level and nested headers',
     { tenant: 'a', traceparent: 'new', headers: { 'sentry-trace': 't', traceparent: 'old' } },
     { delivery_info: {} },
     { 'sentry-trace': 't', traceparent: 'new', tenant: 'a' },
   ],
-  ['with headers of its own', { tenant: 'b' }, { delivery_info: {} }, { tenant: 'b' }],
-])('a message %s is run', async (_what, headers, properties, seen) => {
+  ['with custom top-level headers', { tenant: 'b' }, { delivery_info: {} }, { tenant: 'b' }],
+])('a worker runs a message %s', async (_what, headers, properties, seen) => {
   const url = server.freshDb();
   redis = testPort(url);
   const app = new Celeriac('foreign', { brokerUrl: url, resultBackend: url });

@@ -23,7 +23,7 @@ afterAll(async () => {
   await server.stop();
 });
 
-test('what the dead left is gone, but for what has its time to live', async () => {
+test('a live worker cleans up all permanent keys of killed workers and clients', async () => {
   const broker = server.freshDb();
   const redis = testPort(broker);
   const app = new Celeriac('asking', { brokerUrl: broker });

@@ -42,7 +42,7 @@ let proxy: Proxy;
 let client: Celeriac;
 let folder: string;
 let marks: string;
-/** Of tasks.gated_late. */
+/** The path prefix of the gate files of tasks.gated_late. */
 let gate: string;
 let survivor: TestChannel | undefined;
 
@@ -107,8 +107,8 @@ async function startIdleVictim(): Promise<RunningWorker> {
 }
 
 /**
- * Sends to a worker that waits with blocking pops, until something that follows from a pop is held: what comes between two
- * pops is taken without one.
+ * Sends tasks to an idle worker until the proxy holds a command that follows a blocking pop. This may take several
+ * tries, because a message that arrives between two pops is taken without one.
  */
 async function sendToWaiting(held: Promise<unknown>, task: string): Promise<void> {
   let isHeld = false;
@@ -136,7 +136,7 @@ async function killAt(held: Promise<Held>, victim: RunningWorker): Promise<void>
   proxy.cutAll();
 }
 
-/** Another celeriac worker: takes what it gets, and acknowledges it. The ids of the tasks it got. */
+/** Starts another consumer, which acknowledges every message. Returns a getter for the task ids that it received. */
 async function survive(): Promise<() => string[]> {
   const ran: string[] = [];
   survivor = testChannel(url, {
@@ -162,34 +162,34 @@ async function expectNothingLeft(): Promise<void> {
       ['LLEN', 'celery'],
       ['ZCARD', 'celeriac:members'],
     ])) as number[];
-    // The survivor is a member, and nothing else.
+    // Only the survivor's membership remains.
     return left.length === 1 && counts.join() === '0,0,0,1';
   });
 }
 
-/** Late acknowledgement: each task ran at least once, and at most the one in hand twice. */
+/** Checks the guarantee of late acks: each task ran at least once, and no message remains. */
 async function expectAllRan(ran: () => string[]): Promise<void> {
   await until('every task ran', () => ids.every((id) => [...marked(), ...ran()].includes(id)));
   await expectNothingLeft();
 }
 
-describe.each(instants)('killed with the %s in the air of', (instant) => {
+describe.each(instants)('tasks are recovered after a worker is killed with a Redis %s in flight', (instant) => {
   const busy: [string, Matcher][] = [
-    ['joining', calls(JOIN)],
-    ['take', calls(TAKE)],
-    ['revealing a batch', (command) => calls(REVEAL)(command) && command.at(-1) !== '0'],
+    ['registering itself', calls(JOIN)],
+    ['fetching messages', calls(TAKE)],
+    ['marking fetched messages as validated', (command) => calls(REVEAL)(command) && command.at(-1) !== '0'],
     ['storing a result', calls(STORE)],
-    ['a late ack', calls(ACK)],
-    ['a renewal', calls(RENEW)],
+    ['sending a late ack', calls(ACK)],
+    ['renewing its lease', calls(RENEW)],
   ];
-  test.each(busy)('%s', async (_what, matches) => {
+  test.each(busy)('while it is %s', async (_what, matches) => {
     await send('tasks.mark_late');
     const held = proxy.hold(instant, matches);
     await killAt(held, await startVictim());
     await expectAllRan(await survive());
   });
 
-  test('a blocking pop', async () => {
+  test('during a blocking pop', async () => {
     const held = proxy.hold(instant, popsFrom('celery'));
     const victim = await startVictim();
     if (instant === 'command') await held;
@@ -206,7 +206,7 @@ describe.each(instants)('killed with the %s in the air of', (instant) => {
     await expectAllRan(await survive());
   });
 
-  test('claiming what a blocking pop brought', async () => {
+  test('while it is claiming a message from a blocking pop', async () => {
     const victim = await startIdleVictim();
     const held = proxy.hold(instant, calls(CLAIM));
     await sendToWaiting(held, 'tasks.mark_late');
@@ -214,7 +214,7 @@ describe.each(instants)('killed with the %s in the air of', (instant) => {
     await expectAllRan(await survive());
   });
 
-  test('parking', async () => {
+  test('while it is storing delayed tasks until their ETA', async () => {
     const victim = await startReadyVictim();
     const held = proxy.hold(instant, calls(PARK));
     await send('tasks.mark_late', { countdown: 3600 });
@@ -227,7 +227,7 @@ describe.each(instants)('killed with the %s in the air of', (instant) => {
     expect(ran().sort()).toEqual(ids);
   });
 
-  test('taking what is due', async () => {
+  test('while it is fetching delayed tasks that are due', async () => {
     const victim = await startReadyVictim();
     await send('tasks.mark_late', { countdown: 3600 });
     let isDue = false;
@@ -243,9 +243,9 @@ describe.each(instants)('killed with the %s in the air of', (instant) => {
   });
 
   test.each<[string, Matcher, endsRun: boolean]>([
-    ['putting back what waits, on a warm stop', calls(REQUEUE), false],
-    ['leaving, on a warm stop', calls(LEAVE), true],
-  ])('%s', async (_what, matches, endsRun) => {
+    ['requeuing prefetched tasks in a warm shutdown', calls(REQUEUE), false],
+    ['deregistering in a warm shutdown', calls(LEAVE), true],
+  ])('while it is %s', async (_what, matches, endsRun) => {
     await send('tasks.gated_late');
     const victim = await startVictim(1);
     await until('busy', () => existsSync(`${gateOfVictim()}.begun`));
@@ -261,10 +261,10 @@ describe.each(instants)('killed with the %s in the air of', (instant) => {
   });
 
   test.each<[string, Matcher]>([
-    ['putting back what a dead member held', calls(REQUEUE)],
-    ['giving its inboxes back', calls(REQUEUE_INBOXES)],
-    ['burying it', calls(LEAVE)],
-  ])('recovering: %s', async (_what, matches) => {
+    ['requeuing its messages', calls(REQUEUE)],
+    ['emptying its inboxes', calls(REQUEUE_INBOXES)],
+    ['deregistering it', calls(LEAVE)],
+  ])('while it is recovering a dead worker and %s', async (_what, matches) => {
     await send('tasks.mark_late', { seconds: 600 });
     const first = await startWorker({ broker: url }, { args: ['-c', '5'], settings });
     await until('all held', async () => (await redis.command('HLEN', 'unacked')) === ids.length);
@@ -276,7 +276,7 @@ describe.each(instants)('killed with the %s in the air of', (instant) => {
     expect(marked()).toEqual([]);
   });
 
-  test('keeping a task that failed for good: it is a dead letter, or runs again', async () => {
+  test('while it is storing a dead letter: each task is a dead letter or runs again', async () => {
     for (const id of ids) await client.sendTask('tasks.fail', { args: ['no'], taskId: id });
     const held = proxy.hold(instant, calls(DEAD_LETTER_FAILED));
     await killAt(held, await startVictim(1, { task_acks_late: true, task_dead_letter_queue: 'failed_tasks' }));
@@ -288,28 +288,25 @@ describe.each(instants)('killed with the %s in the air of', (instant) => {
   });
 
   test.each([
-    ['of what was held', ACK],
-    ['of what a blocking pop brought', CLAIM],
-  ])(
-    'an early ack %s: the task ran at most once, and not at all only when it counted as started',
-    async (_of, script) => {
-      const victim = script === CLAIM ? await startIdleVictim() : undefined;
-      const held = proxy.hold(instant, calls(script));
-      if (victim === undefined) await send('tasks.mark');
-      else await sendToWaiting(held, 'tasks.mark');
-      await killAt(held, victim ?? (await startVictim(1)));
-      const ran = await survive();
-      const remaining = ids.length - (instant === 'command' ? 0 : 1);
-      await until('the others ran', () => marked().length + ran().length >= remaining);
-      await expectNothingLeft();
-      const all = [...marked(), ...ran()];
-      expect(all).toHaveLength(remaining);
-      expect(new Set(all).size).toBe(remaining);
-    },
-  );
+    ['of a prefetched message', ACK],
+    ['of a message from a blocking pop', CLAIM],
+  ])('during the early ack %s: no task runs twice, and only an acknowledged task is lost', async (_of, script) => {
+    const victim = script === CLAIM ? await startIdleVictim() : undefined;
+    const held = proxy.hold(instant, calls(script));
+    if (victim === undefined) await send('tasks.mark');
+    else await sendToWaiting(held, 'tasks.mark');
+    await killAt(held, victim ?? (await startVictim(1)));
+    const ran = await survive();
+    const remaining = ids.length - (instant === 'command' ? 0 : 1);
+    await until('the others ran', () => marked().length + ran().length >= remaining);
+    await expectNothingLeft();
+    const all = [...marked(), ...ran()];
+    expect(all).toHaveLength(remaining);
+    expect(new Set(all).size).toBe(remaining);
+  });
 });
 
-test('killed between take and validation: a malformed message is hidden, and costs one dead letter', async () => {
+test('a malformed message becomes one dead letter if its worker is killed before validating it', async () => {
   await redis.command('LPUSH', 'celery', '{"body": ');
   await send('tasks.mark_late');
   await killAt(proxy.hold('reply', calls(TAKE)), await startVictim(10));
@@ -322,7 +319,7 @@ test('killed between take and validation: a malformed message is hidden, and cos
 });
 
 test.each([ACK, CLAIM])(
-  'a reply of $name that is lost while the worker lives: the task runs exactly once',
+  'a task runs exactly once if its worker loses the reply of the script $name',
   async (script) => {
     const idle = script === CLAIM ? await startIdleVictim() : undefined;
     const lost = proxy.lose('reply', calls(script));
@@ -337,7 +334,7 @@ test.each([ACK, CLAIM])(
   },
 );
 
-test('an ack that arrives after its sender was stopped and recovered touches nothing of the new holder', async () => {
+test('a delayed ack from a suspended worker does not affect a message that another worker has taken over', async () => {
   await send('tasks.mark_late');
   const held = proxy.hold('command', calls(ACK));
   const worker = await startVictim(1);

@@ -59,7 +59,7 @@ afterEach(async () => {
 });
 afterAll(() => server.stop());
 
-/** Until all four lists of the queue are waited on. */
+/** Waits until the worker blocks on all four priority lists of the queue. */
 async function idle(): Promise<void> {
   await until('idle', async () => {
     const clients = String(await redis.command('CLIENT', 'LIST')).split('\n');
@@ -72,7 +72,7 @@ async function nothingHeld(): Promise<void> {
   expect(await redis.command('KEYS', 'celeriac:inbox:*')).toEqual([]);
 }
 
-test('a late-acknowledged task starts before Redis has answered; a lost connection gives nothing back that runs', async () => {
+test('an acksLate task starts before Redis confirms its claim, and is not requeued if the connection drops', async () => {
   const claim = proxy.hold('command', calls(CLAIM));
   const result = await app.sendTask('tasks.late');
   await begun.promise;
@@ -86,7 +86,7 @@ test('a late-acknowledged task starts before Redis has answered; a lost connecti
   expect(runs).toEqual([result.id]);
 });
 
-test('an early-acknowledged task starts when Redis has answered that its message is ours', async () => {
+test('an early-ack task starts only after Redis confirms its claim', async () => {
   const claim = proxy.hold('reply', calls(CLAIM));
   const result = await app.sendTask('tasks.add');
   const answer = await claim;
@@ -97,7 +97,7 @@ test('an early-acknowledged task starts when Redis has answered that its message
   expect(runs).toEqual([result.id]);
 });
 
-test('a revoked task does not start, nor one that has expired or is for later', async () => {
+test('an idle worker does not start a task that is revoked, expired or not yet due', async () => {
   const [revoked, expired] = [randomUUID(), randomUUID()];
   await app.control.revoke(revoked, { reply: true, limit: 1, timeout: 60 });
   await app.sendTask('tasks.add', { taskId: revoked });
@@ -111,7 +111,7 @@ test('a revoked task does not start, nor one that has expired or is for later', 
   expect(runs).toEqual([]);
 });
 
-test('what lands from lists of all priorities at one instant runs, each once', async () => {
+test('messages that reach an idle worker at all priorities simultaneously each run once', async () => {
   const ids = ['a', 'b', 'c', 'd'];
   const lists = ['celery', ...['3', '6', '9'].map((step) => `celery\x06\x16${step}`)];
   const message = (id: string): string => envelope({ headers: { lang: 'py', task: 'tasks.add', id } });
@@ -121,7 +121,7 @@ test('what lands from lists of all priorities at one instant runs, each once', a
   expect([...runs].sort()).toEqual(ids);
 });
 
-test('a consumer that is cancelled while Redis is asked for a message still runs it, and takes none after it', async () => {
+test('cancelConsumer lets a message that is being claimed run, and stops further deliveries', async () => {
   const claim = proxy.hold('reply', calls(CLAIM));
   const result = await app.sendTask('tasks.late');
   const answer = await claim;

@@ -73,7 +73,7 @@ test('with keepOrder a retry runs before the later tasks of its key', async () =
   await untilFree();
 });
 
-test('a retry that is revoked frees its place, and other keys never waited for it', async () => {
+test('revoking a keepOrder retry unblocks its key, and other keys never wait for the retry', async () => {
   await start(changes({ countdown: 3600 }));
   const [first] = await sendChanges();
   await (await client.sendTask('change', { args: ['e', 2] })).get({ timeout: 60 });
@@ -85,7 +85,7 @@ test('a retry that is revoked frees its place, and other keys never waited for i
   await untilFree();
 });
 
-test('a retry with another key keeps no place', async () => {
+test('a keepOrder retry with a different key does not block its old key', async () => {
   await start(changes({ countdown: 3600, args: ['other', 1] }));
   await sendChanges();
   await until('the others to run', () => ran.length === 2);
@@ -93,7 +93,7 @@ test('a retry with another key keeps no place', async () => {
 });
 
 test.each(['its hard time limit', 'terminate'])(
-  'a handler that goes on after %s keeps its place, but not its slot',
+  'a handler that keeps running after %s keeps its limit permit, but frees its worker slot',
   async (how) => {
     const timeLimit = how === 'terminate' ? {} : { timeLimit: 0.2 };
     const worker = await start(
@@ -120,7 +120,7 @@ test.each(['its hard time limit', 'terminate'])(
   },
 );
 
-test('a worker whose places were freed by others aborts its limited runs, and one that acknowledges late runs again', async () => {
+test('a worker aborts a task whose limit permit was lost, and the acksLate task runs again', async () => {
   await start((app) => {
     for (const [name, options] of [
       ['limited', { limits: { concurrency: 1 } }],

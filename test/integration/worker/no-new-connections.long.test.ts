@@ -17,7 +17,7 @@ afterAll(async () => {
   await server.stop();
 });
 
-test('a connected worker keeps its lease, goes on with its tasks and says why it cannot connect', async () => {
+test('after the Redis password changes, a connected worker keeps its lease, runs tasks, and logs the connection error', async () => {
   const admin = testPort(server.url);
   const app = new Celeriac('rotated', { brokerUrl: server.url, resultBackend: server.url });
   const worker = await startWorker(
@@ -48,7 +48,7 @@ test('a connected worker keeps its lease, goes on with its tasks and says why it
   }
 });
 
-test('a child that finds no room for its connection says so, and its task goes on when there is room', async () => {
+test('a child process logs that Redis is at maxclients, and its task continues once it can connect', async () => {
   const url = `${server.url}/1`;
   const admin = testPort(url);
   const app = new Celeriac('full', { brokerUrl: url, resultBackend: url });

@@ -16,7 +16,7 @@ beforeAll(async () => {
 afterEach(killLeftovers);
 afterAll(() => server.stop());
 
-test('in every priority, at once and for later', async () => {
+test('workers with different tasks share one queue, at every priority and with delayed tasks', async () => {
   const url = server.freshDb();
   const redis = testPort(url);
   const client = new Celeriac('client', { broker_url: url, result_backend: url });

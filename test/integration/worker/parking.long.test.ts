@@ -49,9 +49,9 @@ async function push(count: number, name: string, eta: string | null): Promise<vo
   }
 }
 
-test(`${COUNT} parked messages take less than 20 MB, an immediate task behind them runs, a SIGKILL loses none`, async () => {
+test(`${COUNT} delayed tasks use less than 20 MB of worker memory, block no other task, and survive a SIGKILL`, async () => {
   const worker = await startWorker({ broker: url }, { args: ['-c', '100', '-l', 'warning'], awaitReady: false });
-  // A worker that has worked: what a heap grows by at first is not the price of parking.
+  // Warm up first, so that the initial growth of the heap is not counted.
   await push(30_000, 'warm', null);
   const isDrained = async (): Promise<boolean> =>
     (await redis.command('LLEN', 'celery')) === 0 &&
@@ -71,7 +71,7 @@ test(`${COUNT} parked messages take less than 20 MB, an immediate task behind th
   await redis.command('FLUSHDB');
 }, 900_000);
 
-test('what was parked by a worker that died runs when due, once, on another', async () => {
+test('the delayed tasks of a killed worker run once on another worker when they are due', async () => {
   const marks = join(mkdtempSync(join(tmpdir(), 'celeriac-')), 'marks');
   writeFileSync(marks, '');
   const first = await startWorker({ broker: url });

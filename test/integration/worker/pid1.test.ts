@@ -18,16 +18,19 @@ beforeAll(async () => {
 afterEach(killLeftovers);
 afterAll(() => server.stop());
 
-(canUnshare ? test : test.skip)('ends when its event loop is blocked beyond the limit', async () => {
-  const broker = server.freshDb();
-  const main = join(root, 'dist', 'cli', 'main.js');
-  const module = join(root, 'test', 'fixtures', 'apps', 'interop.mjs');
-  const command = [process.execPath, main, '-A', module, 'worker', '-l', 'info', 'celeriac_loop_block_limit=1'];
-  const env = { ...process.env, INTEROP_BROKER: broker, INTEROP_BACKEND: broker };
-  const worker = await launch('unshare', [...AS_PROCESS_ONE, ...command], env, / ready\./);
-  const app = new Celeriac('client', { brokerUrl: broker });
-  await app.sendTask('tasks.block', { args: [closedGate().path] });
-  await app.close();
-  expect(await worker.ended).not.toBe(0);
-  expect(worker.output()).toContain('CRITICAL: the event loop of process 1 has been blocked');
-});
+(canUnshare ? test : test.skip)(
+  'a worker that runs as PID 1 exits when its event loop is blocked beyond the limit',
+  async () => {
+    const broker = server.freshDb();
+    const main = join(root, 'dist', 'cli', 'main.js');
+    const module = join(root, 'test', 'fixtures', 'apps', 'interop.mjs');
+    const command = [process.execPath, main, '-A', module, 'worker', '-l', 'info', 'celeriac_loop_block_limit=1'];
+    const env = { ...process.env, INTEROP_BROKER: broker, INTEROP_BACKEND: broker };
+    const worker = await launch('unshare', [...AS_PROCESS_ONE, ...command], env, / ready\./);
+    const app = new Celeriac('client', { brokerUrl: broker });
+    await app.sendTask('tasks.block', { args: [closedGate().path] });
+    await app.close();
+    expect(await worker.ended).not.toBe(0);
+    expect(worker.output()).toContain('CRITICAL: the event loop of process 1 has been blocked');
+  },
+);

@@ -46,41 +46,44 @@ const start = (...args: string[]): Promise<RunningWorker> =>
 const runs = (): number => (existsSync(file) ? readFileSync(file, 'utf8').trim().split('\n').length : 0);
 
 test.each([
-  // At its first death either of the two may be to blame.
+  // The first crash does not count, because either of the two tasks could have caused it.
   ['async', 3],
   ['prefork', 2],
-])('pool %s: it runs %d times, and fails for good; the one beside it is done', async (pool, times) => {
-  const task = (name: string): TaskSignature => client.signature(`poison.${name}`, { args: [file], taskId: name });
-  const body = client.signature('poison.gather').onError(task('told'));
-  const result = await chord([task('kill'), task('innocent')], body).applyAsync();
-  const stateOf = (id: string): Promise<string> => client.asyncResult(id).state();
+])(
+  'in the %s pool, a task that crashes its process fails permanently after %d runs, and a concurrent task succeeds',
+  async (pool, times) => {
+    const task = (name: string): TaskSignature => client.signature(`poison.${name}`, { args: [file], taskId: name });
+    const body = client.signature('poison.gather').onError(task('told'));
+    const result = await chord([task('kill'), task('innocent')], body).applyAsync();
+    const stateOf = (id: string): Promise<string> => client.asyncResult(id).state();
 
-  let worker = await start('-P', pool);
-  await until('the chord to end', async () => {
-    if (worker.child.signalCode !== null) worker = await start('-P', pool);
-    return (await result.state()) === 'FAILURE' && existsSync(`${file}.told`);
-  });
-  expect(runs()).toBe(times);
-  expect(await stateOf('kill')).toBe('FAILURE');
-  await until('the other one to end', async () => (await stateOf('innocent')) === 'SUCCESS');
-  expect(await worker.stop()).toBe(0);
-  expect(await redis.command('HLEN', 'unacked')).toBe(0);
+    let worker = await start('-P', pool);
+    await until('the chord to end', async () => {
+      if (worker.child.signalCode !== null) worker = await start('-P', pool);
+      return (await result.state()) === 'FAILURE' && existsSync(`${file}.told`);
+    });
+    expect(runs()).toBe(times);
+    expect(await stateOf('kill')).toBe('FAILURE');
+    await until('the other one to end', async () => (await stateOf('innocent')) === 'SUCCESS');
+    expect(await worker.stop()).toBe(0);
+    expect(await redis.command('HLEN', 'unacked')).toBe(0);
 
-  const [letter, ...others] = await client.deadLetters.list();
-  expect(others).toEqual([]);
-  expect(letter).toMatchObject({
-    taskName: 'poison.kill',
-    reason: `WorkerLostError('Worker exited prematurely: 2 processes died while this task ran alone in them, more than celeriac_max_crashes (1) allows.')`,
-  });
-  // Requeueing resets the crash count.
-  expect(await client.deadLetters.requeue('all')).toHaveLength(1);
-  expect(await redis.command('LINDEX', 'celery', 0)).not.toContain('celeriac_crashes');
-});
+    const [letter, ...others] = await client.deadLetters.list();
+    expect(others).toEqual([]);
+    expect(letter).toMatchObject({
+      taskName: 'poison.kill',
+      reason: `WorkerLostError('Worker exited prematurely: 2 processes died while this task ran alone in them, more than celeriac_max_crashes (1) allows.')`,
+    });
+    // Requeueing resets the crash count.
+    expect(await client.deadLetters.requeue('all')).toHaveLength(1);
+    expect(await redis.command('LINDEX', 'celery', 0)).not.toContain('celeriac_crashes');
+  },
+);
 
 test.each([
   ['killed', false],
-  ['told to stop, and killed then', true],
-])('a worker that is %s: whether its task is free of suspicion is %s', async (_how, isStopped) => {
+  ['killed during its shutdown', true],
+])("a task's crash count rises only if its worker died unexpectedly (worker %s)", async (_how, isStopped) => {
   await client.sendTask('poison.innocent', { args: [file] });
   const worker = await start();
   await until('it runs', () => existsSync(`${file}.innocent`));

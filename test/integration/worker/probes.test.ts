@@ -52,8 +52,8 @@ function valueOf(text: string, line: string): number {
   return found === undefined ? NaN : Number(found.slice(line.length + 1));
 }
 
-describe('a worker that consumes', () => {
-  test('lives, is ready, and has nothing else', async () => {
+describe('a running worker', () => {
+  test('serves /livez and /readyz, and rejects other paths and methods', async () => {
     expect(await ask('/livez')).toEqual({ status: 200, text: 'ok\n' });
     expect(await ask('/readyz?verbose')).toEqual({ status: 200, text: 'ok\n' });
     expect(await ask('/')).toEqual({ status: 404, text: 'there is only /livez, /readyz, /metrics\n' });
@@ -61,7 +61,7 @@ describe('a worker that consumes', () => {
     expect((await ask('/livez', { method: 'POST', body: 'x' })).status).toBe(405);
   });
 
-  test('counts tasks by name and state, how long they ran and waited', async () => {
+  test('exports task counts by name and state, run times and wait times', async () => {
     const sent = await Promise.all([
       app.sendTask('tasks.add', { args: [1, 2] }),
       app.sendTask('tasks.add', { args: [1] }),
@@ -98,14 +98,14 @@ describe('a worker that consumes', () => {
       expect(await faults()).toEqual([]),
     );
     expect(text).toContain('# TYPE celery_tasks_total counter\n');
-    // Each line is one of the format.
+    // Every line is valid in the Prometheus text format.
     const line = /^(#.*|[a-z_]\w*(\{([a-z_]+="[^"\n]*",?)*\})? [\d.e+-]+|)$/u;
     expect(text.split('\n').filter((each) => !line.test(each))).toEqual([]);
     expect(text).toMatch(/^celery_event_loop_delay_seconds\{stat="p99"\} [\d.]+$/mu);
     expect(text).toMatch(/^process_cpu_seconds_total/mu);
   });
 
-  test('tells what runs and what waits, by queue', async () => {
+  test('exports the number of active and queued tasks per queue', async () => {
     const gate = closedGate();
     const running = await app.sendTask('tasks.gated_late', { args: [`${gate.path}.marks`, 'x', gate.path] });
     await until('it runs', async () => (await metric('celery_active_tasks{queue="celery"}')) === 1);
@@ -120,19 +120,19 @@ describe('a worker that consumes', () => {
   });
 });
 
-test('while tasks block the event loop it is answered all the same', async () => {
+test('probes respond while a task blocks the event loop', async () => {
   await ask('/metrics');
   const gate = closedGate();
   const blocking = await app.sendTask('tasks.block', { args: [gate.path] });
   await until('the loop is blocked', () => gate.hasBegun());
   expect([await statusOf('/livez'), await statusOf('/readyz'), await statusOf('/metrics')]).toEqual([200, 200, 200]);
-  // So it was still blocked.
+  // This proves that the event loop was still blocked.
   expect(await blocking.state()).toBe('PENDING');
   gate.open();
   await blocking.get({ timeout: 60 });
 });
 
-/** Whether a process of this user may go before others. */
+/** Returns true if this user may raise a process's scheduling priority. */
 function mayGoFirst(): boolean {
   const own = getPriority();
   try {
@@ -145,7 +145,7 @@ function mayGoFirst(): boolean {
 }
 
 const onLinux = process.platform === 'linux' ? test : test.skip;
-onLinux('the thread that answers goes before those that work, where the system allows it', () => {
+onLinux('the probe thread has a higher scheduling priority than other threads, if the system allows it', () => {
   const folder = `/proc/${worker.pid}/task`;
   // Field 19 of stat: the priority as nice(1) has it; the name in brackets may hold blanks.
   const priorities = readdirSync(folder).map((thread) =>
@@ -155,7 +155,7 @@ onLinux('the thread that answers goes before those that work, where the system a
   expect(first).toHaveLength(mayGoFirst() ? 1 : 0);
 });
 
-test('a Redis that is away makes it not ready, and never dead', async () => {
+test('during a Redis outage, /readyz fails and /livez still passes', async () => {
   await server.kill();
   await until('it is not ready', async () => (await statusOf('/readyz')) === 503);
   expect(await ask('/readyz')).toEqual({ status: 503, text: 'the worker does not consume\n' });
@@ -166,7 +166,7 @@ test('a Redis that is away makes it not ready, and never dead', async () => {
   await until('that is counted', async () => (await metric('celery_broker_reconnects_total')) === 1);
 });
 
-test('one that stops is not ready while its tasks end', async () => {
+test('/readyz fails while a stopping worker finishes its tasks', async () => {
   const gate = closedGate();
   const last = await app.sendTask('tasks.gated', { args: [gate.path] });
   await until('it runs', async () => (await metric('celery_active_tasks{queue="celery"}')) === 1);
@@ -178,7 +178,7 @@ test('one that stops is not ready while its tasks end', async () => {
   expect(await stopped).toBe(0);
 });
 
-test('it lives before its Redis is there, and is ready with it', async () => {
+test('/livez passes before Redis is reachable, and /readyz passes once it is', async () => {
   const redisPort = await freePort();
   const url = `redis://127.0.0.1:${redisPort}/0`;
   const args = ['--health-port', String(port)];
@@ -191,7 +191,7 @@ test('it lives before its Redis is there, and is ready with it', async () => {
   await late.stop();
 });
 
-test('a port that is taken ends it with the reason', async () => {
+test('a worker exits with EADDRINUSE if its health port is in use', async () => {
   const taken = createServer().listen(0, '127.0.0.1');
   await once(taken, 'listening');
   const { port: number } = taken.address() as { port: number };
@@ -202,13 +202,13 @@ test('a port that is taken ends it with the reason', async () => {
   taken.close();
 });
 
-/** For the thread that answers an hour passes with each look at the clock. */
+/** Advances the probe thread's clock by an hour on every read. */
 const JUMPING_CLOCK = `import { workerData } from 'node:worker_threads';
 const now = Date.now;
 let ahead = 0;
 if (workerData && 'healthPort' in workerData) Date.now = () => now() + (ahead += 3600000);`;
 
-test('a clock that is set forward makes it not dead', async () => {
+test('/livez still passes if the system clock jumps forward', async () => {
   const env = { NODE_OPTIONS: `--import data:text/javascript,${encodeURIComponent(JUMPING_CLOCK)}` };
   const jumping = await startWorker({ broker }, { args: ['--health-port', String(port)], env });
   expect(await ask('/livez')).toEqual({ status: 200, text: 'ok\n' });

@@ -25,7 +25,7 @@ afterAll(async () => {
   await redis.stop();
 });
 
-test('the one that joined first tells of a queue, and when it is gone the next one does', async () => {
+test("the oldest worker exports a queue's metrics, and the next worker takes over when it dies", async () => {
   const { config } = new Celeriac('test', { brokerUrl: url });
   const { keys, prioritySteps } = brokerSettings(config, 'read');
   const settings = { celeriacLeaseSeconds: 3 };

@@ -1,4 +1,4 @@
-/** A revoke holds for the messages that existed when it was made, after it has expired for all others. */
+/** A revoke still applies to messages that were already queued, even after it has expired for new messages. */
 import { randomUUID } from 'node:crypto';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { Celeriac, type AsyncResult } from '../../../src/index.ts';
@@ -94,7 +94,7 @@ test.each(['the same worker', 'a worker that starts later'])(
   },
 );
 
-test('revokes by id and by stamp hold if no worker ran before they expired', async () => {
+test('revokes by id and by stamp apply to queued tasks, even if they expire before any worker starts', async () => {
   await send('by id', 'a');
   await send('by stamp', 'b', 'celery', { batch: 'seven' });
   await send('other stamp', 'c', 'celery', { batch: 'eight' });
@@ -107,7 +107,7 @@ test('revokes by id and by stamp hold if no worker ran before they expired', asy
   expect(await drained()).toEqual(['other stamp', 'sent after the expiry']);
 });
 
-test('a revoke holds in a queue that a worker begins to consume after the expiry', async () => {
+test('an expired revoke still applies to a task in a queue that the worker starts consuming later', async () => {
   await start();
   await send('revoked', 'a', 'extra');
   await revoke('a');

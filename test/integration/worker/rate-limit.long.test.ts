@@ -58,7 +58,7 @@ async function send(count: number, options: { countdown?: number } = {}): Promis
   await Promise.all(range(count).map((i) => client.sendTask('tasks.slow', { args: [i], ...options })));
 }
 
-test('other tasks start past 450 that wait, and those then run in their order', async () => {
+test('450 rate-limited tasks do not block other tasks, and later run in order', async () => {
   await send(450);
   await worker.start();
   await client.sendTask('tasks.free');
@@ -71,7 +71,7 @@ test('other tasks start past 450 that wait, and those then run in their order', 
   expect(lines.filter((line) => line.endsWith('] received'))).toHaveLength(451);
 });
 
-test('a second limited task is refilled from behind the first, and a higher priority comes first', async () => {
+test('tasks with a second rate limit are fetched from behind those of the first, in priority order', async () => {
   await send(300);
   for (const i of range(12)) await client.sendTask('tasks.other', { args: [`other ${i}`] });
   await worker.start();
@@ -85,7 +85,7 @@ test('a second limited task is refilled from behind the first, and a higher prio
   expect(await queued()).toBe(295);
 });
 
-test('tasks that become due join the list, and run when the limit is lifted', async () => {
+test('delayed rate-limited tasks return to the queue when due, and run when the limit is lifted', async () => {
   await worker.start();
   await send(30, { countdown: 0.5 });
   await untilQueued(25);
@@ -94,7 +94,7 @@ test('tasks that become due join the list, and run when the limit is lifted', as
   expect(new Set(ran).size).toBe(30);
 });
 
-test('a worker that stops while messages are on their way back leaves all in the list', async () => {
+test('a worker that stops while it requeues rate-limited messages loses none of them', async () => {
   await send(30);
   const returning = proxy.hold('command', calls(REQUEUE));
   await worker.start();

@@ -41,9 +41,9 @@ async function reserved(): Promise<string[]> {
 test.each([
   ['early', 'tasks.sleep', 8],
   ['late', 'tasks.sleep_late', 6],
-])('of tasks that acknowledge %s', async (_when, task, count) => {
+])('a worker prefetches as many tasks as Celery does, with %s acks', async (_when, task, count) => {
   await startWorker({ broker: url }, { args: ['-c', '2'] });
-  // One by one, as callers send them: a short queue is seen too.
+  // Send them one by one, to check that the worker also prefetches from a short queue.
   for (let i = 0; i < count + 2; i += 1) await client.sendTask(task, { args: [600] });
   await until('all to be seen', async () => (await queued()) === 0 && (await reserved()).length === count);
   for (let i = 0; i < 20; i += 1) await client.sendTask(task, { args: [600] });
@@ -51,7 +51,7 @@ test.each([
   expect(await queued()).toBe(20);
 });
 
-test('of large messages it reserves 16 MiB at most and one take, leaves the rest in the queue, and runs all', async () => {
+test('a worker prefetches only about 16 MiB of large messages, and eventually runs them all', async () => {
   const gate = closedGate();
   const headers = { ballast: 'x'.repeat(2 ** 20) };
   const sent = [];
@@ -59,14 +59,14 @@ test('of large messages it reserves 16 MiB at most and one take, leaves the rest
   await startWorker({ broker: url }, { args: ['-c', '1', '--prefetch-multiplier', '100'] });
   const least = Math.floor(prefetchBytes() / 2 ** 20);
   await until('it has taken ahead', async () => (await reserved()).length >= least);
-  // Each answer takes longer than a take.
+  // Each inspect call takes longer than a fetch, so further prefetching would be noticed.
   for (let i = 0; i < 5; i += 1) expect((await reserved()).length).toBeLessThanOrEqual(18);
   expect(await queued()).toBeGreaterThanOrEqual(11);
   gate.open();
   for (const result of sent) expect(await result.get({ timeout: 60 })).toBe('done');
 });
 
-test('one that waits there can be revoked, and the others run', async () => {
+test('a prefetched task can be revoked, and the other tasks still run', async () => {
   const gate = closedGate();
   const worker = await startWorker({ broker: url }, { args: ['-c', '1'] });
   const sent = [];
@@ -80,7 +80,7 @@ test('one that waits there can be revoked, and the others run', async () => {
   expect(await worker.stop()).toBe(0);
 });
 
-test('beside another worker of the queue a short one is left to it', async () => {
+test('workers that share a short queue do not prefetch all of its tasks', async () => {
   const gate = closedGate();
   const workers = [
     await startWorker({ broker: url }, { args: ['-c', '1', '-n', 'one@h'] }),
@@ -92,7 +92,7 @@ test('beside another worker of the queue a short one is left to it', async () =>
   const active = async (): Promise<number> =>
     Object.values((await client.control.inspect({ timeout: 5, limit: 2 }).active()) ?? {}).flat().length;
   await until('both to be busy', async () => (await active()) === 2);
-  // Ahead of its slot each takes a quarter of what waits.
+  // Each worker prefetches a quarter of the waiting tasks.
   expect(await queued()).toBeGreaterThanOrEqual(2);
   gate.open();
   for (const result of sent) expect(await result.get({ timeout: 60 })).toBe('done');

@@ -28,7 +28,7 @@ afterAll(async () => {
 test.each([
   ['a task', {}],
   ['a job', { headers: { metadata: {} } }],
-])('%s that failed for good after its retry stays failed', async (_what, options) => {
+])('%s stays failed if its retry fails before the first attempt has finished', async (_what, options) => {
   const proxy = await Proxy.start(url);
   const worker = await startWorker({ broker: proxy.url });
   const answer = proxy.hold('reply', ([name]) => name?.toUpperCase() === 'LPUSH');

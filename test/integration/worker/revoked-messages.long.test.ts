@@ -1,4 +1,4 @@
-/** A revoke ends the message wherever it waits, so it holds after the workers have forgotten it. */
+/** A revoke removes the message wherever it waits, so the task stays revoked after workers have forgotten its id. */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { Celeriac, chord } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
@@ -61,7 +61,7 @@ const untilInUnacked = (count: number): Promise<unknown> =>
 const revoke = (ids: string | string[]): Promise<unknown> =>
   client.control.revoke(ids, { reply: true, limit: workers.length, timeout: 60 });
 
-test('what is parked, in a line or waits for its rate ends while all slots are taken, and what is reserved at its turn', async () => {
+test('a revoke discards delayed, limited, rate-limited and prefetched tasks, even if all worker slots are busy', async () => {
   const worker = await start();
   await client.sendTask('limited', { args: ['first'] });
   await until('the first to run', () => ran.length === 1);
@@ -84,7 +84,7 @@ test('what is parked, in a line or waits for its rate ends while all slots are t
   expect(ran).toEqual(['first', 'second', 'survivor']);
 });
 
-test('a reserved task whose revoke is forgotten does not go back to its list when the worker stops', async () => {
+test('a revoked prefetched task is not requeued at shutdown, even if the revoke has expired', async () => {
   const worker = await start();
   for (const name of ['first', 'second']) await client.sendTask('plain', { args: [name] });
   const reserved = await client.sendTask('plain', { args: ['reserved'] });
@@ -95,7 +95,7 @@ test('a reserved task whose revoke is forgotten does not go back to its list whe
   expect([await redis.command('HLEN', 'unacked'), await redis.command('LLEN', 'celery')]).toEqual([0, 0]);
 });
 
-test('two workers end a parked part of a chord once, the chord fails, and no key of the search stays', async () => {
+test('revoking a delayed chord part on two workers fails the chord, and leaves no search keys', async () => {
   await Promise.all([start(), start()]);
   const part = client.signature('plain', { args: ['part'], countdown: A_WEEK, taskId: 'part' });
   const result = await chord([part], client.signature('plain')).applyAsync();
@@ -108,7 +108,7 @@ test('two workers end a parked part of a chord once, the chord fails, and no key
   });
 });
 
-test('a stamp ends only the parked messages that carry its value', async () => {
+test('revokeByStampedHeaders discards only the delayed tasks with a matching stamp', async () => {
   await start();
   const send = (customer: string) =>
     client.signature('plain', { countdown: A_WEEK }).stamp({ 'kunde-ü': customer }).applyAsync();
@@ -119,12 +119,12 @@ test('a stamp ends only the parked messages that carry its value', async () => {
   expect([await gone.state(), await stays.state()]).toEqual(['REVOKED', 'PENDING']);
 });
 
-test('a worker that starts ends the many that were revoked in a line while no worker ran', async () => {
+test("a starting worker discards tasks that were revoked in a limit's wait list while no worker ran", async () => {
   const worker = await start();
   const results = await Promise.all(Array.from({ length: 41 }, (_, i) => client.sendTask('limited', { args: [i] })));
   await until('40 to wait', async () => (await redis.command('ZCARD', 'celeriac:waiting:celery')) === 40);
   await worker.stop('cold');
-  // The limit stays closed, so only the search can end them.
+  // Keep the limit full, so that only the search for revoked tasks can remove them.
   await redis.command('SET', 'celeriac:running:limited', 1);
   await client.control.revoke(results.slice(1, 31).map(({ id }) => id));
   await start();
@@ -132,7 +132,7 @@ test('a worker that starts ends the many that were revoked in a line while no wo
   expect(ran).toEqual([0]);
 });
 
-test('a running task whose revoke is forgotten before it asks for a retry is not retried', async () => {
+test('a task that was revoked while running is not retried, even if the revoke has expired', async () => {
   const worker = await start();
   const result = await client.sendTask('retries', { args: ['once'] });
   await until('it to run', () => ran.length === 1);
@@ -143,7 +143,7 @@ test('a running task whose revoke is forgotten before it asks for a retry is not
   expect([await redis.command('HLEN', 'unacked'), await redis.command('LLEN', 'celery')]).toEqual([0, 0]);
 });
 
-test('a revoked stamp that is a 64-bit integer holds for a worker that starts later', async () => {
+test('a revoke by a 64-bit integer stamp applies exactly on a worker that starts later', async () => {
   const order = 2n ** 63n - 1n;
   const send = (value: bigint) =>
     client

@@ -27,7 +27,7 @@ afterAll(() => redis.stop());
 
 const revoke = (id: string): Promise<unknown> => app.control.revoke(id, { reply: true, limit: 1, timeout: 60 });
 
-test('a task that runs here without having said so keeps its state, and its result', async () => {
+test('a revoke without terminate does not change the state or result of a running or finished task', async () => {
   const started = deferred<undefined>();
   const end = deferred<string>();
   app.task('tasks.slow', () => {
@@ -45,7 +45,7 @@ test('a task that runs here without having said so keeps its state, and its resu
   expect(await result.state()).toBe('SUCCESS');
 });
 
-test('a task that nobody runs is revoked', async () => {
+test('a revoke stores REVOKED for a task that no worker is running', async () => {
   worker = await startTestWorker(app, {});
   const result = await app.sendTask('tasks.elsewhere', { queue: 'elsewhere' });
   await revoke(result.id);
@@ -57,7 +57,7 @@ test.each([
   ['terminate', (id: string) => app.control.terminate(id)],
   ['revokeByStampedHeaders', () => app.control.revokeByStampedHeaders({ customer: 'gone' })],
   ['the command line', () => app.control.broadcast('revoke_by_stamped_headers', { headers: ['customer=gone'] })],
-])('what nobody hears of holds for workers that start later: %s', async (_, revokeNow) => {
+])('a revoke that is sent while no worker runs applies to workers that start later (%s)', async (_, revokeNow) => {
   app.task('tasks.add', (x: number, y: number) => x + y);
   const results = [];
   for (const customer of ['gone', 'here']) {

@@ -34,23 +34,23 @@ test.each<[StartWorkerOptions, string]>([
   [{ queues: 'mails' as unknown as string[] }, 'startWorker: queues must be a list of names, not "mails"'],
   [{ queue: 'mails' } as StartWorkerOptions, 'startWorker: unknown option "queue"; did you mean "queues"?'],
   [4 as StartWorkerOptions, 'startWorker: the options must be an object, such as { concurrency: 10 }'],
-])('with %p none starts, and the error says why', async (options, message) => {
+])('startWorker rejects the options %p with an explanation', async (options, message) => {
   await expect(startWorker(newApp(), options)).rejects.toThrow(message);
 });
 
-test("it starts with an app, not with a queue's name and a handler", async () => {
+test('startWorker rejects a queue name and handler in place of an app', async () => {
   newApp();
   const start = startWorker as unknown as (queue: string, handler: () => void) => Promise<unknown>;
   await expect(start('mails', () => undefined)).rejects.toThrow('startWorker: the first argument must be your app');
 });
 
-test.each([0, 0.5])('with concurrency %p it runs tasks', async (concurrency) => {
+test.each([0, 0.5])('startWorker runs tasks with a concurrency of %p', async (concurrency) => {
   const worker = await startWorker(newApp(), { concurrency });
   expect(await (await app.sendTask('tasks.add', { args: [1, 2] })).get({ timeout: 60 })).toBe(3);
   await worker.stop();
 });
 
-test('it warns of the settings that `celeriac worker` warns of', async () => {
+test('startWorker logs the same warnings about settings as `celeriac worker`', async () => {
   const worker = await startWorker(newApp({ task_routes: { 'tasks.*': { queu: 'a' } } }));
   expect(lines.filter((line) => line.startsWith('WARNING task_routes'))).toEqual([
     expect.stringContaining('a route has no field "queu", did you mean "queue"?'),
@@ -58,7 +58,7 @@ test('it warns of the settings that `celeriac worker` warns of', async () => {
   await worker.stop();
 });
 
-test('the app of one that could not start reads results, and gives up a broker that is away', async () => {
+test('after startWorker fails, the app still reads results, and does not retry sends forever', async () => {
   const broker = `redis://127.0.0.1:${await freePort()}/0`;
   newApp({ broker_url: broker, broker_connection_retry: false, task_publish_retry: false });
   await expect(startWorker(app)).rejects.toThrow(/nothing listens there/u);

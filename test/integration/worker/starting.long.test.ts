@@ -20,7 +20,7 @@ let proxy: Proxy;
 let client: Celeriac;
 let lines: string[];
 let ran: string[];
-/** Of tasks.gated. */
+/** tasks.gated waits for this. */
 let gate: Deferred<unknown>;
 
 beforeAll(async () => {
@@ -76,18 +76,21 @@ async function expectPutBack(warnings: readonly string[] = []): Promise<void> {
   expect(lines.filter((line) => /^(WARNING|ERROR|CRITICAL)/u.test(line))).toEqual(warnings);
 }
 
-test.each(['warm', 'cold'] as const)('a %s stop puts a job back whose result backend does not answer', async (mode) => {
-  const worker = await start({ backend: proxy.url });
-  const asked: Promise<Held> = proxy.hold('command', isAboutJob);
-  await client.sendTask('tasks.job');
-  const question = await asked;
-  await worker.stop(mode);
-  question.pass();
-  await expectPutBack();
-  expect(ran).toEqual([]);
-});
+test.each(['warm', 'cold'] as const)(
+  'a %s shutdown requeues a job whose start is waiting for the result backend',
+  async (mode) => {
+    const worker = await start({ backend: proxy.url });
+    const asked: Promise<Held> = proxy.hold('command', isAboutJob);
+    await client.sendTask('tasks.job');
+    const question = await asked;
+    await worker.stop(mode);
+    question.pass();
+    await expectPutBack();
+    expect(ran).toEqual([]);
+  },
+);
 
-/** Stops while one task runs and another waits for its slot: that one gets it when nothing more is taken. */
+/** Stops the worker while one task runs and another waits. The second gets the slot after fetching has stopped. */
 async function stopBeforeSlot(worker: Worker, task: string): Promise<Held> {
   await client.sendTask('tasks.gated');
   await until('the slot to be taken', () => ran.length > 0);
@@ -101,7 +104,7 @@ async function stopBeforeSlot(worker: Worker, task: string): Promise<Held> {
   return held;
 }
 
-/** Stops while Redis is asked whether a job may start, and will say yes. */
+/** Stops the worker while the Redis command that lets a job start is in flight. */
 async function stopBeforeJob(backend: Proxy, worker: Worker): Promise<Held> {
   ran.push('gated');
   const noted = backend.hold('command', (command) => isAboutJob(command) && command.includes('test@h'));
@@ -115,7 +118,7 @@ async function stopBeforeJob(backend: Proxy, worker: Worker): Promise<Held> {
 }
 
 test.each(['early', 'until_started', 'only', 'early_job'])(
-  'a second, cold stop puts tasks.%s back whose early acknowledgement is under way: another worker runs it',
+  'a cold shutdown during a warm one requeues tasks.%s while its early ack is in flight',
   async (name) => {
     for (const { lua } of [ACK, REQUEUE_INBOXES]) await redis.command('SCRIPT', 'LOAD', lua);
     const backend = await Proxy.start(url);
@@ -141,7 +144,7 @@ test.each(['early', 'until_started', 'only', 'early_job'])(
   },
 );
 
-test('it is listed as reserved, and can be revoked', async () => {
+test('a job that waits for Redis to confirm its start is listed as reserved, and can be revoked', async () => {
   const worker = await start({ backend: proxy.url });
   const asked = proxy.hold('command', (command) => isAboutJob(command) && command.includes('test@h'));
   const { id } = await client.sendTask('tasks.job');
@@ -162,7 +165,7 @@ test('a unique task that is revoked while it takes its key does not run', async 
   let calls = 0;
   const second = (command: readonly string[]): boolean =>
     command[0] === 'EVALSHA' && command.includes('tasks.unique') && (calls += 1) === 2;
-  // The first call asks for the key, the second lets go of it.
+  // The first call acquires the key, and the second releases it.
   const asked = proxy.hold('command', second);
   const result = await client.sendTask('tasks.unique');
   const question = await asked;
@@ -173,7 +176,7 @@ test('a unique task that is revoked while it takes its key does not run', async 
   expect(ran).toEqual([]);
 });
 
-test('of two with one id each is listed, told to end and put back', async () => {
+test('a running task is still listed, aborted and requeued after another task with the same id has finished', async () => {
   const worker = await start();
   await client.sendTask('tasks.named', { args: ['long'], taskId: 'same' });
   await until('the first to run', () => ran.includes('long'));

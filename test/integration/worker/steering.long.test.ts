@@ -46,9 +46,9 @@ async function withRig(use: (rig: Rig) => Promise<void>): Promise<void> {
 
 const stateOf = async (app: Celeriac, id: string): Promise<string> => await app.asyncResult(id).state();
 
-describe('revokes', () => {
+describe('revoking tasks', () => {
   test(
-    'hold for a worker that starts when the one that heard of them has gone; also by stamp, and of a task for later',
+    'revokes by id and by stamp apply on a new worker after the worker that received them has died',
     () =>
       withRig(async ({ app, admin, start }) => {
         const first = await start('first');
@@ -89,7 +89,7 @@ describe('revokes', () => {
   );
 
   test(
-    'of a running task that does not listen frees its slot after the grace time, and nothing of it counts any more',
+    'terminating a task that ignores its abort signal frees its slot after the grace period',
     () =>
       withRig(async ({ app, start }) => {
         const worker = await start('only', '-c', '1', '-E');
@@ -111,7 +111,7 @@ describe('revokes', () => {
 });
 
 test(
-  'queues are added and cancelled while the worker runs, down to none',
+  'a running worker can add and cancel queues, including its last one',
   () =>
     withRig(async ({ app, start }) => {
       await start('only');
@@ -136,7 +136,7 @@ test(
 );
 
 test(
-  'whatever comes into its mailbox or as an event, the worker goes on and answers',
+  'a worker keeps working after malformed control messages and events',
   () =>
     withRig(async ({ app, admin, url, start }) => {
       const worker = await start('only');
@@ -174,7 +174,7 @@ test(
       for (const body of ['no json', null, [event], { type: 'worker-elect', id: 5 }, { type: 'worker-elect-ack' }, 7]) {
         await admin.command('PUBLISH', `/${db}.celeryev/worker.elect`, message(body));
       }
-      // The clock has not run off.
+      // The invalid values have not advanced the logical clock.
       const clocks = (await app.control.broadcast('clock', {}, { reply: true, limit: 1, timeout: 60 })) as Record<
         string,
         { clock: number }
@@ -196,7 +196,7 @@ test(
 );
 
 test(
-  'a flood of events, good ones of ever new workers and bad ones, keeps it from nothing and does not fill its log',
+  'a flood of valid and invalid events neither stalls a worker nor floods its log',
   () =>
     withRig(async ({ app, admin, url, start }) => {
       const worker = await start('only');
@@ -225,8 +225,8 @@ test(
   300_000,
 );
 
-test('a command of the app’s own is asked like any other', async () => {
-  // Handlers of a fixture would prove no more: the panel takes them from the same registry.
+test('a worker answers custom control commands that the app defines', async () => {
+  // The app of the test worker registers these commands.
   await withRig(async ({ app, start }) => {
     await start('only');
     expect(await app.control.broadcast('queue_age', { of: 'celery' }, { reply: true, limit: 1, timeout: 60 })).toEqual([
@@ -238,9 +238,9 @@ test('a command of the app’s own is asked like any other', async () => {
   });
 });
 
-describe('what dies leaves nothing behind', () => {
+describe('cleanup after dead workers and clients', () => {
   test(
-    'the mailbox of a killed worker is unbound by another, but not that of one that came back under its name',
+    "a killed worker's mailbox is unbound, unless a worker has restarted under its name",
     () =>
       withRig(async ({ admin, start }) => {
         const members = async (): Promise<string[]> =>
@@ -256,7 +256,7 @@ describe('what dies leaves nothing behind', () => {
     300_000,
   );
 
-  test('an asker that never unbinds its queue is unbound, one that asks again or has done is left alone', async () => {
+  test('a sweep unbinds the reply queue of a dead client, and keeps that of an active one', async () => {
     const admin = testPort(redis.freshDb());
     const askers = new Requesters(admin, new BrokerKeys());
     const exchange = 'reply.celery.pidbox';

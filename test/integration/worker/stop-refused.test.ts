@@ -21,7 +21,7 @@ afterAll(async () => {
   await server.stop();
 });
 
-test('it finishes what runs, says what it cannot do, and closes its connections', async () => {
+test('a worker that stops while Redis rejects writes finishes its task, logs the failed cleanup, and disconnects', async () => {
   const lines: string[] = [];
   const told: string[] = [];
   const gate = deferred<unknown>();

@@ -54,14 +54,14 @@ async function expectNothingLeft(): Promise<void> {
     return clients.trim().split('\n').length === 1;
   });
   const keys = (await redis.command('KEYS', '*')) as string[];
-  // Bindings outlive a worker, and so does what workers ask each other, for its time to live.
+  // Bindings outlive a worker, and the key of task discovery remains until it expires.
   const stays = /^(?:_kombu\.binding|celeriac:tasks-asked:)/u;
   expect(keys.filter((key) => !stays.test(key)).sort()).toEqual([]);
   expect(await redis.command('SMEMBERS', '_kombu.binding.celery.pidbox')).toEqual([]);
   expect(lines.filter((line) => /^(WARNING|ERROR|CRITICAL)/.test(line))).toEqual([]);
 }
 
-test('with each of its commands to Redis in the air', async () => {
+test('a starting worker stops cleanly while any one of its Redis commands is in flight', async () => {
   let hasStarted = false;
   for (let nth = 1; !hasStarted; nth += 1) {
     let count = 0;
@@ -77,7 +77,7 @@ test('with each of its commands to Redis in the air', async () => {
   }
 }, 300_000);
 
-test('with each of its connections refused, since the server has no room', async () => {
+test('a starting worker can be stopped while Redis refuses any one of its connections at maxclients', async () => {
   const clients = async (): Promise<number> =>
     ((await redis.command('CLIENT', 'LIST')) as string).trim().split('\n').length;
   const [, most] = (await redis.command('CONFIG', 'GET', 'maxclients')) as [string, string];
@@ -98,7 +98,7 @@ test('with each of its connections refused, since the server has no room', async
   }
 }, 300_000);
 
-test('before it starts', async () => {
+test('a worker stops cleanly if stop is called before start', async () => {
   const worker = newWorker();
   const stopped = worker.stop();
   await Promise.all([stopped, worker.start()]);
@@ -107,7 +107,7 @@ test('before it starts', async () => {
 });
 
 test.each(['workerInit', 'workerProcessInit', 'celerydAfterSetup', 'workerReady'] as const)(
-  'while a receiver of %s takes for ever',
+  'a starting worker stops cleanly while a receiver of the signal %s hangs',
   async (name) => {
     const begun = new Promise<void>((resolve) => {
       disconnects.push(
@@ -126,24 +126,27 @@ test.each(['workerInit', 'workerProcessInit', 'celerydAfterSetup', 'workerReady'
   },
 );
 
-test.each(['threads', 'prefork'] as const)('while no child of pool %s is there yet', async (pool) => {
-  const folder = mkdtempSync(join(tmpdir(), 'celeriac-hung-'));
-  const begun = join(folder, 'begun');
-  const spec = join(folder, 'app.mjs');
-  const source = `import { writeFileSync } from 'node:fs';
+test.each(['threads', 'prefork'] as const)(
+  'a starting worker stops cleanly while the children of its %s pool are still loading',
+  async (pool) => {
+    const folder = mkdtempSync(join(tmpdir(), 'celeriac-hung-'));
+    const begun = join(folder, 'begun');
+    const spec = join(folder, 'app.mjs');
+    const source = `import { writeFileSync } from 'node:fs';
     writeFileSync(${JSON.stringify(begun)}, '');
     await new Promise(() => setInterval(() => undefined, 1000));`;
-  writeFileSync(spec, source);
-  const worker = newWorker({ pool, source: { spec, cwd: folder, cli: {} } });
-  const started = worker.start();
-  await until('a child to load the app', () => existsSync(begun));
-  await worker.stop();
-  await started;
-  await expectNothingLeft();
-  rmSync(folder, { recursive: true });
-});
+    writeFileSync(spec, source);
+    const worker = newWorker({ pool, source: { spec, cwd: folder, cli: {} } });
+    const started = worker.start();
+    await until('a child to load the app', () => existsSync(begun));
+    await worker.stop();
+    await started;
+    await expectNothingLeft();
+    rmSync(folder, { recursive: true });
+  },
+);
 
-test('while Redis is away', async () => {
+test('a starting worker stops cleanly while Redis is unreachable', async () => {
   const worker = newWorker({}, `redis://127.0.0.1:${await freePort()}/0`);
   const started = worker.start();
   await until('it to have tried', () => lines.some((line) => line.includes('Cannot connect to')));

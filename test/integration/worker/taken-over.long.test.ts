@@ -37,7 +37,7 @@ afterEach(async () => {
 afterAll(() => server.stop());
 
 test.each(['async', 'prefork'])(
-  'pool %s: ends them, says nothing of their state, and goes on',
+  'a worker cancels a task that another worker has taken over, stores no state for it, and keeps running (pool %s)',
   async (pool) => {
     const worker = await startWorker({ broker: url }, { args: ['-P', pool, '-c', '1', '-l', 'info'], settings });
     const long = await client.sendTask('tasks.sleep_late', { args: [600] });

@@ -49,7 +49,7 @@ async function wait(count: number): Promise<void> {
   for (const key of [keys.unackedIndex, keys.waiting('celery')]) await redis.command('ZADD', key, ...fields);
 }
 
-test('it grows and shrinks with what waits, whatever its length', async () => {
+test("the backlog list's length follows the number of tasks that wait for a limit", async () => {
   const lines = openLines(url, redis, { shownQueues: ['celery'] });
   for (const key of ['a', 'a', 'a', 'b']) await stand(lines, redis, `${key}${Math.random()}`, `turns:${key}`);
   await lines.idle();
@@ -62,7 +62,7 @@ test('it grows and shrinks with what waits, whatever its length', async () => {
   lines.destroy();
 });
 
-test('a queue without a limit of its own has none; one whose limit is gone loses it', async () => {
+test('a queue without a limit gets no backlog list, and a leftover list is deleted once it drains', async () => {
   const lines = openLines(url, redis);
   await stand(lines, redis, 'waits', 'api');
   await lines.idle();
@@ -72,7 +72,7 @@ test('a queue without a limit of its own has none; one whose limit is gone loses
   await lines.maintain();
   expect(await lengths()).toEqual([1, 1]);
   await lines.take('w', ['celery'], 1, 1e6);
-  // A worker that starts now knows of nothing that waits, and looks after this all the same.
+  // No task waits, but a new worker must still see that the leftover list needs maintenance.
   const { channel } = testChannel(url);
   await channel.redis.connect();
   expect(await channel.hasWaiting()).toBe(true);
@@ -82,7 +82,7 @@ test('a queue without a limit of its own has none; one whose limit is gone loses
   lines.destroy();
 });
 
-test('purge and recover take it along', async () => {
+test('purge and recover empty the backlog list', async () => {
   const settings = brokerSettings(new Celeriac('test', { brokerUrl: url }).config, 'write');
   const lines = openLines(url, redis, { shownQueues: ['celery'] });
   await wait(700);
@@ -97,7 +97,7 @@ test('purge and recover take it along', async () => {
   lines.destroy();
 });
 
-test('where something else lies under its name, tasks take their turns all the same', async () => {
+test('waiting tasks still start if the backlog key has the wrong Redis type', async () => {
   await redis.command('SET', backlog, 'mine');
   const lines = openLines(url, redis, { shownQueues: ['celery'] });
   await stand(lines, redis, 'waits', 'turns:a');
@@ -108,7 +108,7 @@ test('where something else lies under its name, tasks take their turns all the s
   lines.destroy();
 });
 
-test('it is right whether the last worker stops or is killed, and workers report it after the queue', async () => {
+test('the backlog length stays correct when the last worker stops or is killed, and activeQueues lists the backlog', async () => {
   const settings = { celeriac_queue_limits: { celery: { fairBy: '0' } } };
   const start = (): ReturnType<typeof startWorker> => startWorker({ broker: url }, { settings, args: ['-c', '1'] });
   const client = new Celeriac('client', { brokerUrl: url, resultBackend: url });

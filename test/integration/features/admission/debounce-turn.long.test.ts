@@ -95,13 +95,13 @@ async function waiting(sending: Promise<AsyncResult>): Promise<AsyncResult> {
   return result;
 }
 
-describe('after maxWait, the newest call runs in the turn of the first', () => {
+describe("after maxWait, the newest debounced call takes the first call's place in the queue", () => {
   test.each([
     ['a limit', 'limited', 'limited', 2],
     ['a keepOrder limit', 'ordered', 'ordered', 2],
     ['a slot', 'plain', 'plain', 1],
     ['a slot, with a late ack', 'late', 'plain', 1],
-  ])('if that waits for %s', async (_, task, blocker, concurrency) => {
+  ])('if the first call waits for %s', async (_, task, blocker, concurrency) => {
     await start(concurrency);
     const release = await block(blocker);
     const first = await waiting(call(task, 'first'));
@@ -112,7 +112,7 @@ describe('after maxWait, the newest call runs in the turn of the first', () => {
     expect(ran).toEqual(['blocks', 'third', 'behind']);
   });
 
-  test('if that is in the list of its queue', async () => {
+  test('if no worker has taken the first call yet', async () => {
     await start(1);
     const first = await call('plain', 'first', 'a', FOR_AN_HOUR);
     await worker?.stop();
@@ -136,7 +136,7 @@ describe('after maxWait, the newest call runs in the turn of the first', () => {
     expect(await outcomes(first)).toEqual(['second']);
   });
 
-  test('even if the reply that brings it to the worker is lost, and another series has begun', async () => {
+  test('even if the Redis reply that delivers it is lost, and a further call is made', async () => {
     await start(1);
     await redis('SCRIPT', 'LOAD', CLOSE_DEBOUNCED.lua);
     const release = await block('plain');
@@ -162,7 +162,7 @@ describe('after maxWait, the newest call runs in the turn of the first', () => {
   });
 });
 
-test('calls without a pause do not starve behind a limit that always has other tasks', async () => {
+test('continuous debounced calls do not starve behind a limit that is always busy', async () => {
   await start(2);
   const release = await block('limited');
   for (let i = 0; i < 20; i += 1) await send('limited', 'ahead');
@@ -173,8 +173,8 @@ test('calls without a pause do not starve behind a limit that always has other t
   expect(await outcomes(first)).toEqual([ran[21]]);
 });
 
-describe('a call with another key does not run under the key of the first', () => {
-  test.each(['limited', 'ordered'])('of the %s task', async (task) => {
+describe('a debounced call uses its own key, not that of the call that it replaces,', () => {
+  test.each(['limited', 'ordered'])('for the limit of the %s task', async (task) => {
     await start(3);
     const [releaseA, releaseB] = [await block(task, 'a', 'a'), await block(task, 'b', 'b')];
     const first = await waiting(call(task, 'first', 'a'));
@@ -188,7 +188,7 @@ describe('a call with another key does not run under the key of the first', () =
     expect(await outcomes(first)).toEqual(['second']);
   });
 
-  test('of a unique task', async () => {
+  test('for the uniqueness check', async () => {
     await start(2);
     await block('unique', 'b', 'b');
     const release = await block('plain');
@@ -204,7 +204,7 @@ describe('a call with another key does not run under the key of the first', () =
 const waitingForKey = ({ id }: AsyncResult, key: string): Promise<void> =>
   until(`it to wait for ${key}`, () => redis('HEXISTS', `celeriac:waiting-unique:${key}`, id));
 
-describe('a call that waits again, under its own key, can still be replaced', () => {
+describe('a debounced call that must wait again for a different key can still be replaced', () => {
   test.each(['limited', 'ordered'])('in the wait list of the %s task', async (task) => {
     await start(3);
     const [releaseA, releaseB] = [await block(task, 'a', 'a'), await block(task, 'b', 'b')];
@@ -259,25 +259,28 @@ test.each<[string, string, number, Settings]>([
   ['a slot, with keepOrder', 'ordered', 1, {}],
   ['a slot, as a unique task', 'after', 1, {}],
   ['a limit of their queue', 'limited', 2, { celeriacQueueLimits: { celery: { concurrency: 1 } } }],
-])('calls with ever new keys start in the first turn at %s', async (_, task, concurrency, settings) => {
-  await start(concurrency, settings);
-  const release = await block('plain');
-  const first = await waiting(call(task, 'call 0', 'key 0'));
-  gates.set('behind', deferred());
-  await waiting(send(task, 'behind', 'other'));
-  await call(task, 'call 1', 'key 1');
-  release();
-  let shared = 'call 1';
-  for (let i = 2; ran.length === 1; i += 1) {
-    const { id } = await call(task, `call ${i}`, `key ${i}`);
-    if (id === first.id) shared = `call ${i}`;
-  }
-  expect(ran[1]).toBe(shared);
-  expect(await outcomes(first)).toEqual([shared]);
-});
+])(
+  "debounced calls whose keys keep changing keep the first call's place while they wait for %s",
+  async (_, task, concurrency, settings) => {
+    await start(concurrency, settings);
+    const release = await block('plain');
+    const first = await waiting(call(task, 'call 0', 'key 0'));
+    gates.set('behind', deferred());
+    await waiting(send(task, 'behind', 'other'));
+    await call(task, 'call 1', 'key 1');
+    release();
+    let shared = 'call 1';
+    for (let i = 2; ran.length === 1; i += 1) {
+      const { id } = await call(task, `call ${i}`, `key ${i}`);
+      if (id === first.id) shared = `call ${i}`;
+    }
+    expect(ran[1]).toBe(shared);
+    expect(await outcomes(first)).toEqual([shared]);
+  },
+);
 
-describe('a call with another unique key gives up the key of the call that it replaces', () => {
-  test('if that waited for the key', async () => {
+describe('a debounced call with a different unique key than the call that it replaces', () => {
+  test('stops waiting for the old key', async () => {
     await start(3);
     const [releaseA] = [await block('after', 'a', 'a'), await block('after', 'b', 'b')];
     const first = await call('after', 'first', 'a');
@@ -289,7 +292,7 @@ describe('a call with another unique key gives up the key of the call that it re
     expect(await outcomes(await send('after', 'later', 'a'))).toEqual(['later']);
   });
 
-  test('also before maxWait, while it waits for its time', async () => {
+  test('releases the old key while it still waits for its delay', async () => {
     await start(2);
     const release = await block('skip', 'blocks', 'c');
     await waiting(call('skip', 'first', 'a'));
@@ -299,7 +302,7 @@ describe('a call with another unique key gives up the key of the call that it re
     expect(await outcomes(later)).toEqual(['later']);
   });
 
-  test('and is as new as its own call, not as its turn', async () => {
+  test('counts as newer than a call that was sent between the two', async () => {
     await start(3);
     const release = await block('both', 'blocks', 'c');
     const first = await waiting(call('both', 'first', 'a'));
@@ -312,7 +315,7 @@ describe('a call with another unique key gives up the key of the call that it re
     ]);
   });
 
-  test('so two calls that swap their keys do not wait for each other', async () => {
+  test('does not deadlock if two calls swap their keys', async () => {
     await start(2);
     const release = await block('both', 'blocks', 'c');
     const other = { debounce: { ...OVERDUE, key: 'other' } };
@@ -327,19 +330,22 @@ describe('a call with another unique key gives up the key of the call that it re
 test.each([
   ['before', { debounce: { key: 'k', wait: 0.001 } }],
   ['after', {}],
-])('a call that is replaced %s maxWait, while it is found to be a duplicate, stores no outcome', async (_, more) => {
-  await start(2);
-  await block('unique');
-  const entering = proxy.hold('reply', calls(ENTER_UNIQUE));
-  const first = await call('unique', 'first', 'a');
-  const held = await entering;
-  await call('unique', 'second', 'b', more);
-  const outcome = outcomes(first);
-  held.pass();
-  expect(await outcome).toEqual(['second']);
-});
+])(
+  'a debounced call that is replaced %s maxWait, during its uniqueness check, does not end as a duplicate',
+  async (_, more) => {
+    await start(2);
+    await block('unique');
+    const entering = proxy.hold('reply', calls(ENTER_UNIQUE));
+    const first = await call('unique', 'first', 'a');
+    const held = await entering;
+    await call('unique', 'second', 'b', more);
+    const outcome = outcomes(first);
+    held.pass();
+    expect(await outcome).toEqual(['second']);
+  },
+);
 
-test('the ETA of a call respects maxWait', async () => {
+test('the ETA of a debounced call does not exceed maxWait', async () => {
   await call('plain', 'first', 'a', FOR_AN_HOUR);
   await redis('HINCRBYFLOAT', 'celeriac:debounce:plain:k', 'since', -3000);
   await call('plain', 'third', 'a', { debounce: { key: 'k', wait: 3600, maxWait: 3600 } });
@@ -355,7 +361,7 @@ test('a replaced call does not keep the keepOrder permit that it had reserved', 
   expect(await outcomes(await send('ordered', 'other'))).toEqual(['other']);
 });
 
-test('beyond 50,000 due calls, the oldest records go, unless their message is in unacked', async () => {
+test('above 50,000 due calls, the oldest debounce records are deleted unless their message is still unacknowledged', async () => {
   const keyOf = (key: string): string => `celeriac:debounce:plain:${key}`;
   const debounced = (key: string) => call('plain', key, 'a', { debounce: { key, wait: 0.001 } });
   const waits = await debounced('waits');

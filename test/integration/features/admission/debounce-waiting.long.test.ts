@@ -75,7 +75,7 @@ test.each([
   ['plain', 'reserved', 'plain', 2],
   ['late', 'reserved', 'plain', 2],
   ['unique', 'reserved', 'plain', 2],
-])('a call of the %s task is replaced while it is %s', async (task, place, blocker, count) => {
+])('a debounced call of the %s task can be replaced while it is %s', async (task, place, blocker, count) => {
   await block(blocker, count);
   const calls: AsyncResult[] = [];
   for (const name of ['first', 'second', 'third']) {
@@ -103,7 +103,7 @@ test('a replaced call stops waiting for its rate limit', async () => {
   expect(await first.get({ timeout: 60 })).toBe('second');
 });
 
-test('a call replaces one in another queue, and one that a pause has returned to its list', async () => {
+test('a debounced call replaces a call in another queue, and a call that a queue pause has requeued', async () => {
   const first = await call('plain', 'first', { ...FOR_AN_HOUR, queue: 'else:where' });
   await block('plain', 2);
   await isAt(await call('plain', 'second'), 'reserved');
@@ -117,7 +117,7 @@ test('a call replaces one in another queue, and one that a pause has returned to
   expect(debouncedRuns()).toEqual(['third']);
 });
 
-test('a call that runs with a late ack is not replaced', async () => {
+test('a debounced acksLate call is not replaced once it is running', async () => {
   const first = await call('late', 'blocks');
   await until('it to run', () => ran.length === 1);
   const second = await call('late', 'second');
@@ -131,7 +131,7 @@ test.each([
     'a worker of an earlier release',
     (instance: string) => redis.command('HDEL', `celeriac:member:${instance}`, 'debounce'),
   ],
-])('a call that %s holds is not replaced', async (_who, pretend) => {
+])('a debounced call that %s holds is not replaced', async (_who, pretend) => {
   await block('plain', 2);
   const first = await call('plain', 'first');
   await isAt(first, 'reserved');
@@ -172,7 +172,7 @@ test('a call that has expired ends as revoked, and the next one is a new task', 
   expect((await call('plain', 'next', FOR_AN_HOUR)).id).not.toBe(expired.id);
 });
 
-test('of calls that one process makes without waiting, the last one runs', async () => {
+test('the last of several concurrent debounced calls from one process runs', async () => {
   const calls = await Promise.all(Array.from({ length: 20 }, (_, i) => call('plain', `call ${i}`, FOR_AN_HOUR)));
   await makeDue(redis);
   expect(await Promise.all(calls.map((each) => each.get({ timeout: 60 })))).toEqual(calls.map(() => 'call 19'));

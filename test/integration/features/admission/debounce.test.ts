@@ -43,7 +43,7 @@ const index = (client: Celeriac, note: string, debounce: { key: string | number;
 const parked = (): Promise<unknown> => redis.command('ZCARD', 'celeriac:parked:celery');
 const idsOf = (calls: readonly AsyncResult[]): Set<string> => new Set(calls.map(({ id }) => id));
 
-test('calls of several clients, at once and one after the other', async () => {
+test("debounced calls from several clients run once per key, and all callers get the last call's result", async () => {
   const calls = await Promise.all(
     Array.from({ length: 20 }, (_, i) => index(i % 2 === 0 ? app : other, `draft ${i}`, { key: 7, wait: 3600 })),
   );
@@ -67,7 +67,7 @@ test('calls of several clients, at once and one after the other', async () => {
   expect(await next.get({ timeout: 60 })).toBe('next is indexed');
 });
 
-test('calls that never end are served all the same', async () => {
+test('maxWait limits how long repeated calls can postpone a debounced task', async () => {
   const dues: number[] = [];
   for (const wait of [1000, 3000, 5000]) {
     await index(app, 'busy', { key: 'busy', wait, maxWait: wait === 1000 ? 1000 : 5000 });
@@ -82,7 +82,7 @@ test('calls that never end are served all the same', async () => {
   await until('it to run', () => runs.length === 1);
 });
 
-test('a call after the task was revoked is a task of its own', async () => {
+test('a debounced call creates a new task if the previous one was revoked', async () => {
   const revoked = await index(app, 'revoked', { key: 'revoked', wait: 3600 });
   const since = (): Promise<unknown> => redis.command('HGET', 'celeriac:debounce:notes.index:revoked', 'since');
   const before = await since();
@@ -97,7 +97,7 @@ test('a call after the task was revoked is a task of its own', async () => {
   await expect(revoked.get({ timeout: 60 })).rejects.toThrow('revoked');
 });
 
-test('a call replaces the last one also after the last worker has returned that to its list', async () => {
+test('a debounced call replaces a call that a stopping worker has requeued', async () => {
   const first = await index(app, 'before the restart', { key: 'restart', wait: 3600 });
   await worker.stop();
   expect(await redis.command('LLEN', 'celery')).toBe(1);
@@ -108,7 +108,7 @@ test('a call replaces the last one also after the last worker has returned that 
   expect(runs).toEqual(['after the restart']);
 });
 
-test('it runs soon after a short wait', async () => {
+test('a debounced call runs after its wait has elapsed', async () => {
   expect(await (await index(app, 'short', { key: 'short', wait: 0.1 })).get({ timeout: 60 })).toBe('short is indexed');
 });
 
@@ -119,6 +119,6 @@ test.each([
   [{ key: 1, wait: 5, maxWait: 1 }, {}, /debounce\.maxWait must be .* not below wait \(5\)/],
   [{ key: 1, wait: 5, maxwait: 9 }, {}, /debounce has no option "maxwait" \(known are key, wait, maxWait\)/],
   [{ key: 1, wait: 5 }, { countdown: 3 }, /debounce and countdown exclude each other/],
-])('%j with %j is refused', async (debounce, options, message) => {
+])('the debounce option %j with the call options %j is rejected', async (debounce, options, message) => {
   await expect(app.sendTask('notes.index', { debounce, ...options })).rejects.toThrow(message);
 });

@@ -20,7 +20,7 @@ afterAll(async () => {
   await server.stop();
 });
 
-test('a worker starts, and runs what its limits allow, one after the other', async () => {
+test('a worker starts and runs limited tasks in order while Redis is out of memory', async () => {
   const app = new Celeriac('test', { brokerUrl: server.url, taskIgnoreResult: true });
   const lines: string[] = [];
   const ran: number[] = [];

@@ -28,9 +28,9 @@ test.each([
   ['nothing', undefined, 5],
   ['damaged JSON', '{"concurrency":', 5],
   ['a number', '7', 5],
-  ['what older code said', '{"concurrency":2,"given":"{}"}', 5],
-  ['what was changed at run time', JSON.stringify({ concurrency: 9, given }), 9],
-])('where Redis has %s', async (_what, before, concurrency) => {
+  ['the limit of older code', '{"concurrency":2,"given":"{}"}', 5],
+  ['a runtime change', JSON.stringify({ concurrency: 9, given }), 9],
+])('declaring a limit overwrites everything but a runtime change; Redis has %s', async (_what, before, concurrency) => {
   const redis = testPort(server.freshDb());
   if (before !== undefined) await redis.command('HSET', keys.limits, 'api', before);
   await declareLimits(redis, keys, new Map([['api', allowance]]));
@@ -39,12 +39,12 @@ test.each([
 });
 
 test.each<[string, readonly [string, ...string[]], number]>([
-  ['a limit written by hand, its number as a text', ['HSET', keys.limits, 'api', '{"concurrency":"1"}'], 1],
-  ['a limit that is no number', ['HSET', keys.limits, 'api', '{"concurrency":"many","interval":"?"}'], 3],
-  ['no JSON', ['HSET', keys.limits, 'api', '{'], 3],
-  ['a count that is none', ['SET', keys.running('api'), 'many'], 3],
-  ['a time that is none', ['SET', keys.rate('api'), 'soon later'], 3],
-])('%s keeps no task for ever', async (_what, damage, expected) => {
+  ['a concurrency stored as a string', ['HSET', keys.limits, 'api', '{"concurrency":"1"}'], 1],
+  ['a non-numeric limit', ['HSET', keys.limits, 'api', '{"concurrency":"many","interval":"?"}'], 3],
+  ['invalid JSON', ['HSET', keys.limits, 'api', '{'], 3],
+  ['a non-numeric running count', ['SET', keys.running('api'), 'many'], 3],
+  ['a non-numeric rate timestamp', ['SET', keys.rate('api'), 'soon later'], 3],
+])('corrupt limit data does not block tasks: %s', async (_what, damage, expected) => {
   const url = server.freshDb();
   const redis = testPort(url);
   await redis.command('HSET', keys.member('w'), 'node', 'w');
@@ -62,7 +62,7 @@ test.each<[string, readonly [string, ...string[]], number]>([
   await redis.close();
 });
 
-test('what Redis has lost is restored, and what was changed at run time stays', async () => {
+test('restoreLimits rewrites missing limits, and keeps runtime changes', async () => {
   const redis = testPort(server.freshDb());
   const changed = JSON.stringify({ concurrency: 9, given });
   await redis.command('HSET', keys.limits, 'changed', changed);
@@ -79,7 +79,7 @@ test('what Redis has lost is restored, and what was changed at run time stays', 
   await redis.close();
 });
 
-test('after Redis has lost its data, the limits of a worker that runs hold again', async () => {
+test('a running worker restores and enforces its limits after Redis loses its data', async () => {
   const url = server.freshDb();
   const redis = testPort(url);
   const app = new Celeriac('limited', { brokerUrl: url, resultBackend: url, celeriacLeaseSeconds: 1 });

@@ -23,7 +23,7 @@ async function run(key: string, item: string): Promise<string> {
   starts.push(item);
   running.set(key, (running.get(key) ?? 0) + 1);
   peak = Math.max(peak, running.get(key) ?? 0);
-  // Long enough for another item to start beside this one, if nothing kept it from that.
+  // Long enough for another item to overlap with this one if the limit did not work.
   await (item === 'blocks' ? release.promise : sleep(10));
   running.set(key, (running.get(key) ?? 0) - 1);
   if (item === 'fails') throw new RangeError('a bad item');
@@ -59,7 +59,7 @@ test('chunks run one at a time under a concurrency of one', async () => {
   expect(peak).toBe(1);
 });
 
-test('maps wait for the key of each item without a slot, and pass all results on', async () => {
+test("a map waits for each item's limit without occupying a worker slot, and passes all results to the next task", async () => {
   await keyed.delay('b', 'blocks');
   await until('the key to be taken', () => starts.length === 1);
   const send = (...items: string[]) => chain(keyed.starmap(pairs(...items)), join.s()).applyAsync();
@@ -76,13 +76,13 @@ test('maps wait for the key of each item without a slot, and pass all results on
   expect([starts.length, peak]).toEqual([10, 1]);
 });
 
-test('a map that is split stops at its first failure, with that error', async () => {
+test('a map over several limit keys stops at its first failure, and fails with that error', async () => {
   const result = await keyed.starmap(pairs('a1', 'fails', 'b1')).applyAsync();
   await expect(result.get({ timeout: 60 })).rejects.toThrow('a bad item');
   expect(starts).toEqual(['a1', 'fails']);
 });
 
-test('with keepOrder, no later call starts between two items', async () => {
+test('with keepOrder, a later call does not start between two items of a map', async () => {
   const result = await ordered.starmap([['a', 'blocks'], ...pairs('a2', 'a3')]).applyAsync();
   await until('the first item to run', () => starts.length === 1);
   const later = await ordered.delay('a', 'later');
@@ -91,7 +91,7 @@ test('with keepOrder, no later call starts between two items', async () => {
   expect(starts).toEqual(['blocks', 'a2', 'a3', 'later']);
 });
 
-test('with keepOrder, a map waits at the back for each further key, and the worker says so once', async () => {
+test('with keepOrder, a map goes to the end of the wait list whenever its key changes, and the worker warns once', async () => {
   const warnings = (): string[] => log.filter((line) => line.includes('Send one map per key'));
   await (await ordered.starmap(pairs('b1', 'b2')).applyAsync()).get({ timeout: 60 });
   expect(warnings()).toEqual([]);
@@ -105,7 +105,7 @@ test('with keepOrder, a map waits at the back for each further key, and the work
   expect(warnings()).toEqual([expect.stringContaining(`WARNING Task celery.starmap[${map.id}] calls ordered`)]);
 });
 
-test('a rate counts each item', async () => {
+test('a rate limit counts each item of a map', async () => {
   const result = await hourly.map(['one', 'two']).applyAsync();
   await until(
     'the second item to wait',
@@ -116,7 +116,7 @@ test('a rate counts each item', async () => {
   expect(await result.get({ timeout: 60 })).toEqual(['ONE', 'TWO']);
 });
 
-test('a map of an ordered task gets a position, like a single call', async () => {
+test('a map of a keepOrder task gets an ordering position, like a single call', async () => {
   const first = await ordered.delay('a', 'blocks');
   await until('the key to be taken', () => starts.length === 1);
   const map = await ordered.starmap(pairs('a2')).applyAsync();
@@ -128,7 +128,7 @@ test('a map of an ordered task gets a position, like a single call', async () =>
   expect(entries.find((entry) => entry.includes(map.id))).toMatch(/^\[\{"celeriac_position": /u);
 });
 
-test('a map that reaches an idle worker asks for its permit only when its message is held', async () => {
+test("an idle worker claims a map's message before it requests the limit's permit", async () => {
   // A new server must first load the script that claims a popped message, so a request for a permit would overtake it.
   const fresh = await startServer();
   const other = new Celeriac('idle', { brokerUrl: fresh.url, resultBackend: fresh.url });

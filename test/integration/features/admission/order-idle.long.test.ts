@@ -85,7 +85,7 @@ test.each([
   ['ordered', 'early', 1],
   ['unique', 'early', 1],
 ] as const)(
-  'beside a %s task, one that acknowledges %s starts after %i round trips',
+  'on a worker that also has a %s task, a plain task with %s acks starts after %i Redis round trips',
   async (neighbor, ack, expected) => {
     await start(neighbor, ack === 'late');
     await warmUp();
@@ -146,7 +146,7 @@ test('the task runs if Redis has forgotten its scripts during the wait', async (
   expect(starts).toEqual(['flushed']);
 });
 
-test('a message that is on its way when the worker stops returns to its list', async () => {
+test('a message that is being delivered when the worker stops is requeued', async () => {
   const worker = await start();
   await warmUp();
   const held = proxy.hold('reply', delivers('late'));
@@ -160,7 +160,7 @@ test('a message that is on its way when the worker stops returns to its list', a
   expect([starts, await redis.command('LLEN', 'celery')]).toEqual([[], 1]);
 });
 
-test('a message that is sent to a paused queue stays in its list', async () => {
+test('an idle worker does not take a message from a paused queue', async () => {
   await start();
   await client.control.pauseQueue('celery');
   await send('paused');

@@ -26,7 +26,7 @@ afterAll(async () => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-test('none of 5,000 tasks on 20 keys is overtaken, on three workers that are killed and replaced', async () => {
+test('5,000 keepOrder tasks on 20 keys start in order while three workers are killed and replaced', async () => {
   const url = server.freshDb();
   const [client, redis, starts] = [new Celeriac('client', { brokerUrl: url }), testPort(url), join(folder, 'starts')];
   let started = 0;

@@ -109,8 +109,8 @@ const untilWaiting = (count: number): Promise<void> =>
 const isRetained = async (id: string): Promise<boolean> => (await redis.command('HEXISTS', 'celeriac:kept', id)) === 1;
 const waitsFor = async ({ id }: { id: string }) => (await client.why(id, { timeout: 0.5 })).waitsFor;
 
-describe('a message keeps its position', () => {
-  test('while the reply to the blocking wait that found it is late', async () => {
+describe('keepOrder tasks start in order', () => {
+  test("if the reply to one worker's blocking pop is delayed", async () => {
     const waiting = proxy.hold('command', popsFrom('celery'));
     await start(proxy.url);
     (await waiting).pass();
@@ -124,7 +124,7 @@ describe('a message keeps its position', () => {
     expect(starts).toEqual(['1', '2']);
   });
 
-  test('while its worker has not read its key, and only ordered tasks wait for that', async () => {
+  test('if one worker is slow to request its permit, and plain tasks do not wait for that worker', async () => {
     await start(proxy.url);
     const asked = proxy.hold('command', calls(ADMIT));
     await send('change', '1');
@@ -140,7 +140,7 @@ describe('a message keeps its position', () => {
   });
 
   test.each([TAKE, ADMIT, START_WAITING].map((script) => [script.name, script] as const))(
-    'when a reply of %s is lost',
+    'if a reply of the script %s is lost',
     async (_, script) => {
       const labels = ['1', '2', '3', '4', '5', '6'];
       for (const label of labels) await send('change', label);
@@ -168,7 +168,7 @@ describe('a message keeps its position', () => {
     }
   });
 
-  test('under the keepOrder of its queue', async () => {
+  test('if keepOrder is set on their queue', async () => {
     const settings = { celeriacQueueLimits: { celery: { concurrency: 1, keepOrder: true } } };
     await start(proxy.url, settings);
     const asked = proxy.hold('command', calls(ADMIT));
@@ -183,7 +183,7 @@ describe('a message keeps its position', () => {
   });
 });
 
-describe('a message with an ETA gets its position when it is due', () => {
+describe('a keepOrder task with an ETA is ordered by its due time', () => {
   /** Sends messages that are due shortly, but only after a worker has taken them. Returns their ETA. */
   async function sendDelayed(...labels: string[]): Promise<number> {
     const eta = Date.now() + 1000;
@@ -194,7 +194,7 @@ describe('a message with an ETA gets its position when it is due', () => {
     until(`${count} to be parked`, async () => (await redis.command('ZCARD', 'celeriac:parked:celery')) === count);
   const untilDue = (eta: number): Promise<void> => until('the ETA', () => Date.now() > eta + 1);
 
-  test('behind a message that left the list before, and ahead of one that left it later', async () => {
+  test('relative to tasks that workers take before and after that time', async () => {
     await start();
     const open = close('first');
     await send('change', 'first');
@@ -209,7 +209,7 @@ describe('a message with an ETA gets its position when it is due', () => {
     expect(starts).toEqual(['first', 'before', 'delayed', 'after']);
   });
 
-  test('in the order of the queue, among messages with the same ETA', async () => {
+  test('and then by queue order, if several have the same ETA', async () => {
     await Promise.all([start(), start()]);
     const labels = Array.from({ length: 12 }, (_, i) => String(i));
     await sendDelayed(...labels);
@@ -270,7 +270,7 @@ describe('a message with an ETA gets its position when it is due', () => {
   });
 });
 
-test('a message that is malformed, revoked or without a key holds up no other, and its dead letter is unchanged', async () => {
+test('malformed, expired and keyless messages do not block keepOrder tasks, and the dead letter keeps the original text', async () => {
   const malformed = '{"headers": {"task": "change"}, "body": ';
   await redis.command('LPUSH', 'celery', malformed);
   await client.sendTask('change', { args: ['expired', 'd'], expires: new Date(Date.now() - 1000) });
@@ -285,7 +285,7 @@ test('a message that is malformed, revoked or without a key holds up no other, a
   expect(fields).toContain(malformed);
 });
 
-describe('a replacement', () => {
+describe('the replacement of a keepOrder task', () => {
   test.each(['after', 'before'])(
     'with the same key inherits the position, if it arrives %s the task ends',
     async (when) => {
@@ -310,7 +310,7 @@ describe('a replacement', () => {
   test.each([
     ['a limit', {}],
     ['fairBy and a limit of its queue', { celeriacQueueLimits: { other: { fairBy: 'doc', concurrency: 2 } } }],
-  ])('in another queue goes first under %s, if it arrives before the task ends', async (_, settings) => {
+  ])('in another queue runs before waiting tasks under %s, if it arrives before the task ends', async (_, settings) => {
     await start(url, settings);
     const [open, end] = [close('a'), close('d replaced')];
     await send('moves', 'a');
@@ -323,7 +323,7 @@ describe('a replacement', () => {
     expect([starts, await redis.command('HLEN', 'celeriac:kept')]).toEqual([['a', 'a+', 'b'], 0]);
   });
 
-  test('with another key is a new call there, and frees the permit', async () => {
+  test("with a different key waits behind that key's tasks, and releases the old key's permit", async () => {
     await start();
     const open = close('e1');
     for (const label of ['e1', 'e2']) await send('change', label, 'e');
@@ -340,7 +340,7 @@ test.each([
   ['resumeJob', ['job', 'job', 'next']],
   ['restartJob', ['job', 'next', 'job']],
   ['cancelJob', ['job', 'next']],
-] as const)('a paused job keeps its position until %s', async (action, expected) => {
+] as const)('a paused keepOrder job blocks later tasks of its key until %s is called', async (action, expected) => {
   await start();
   const manager = new JobManager(client);
   const open = close('job');
@@ -362,7 +362,7 @@ test.each([
   await manager.close();
 });
 
-describe('a job that is paused and resumed in the wait list', () => {
+describe('a keepOrder job that is paused while it waits for its limit', () => {
   let manager: JobManager;
   let open: () => void;
   let id: string;
@@ -384,7 +384,7 @@ describe('a job that is paused and resumed in the wait list', () => {
   });
   afterEach(() => manager.close());
 
-  test('keeps its position, and counts once', async () => {
+  test('keeps its position after each resume, and is counted once', async () => {
     for (let resumes = 0; resumes < 2; resumes += 1) {
       if (resumes > 0) await manager.pauseJob(id);
       const old = id;
@@ -401,7 +401,7 @@ describe('a job that is paused and resumed in the wait list', () => {
     ]);
   });
 
-  test('keeps its position if its turn comes before the new message arrives', async () => {
+  test('keeps its position if its turn comes before the resume message arrives', async () => {
     const sent = proxy.hold('command', (command) => String(command).includes('delivery_tag'));
     const slowClient = new Celeriac('slow', { brokerUrl: proxy.url, resultBackend: url });
     const slowManager = managerOf(slowClient);
@@ -415,7 +415,7 @@ describe('a job that is paused and resumed in the wait list', () => {
     expect(starts).toEqual(['first', 'job', 'next']);
   });
 
-  test('gives up its position at once if it is restarted instead', async () => {
+  test('loses its position immediately if it is restarted', async () => {
     await manager.restartJob(id);
     await untilWaiting(3);
     const nextEnds = close('next');
@@ -427,7 +427,7 @@ describe('a job that is paused and resumed in the wait list', () => {
   });
 });
 
-test('a map of one key is not overtaken on two workers', async () => {
+test('a later keepOrder task on a second worker does not overtake a map with the same key', async () => {
   await start(proxy.url);
   const open = close('1');
   await send('change', '1');
@@ -506,7 +506,7 @@ test.each([
   expect(await client.why(id, { timeout: 10 })).toMatchObject({ ahead: 0 });
 });
 
-test('why does not take the lease of a worker for a sign of life', async () => {
+test('why does not report an unresponsive worker as alive just because its lease is valid', async () => {
   await start(proxy.url, { taskAcksLate: true, taskTrackStarted: true });
   close('first');
   const { id } = await send('change', 'first');
@@ -519,23 +519,26 @@ test('why does not take the lease of a worker for a sign of life', async () => {
   expect(advice).toMatch(/^Check that worker/u);
 });
 
-describe('waiting does not count as running', () => {
-  test.each([1, 2])('tasks that wait for a token take none of the %i permits of their queue', async (concurrency) => {
-    await start(url, { celeriacQueueLimits: { celery: { concurrency } } });
-    const opens = ['x', 'y'].slice(0, concurrency).map((label) => [label, close(label)] as const);
-    for (const [label] of opens) await send('plain', label);
-    // These first wait for the queue's limit, in front of the plain task.
-    const slow = [];
-    for (let i = 0; i < 150; i += 1) slow.push(await send('slow', `slow ${i}`));
-    await send('plain', 'plain');
-    await untilWaiting(151);
-    for (const [, open] of opens) open();
-    await until('the plain task to start', () => starts.includes('plain'));
-    expect(starts.slice(concurrency).toSorted()).toEqual(['plain', 'slow 0']);
-    expect(await waitsFor(slow[1] as AsyncResult)).toMatchObject({ kind: 'limit', reason: 'token' });
-  });
+describe('tasks that wait for a limit', () => {
+  test.each([1, 2])(
+    "tasks that wait for a rateLimit use none of their queue's %i concurrency permits",
+    async (concurrency) => {
+      await start(url, { celeriacQueueLimits: { celery: { concurrency } } });
+      const opens = ['x', 'y'].slice(0, concurrency).map((label) => [label, close(label)] as const);
+      for (const [label] of opens) await send('plain', label);
+      // These first wait for the queue's limit, in front of the plain task.
+      const slow = [];
+      for (let i = 0; i < 150; i += 1) slow.push(await send('slow', `slow ${i}`));
+      await send('plain', 'plain');
+      await untilWaiting(151);
+      for (const [, open] of opens) open();
+      await until('the plain task to start', () => starts.includes('plain'));
+      expect(starts.slice(concurrency).toSorted()).toEqual(['plain', 'slow 0']);
+      expect(await waitsFor(slow[1] as AsyncResult)).toMatchObject({ kind: 'limit', reason: 'token' });
+    },
+  );
 
-  test('why says that a task without a limit waits in its worker for a token, and not for a slot', async () => {
+  test('why reports that a prefetched task waits for its rateLimit, not for a worker slot', async () => {
     await start();
     await send('slow', 'first');
     const second = await send('slow', 'second');
@@ -543,7 +546,7 @@ describe('waiting does not count as running', () => {
     expect(await waitsFor(second)).toMatchObject({ kind: 'limit', reason: 'token', name: 'rateLimit/slow' });
   });
 
-  test('why says the same of a task that its worker has left in the queue', async () => {
+  test('why reports that a task that is still queued waits for its rateLimit', async () => {
     await start();
     const slow = [];
     for (let i = 0; i < 20; i += 1) slow.push(await send('slow', `slow ${i}`));
@@ -557,7 +560,7 @@ describe('waiting does not count as running', () => {
     ['a rateLimit', { concurrency: 100 }, 'token', 'rate_limit', { task_name: 'slow', rate_limit: 0 }],
     ['a shared rate', { rate: '1/h' }, 'permit', 'limit', { name: 'queue/other', what: 'rate', value: '1000/s' }],
   ])(
-    'why stops blaming %s once it allows a start and only a slot is missing',
+    'why reports busy worker slots instead of %s once that limit is lifted',
     async (_, other, reason, command, args) => {
       await start(url, { celeriacQueueLimits: { other } });
       const sendToOther = (label: string): Promise<AsyncResult> =>
@@ -577,7 +580,7 @@ describe('waiting does not count as running', () => {
     },
   );
 
-  test('why names a limit that has closed since the task began to wait for a token', async () => {
+  test('why reports a concurrency limit that filled up while the task waited for its rateLimit', async () => {
     await start(url, { celeriacQueueLimits: { other: { concurrency: 1 } } });
     await (await client.sendTask('slow', { args: ['first'], queue: 'other' })).get();
     const second = await client.sendTask('slow', { args: ['second'], queue: 'other' });

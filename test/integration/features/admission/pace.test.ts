@@ -22,7 +22,7 @@ beforeAll(async () => {
 });
 afterAll(() => server.stop());
 
-test('10/s lets at most 11 start in any second', async () => {
+test('a rate of 10/s lets at most 11 tasks start in any second', async () => {
   const url = server.freshDb();
   const redis = testPort(url);
   const allowance = parseLimitConfig('limits', { rate: '10/s', concurrency: 1000 });
@@ -35,7 +35,7 @@ test('10/s lets at most 11 start in any second', async () => {
   const random = seededRandom(11);
   const starts: number[] = [];
   while (starts.length < 45) {
-    // A slot's name begins with the moment in which Redis gave it.
+    // A permit's name contains the time at which Redis granted it.
     for (const { permit } of await lines.take('w', ['celery'], 100, 1e6))
       starts.push(Number(/\/([\d.]+):/u.exec(permit ?? '')?.[1]));
     await new Promise((resolve) => setTimeout(resolve, random.below(40)));
@@ -47,7 +47,7 @@ test('10/s lets at most 11 start in any second', async () => {
   await redis.close();
 });
 
-test('a limit that is damaged while workers run allows everything, and holds up no other', async () => {
+test('a limit with corrupt configuration admits all tasks, and does not affect other limits', async () => {
   const url = server.freshDb();
   const redis = testPort(url);
   await redis.command('HSET', keys.limits, 'whole', '{"concurrency":1}', 'damaged', '{"concurrency":');
@@ -73,7 +73,7 @@ test.each<[string, readonly string[], (redis: RedisPort) => Promise<unknown>]>([
       reopenWaitLists(redis, keys, ['celery'], await declareLimits(redis, keys, new Map([['api', often]]))),
   ],
   ['removed from the code', ['api'], (redis) => reopenWaitLists(redis, keys, ['celery'], [], ['api'])],
-])('what waits for a limit that is %s does not wait for the old one', async (_what, ended, change) => {
+])('waiting tasks stop waiting for the old rate when their limit is %s', async (_what, ended, change) => {
   const url = server.freshDb();
   const redis = testPort(url);
   await declareLimits(redis, keys, new Map([['api', perHour]]));
@@ -90,17 +90,17 @@ test.each<[string, readonly string[], (redis: RedisPort) => Promise<unknown>]>([
     'the others to start',
     async () => (started += (await after.take('w', ['celery'], 100, 1e6)).length) === 2,
   );
-  // Nothing waits for this key, and its next one needs not wait for an hour either.
+  // No task was waiting for this key, but its next task must not wait for the old rate either.
   await stand(after, redis, randomUUID(), 'api:b');
   await after.idle();
-  // As a worker does from time to time: others may still know a limit that is gone.
+  // Workers do this periodically, because other workers may still use a limit that was removed.
   await after.maintain();
   await until('the next to start', async () => (await after.take('w', ['celery'], 100, 1e6)).length === 1);
   for (const lines of [before, after]) lines.destroy();
   await redis.close();
 });
 
-test('one at a time is in order: nobody overtakes who waits, though the slot is free', async () => {
+test('a new task does not overtake a waiting task, even if a permit is free', async () => {
   const url = server.freshDb();
   const redis = testPort(url);
   await declareLimits(redis, keys, new Map([['api', parseLimitConfig('limits', { concurrency: 1 })]]));

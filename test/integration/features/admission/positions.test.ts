@@ -1,4 +1,7 @@
-/** How the scripts give positions, and keep a wait list in their order. No worker runs. */
+/**
+ * How the scripts assign positions (sequence numbers) to messages, and sort wait lists by them. A message is
+ * "unsorted" from its take until its admission, and later ordered messages wait for it. No worker runs.
+ */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
 import { repeatable } from '../../../../src/broker/base/once.ts';
@@ -55,7 +58,7 @@ async function giveUp(field: string): Promise<void> {
   ]);
 }
 
-test('only messages that may need a position get one, and only those that may be ordered are unsorted', async () => {
+test('possibly unique or ordered messages get a position, and only possibly ordered ones enter the unsorted set', async () => {
   const sent = [
     messageOf('plain', { task: 'plain' }),
     messageOf('unique', { task: 'unique' }),
@@ -81,13 +84,13 @@ test('positions grow even if the clock is set back, and a message that is taken 
   expect(await unsorted()).toEqual(['w 1', 'w 2']);
 });
 
-test('after the clock was set back, a message that waits for its ETA holds up no other', async () => {
+test('a message with a future ETA does not block other messages after the clock is set back', async () => {
   await redis.command('SET', keys.position, (Date.now() + 3_600_000) * 1000);
   await take(messageOf('delayed', { task: 'ordered', eta: new Date(Date.now() + 60_000).toISOString() }));
   expect(await unsorted()).toEqual([]);
 });
 
-test('a message stays unsorted while it is held or back in its list, and no longer once it is gone', async () => {
+test('maintenance removes purged messages from the unsorted set, and keeps held and requeued ones', async () => {
   const [, returned] = await take(...['held', 'returned', 'purged'].map((tag) => messageOf(tag, { task: 'ordered' })));
   await Promise.all([giveUp('returned'), giveUp('purged')]);
   await redis.command('RPUSH', 'celery', String(returned?.stored), ...Array.from({ length: 50 }, () => '{}'));
@@ -123,7 +126,7 @@ test('a message whose ETA is moved to the present gets a new position, and leave
   ]);
 });
 
-test('a parked message stays unsorted only if it is due by its position', async () => {
+test('maintenance keeps a delayed message in the unsorted set, unless it was postponed or revoked', async () => {
   const etaMs = Date.now() + 60_000;
   const eta = new Date(etaMs).toISOString();
   await take(...['parked', 'postponed', 'revoked'].map((tag) => messageOf(tag, { task: 'ordered', eta })));
@@ -136,7 +139,7 @@ test('a parked message stays unsorted only if it is due by its position', async 
   expect(await unsorted()).toEqual(['w parked']);
 });
 
-test('an idle worker only peeks at a queue, unless a Python worker consumes it', async () => {
+test('an idle worker peeks at a queue instead of popping, unless a Python worker also consumes it', async () => {
   const peeksAfter = async (key: string, seconds: number, member: string): Promise<boolean> => {
     await redis.command('ZADD', key, Date.now() / 1000 + seconds, member);
     await numbering.maintain();
@@ -148,7 +151,7 @@ test('an idle worker only peeks at a queue, unless a Python worker consumes it',
   expect(await peeksAfter(keys.pythonQueues, 0, 'celery')).toBe(false);
 });
 
-test('a long wait list is in the order of positions, in whichever order the batches arrive', async () => {
+test('a long wait list stays sorted by position when batches arrive in random order', async () => {
   await declareLimits(redis, keys, new Map([['doc', { concurrency: 1 }]]));
   const taken = await take(...Array.from({ length: 2000 }, (_, i) => messageOf(String(i), { task: 'ordered' })));
   const random = seededRandom(1);

@@ -99,7 +99,7 @@ const fails = (): never => {
   throw new Error('declined');
 };
 
-/** Sends a call to a queue whose worker does not get to it before `leaveBusyQueue`. */
+/** Sends a call to a queue from which no worker takes it until `leaveBusyQueue` is called. */
 async function sendToBusyQueue(task: string, note: string): Promise<AsyncResult> {
   await app.broker.command('ZADD', keys.consumers('busy'), 1e11, 'worker');
   return send(task, note, { queue: 'busy' });
@@ -107,7 +107,7 @@ async function sendToBusyQueue(task: string, note: string): Promise<AsyncResult>
 
 const leaveBusyQueue = (): Promise<unknown> => app.broker.command('RPOPLPUSH', 'busy', 'celery');
 
-/** Sends a call that runs until it is opened, and then does `action`. */
+/** Sends a call that blocks until its gate is opened, and then performs `action`. */
 async function running(task: string, note: string, action?: (task: TaskContext) => unknown): Promise<AsyncResult> {
   close(note);
   if (action !== undefined) actions.set(note, action);
@@ -124,12 +124,12 @@ const WITH_SAME_KEY = {
   replacement: (name: string) => (task: TaskContext) => task.replace(call(name, 'next')),
 };
 
-describe.each(Object.entries(WITH_SAME_KEY))('a %s with the same key', (_, continuing) => {
+describe.each(Object.entries(WITH_SAME_KEY))('a %s of a unique task with the same key', (_, continuing) => {
   test.each([
     ['skip', 'duplicate', 'duplicate', ['first', 'next']],
     ['join', 'next', 'next', ['first', 'next']],
     ['after', 'duplicate', 'late', ['first', 'next', 'late']],
-  ])('%s: keeps the key, ahead of the calls that wait', async (mode, ofEarly, ofLate, expected) => {
+  ])('keeps the key ahead of waiting calls (onDuplicate: %s)', async (mode, ofEarly, ofLate, expected) => {
     const name = `${mode}.done`;
     close('next');
     const first = await running(name, 'first', continuing(name));
@@ -143,7 +143,7 @@ describe.each(Object.entries(WITH_SAME_KEY))('a %s with the same key', (_, conti
     expect([await Promise.all([first, early, late].map(outcome)), runs]).toEqual([['next', ofEarly, ofLate], expected]);
   });
 
-  test.each(MODES)("%s until 'started': runs though a newer call has the key", async (mode) => {
+  test.each(MODES)('runs although a newer call holds the key (onDuplicate: %s, until: started)', async (mode) => {
     const name = `${mode}.started`;
     const first = await running(name, 'first', continuing(name));
     const newer = await send(name, 'newer', { countdown: 3600 });
@@ -153,7 +153,7 @@ describe.each(Object.entries(WITH_SAME_KEY))('a %s with the same key', (_, conti
     await newer.revoke();
   });
 
-  test("after until 'started': runs though a newer call has succeeded", async () => {
+  test('runs although a newer call has succeeded (onDuplicate: after, until: started)', async () => {
     const name = 'after.started';
     const first = await running(name, 'first', continuing(name));
     expect(await outcome(await send(name, 'newer'))).toBe('newer');
@@ -161,7 +161,7 @@ describe.each(Object.entries(WITH_SAME_KEY))('a %s with the same key', (_, conti
     expect([await outcome(first), runs]).toEqual(['next', ['first', 'newer', 'next']]);
   });
 
-  test('its chain, chord and callback run once, with the final result', async () => {
+  test("triggers the task's chain, chord and callback once, with the final result", async () => {
     actions.set('first', continuing('skip.done'));
     const part = call('skip.done', 'first');
     part.link(call('plain', 'callback'));
@@ -182,8 +182,8 @@ const REPLACEMENTS: Record<string, [(name: string) => AnySignature, unknown]> = 
   'a group with its own key': [(name) => group([call(name, 'step'), call('plain', 'last')]), ['step', 'last']],
 };
 
-describe.each(Object.entries(REPLACEMENTS))('a task that is replaced by %s', (_, [replacement, result]) => {
-  test.each(UNTILS)('join until %s: gives its outcome to the joined calls, and frees its key', async (end) => {
+describe.each(Object.entries(REPLACEMENTS))('a unique task that is replaced by %s', (_, [replacement, result]) => {
+  test.each(UNTILS)('passes its outcome to joined calls, and releases its key (until: %s)', async (end) => {
     const name = `join.${end}`;
     close('first', 'last');
     actions.set('first', (task) => task.replace(replacement(name)));
@@ -201,14 +201,17 @@ describe.each(Object.entries(REPLACEMENTS))('a task that is replaced by %s', (_,
     expect(runs).not.toContain('joined');
   });
 
-  test.each(['skip', 'after'])('%s: is no duplicate of itself, and loses no waiting call', async (mode) => {
-    const name = `${mode}.done`;
-    const first = await running(name, 'first', (task) => task.replace(replacement(name)));
-    const second = await send(name, 'second');
-    await (mode === 'skip' ? outcome(second) : parked(1));
-    open('first');
-    expect([await outcome(first), await outcome(second)]).toEqual([result, mode === 'skip' ? 'duplicate' : 'second']);
-  });
+  test.each(['skip', 'after'])(
+    'is not rejected as its own duplicate, and a second call is handled normally (onDuplicate: %s)',
+    async (mode) => {
+      const name = `${mode}.done`;
+      const first = await running(name, 'first', (task) => task.replace(replacement(name)));
+      const second = await send(name, 'second');
+      await (mode === 'skip' ? outcome(second) : parked(1));
+      open('first');
+      expect([await outcome(first), await outcome(second)]).toEqual([result, mode === 'skip' ? 'duplicate' : 'second']);
+    },
+  );
 });
 
 const plain = (note: string) => call('plain', note);
@@ -233,54 +236,60 @@ const AROUND_STEP: Record<string, (step: AnySignature) => AnySignature> = {
   'a step of a second replacement': (step) => chain(replacedBy(chain(plain('a'), step)), plain('b')),
 };
 
-describe.each(Object.entries(AROUND_STEP))('%s, with the key of the replaced task,', (_, around) => {
-  test('after: displaces no call that is still queued', async () => {
-    const name = 'after.done';
-    const first = await running(name, 'first', (task) => task.replace(around(call(name, 'step'))));
-    const newer = await sendToBusyQueue(name, 'newer');
-    open('first');
-    await Promise.all([first.get({ timeout: 60 }), started('step')]);
-    await leaveBusyQueue();
-    expect(await outcome(newer)).toBe('newer');
-  });
+describe.each(Object.entries(AROUND_STEP))(
+  '%s that has the same unique key as the task that its canvas replaces',
+  (_, around) => {
+    test('does not supersede a call that is still queued (onDuplicate: after)', async () => {
+      const name = 'after.done';
+      const first = await running(name, 'first', (task) => task.replace(around(call(name, 'step'))));
+      const newer = await sendToBusyQueue(name, 'newer');
+      open('first');
+      await Promise.all([first.get({ timeout: 60 }), started('step')]);
+      await leaveBusyQueue();
+      expect(await outcome(newer)).toBe('newer');
+    });
 
-  test.each([...MODES.map((mode) => `${mode}.done`), 'after.ordered'])(
-    '%s: waits for the holder, and gets the key next',
-    async (name) => {
-      close('before');
-      actions.set('first', (task) => task.replace(chain(plain('before'), around(call(name, 'step')))));
-      const first = await send(name, 'first');
-      await Promise.all([started('before'), keyIsFree(name)]);
-      await running(name, 'holder');
-      const newer = await send(name, 'newer');
-      const isSkipped = name === 'skip.done';
-      await (isSkipped ? outcome(newer) : parked(1));
-      close('step');
-      open('before');
-      await parked(isSkipped ? 1 : 2);
-      open('holder');
-      await started('step');
-      if (name.startsWith('after')) expect(runs).not.toContain('newer');
-      else expect(await outcome(newer)).toBe(isSkipped ? 'duplicate' : 'holder');
-      open('step');
-      await first.get({ timeout: 60 });
-      if (name.startsWith('after')) expect(await outcome(newer)).toBe('newer');
+    test.each([...MODES.map((mode) => `${mode}.done`), 'after.ordered'])(
+      "waits for the key's holder, and gets the key next (task %s)",
+      async (name) => {
+        close('before');
+        actions.set('first', (task) => task.replace(chain(plain('before'), around(call(name, 'step')))));
+        const first = await send(name, 'first');
+        await Promise.all([started('before'), keyIsFree(name)]);
+        await running(name, 'holder');
+        const newer = await send(name, 'newer');
+        const isSkipped = name === 'skip.done';
+        await (isSkipped ? outcome(newer) : parked(1));
+        close('step');
+        open('before');
+        await parked(isSkipped ? 1 : 2);
+        open('holder');
+        await started('step');
+        if (name.startsWith('after')) expect(runs).not.toContain('newer');
+        else expect(await outcome(newer)).toBe(isSkipped ? 'duplicate' : 'holder');
+        open('step');
+        await first.get({ timeout: 60 });
+        if (name.startsWith('after')) expect(await outcome(newer)).toBe('newer');
+      },
+    );
+  },
+);
+
+describe('a canvas that replaces a unique task', () => {
+  test.each(MODES)(
+    'runs its step although a newer call holds the key (onDuplicate: %s, until: started)',
+    async (mode) => {
+      const name = `${mode}.started`;
+      const first = await running(name, 'first', (task) => task.replace(chain(plain('a'), call(name, 'step'))));
+      const newer = await send(name, 'newer', { countdown: 3600 });
+      await parked(1);
+      open('first');
+      expect([await outcome(first), await newer.state()]).toEqual(['step', 'PENDING']);
+      await newer.revoke();
     },
   );
-});
 
-describe('a canvas that replaces a task', () => {
-  test.each(MODES)("%s until 'started': runs a step though a newer call has the key", async (mode) => {
-    const name = `${mode}.started`;
-    const first = await running(name, 'first', (task) => task.replace(chain(plain('a'), call(name, 'step'))));
-    const newer = await send(name, 'newer', { countdown: 3600 });
-    await parked(1);
-    open('first');
-    expect([await outcome(first), await newer.state()]).toEqual(['step', 'PENDING']);
-    await newer.revoke();
-  });
-
-  test.each(MODES)('%s: runs every step with that key', async (mode) => {
+  test.each(MODES)("runs every step that has the task's key (onDuplicate: %s)", async (mode) => {
     const name = `${mode}.done`;
     const notes = ['a', 'b', 'c', 'd'];
     const steps = group(notes.map((note) => call(name, note)));
@@ -288,7 +297,7 @@ describe('a canvas that replaces a task', () => {
     expect(await outcome(await send(name, 'first'))).toEqual(notes);
   });
 
-  test('displaces no newer call with the retry of a step', async () => {
+  test('does not supersede a newer call when a step retries', async () => {
     const name = 'after.done';
     actions.set('step', WITH_SAME_KEY.retry());
     const first = await running(name, 'first', (task) => task.replace(chain(plain('a'), call(name, 'step'))));
@@ -316,7 +325,7 @@ describe('a canvas that replaces a task', () => {
     expect([await outcome(newer), runs]).toEqual(['newer', ['first', 'before', 'holder', 'newer']]);
   });
 
-  test('sends a step with another key as an ordinary call', async () => {
+  test('does not exempt a step with a different key from the duplicate check', async () => {
     const other = call('skip.done', 'other', `other ${key}`);
     close('other');
     await other.applyAsync();
@@ -324,7 +333,7 @@ describe('a canvas that replaces a task', () => {
     expect(await outcome(await send('skip.done', 'first'))).toBe('duplicate');
   });
 
-  test('leaves the rest of the outer chain an ordinary call', async () => {
+  test('does not exempt the rest of the outer chain from the duplicate check', async () => {
     const name = 'skip.done';
     close('before');
     actions.set('first', (task) => task.replace(chain(plain('before'), plain('a'))));
@@ -395,10 +404,10 @@ describe.each(Object.entries(ENDING_WITH_KEY))('a call that has joined a task th
   });
 });
 
-describe("with 'join', a canvas that replaces a task", () => {
+describe("with onDuplicate 'join', a canvas that replaces a unique task", () => {
   const name = 'join.done';
 
-  test('gives its outcome to a duplicate that a worker receives only after a step', async () => {
+  test('passes its outcome to a duplicate that arrives after the first step', async () => {
     close('last');
     await running(name, 'first', (task) => task.replace(chain(call(name, 'step'), plain('last'))));
     const late = await sendToBusyQueue(name, 'late');
@@ -410,7 +419,7 @@ describe("with 'join', a canvas that replaces a task", () => {
     expect(await outcome(late)).toBe('last');
   });
 
-  test('gives a joined call its outcome, and not that of a call between its steps', async () => {
+  test('passes its own outcome to a joined call, even if another call runs between its steps', async () => {
     close('between', 'last');
     await running(name, 'first', (task) => task.replace(chain(plain('between'), call(name, 'last'))));
     const joined = await send(name, 'joined');
@@ -432,7 +441,7 @@ describe("with 'join', a canvas that replaces a task", () => {
     ['retries', WITH_SAME_KEY.retry()],
     ['is replaced by one task', WITH_SAME_KEY.replacement(name)],
     ['is replaced by a canvas', (task) => task.replace(chain(plain('a'), call(name, 'next')))],
-  ])('lets no call join an intermediate step that %s', async (_, action) => {
+  ])('does not let a new call join an intermediate step that %s', async (_, action) => {
     close('step');
     actions.set('step', action);
     actions.set('first', (task) => task.replace(chain(call(name, 'step'), plain('last'))));
@@ -444,23 +453,26 @@ describe("with 'join', a canvas that replaces a task", () => {
     expect([await outcome(first), await outcome(newer)]).toEqual(['last', 'newer']);
   });
 
-  test.each(UNTILS)('until %s: lets no call join an intermediate step that is still queued', async (end) => {
-    const task = `join.${end}`;
-    close('before');
-    await app.broker.command('ZADD', keys.consumers('busy'), 1e11, 'worker');
-    const step = call(task, 'step').set({ queue: 'busy' });
-    actions.set('first', (context) => context.replace(chain(plain('before'), step, plain('last'))));
-    const first = await send(task, 'first');
-    await Promise.all([started('before'), keyIsFree(task)]);
-    open('before');
-    await until('the step to be sent', async () => (await app.broker.command('LLEN', 'busy')) === 1);
-    const newer = await send(task, 'newer');
-    await parked(1);
-    await leaveBusyQueue();
-    expect([await outcome(first), await outcome(newer)]).toEqual(['last', 'newer']);
-  });
+  test.each(UNTILS)(
+    'does not let a new call join an intermediate step that is still queued (until: %s)',
+    async (end) => {
+      const task = `join.${end}`;
+      close('before');
+      await app.broker.command('ZADD', keys.consumers('busy'), 1e11, 'worker');
+      const step = call(task, 'step').set({ queue: 'busy' });
+      actions.set('first', (context) => context.replace(chain(plain('before'), step, plain('last'))));
+      const first = await send(task, 'first');
+      await Promise.all([started('before'), keyIsFree(task)]);
+      open('before');
+      await until('the step to be sent', async () => (await app.broker.command('LLEN', 'busy')) === 1);
+      const newer = await send(task, 'newer');
+      await parked(1);
+      await leaveBusyQueue();
+      expect([await outcome(first), await outcome(newer)]).toEqual(['last', 'newer']);
+    },
+  );
 
-  test('leaves a joined call waiting for its outcome, and not for the key, as `why` says', async () => {
+  test('makes `why` report that a joined call waits for the outcome, not for the key', async () => {
     close('last');
     const first = await running(name, 'first', (task) => task.replace(chain(plain('a'), plain('last'))));
     const joined = await send(name, 'joined');
@@ -493,7 +505,7 @@ describe("with 'join', a canvas that replaces a task", () => {
     expect([await outcome(first), await outcome(joined), runs]).toEqual(['revoked', 'revoked', ['first']]);
   });
 
-  test.each(['revoked', 'lost'])('does not keep a joined call forever if it is %s', async (fate) => {
+  test.each(['revoked', 'lost'])('does not leave a joined call waiting forever if the canvas is %s', async (fate) => {
     const stuck = plain('stuck').set({ queue: 'nowhere' });
     const first = await running(name, 'first', (task) => task.replace(chain(call(name, 'step'), stuck, plain('last'))));
     const joined = await send(name, 'joined');
@@ -538,10 +550,10 @@ async function pausedJob(name: string): Promise<string> {
   return id;
 }
 
-describe.each(Object.entries(REPEATS))('a %s', (kind, prepare) => {
+describe.each(Object.entries(REPEATS))('with a unique task, a %s', (kind, prepare) => {
   const nameOf = (mode: string, end: string): string => `${kind === 'rerun' ? '' : 'job.'}${mode}.${end}`;
 
-  test.each(MODES)('%s: waits for the key, and displaces no call', async (mode) => {
+  test.each(MODES)('waits for the key, and does not supersede other calls (onDuplicate: %s)', async (mode) => {
     const name = nameOf(mode, 'done');
     const repeat = await prepare(name);
     const holder = await running(name, 'holder');
@@ -555,15 +567,22 @@ describe.each(Object.entries(REPEATS))('a %s', (kind, prepare) => {
     expect(runs).toEqual(['old', 'holder', ...(mode === 'after' ? ['newer'] : []), 'old']);
   });
 
-  test.each(['skip', 'join'])("%s until 'started': waits until the holder has started", async (mode) => {
-    const name = nameOf(mode, 'started');
-    const repeat = await prepare(name);
-    const holder = await sendToBusyQueue(name, 'holder');
-    const repeated = await repeat();
-    await parked(1);
-    await leaveBusyQueue();
-    expect([await outcome(holder), await outcome(repeated), runs]).toEqual(['holder', 'old', ['old', 'holder', 'old']]);
-  });
+  test.each(['skip', 'join'])(
+    "waits until the key's holder has started (onDuplicate: %s, until: started)",
+    async (mode) => {
+      const name = nameOf(mode, 'started');
+      const repeat = await prepare(name);
+      const holder = await sendToBusyQueue(name, 'holder');
+      const repeated = await repeat();
+      await parked(1);
+      await leaveBusyQueue();
+      expect([await outcome(holder), await outcome(repeated), runs]).toEqual([
+        'holder',
+        'old',
+        ['old', 'holder', 'old'],
+      ]);
+    },
+  );
 });
 
 test.each([
@@ -582,7 +601,7 @@ test.each([
 );
 
 test.each([...MODES.map((mode) => [mode, 'rerun']), ['after', 'resume']])(
-  '%s: a call that is still in another queue survives a %s',
+  "with onDuplicate '%s', a call in another queue still runs after a %s of an older call",
   async (mode, kind) => {
     const name = kind === 'rerun' ? `${mode}.done` : `job.${mode}.done`;
     const id = kind === 'resume' ? await pausedJob(name) : '';
@@ -596,43 +615,49 @@ test.each([...MODES.map((mode) => [mode, 'rerun']), ['after', 'resume']])(
   },
 );
 
-test.each(MODES)('%s: a job that is resumed while it stops for a pause is no duplicate', async (mode) => {
-  const name = `job.${mode}.done`;
-  close('old', 'stopping', 'other');
-  actions.set('old', (task) => task.pausePoint().finally(() => work(task, key, 'stopping')));
-  const id = await manager.createJob(name, { args: [key, 'old'] });
-  await started('old');
-  await manager.pauseJob(id);
-  open('old');
-  await started('stopping');
-  expect(await manager.resumeJob(id)).toBe(id);
-  // The job's message goes back to its queue, where it is overtaken by a newer call.
-  await app.control.cancelConsumer('celery', { reply: true, limit: 1 });
-  open('stopping');
-  await until('the job to be requeued', async () => (await app.broker.command('LLEN', 'celery')) === 1);
-  const other = await send(name, 'other');
-  await app.broker.command('LMOVE', 'celery', 'celery', 'LEFT', 'RIGHT');
-  await app.control.addConsumer('celery', { reply: true, limit: 1 });
-  await started('other');
-  await parked(1);
-  open('other');
-  expect([await outcome(app.asyncResult(id)), await outcome(other)]).toEqual(['old', 'other']);
-});
+test.each(MODES)(
+  'a unique job that is resumed while it is pausing is not rejected as a duplicate (onDuplicate: %s)',
+  async (mode) => {
+    const name = `job.${mode}.done`;
+    close('old', 'stopping', 'other');
+    actions.set('old', (task) => task.pausePoint().finally(() => work(task, key, 'stopping')));
+    const id = await manager.createJob(name, { args: [key, 'old'] });
+    await started('old');
+    await manager.pauseJob(id);
+    open('old');
+    await started('stopping');
+    expect(await manager.resumeJob(id)).toBe(id);
+    // The job's message goes back to its queue, where it is overtaken by a newer call.
+    await app.control.cancelConsumer('celery', { reply: true, limit: 1 });
+    open('stopping');
+    await until('the job to be requeued', async () => (await app.broker.command('LLEN', 'celery')) === 1);
+    const other = await send(name, 'other');
+    await app.broker.command('LMOVE', 'celery', 'celery', 'LEFT', 'RIGHT');
+    await app.control.addConsumer('celery', { reply: true, limit: 1 });
+    await started('other');
+    await parked(1);
+    open('other');
+    expect([await outcome(app.asyncResult(id)), await outcome(other)]).toEqual(['old', 'other']);
+  },
+);
 
-test.each(['after.done', 'after.ordered'])('%s: an ETA does not make a call newer than the next one', async (task) => {
-  // Like Python, this sender does not know the task's options, so its messages have no send time.
-  const sender = new Celeriac('sender', { brokerUrl: app.config.brokerUrl, resultBackend: app.config.resultBackend });
-  await sender.control.pauseQueue('celery', { timeout: 60 });
-  const older = await sender.sendTask(task, { args: [key, 'older'], countdown: 3600 });
-  const newer = await sender.sendTask(task, { args: [key, 'newer'] });
-  await sender.control.resumeQueue('celery', { timeout: 60 });
-  await until('the newer call to wait', async () => (await sender.why(newer.id)).waitsFor?.kind === 'unique');
-  await older.revoke();
-  expect(await outcome(newer)).toBe('newer');
-  await sender.close();
-});
+test.each(['after.done', 'after.ordered'])(
+  'a unique call with a future ETA does not supersede a call that was sent later (task %s)',
+  async (task) => {
+    // Like Python, this sender does not know the task's options, so its messages have no send time.
+    const sender = new Celeriac('sender', { brokerUrl: app.config.brokerUrl, resultBackend: app.config.resultBackend });
+    await sender.control.pauseQueue('celery', { timeout: 60 });
+    const older = await sender.sendTask(task, { args: [key, 'older'], countdown: 3600 });
+    const newer = await sender.sendTask(task, { args: [key, 'newer'] });
+    await sender.control.resumeQueue('celery', { timeout: 60 });
+    await until('the newer call to wait', async () => (await sender.why(newer.id)).waitsFor?.kind === 'unique');
+    await older.revoke();
+    expect(await outcome(newer)).toBe('newer');
+    await sender.close();
+  },
+);
 
-test('a call that shares a failure can be rerun at once, with its chain', async () => {
+test('a call that joined a failed task can be rerun immediately, and continues its chain', async () => {
   await running('join.done', 'first', fails);
   const taskId = `joined ${key}`;
   const joined = await chain(call('join.done', 'joined').set({ taskId }), app.signature('echo')).applyAsync();

@@ -70,7 +70,7 @@ const outcome = (sent: AsyncResult<number>): Promise<number | null> =>
   });
 const outcomes = (sent: readonly AsyncResult<number>[]): Promise<(number | null)[]> => Promise.all(sent.map(outcome));
 
-test('of two that wait in two queues the first has the key, though the second is received first', async () => {
+test('unique calls in two queues are ordered by send time, even if the second is received first', async () => {
   const sent = new Map<string, AsyncResult<number>[]>();
   for (const kind of Object.keys(KINDS))
     sent.set(kind, [await send('slow', 1, 'a', kind), await send('fast', 2, 'a', kind)]);
@@ -79,7 +79,7 @@ test('of two that wait in two queues the first has the key, though the second is
   for (const kind of ['skip.done', 'skip.started'] as const) expect(await outcome(second(kind))).toBeNull();
   // The newest call wins, and does not wait for calls that have not started.
   for (const kind of ['after.done', 'after.started'] as const) expect(await outcome(second(kind))).toBe(2);
-  // An older one is refused though it comes hours later, and others have run since.
+  // The record must outlive later runs, so that an older call is rejected even if it arrives hours later.
   expect(await outcome(await send('fast', 3, 'a', 'after.done'))).toBe(3);
   expect(await redis.command('TTL', keys.unique('after.done:a'))).toBeGreaterThan(80_000);
   await startWorker('slow');
@@ -87,21 +87,21 @@ test('of two that wait in two queues the first has the key, though the second is
   expect(await redis.command('HLEN', keys.uniques)).toBe(0);
 });
 
-test('of two of different priorities the first has the key', async () => {
+test('the first call holds the unique key, even if a duplicate has a higher priority', async () => {
   const sent = [await send('fast', 1, 'a', 'skip.done', { priority: 9 }), await send('fast', 2)];
   await startWorker('fast');
   expect(await outcomes(sent)).toEqual([1, null]);
 });
 
-test('the first keeps its key behind any number of other messages', async () => {
+test('a call holds its unique key while it is queued behind 1,500 other messages', async () => {
   await group(Array.from({ length: 1500 }, () => client.signature('other', { queue: 'slow' }))).applyAsync();
   await send('slow', 1);
   await startWorker('fast');
-  // The second waits for the next search, since it was sent after the first one.
+  // The second duplicate is sent after the first search of the queue, so it must wait for the next search.
   for (const write of [2, 3]) expect(await outcome(await send('fast', write))).toBeNull();
 });
 
-test('keys of purged messages are deleted though no call asks for them', async () => {
+test('a sweep deletes the unique keys of purged messages', async () => {
   await group(Array.from({ length: 600 }, (_, i) => client.signature('skip.done', { args: [i, i] }))).applyAsync();
   await send('slow', 1, 'stays');
   await redis.command('DEL', 'celery');
@@ -109,7 +109,7 @@ test('keys of purged messages are deleted though no call asks for them', async (
   expect(await redis.command('HKEYS', keys.uniques)).toEqual(['skip.done:stays']);
 });
 
-test('who does not know the option sends a duplicate, as Python does', async () => {
+test('a duplicate is detected even if its sender, like Python, does not know the unique option', async () => {
   const other = new Celeriac('other', { brokerUrl: url, resultBackend: url });
   const first = await send('slow', 1);
   const second = await other.sendTask<number>('skip.done', { kwargs: { key: 'a', write: 2 }, queue: 'fast' });
@@ -120,7 +120,7 @@ test('who does not know the option sends a duplicate, as Python does', async () 
   await other.close();
 });
 
-test('what was purged, revoked or has expired, or waits where nobody consumes, holds no key', async () => {
+test('a call loses its unique key if it is purged, revoked, expired, or in a queue without consumers', async () => {
   const lost = {
     purged: await send('purged', 1, 'purged'),
     revoked: await send('slow', 1, 'revoked'),
@@ -133,22 +133,25 @@ test('what was purged, revoked or has expired, or waits where nobody consumes, h
   await lost.revoked.revoke();
   const next = await Promise.all(Object.keys(lost).map((key) => send('fast', 2, key)));
   expect(await outcomes(next)).toEqual([2, 2, 2, 2]);
-  // It was sent before another one has run.
+  // This call is a duplicate, because another call with its key has run since it was sent.
   await startWorker('nobody');
   expect(await outcome(lost.forgotten)).toBeNull();
   expect(await redis.command('HLEN', keys.uniques)).toBe(0);
 });
 
-test.each(['skip', 'join', 'after'])('nor does one that waits for its ETA when it is revoked (%s)', async (mode) => {
-  const kind = `${mode}.done`;
-  await startWorker('fast');
-  const first = await send('fast', 1, 'a', kind, { countdown: 3600 });
-  await until('it to wait', async () => (await redis.command('ZCARD', keys.parked('fast'))) === 1);
-  await first.revoke();
-  expect(await outcome(await send('fast', 2, 'a', kind))).toBe(2);
-});
+test.each(['skip', 'join', 'after'])(
+  'revoking a call that waits for its ETA releases its unique key (onDuplicate: %s)',
+  async (mode) => {
+    const kind = `${mode}.done`;
+    await startWorker('fast');
+    const first = await send('fast', 1, 'a', kind, { countdown: 3600 });
+    await until('it to wait', async () => (await redis.command('ZCARD', keys.parked('fast'))) === 1);
+    await first.revoke();
+    expect(await outcome(await send('fast', 2, 'a', kind))).toBe(2);
+  },
+);
 
-test('a worker that is killed with a message in its hands leaves the key to it', async () => {
+test('a call keeps its unique key if its worker is killed before acknowledging it', async () => {
   const first = await send('slow', 1);
   const message = (await redis.command('RPOP', 'slow')) as string;
   const tag = (JSON.parse(message) as { properties: { delivery_tag: string } }).properties.delivery_tag;
@@ -163,7 +166,7 @@ test('a worker that is killed with a message in its hands leaves the key to it',
   expect(await outcome(first)).toBe(1);
 });
 
-test('the key is that of the message: of a date, in any serializer, compressed, of any size', async () => {
+test('unique keys work with date arguments, msgpack, compression and large messages', async () => {
   const date = new Date(0);
   const sent = [
     await send('slow', 1, date),
@@ -198,7 +201,7 @@ test("with 'after', a call that is sent again after a lost reply does not replac
   await proxy.close();
 });
 
-test('the record of a waiter that has not been seen for a day is deleted, though its key is busy', async () => {
+test('the expired record of a waiting call is deleted, even if other calls still wait for its unique key', async () => {
   const save = `redis.call('HSET', KEYS[1], ARGV[1], cmsgpack.pack({ tag = ARGV[1], queue = 'celery', since = 1 }))`;
   for (const tag of ['purged', 'waits']) await redis.command('EVAL', save, 1, keys.waitingUnique('k'), tag);
   await redis.command('SET', keys.awaitedUnique('waits'), 'k');
@@ -206,7 +209,7 @@ test('the record of a waiter that has not been seen for a day is deleted, though
   expect(await redis.command('HKEYS', keys.waitingUnique('k'))).toEqual(['waits']);
 });
 
-test('a lost reply sends nothing twice; a full Redis takes no message', async () => {
+test('a unique call is queued once after a lost reply, and a send that Redis rejects takes no key', async () => {
   const proxy = await Proxy.start(url);
   const far = new Celeriac('far', { brokerUrl: proxy.url, resultBackend: 'disabled' });
   const task = far.task('skip.done', { unique: { by: 'key' } }, (key: string) => key);
@@ -218,7 +221,7 @@ test('a lost reply sends nothing twice; a full Redis takes no message', async ()
   const refused = await Promise.allSettled(['b', 'c'].map((key) => task.delay(key)));
   await redis.command('CONFIG', 'SET', 'maxmemory', 0);
   expect(refused).toMatchObject([{ reason: { reply: 'OOM' } }, { reason: { reply: 'OOM' } }]);
-  // One that can't be put into its list is no trouble of the others.
+  // A call that cannot be pushed to its queue does not fail the rest of the batch.
   await redis.command('SET', 'no-list', '');
   const queues = ['celery', 'no-list', 'celery'];
   const sent = await Promise.allSettled(
@@ -231,7 +234,7 @@ test('a lost reply sends nothing twice; a full Redis takes no message', async ()
   await proxy.close();
 });
 
-test('a thousand at once are a few calls', async () => {
+test('sending 1,000 unique calls at once takes fewer than 12 script calls', async () => {
   await send('celery', 0, 'first');
   await redis.command('CONFIG', 'RESETSTAT');
   await group(Array.from({ length: 1000 }, (_, i) => client.signature('skip.done', { args: [i, i] }))).applyAsync();

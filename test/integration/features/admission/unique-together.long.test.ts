@@ -77,52 +77,64 @@ const started = (note: string): Promise<unknown> => until(`${note} to start`, ()
 const parked = (count: number): Promise<unknown> =>
   until(`${count} to be parked`, async () => (await redis.command('ZCARD', keys.parked('celery'))) === count);
 
-test.each(['skip', 'join'])("%s: a call with the holder's id stores nothing and tells no chord", async (mode) => {
-  const taskId = `same-${mode}`;
-  const first = await send(mode, 'same id', 'slow', { taskId });
-  await started('slow');
-  const again = stranger.signature(mode, { args: ['same id', 'again'], taskId });
-  const body = await chord([again], stranger.signature('all')).applyAsync();
-  await stranger.sendTask('all', { args: [[]] }).then(outcome);
-  await until('the duplicate to be gone', async () => (await redis.command('HLEN', keys.unacked)) === 0);
-  expect([await first.state(), await body.state()]).toEqual(['PENDING', 'PENDING']);
-  gate.resolve(undefined);
-  expect([await outcome(first), runs]).toEqual(['slow', ['slow']]);
-});
+test.each(['skip', 'join'])(
+  "a duplicate with the running task's id stores no result and does not complete its chord (onDuplicate: %s)",
+  async (mode) => {
+    const taskId = `same-${mode}`;
+    const first = await send(mode, 'same id', 'slow', { taskId });
+    await started('slow');
+    const again = stranger.signature(mode, { args: ['same id', 'again'], taskId });
+    const body = await chord([again], stranger.signature('all')).applyAsync();
+    await stranger.sendTask('all', { args: [[]] }).then(outcome);
+    await until('the duplicate to be gone', async () => (await redis.command('HLEN', keys.unacked)) === 0);
+    expect([await first.state(), await body.state()]).toEqual(['PENDING', 'PENDING']);
+    gate.resolve(undefined);
+    expect([await outcome(first), runs]).toEqual(['slow', ['slow']]);
+  },
+);
 
-test.each(MODES)('%s: a retry with other arguments frees its old key, and waits for the new one', async (mode) => {
-  const holder = await send(mode, 'new key', 'slow');
-  await started('slow');
-  const moved = await app.sendTask(mode, { args: ['old key', 'moved', 'new key'] });
-  await parked(1);
-  expect(await outcome(await send(mode, 'old key', 'next'))).toBe('next');
-  expect(runs).toEqual(['slow', 'next']);
-  gate.resolve(undefined);
-  expect([await outcome(holder), await outcome(moved)]).toEqual(['slow', 'moved']);
-});
+test.each(MODES)(
+  'a retry with different arguments releases its old unique key, and waits for the new one (onDuplicate: %s)',
+  async (mode) => {
+    const holder = await send(mode, 'new key', 'slow');
+    await started('slow');
+    const moved = await app.sendTask(mode, { args: ['old key', 'moved', 'new key'] });
+    await parked(1);
+    expect(await outcome(await send(mode, 'old key', 'next'))).toBe('next');
+    expect(runs).toEqual(['slow', 'next']);
+    gate.resolve(undefined);
+    expect([await outcome(holder), await outcome(moved)]).toEqual(['slow', 'moved']);
+  },
+);
 
-test.each(MODES)('%s: a restart after a cancel runs once the cancelled handler has returned', async (mode) => {
-  const first = await send(mode, 'cancelled', 'slow');
-  await started('slow');
-  await first.revoke({ terminate: true });
-  await outcome(first);
-  const restart = await send(mode, 'cancelled', 'restart');
-  await parked(1);
-  expect(runs).toEqual(['slow']);
-  gate.resolve(undefined);
-  expect(await outcome(restart)).toBe('restart');
-});
+test.each(MODES)(
+  'a new unique call waits until the handler of a terminated call has returned (onDuplicate: %s)',
+  async (mode) => {
+    const first = await send(mode, 'cancelled', 'slow');
+    await started('slow');
+    await first.revoke({ terminate: true });
+    await outcome(first);
+    const restart = await send(mode, 'cancelled', 'restart');
+    await parked(1);
+    expect(runs).toEqual(['slow']);
+    gate.resolve(undefined);
+    expect(await outcome(restart)).toBe('restart');
+  },
+);
 
-test.each(MODES)('%s: a task that replaces itself is no duplicate of itself', async (mode) => {
-  expect(await outcome(await send(mode, 'replacing', 'replaced'))).toBe('replacement');
-});
+test.each(MODES)(
+  'a unique task that replaces itself is not rejected as its own duplicate (onDuplicate: %s)',
+  async (mode) => {
+    expect(await outcome(await send(mode, 'replacing', 'replaced'))).toBe('replacement');
+  },
+);
 
-test('a handler that goes on after its hard time limit keeps its key', async () => {
+test('a handler that keeps running after its hard time limit still holds its unique key', async () => {
   expect(await outcome(await send('skip', 'overrun', 'slow', { timeLimit: 0.05 }))).toMatch(/0\.05/u);
   expect(await outcome(await send('skip', 'overrun', 'second'))).toBe('duplicate');
 });
 
-test('calls that joined a task get its termination', async () => {
+test('calls that joined a terminated task fail with the same error', async () => {
   const first = await send('join', 'terminated', 'slow');
   await started('slow');
   const joined = await send('join', 'terminated', 'joined');
@@ -155,7 +167,7 @@ async function entries(): Promise<Record<string, [{ headers: Record<string, unkn
   return Object.fromEntries(fields.map((field, i) => [field, JSON.parse(texts[i] ?? '') as never]));
 }
 
-test('a requeued dead letter is a new call, though a later call has run since', async () => {
+test('a requeued dead letter of a unique task runs, even if a later call has run since', async () => {
   await outcome(await send('skip', 'dead', 'fails'));
   await until('the dead letter', async () => (await app.deadLetters.list()).length === 1);
   await outcome(await send('skip', 'dead', 'later'));
@@ -164,41 +176,47 @@ test('a requeued dead letter is a new call, though a later call has run since', 
   expect(runs).toEqual(['fails', 'later', 'fails']);
 });
 
-test.each(MODES)('%s: a paused job frees its key, and its successor waits for it', async (mode) => {
-  const id = await manager.createJob(`job.${mode}`, { args: ['shop', 'slow job'] });
-  await started('slow job');
-  await manager.pauseJob(id);
-  gate.resolve(undefined);
-  await until('the pause', async () => (await manager.getJob(id)).status === 'paused');
-  gate = deferred();
-  const other = await send(`job.${mode}`, 'shop', 'slow other');
-  await started('slow other');
-  // As a Python manager resumes: without the arguments, and so without the key.
-  await stranger.sendTask(`job.${mode}`, { kwargs: { resume_from: {}, original_job_id: id } });
-  await parked(1);
-  gate.resolve(undefined);
-  expect([await outcome(other), await outcome(app.asyncResult(id))]).toEqual(['slow other', 'slow job']);
-  expect(runs).toEqual(['slow job', 'slow other', 'slow job']);
-});
+test.each(MODES)(
+  'a paused job releases its unique key, and waits for the key when it is resumed (onDuplicate: %s)',
+  async (mode) => {
+    const id = await manager.createJob(`job.${mode}`, { args: ['shop', 'slow job'] });
+    await started('slow job');
+    await manager.pauseJob(id);
+    gate.resolve(undefined);
+    await until('the pause', async () => (await manager.getJob(id)).status === 'paused');
+    gate = deferred();
+    const other = await send(`job.${mode}`, 'shop', 'slow other');
+    await started('slow other');
+    // Resume it like a Python manager, which sends no arguments and therefore no key.
+    await stranger.sendTask(`job.${mode}`, { kwargs: { resume_from: {}, original_job_id: id } });
+    await parked(1);
+    gate.resolve(undefined);
+    expect([await outcome(other), await outcome(app.asyncResult(id))]).toEqual(['slow other', 'slow job']);
+    expect(runs).toEqual(['slow job', 'slow other', 'slow job']);
+  },
+);
 
-test.each(MODES)('%s: a burst costs Redis a few commands a task', async (mode) => {
-  const count = async (): Promise<number> =>
-    Number(/total_commands_processed:(\d+)/u.exec(String(await redis.command('INFO', 'stats')))?.[1]);
-  await send(mode, 'burst', 'slow');
-  await started('slow');
-  const calls = Array.from({ length: 300 }, (_, i) => stranger.signature(mode, { args: ['burst', `write ${i}`] }));
-  const before = await count();
-  await group(calls).applyAsync();
-  const staying = { skip: 0, join: 300, after: 1 }[mode];
-  await until('the burst to be dealt with', async () => {
-    const [queued, held] = await redis.transaction([
-      ['LLEN', 'celery'],
-      ['HLEN', keys.unacked],
-    ]);
-    return queued === 0 && held === staying;
-  });
-  expect(((await count()) - before) / calls.length).toBeLessThan(100);
-  gate.resolve(undefined);
-  if (mode === 'after') await started('write 299');
-  expect(runs).toHaveLength(mode === 'after' ? 2 : 1);
-});
+test.each(MODES)(
+  'a burst of duplicates takes fewer than 100 Redis commands per call (onDuplicate: %s)',
+  async (mode) => {
+    const count = async (): Promise<number> =>
+      Number(/total_commands_processed:(\d+)/u.exec(String(await redis.command('INFO', 'stats')))?.[1]);
+    await send(mode, 'burst', 'slow');
+    await started('slow');
+    const calls = Array.from({ length: 300 }, (_, i) => stranger.signature(mode, { args: ['burst', `write ${i}`] }));
+    const before = await count();
+    await group(calls).applyAsync();
+    const staying = { skip: 0, join: 300, after: 1 }[mode];
+    await until('the burst to be dealt with', async () => {
+      const [queued, held] = await redis.transaction([
+        ['LLEN', 'celery'],
+        ['HLEN', keys.unacked],
+      ]);
+      return queued === 0 && held === staying;
+    });
+    expect(((await count()) - before) / calls.length).toBeLessThan(100);
+    gate.resolve(undefined);
+    if (mode === 'after') await started('write 299');
+    expect(runs).toHaveLength(mode === 'after' ? 2 : 1);
+  },
+);

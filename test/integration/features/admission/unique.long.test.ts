@@ -1,6 +1,5 @@
 /**
- * The keys of the option `unique`, with workers that die at any moment, replies that are lost, and messages that are purged: a
- * small broker in memory, whose scripts run in a real Redis.
+ * Unique keys under worker crashes, lost replies and purges. A simulated broker runs the real scripts in a real Redis.
  */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
@@ -36,7 +35,7 @@ interface Message {
   readonly id: string;
   readonly kind: Kind;
   readonly sentAt: string;
-  /** How many had run by then, or started. */
+  /** The length of this key's list in `Broker.ran` when the message was sent. */
   readonly after: number;
   tag: string;
   place: Place;
@@ -44,7 +43,7 @@ interface Message {
   /** The unique key that the message has claimed. */
   claim: UniqueCall | undefined;
   wasTaken: boolean;
-  /** Its message, as it is in the queue. */
+  /** The serialized message in the queue. */
   text: string;
   /** Another call was rejected as a duplicate of this one. */
   isRival: boolean;
@@ -54,7 +53,7 @@ interface Message {
   isBusy: boolean;
 }
 
-/** The envelope of a message, before and after the time of sending. */
+/** Returns a serialized envelope, split at the place where the send time is inserted. */
 function envelopeOf(id: string, tag: string): [head: string, tail: string] {
   const properties = { delivery_tag: tag, delivery_info: { exchange: '', routing_key: 'q' }, body_encoding: 'base64' };
   const envelope = { body: '', 'content-type': 'application/json', 'content-encoding': 'utf-8', properties };
@@ -63,7 +62,7 @@ function envelopeOf(id: string, tag: string): [head: string, tail: string] {
 
 class Broker {
   readonly messages: Message[] = [];
-  /** Ids in the order in which they ended, by key; until 'started': in which they started. */
+  /** The ids of each key in the order in which they ended or, with `until: 'started'`, in which they started. */
   readonly ran = new Map<string, string[]>();
   readonly faults: string[] = [];
   /** Ids of the calls that a stalled worker ran to the end, although their message had been requeued. */
@@ -74,7 +73,7 @@ class Broker {
   readonly #sends: UniqueSends;
   readonly #below: (limit: number) => number;
   readonly #ghosts: UniqueCall[] = [];
-  /** Ids of those that have an outcome. */
+  /** Ids of the calls that have an outcome. */
   readonly #ended = new Set<string>();
   #count = 0;
 
@@ -94,7 +93,7 @@ class Broker {
 
   async send(k: string, kind: Kind): Promise<Message> {
     const id = `m${(this.#count += 1)}`;
-    // Others may start while it is being sent.
+    // Read this first, because other calls may start during the send.
     const after = this.ran.get(k)?.length ?? 0;
     const text = kind.isStamped ? await this.#sendAsClient(k, id) : envelopeOf(id, id).join('');
     if (!kind.isStamped) await this.#redis.command('LPUSH', 'q', text);
@@ -115,7 +114,7 @@ class Broker {
     );
   }
 
-  /** The next step of a message, whichever that is. */
+  /** Advances a message by one step. */
   async step(message: Message): Promise<void> {
     message.isBusy = true;
     const { place, wasTaken, isRival } = message;
@@ -130,7 +129,7 @@ class Broker {
     message.isBusy = false;
   }
 
-  /** Its lease has run out, and others recover what it held. */
+  /** Simulates the expiry of a worker's lease, and the recovery of its messages. */
   async kill(worker: string): Promise<void> {
     this.workers = this.workers.filter((each) => each !== worker);
     const own = this.messages.filter((each) => each.worker === worker);
@@ -138,7 +137,7 @@ class Broker {
     const stopped = own.filter((each) => each.worker === worker && ['reserved', 'running'].includes(each.place));
     const running = new Set(stopped.filter(({ place }) => place === 'running'));
     const calls = [...running].flatMap(({ claim }) => claim ?? []);
-    // Others may start as soon as its lease is gone.
+    // Other calls may start as soon as the worker's lease is deleted.
     for (const message of running) message.place = 'reserved';
     await this.#redis.command('ZREM', keys.members, worker);
     for (const message of stopped) {
@@ -230,7 +229,7 @@ class Broker {
   async #end(message: Message): Promise<void> {
     const { k, id } = message;
     const ending = { ...message };
-    // Its code is over, and the next may start as soon as Redis hears of it.
+    // The handler has returned, so the next call may start as soon as Redis releases the key.
     message.place = 'reserved';
     const isRetried = this.#below(4) === 0;
     if (isRetried) {
@@ -248,7 +247,7 @@ class Broker {
     message.place = isRetried ? 'queue' : 'ran';
   }
 
-  /** Sometimes the reply is lost, and others come first before the call is made again. */
+  /** Randomly repeats a call after a pause, as if its reply had been lost. */
   async #twice<T>(call: () => Promise<T>): Promise<T> {
     const first = await call();
     if (this.#below(3) > 0) return first;
@@ -267,67 +266,70 @@ function callOf({ k, id, tag, worker, kind }: Message): UniqueCall {
   return { key: k, id, tag, instance: worker, onDuplicate: kind.mode, isUntilStarted: kind.until === 'started' };
 }
 
-test.each([3, 10])('never two at once, no key stays locked, nothing is lost: seed %i', async (seed) => {
-  const redis = testPort(server.freshDb());
-  const random = seededRandom(seed);
-  const broker = new Broker(redis, (limit) => random.below(limit));
-  for (let i = 0; i < 4; i += 1) await broker.join();
-  const choices = [true, false];
-  const kinds = (['done', 'started'] as const).flatMap((end) =>
-    (['skip', 'join', 'after'] as const).flatMap((mode) =>
-      choices.flatMap((acksLate) => choices.map((isStamped) => ({ mode, until: end, acksLate, isStamped }))),
-    ),
-  );
-  const names = kinds.map((kind, i) => ({ kind, k: `k${i}` }));
-  const work = async (isOver: () => boolean): Promise<void> => {
-    while (!isOver()) {
-      const { open } = broker;
-      const next = open[random.below(open.length)];
-      if (next === undefined) await new Promise(setImmediate);
-      else await broker.step(next);
+test.each([3, 10])(
+  'under random crashes, unique calls never overlap, are never lost, and leave no key locked (seed %i)',
+  async (seed) => {
+    const redis = testPort(server.freshDb());
+    const random = seededRandom(seed);
+    const broker = new Broker(redis, (limit) => random.below(limit));
+    for (let i = 0; i < 4; i += 1) await broker.join();
+    const choices = [true, false];
+    const kinds = (['done', 'started'] as const).flatMap((end) =>
+      (['skip', 'join', 'after'] as const).flatMap((mode) =>
+        choices.flatMap((acksLate) => choices.map((isStamped) => ({ mode, until: end, acksLate, isStamped }))),
+      ),
+    );
+    const names = kinds.map((kind, i) => ({ kind, k: `k${i}` }));
+    const work = async (isOver: () => boolean): Promise<void> => {
+      while (!isOver()) {
+        const { open } = broker;
+        const next = open[random.below(open.length)];
+        if (next === undefined) await new Promise(setImmediate);
+        else await broker.step(next);
+      }
+    };
+    let isSending = true;
+    const over = (): boolean => !isSending && broker.messages.every(({ place }) => ENDS.has(place));
+    const working = Promise.all(Array.from({ length: 8 }, () => work(over)));
+    for (let i = 0; i < 15; i += 1) {
+      // Send in bursts, some of which finish before the next one begins.
+      for (let size = random.below(80); size > 0; size -= 1) {
+        const { k, kind } = random.pick(names);
+        await broker.send(k, kind);
+      }
+      await broker.join();
+      await broker.kill(broker.workers[0] as string);
+      await broker.passTime();
     }
-  };
-  let isSending = true;
-  const over = (): boolean => !isSending && broker.messages.every(({ place }) => ENDS.has(place));
-  const working = Promise.all(Array.from({ length: 8 }, () => work(over)));
-  for (let i = 0; i < 15; i += 1) {
-    // Bursts, of which some are worked off before the next one comes.
-    for (let size = random.below(80); size > 0; size -= 1) {
-      const { k, kind } = random.pick(names);
-      await broker.send(k, kind);
+    isSending = false;
+    await working;
+    expect(broker.faults).toEqual([]);
+    for (const { k, kind } of names) {
+      const { mode, acksLate, isStamped } = kind;
+      const sent = broker.messages.filter((message) => message.k === k && message.place !== 'purged');
+      if (!acksLate || sent.length === 0) continue;
+      const ran = broker.ran.get(k) ?? [];
+      // Each rejected call is a duplicate of a call that ran after it was sent.
+      expect(sent.filter(({ after }) => after >= ran.length)).toEqual([]);
+      // The last write wins, in whichever order they come.
+      if (mode !== 'after' || !isStamped) continue;
+      // A retry is never a duplicate, so its second run can come last (docs/write/unique.md lists this case).
+      const repeated = sent.slice(0, -1).filter(({ id, isRetry }) => isRetry && broker.endedLate.has(id));
+      const lastRun = ran.findLast((id) => !repeated.some((message) => message.id === id));
+      if (kind.until === 'done') expect([k, lastRun]).toEqual([k, sent.at(-1)?.id]);
+      else expect(ran).toContain(sent.at(-1)?.id);
     }
-    await broker.join();
-    await broker.kill(broker.workers[0] as string);
-    await broker.passTime();
-  }
-  isSending = false;
-  await working;
-  expect(broker.faults).toEqual([]);
-  for (const { k, kind } of names) {
-    const { mode, acksLate, isStamped } = kind;
-    const sent = broker.messages.filter((message) => message.k === k && message.place !== 'purged');
-    if (!acksLate || sent.length === 0) continue;
-    const ran = broker.ran.get(k) ?? [];
-    // Each rejected call is a duplicate of a call that ran after it was sent.
-    expect(sent.filter(({ after }) => after >= ran.length)).toEqual([]);
-    // The last write wins, in whichever order they come.
-    if (mode !== 'after' || !isStamped) continue;
-    // A retry is never a duplicate, so its second run can come last (docs/write/unique.md lists this case).
-    const repeated = sent.slice(0, -1).filter(({ id, isRetry }) => isRetry && broker.endedLate.has(id));
-    const lastRun = ran.findLast((id) => !repeated.some((message) => message.id === id));
-    if (kind.until === 'done') expect([k, lastRun]).toEqual([k, sent.at(-1)?.id]);
-    else expect(ran).toContain(sent.at(-1)?.id);
-  }
-  // Lost messages hold no key.
-  const last = await Promise.all(
-    names.map(({ k, kind }) => broker.send(k, { ...kind, acksLate: true, isStamped: true })),
-  );
-  await Promise.all(Array.from({ length: 8 }, () => work(() => last.every(({ place }) => ENDS.has(place)))));
-  expect(last.filter(({ place }) => place !== 'ran' && place !== 'purged')).toEqual([]);
-  await redis.close();
-});
+    // Lost messages hold no key.
+    const last = await Promise.all(
+      names.map(({ k, kind }) => broker.send(k, { ...kind, acksLate: true, isStamped: true })),
+    );
+    await Promise.all(Array.from({ length: 8 }, () => work(() => last.every(({ place }) => ENDS.has(place)))));
+    expect(last.filter(({ place }) => place !== 'ran' && place !== 'purged')).toEqual([]);
+    await redis.close();
+  },
+);
 
-test('what is damaged in Redis keeps no other task from starting', async () => {
+test('a corrupt unique key in Redis does not prevent other tasks from starting', async () => {
   const redis = testPort(server.freshDb());
   const uniques = new Uniques(redis, settings);
   await redis.command('HSET', `${keys.own}uniques`, 'damaged', 'no MessagePack');
@@ -349,7 +351,7 @@ test('what is damaged in Redis keeps no other task from starting', async () => {
   await redis.close();
 });
 
-/** Calls for one key, each received by a living worker of its own. */
+/** Returns helpers for calls with one key, each received by a different live worker. */
 function callsOn(redis: RedisPort, onDuplicate: OnDuplicate, isUntilStarted = false) {
   const uniques = new Uniques(redis, settings);
   const call = (id: string): UniqueCall => ({ key: 'k', id, tag: id, instance: `w${id}`, onDuplicate, isUntilStarted });
@@ -365,7 +367,7 @@ function callsOn(redis: RedisPort, onDuplicate: OnDuplicate, isUntilStarted = fa
   return { uniques, call, enter, enterAll: (ids: string) => Promise.all(Array.from(ids, (id) => enter(id))) };
 }
 
-test('after: of several that come at once only one goes on waiting', async () => {
+test("with onDuplicate 'after', only the last of several concurrent calls keeps waiting", async () => {
   const redis = testPort(server.freshDb());
   const { enter, enterAll } = callsOn(redis, 'after');
   expect(await enter('runs')).toBe('run');
@@ -377,7 +379,7 @@ test('after: of several that come at once only one goes on waiting', async () =>
   await redis.close();
 });
 
-test('after: calls with one id keep their order, and the one that is replaced stores nothing', async () => {
+test("with onDuplicate 'after', calls with the same id keep their order, and a superseded one stores no result", async () => {
   const redis = testPort(server.freshDb());
   const { enter } = callsOn(redis, 'after');
   const answers = [];
@@ -386,7 +388,7 @@ test('after: calls with one id keep their order, and the one that is replaced st
   await redis.close();
 });
 
-test('after: the order of a list counts, whichever call a worker checks first and whoever sent it', async () => {
+test("with onDuplicate 'after', queue order decides which call is newest, regardless of which is checked first", async () => {
   const redis = testPort(server.freshDb());
   const { uniques, call, enter } = callsOn(redis, 'after');
   const start = Date.now() * 1000;
@@ -408,7 +410,7 @@ test('after: the order of a list counts, whichever call a worker checks first an
   await redis.close();
 });
 
-test('a waiter that is woken before it is parked is due once it is parked', async () => {
+test('a call that is about to wait for a unique key does not miss an earlier wake-up', async () => {
   const redis = testPort(server.freshDb());
   const { uniques, call, enterAll } = callsOn(redis, 'join');
   expect(await enterAll('ab')).toEqual(['run', 'wait']);
@@ -421,11 +423,11 @@ test('a waiter that is woken before it is parked is due once it is parked', asyn
   await redis.close();
 });
 
-test("join, until 'started': a call stays with the run that it has joined, and runs if that is lost", async () => {
+test("with until 'started', a joined call waits for the run that it joined, and runs itself if that run is lost", async () => {
   const redis = testPort(server.freshDb());
   const { uniques, call, enter, enterAll } = callsOn(redis, 'join', true);
   const start = async (id: string): Promise<void> => {
-    // The reply was lost.
+    // Call twice, as after a lost reply.
     for (let i = 0; i < 2; i += 1) await uniques.begin({ ...call(id), isAcknowledged: true, storesOutcome: true });
     await redis.command('ZREM', keys.unackedIndex, id);
     await redis.command('HDEL', keys.unacked, id);
@@ -434,7 +436,7 @@ test("join, until 'started': a call stays with the run that it has joined, and r
   expect(await enterAll('abcd')).toEqual(['run', 'wait', 'wait', 'wait']);
   await start('a');
   expect(await enterAll('bcd')).toEqual(['wait', 'wait', 'wait']);
-  // A later call starts beside it, and ends first.
+  // A later call starts concurrently, and ends first.
   expect(await enter('e')).toBe('run');
   await start('e');
   await end('e', 'ended');
@@ -444,7 +446,7 @@ test("join, until 'started': a call stays with the run that it has joined, and r
   await redis.command('DEL', keys.unique('k'));
   expect(await enterAll('bcd')).toEqual(['run', 'wait', 'wait']);
   await start('b');
-  // Its next attempt is still that run.
+  // A retry counts as the same run.
   expect(await enter('b', { origin: 'retry' })).toBe('run');
   expect(await enter('c')).toBe('wait');
   await end('b', 'ended');

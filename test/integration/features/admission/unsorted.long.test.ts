@@ -44,7 +44,7 @@ async function expectNoStall(): Promise<void> {
   expect(await client.broker.command('ZCARD', UNSORTED)).toBe(0);
 }
 
-test('a debounce deletes it', async () => {
+test('a keepOrder message that a debounce deletes before admission does not block later tasks', async () => {
   const admitting = proxy.hold('command', calls(ADMIT));
   await change('replaced', { debounce: { key: 'k', wait: 0.001 } });
   const admission = await admitting;
@@ -53,13 +53,13 @@ test('a debounce deletes it', async () => {
   await expectNoStall();
 });
 
-test('it has expired, and the command that deletes its record fails', async () => {
+test('an expired keepOrder message does not block later tasks, even if deleting its ordering record fails', async () => {
   proxy.fail(([name, key]) => name?.toUpperCase() === 'ZREM' && key === UNSORTED);
   await expect((await change('expired', { expires: new Date(0) })).get({ timeout: 60 })).rejects.toThrow('expired');
   await expectNoStall();
 });
 
-test('it is returned to its list, and purged there', async () => {
+test('a keepOrder message that is requeued and purged before admission does not block later tasks', async () => {
   const admitting = proxy.hold('command', calls(ADMIT));
   await change('purged');
   const admission = await admitting;

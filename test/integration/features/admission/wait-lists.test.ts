@@ -48,7 +48,7 @@ const leftovers = async (): Promise<string[]> =>
     /:(?:lines?|queues|running|kept|waiting|slots)\b/u.test(key),
   );
 
-/** Runs what waits, and returns the fields in the order of their starts. */
+/** Runs the waiting messages, and returns their fields in the order in which they started. */
 async function drain(lines: WaitLists, most = Infinity): Promise<string[]> {
   const order: string[] = [];
   for (let started; order.length < most && (started = await take(lines)).length > 0;) {
@@ -58,10 +58,10 @@ async function drain(lines: WaitLists, most = Infinity): Promise<string[]> {
   return order;
 }
 
-describe('turns under a limit', () => {
+describe('fairBy under a concurrency limit', () => {
   const of = (customer: string) => ({ limitKeys: [`turns/celery:${customer}`, 'api'] });
 
-  test('each customer starts one task in turn, in its own order, and nothing stays in Redis', async () => {
+  test("customers take turns, each customer's tasks stay in order, and no keys remain in Redis", async () => {
     const lines = await open({ api: { concurrency: 1 } });
     for (const field of ['a1', 'a2', 'a3', 'a4', 'a5']) await stand(lines, redis, field, of('a'));
     expect(await drain(lines, 1)).toEqual(['a1']);
@@ -71,7 +71,7 @@ describe('turns under a limit', () => {
     expect(await leftovers()).toEqual([]);
   });
 
-  test('a customer goes on after a worker of an earlier release has taken its first task', async () => {
+  test("a customer's remaining tasks start after a worker of an earlier release has taken the first one", async () => {
     const lines = await open({ api: { concurrency: 1 } });
     for (const field of ['a1', 'a2', 'a3', 'a4']) await stand(lines, redis, field, of('a'));
     await drain(lines, 1);
@@ -81,10 +81,10 @@ describe('turns under a limit', () => {
   });
 });
 
-describe('a rate counts runs', () => {
+describe('only tasks that run count against a limit', () => {
   const hourly = { api: parseLimitConfig('limits', { rate: '1/h' }) };
 
-  test('an expired message leaves its line without a permit', async () => {
+  test('an expired message leaves the wait list without a permit', async () => {
     const lines = await open(hourly);
     const expiresAtMs = Date.now() + 1500;
     await stand(lines, redis, 'expires', { limitKeys: ['api'], expiresAtMs });
@@ -100,7 +100,7 @@ describe('a rate counts runs', () => {
   test.each([
     [false, ['second']],
     [true, []],
-  ])('a permit is given back, and its task has run: %s', async (hasRun, next) => {
+  ])('releasing a permit refunds the rate only if the task did not run (hasRun: %s)', async (hasRun, next) => {
     const lines = await open(hourly);
     for (const field of ['first', 'second', 'third']) await stand(lines, redis, field, 'api');
     const [first] = await take(lines);
@@ -108,7 +108,7 @@ describe('a rate counts runs', () => {
     expect(await takeFields(lines)).toEqual(next);
   });
 
-  test('a worker looks past a task that it does not know, and leaves it its place', async () => {
+  test('a worker skips waiting tasks that it has not registered, and they keep their order', async () => {
     const limits = { api: { concurrency: 2 } };
     const [lines, other] = [await open(limits), await open(limits, { tasks: ['other'] })];
     for (const field of ['o1', 'o2']) await stand(other, redis, field, { limitKeys: ['api'], task: 'other' });
@@ -117,7 +117,7 @@ describe('a rate counts runs', () => {
     expect(await drain(other)).toEqual(['o1', 'o2']);
   });
 
-  test('a task that nobody runs is taken to be refused, and uses no rate', async () => {
+  test('a task that no worker has registered leaves the wait list without using the rate', async () => {
     const lines = await open(hourly, { isUnknownEverywhere: () => true });
     await stand(lines, redis, 'removed', { limitKeys: ['api'], task: 'removed' });
     expect(await take(lines)).toEqual([]);
@@ -129,7 +129,7 @@ describe('a rate counts runs', () => {
 describe('keepOrder', () => {
   const change = (id: string, limitKeys = ['doc:d']) => ({ id, limitKeys, ordered: limitKeys.at(-1) as string });
 
-  test('the place of a retry is freed when its message is gone', async () => {
+  test("the permit reserved for a retry is released if the retry's message is gone", async () => {
     const lines = await open({ doc: { concurrency: 1 } });
     for (const id of ['1', '2']) await stand(lines, redis, id, change(id));
     const [first] = await take(lines);
@@ -141,7 +141,7 @@ describe('keepOrder', () => {
     expect(await leftovers()).toEqual([]);
   });
 
-  test("a dead worker's task comes back to its place, though the line is looked at first", async () => {
+  test("a dead worker's task keeps its position, even if the wait list is polled before the task is requeued", async () => {
     const lines = await open({ doc: { concurrency: 1 } });
     for (const id of ['1', '2']) await stand(lines, redis, id, change(id));
     await take(lines);
@@ -151,38 +151,41 @@ describe('keepOrder', () => {
     expect(await drain(lines)).toEqual(['1 again', '2']);
   });
 
-  test.each([1, 2, 3])('holds beside turns, a second limit, retries and a purge (seed %i)', async (seed) => {
-    const random = seededRandom(seed);
-    const lines = await open({ doc: { concurrency: 1 }, shared: { concurrency: 2 } });
-    const docOf = (id: string): number => Number(id) % 4;
-    const send = async (field: string): Promise<void> => {
-      const id = field.replace(/\++$/u, '');
-      await stand(lines, redis, field, change(id, [`turns/celery:${docOf(id) % 3}`, 'shared', `doc:${docOf(id)}`]));
-    };
-    const running: { field: string; permit: string | null }[] = [];
-    const [retries, done]: [string[], string[]] = [[], []];
-    for (let sent = 0, step = 0; done.length < 40; step += 1) {
-      expect(step).toBeLessThan(2000);
-      const move = random.below(4);
-      if (move === 0 && sent < 40) await send(String(sent++));
-      if (move === 1) running.push(...(await lines.take('w', ['celery'], 1 + random.below(3), 1e6)));
-      if (move === 2 && retries.length > 0) await send(retries.shift() as string);
-      expect(running.length).toBeLessThanOrEqual(2);
-      const ended = move === 3 ? running.shift() : undefined;
-      if (ended === undefined) continue;
-      const comesAgain = random.below(3) === 0;
-      await lines.permits.releaseAndWait(ended.permit as string, { hasRun: true, comesAgain });
-      if (comesAgain) retries.push(`${ended.field}+`);
-      else done.push(ended.field.replace(/\++$/u, ''));
-    }
-    for (const doc of [0, 1, 2, 3]) {
-      const own = done.filter((id) => docOf(id) === doc).map(Number);
-      expect(own).toEqual(own.toSorted((a, b) => a - b));
-    }
-    for (const id of ['40', '41', '44']) await send(id);
-    await new Places(redis, { keys, prioritySteps: [0] }).purge(['celery']);
-    for (const id of ['40', '41']) await redis.command('ZADD', keys.retainedChecks, 0, id);
-    await lines.maintain();
-    expect([await drain(lines), await leftovers()]).toEqual([[], []]);
-  });
+  test.each([1, 2, 3])(
+    'order is kept with fairBy, a second limit and retries, and a purge leaves no keys (seed %i)',
+    async (seed) => {
+      const random = seededRandom(seed);
+      const lines = await open({ doc: { concurrency: 1 }, shared: { concurrency: 2 } });
+      const docOf = (id: string): number => Number(id) % 4;
+      const send = async (field: string): Promise<void> => {
+        const id = field.replace(/\++$/u, '');
+        await stand(lines, redis, field, change(id, [`turns/celery:${docOf(id) % 3}`, 'shared', `doc:${docOf(id)}`]));
+      };
+      const running: { field: string; permit: string | null }[] = [];
+      const [retries, done]: [string[], string[]] = [[], []];
+      for (let sent = 0, step = 0; done.length < 40; step += 1) {
+        expect(step).toBeLessThan(2000);
+        const move = random.below(4);
+        if (move === 0 && sent < 40) await send(String(sent++));
+        if (move === 1) running.push(...(await lines.take('w', ['celery'], 1 + random.below(3), 1e6)));
+        if (move === 2 && retries.length > 0) await send(retries.shift() as string);
+        expect(running.length).toBeLessThanOrEqual(2);
+        const ended = move === 3 ? running.shift() : undefined;
+        if (ended === undefined) continue;
+        const comesAgain = random.below(3) === 0;
+        await lines.permits.releaseAndWait(ended.permit as string, { hasRun: true, comesAgain });
+        if (comesAgain) retries.push(`${ended.field}+`);
+        else done.push(ended.field.replace(/\++$/u, ''));
+      }
+      for (const doc of [0, 1, 2, 3]) {
+        const own = done.filter((id) => docOf(id) === doc).map(Number);
+        expect(own).toEqual(own.toSorted((a, b) => a - b));
+      }
+      for (const id of ['40', '41', '44']) await send(id);
+      await new Places(redis, { keys, prioritySteps: [0] }).purge(['celery']);
+      for (const id of ['40', '41']) await redis.command('ZADD', keys.retainedChecks, 0, id);
+      await lines.maintain();
+      expect([await drain(lines), await leftovers()]).toEqual([[], []]);
+    },
+  );
 });

@@ -39,7 +39,7 @@ beforeEach(async () => {
 afterEach(() => app.close());
 afterAll(() => server.stop());
 
-test('an excerpt has the gaps, the task as the whole history has it, and the tasks that name it', async () => {
+test('a history excerpt contains the requested task, the tasks that refer to it, and the recording gaps', async () => {
   const [mail, kept, body] = await Promise.all(['mail', 'kept', 'body'].map((id) => app.history.pastAbout(id)()));
   const whole = await app.history.past();
   expect([...(mail?.tasks() ?? [])]).toEqual([whole.task('mail')]);
@@ -57,7 +57,7 @@ test('why loads the whole history only for a workflow', async () => {
   expect((await app.why('body')).waitsFor).toMatchObject({ kind: 'chord', missing: [{ taskId: 'part' }] });
 });
 
-test('a program that asks often gets a whole copy, which transfers only the new events', async () => {
+test('a client that requests many excerpts switches to loading the whole history', async () => {
   const loads = jest.spyOn(app.history, 'past');
   await Promise.all(Array.from({ length: 12 }, () => app.history.pastAbout('mail')()));
   expect(loads).toHaveBeenCalledTimes(2);

@@ -68,7 +68,7 @@ async function manager(url: string, settings = {}): Promise<JobApi> {
   return api;
 }
 
-describe('without a manager', () => {
+describe('the task history without a manager', () => {
   test('a failed task is listed without its secrets, and runs again with changed arguments', async () => {
     const { app, fail, result } = await shop();
     const id = await fail('charge', 7, { password: 'hunter2' });
@@ -99,7 +99,7 @@ describe('without a manager', () => {
     expect(JSON.stringify(location)).not.toMatch(/'abc'|DE89/u);
   });
 
-  test('a corrupt failure costs only its own entry, in listings and in a rerun of all', async () => {
+  test('a corrupt failure record does not prevent listing or rerunning the other failures', async () => {
     const { app, url, fail } = await shop();
     const ids: string[] = [];
     for (let order = 0; order < 6; order += 1) ids.push(await fail('charge', order));
@@ -130,9 +130,9 @@ describe('without a manager', () => {
     });
   });
 
-  test('a rerun from an extended result is pending once it is sent, and failed while it cannot be', async () => {
+  test('a rerun from an extended result sets the task to PENDING only if its message was sent', async () => {
     const { app, url, result } = await shop({ resultExtended: true, celeriacKeepFailed: false });
-    // As an operator's command, it has not the settings of the workers.
+    // Like an operator's command, this client does not have the workers' settings.
     const client = new Celeriac('client', { brokerUrl: url, resultBackend: url });
     closers.push(() => client.close());
     const { id } = await app.sendTask('charge', { args: [7] });
@@ -156,23 +156,26 @@ describe('without a manager', () => {
     const { id } = await chain(tasks.charge.s(1).set({ taskId: 'first' }), tasks.echo.s()).applyAsync();
     await expect(result(id)).rejects.toThrow('declined');
     await until('the failure to be kept', async () => (await app.history.get('first')) !== null);
-    // It is dropped after the rerun has read it.
+    // Delete the failure after the rerun has read it.
     const check = (): void => void app.broker.command('DEL', 'celeriac:failed-index');
     await expect(app.history.rerun('first', { check })).rejects.toThrow('has just been dropped');
     for (const each of ['first', id]) await expect(result(each)).rejects.toThrow('declined');
   });
 
-  test.each(['charge', 'once', 'listed'] as const)('of five reruns of %s at once, one runs', async (name) => {
-    const { app, state, fail, result } = await shop();
-    const id = await fail(name, 7);
-    await until('its message to be kept', async () => name !== 'listed' || (await app.deadLetters.get(id)) !== null);
-    state.isMended = true;
-    const outcomes = await Promise.allSettled([1, 2, 3, 4, 5].map(() => app.history.rerun(id)));
-    expect(outcomes.filter(({ status }) => status === 'fulfilled')).toHaveLength(1);
-    expect([await result(id), state.runs, await app.deadLetters.list()]).toEqual([7, 2, []]);
-  });
+  test.each(['charge', 'once', 'listed'] as const)(
+    'only one of five concurrent reruns of the task "%s" is accepted',
+    async (name) => {
+      const { app, state, fail, result } = await shop();
+      const id = await fail(name, 7);
+      await until('its message to be kept', async () => name !== 'listed' || (await app.deadLetters.get(id)) !== null);
+      state.isMended = true;
+      const outcomes = await Promise.allSettled([1, 2, 3, 4, 5].map(() => app.history.rerun(id)));
+      expect(outcomes.filter(({ status }) => status === 'fulfilled')).toHaveLength(1);
+      expect([await result(id), state.runs, await app.deadLetters.list()]).toEqual([7, 2, []]);
+    },
+  );
 
-  test('its chain goes on; a part of a chord and a job are told what does not', async () => {
+  test("rerunAll continues a chain, warns that a chord's body will not run, and refuses a job", async () => {
     const { app, state, tasks, fail } = await shop();
     const chained = await chain(tasks.charge.s(1), tasks.echo.s()).applyAsync();
     const joined = await chord([tasks.charge.s(2)], tasks.echo.s()).applyAsync();
@@ -185,7 +188,7 @@ describe('without a manager', () => {
     expect(await app.asyncResult(chained.id).get({ timeout: 60 })).toBe(1);
   });
 
-  test('failures are bounded by number and bytes, and a huge message pushes no other out', async () => {
+  test('stored failures are limited by count and size, and an oversized message does not evict the others', async () => {
     const { app, fail } = await shop({ celeriacFailedMaxTasks: 6, celeriacFailedMaxBytes: 40_000 });
     const ids = async (): Promise<string[]> => (await app.history.list()).tasks.map(({ id }) => id);
     const sent = [];
@@ -206,7 +209,7 @@ describe('without a manager', () => {
   });
 
   test.each<Settings>([{ celeriacHideArguments: true }, { celeriacKeepFailed: false }])(
-    'with %j nothing is kept',
+    'with %j, failed tasks are not stored',
     async (settings) => {
       const { app, tasks } = await shop(settings);
       await expect((await tasks.charge.delay(1)).get({ timeout: 60 })).rejects.toThrow('declined');
@@ -215,7 +218,7 @@ describe('without a manager', () => {
     },
   );
 
-  test('the command lists, shows, and asks before it runs many again', async () => {
+  test('the tasks command lists and shows failures, and asks for confirmation before it reruns several', async () => {
     const { url, state, fail, result } = await shop();
     const main = join(import.meta.dirname, '..', '..', '..', '..', 'dist', 'cli', 'main.js');
     const celeriac = async (input: string, ...args: string[]): Promise<string> => {
@@ -240,7 +243,7 @@ describe('without a manager', () => {
   });
 });
 
-describe('with managers', () => {
+describe('the task history with managers', () => {
   const withEvents = { workerSendTaskEvents: true };
   const succeeded = async (app: Celeriac): Promise<number> =>
     (await app.history.counts()).reduce((sum, minute) => sum + minute.succeeded, 0);
@@ -257,7 +260,7 @@ describe('with managers', () => {
     await until('the last probe', async () => (await app.history.get(ids.at(-1) ?? ''))?.state === 'SUCCESS');
   }
 
-  test('two managers count each task once, also after a change of hands, which leaves a gap', async () => {
+  test('two managers count each task once, and a failover between them is recorded as a gap', async () => {
     const world = await shop(withEvents);
     const { app, url, tasks } = world;
     const first = await manager(url);
@@ -282,7 +285,7 @@ describe('with managers', () => {
     expect(await app.history.coverage()).toMatchObject({ isRecording: true, gaps: [{ reason: 'no-recorder' }] });
   });
 
-  test('an event that arrives before its subscription is confirmed does not shorten the gap', async () => {
+  test('an event that arrives before the subscription is confirmed does not shorten the recording gap', async () => {
     const { app } = await shop();
     const keys = new HistoryKeys(new BrokerKeys());
     await app.broker.command('HSET', keys.recorder, 'until', 1000);
@@ -337,7 +340,7 @@ describe('with managers', () => {
     await expect(result(id)).rejects.toThrow('purged');
   });
 
-  test('a manager that is mounted under a prefix names its paths with it', async () => {
+  test('a manager that is mounted under a prefix includes the prefix in Location headers', async () => {
     const { app } = await shop({ celeriacManagerApiKeys: API_KEYS });
     const mounted = await mountManager(app);
     const own = express().use('/ops', mounted.handler).listen(0, '127.0.0.1');

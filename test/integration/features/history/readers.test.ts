@@ -1,4 +1,4 @@
-/** The readers of the history in a process that runs for long, or whose clock differs from that of Redis. */
+/** Reading the history in a long-running process, or in one whose clock differs from Redis' clock. */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, jest, test } from '@jest/globals';
 import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
 import { withFindings } from '../../../../src/features/history/task-view.ts';
@@ -28,7 +28,7 @@ afterEach(async () => {
 });
 afterAll(() => server.stop());
 
-test('a failure that is kept for long does not keep the findings of later tasks in memory', async () => {
+test('cached state checks are freed for tasks that have left the history, even if an older task remains', async () => {
   const findings = new Findings(app.broker, keys);
   const tasks = Array.from({ length: 5000 }, (_, i) => applyChange(undefined, [`t${i}`, 'STARTED', 1, 'w']));
   const verdict = { state: 'IGNORED', worker: 'w', note: 'It replaced itself.', atMs: 2, foundAtMs: 2 } as const;
@@ -38,7 +38,7 @@ test('a failure that is kept for long does not keep the findings of later tasks 
   expect(tasks.filter((task) => findings.of(task).length > 0)).toEqual([failure, latest]);
 });
 
-test("the reply of a restarted worker is not taken for its predecessor's, so a lost task is not shown as ignored", () => {
+test('a task whose worker has restarted under the same name is shown as LOST, not as IGNORED', () => {
   const now = Date.now();
   const task = applyChange(undefined, ['t', 'STARTED', now - 8000, 'w']);
   const fleet = { members: [], hasMailbox: () => true };
@@ -60,7 +60,7 @@ test("the reply of a restarted worker is not taken for its predecessor's, so a l
   expect(steps.map(({ state }) => state)).toEqual(['STARTED', 'LOST']);
 });
 
-test("whether a manager records does not depend on the reader's clock", async () => {
+test("isRecording does not depend on the reader's clock", async () => {
   await BEGIN_RECORDING.run(app.broker, keys, 'token', 600_000);
   const now = Date.now();
   const clock = jest.spyOn(Date, 'now').mockReturnValue(now + 3_600_000);

@@ -26,7 +26,7 @@ afterAll(() => server.stop());
 
 type Run = readonly [name: string, daysAgo: number, seconds: number | 'failed'];
 
-/** Stores runs as a manager does that has just taken over. */
+/** Stores runs with a new writer, like a manager that has just taken over. */
 async function store(runs: readonly Run[], bytes = 33_554_432): Promise<void> {
   const writer = new TableWriter<Runs>(app.broker, keys, RUNS_BY_NAME, bytes);
   for (const [name, daysAgo, seconds] of runs) {
@@ -38,7 +38,7 @@ async function store(runs: readonly Run[], bytes = 33_554_432): Promise<void> {
     await app.broker.command('SET', key, value, 'PX', ttlMs);
 }
 
-test('30 days are compared with the 30 before, and anything older is not stored', async () => {
+test('statistics compare the last 30 days with the 30 days before, and store nothing older', async () => {
   await store([
     ['report', 29.9, 8],
     ['report', 45, 2],
@@ -67,7 +67,7 @@ test('30 days are compared with the 30 before, and anything older is not stored'
     expect(await app.broker.command('PTTL', key)).toBeLessThanOrEqual(61 * DAY_MS);
 });
 
-test('10,000 names each have a row; in too little space the busy and failing ones keep theirs', async () => {
+test('statistics hold 10,000 task names, and keep the busy and failing ones when space runs out', async () => {
   const nameOf = (at: number): string => `shop.${createHash('sha1').update(String(at)).digest('hex').slice(0, 8)}`;
   const runs = Array.from({ length: 10_000 }, (_, at): Run => [nameOf(at), 0, 1 + (at % 50)]);
   await store(runs);
@@ -102,7 +102,7 @@ test('concurrent queries share their reads, and a later query sees what was stor
   expect((await query()).all.count).toBe(3);
 });
 
-test('a corrupt bucket costs only its own figures', async () => {
+test('statistics skip a corrupt time bucket and still count the others', async () => {
   await store([
     ['mail', 0, 1],
     ['mail', 5, 1],
@@ -111,7 +111,7 @@ test('a corrupt bucket costs only its own figures', async () => {
   expect((await app.history.taskStatistics({ period: '30d' })).all.count).toBe(1);
 });
 
-test('arrivals are counted in a backlog of any priority, and are unknown once the queue has turned over', async () => {
+test('the queue sampler counts arrivals at every priority, unless all sampled messages have left the queue', async () => {
   const sampler = new QueueSampler(app.broker, { keys: brokerKeys, prioritySteps: [0, 3, 6, 9] });
   const send = async (count: number, priority: number, text = ''): Promise<void> => {
     for (let at = 0; at < count; at += 1) await app.sendTask('mail', { queue: 'mails', priority, args: [text] });

@@ -67,7 +67,7 @@ test('the index of failures is read again only after it has changed', async () =
   expect([await refreshed(), await refreshed(), await refreshed(-60)]).toEqual([['c'], 'unchanged', []]);
 });
 
-test('an idle manager does not walk through its tasks, and still checks a new one', async () => {
+test('an idle manager does not rescan its tasks, but still checks a new one', async () => {
   await record('done', 'SUCCESS');
   const walks = jest.spyOn(TaskStates.prototype, Symbol.iterator);
   const rounds = jest.spyOn(TaskStates.prototype, 'past');
@@ -103,7 +103,7 @@ test('each manager decodes a task event once, whether it records or not', async 
   expect(observers()).toHaveLength(2);
 });
 
-test('without a manager, a listing gives up on a check that does not end', async () => {
+test('without a manager, history.list returns with a warning if checking task states times out', async () => {
   const sockets: Socket[] = [];
   const silent = createServer((socket) => sockets.push(socket.on('error', () => undefined))).listen(0, '127.0.0.1');
   await once(silent, 'listening');

@@ -131,7 +131,7 @@ test.each<[string, Instant, Matcher]>([
   ['has stored its result under its own id only', 'reply', stores('SUCCESS', 'third')],
   ['has stored its result under one of its two earlier ids', 'reply', stores('SUCCESS', 'second')],
   ['has ended, but is not counted in its chord', 'reply', closes],
-])('a resumed job whose worker dies when it %s', async (_when, instant, matches) => {
+])('a resumed job completes under all its ids if its worker dies when the job %s', async (_when, instant, matches) => {
   const { joined, endLease } = await killAt(instant, matches, [1, 2]);
   await client.control.revoke('third', { reply: true, limit: 1, timeout: 60 });
   await mark('third');
@@ -151,7 +151,7 @@ test.each<[string, Instant, Matcher]>([
   expect(await joined.get({ timeout: 60 })).toEqual([[2, 4]]);
 });
 
-test('a failure reaches the earlier ids and the chord, though the job is resumed after its worker died storing it', async () => {
+test("a job's failure reaches its earlier ids and its chord, even if its worker dies while storing it", async () => {
   const { joined, endLease } = await killAt('reply', stores('FAILURE', 'third'), [1, -2]);
   expect(await resume('third', 'fourth')).toBe(true);
   await until('the resumed job to end', () => has('fourth', 'ended'));

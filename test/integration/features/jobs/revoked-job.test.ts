@@ -13,7 +13,7 @@ beforeAll(async () => {
 });
 afterAll(() => redis.stop());
 
-test('its chord is told after the grace, though no slot is free', async () => {
+test('a revoked job fails its chord after the grace period, even if all worker slots are busy', async () => {
   const url = redis.freshDb();
   const app = new Celeriac('revoked-job', { brokerUrl: url, resultBackend: url, workerPrefetchMultiplier: 1 });
   app.configure({ logger: keepingLogger([]) });
