@@ -7,7 +7,7 @@ export { app };
 
 const { rpush } = redisAt(process.env.REDIS_HOST ?? '127.0.0.1', Number(process.env.REDIS_PORT ?? 6379));
 const task = (name, ...rest) => app.task(`t.integration.tasks.${name}`, ...rest);
-/** Of a task in tasks.mjs. */
+/** Returns a signature for a task in tasks.mjs. */
 const sig = (name, args, immutable = false) => app.signature(`t.integration.tasks.${name}`, { args, immutable });
 
 task('add_with_result', { ignoreResult: false }, (x, y) => x + y);

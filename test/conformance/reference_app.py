@@ -1,4 +1,4 @@
-"""The app of the Python worker that the baselines were made with: the settings that the suite gives a worker of its own."""
+"""The app of the Python worker that recorded the baselines. It has the settings of the suite's own worker."""
 import os
 
 from celery import Celery

@@ -11,11 +11,11 @@ export const app = new Celeriac('conformance', {
   resultExtended: true,
   enableUtc: true,
   timezone: 'UTC',
-  // As the suite sets them for a worker of its own; it asks for them.
+  // The suite gives its own worker these settings, and checks them.
   brokerHeartbeat: 0,
   workerHijackRootLogger: false,
   workerLogColor: false,
-  // The suite lets a worker forget revoked stamps by starting another one.
+  // The suite clears revoked stamps by restarting the worker.
   celeriacRevokedStore: false,
 });
 
@@ -162,7 +162,7 @@ task(
   },
 );
 
-/** First run: retry; second run: what `then` makes of the task. */
+/** Retries on the first run, and returns the result of `then` on the second. */
 const once =
   (then) =>
   (self, args, { expires, max_retries: maxRetries = 1, countdown = 0.1 } = {}) => {
@@ -318,7 +318,7 @@ for (const [outerKind, outer] of Object.entries(holding)) {
   }
 }
 
-/** All of it: the tasks of chains and groups, headers and bodies of chords. */
+/** Checks a signature recursively, including the tasks of chains and groups, and the headers and bodies of chords. */
 function checkSignature(signature) {
   if (typeof signature?.task !== 'string' || typeof signature.toJSON !== 'function')
     throw new TypeError('no signature');

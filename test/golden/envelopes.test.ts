@@ -23,17 +23,17 @@ const ACCEPT = new Set(['application/json', 'application/x-msgpack', 'applicatio
 const read = (envelope: Envelope): Promise<unknown> =>
   Promise.resolve(readBody(envelope, { accept: ACCEPT, maxBytes: 1 << 20 }));
 
-test('there are as many recorded envelopes as the capture made', () => {
+test('the recordings contain the expected number of envelopes and scenarios', () => {
   expect(entries).toHaveLength(146);
   expect(scenarios).toHaveLength(174);
 });
 
 describe.each(entries)('the recorded envelope "$name"', ({ name, raw, decoded }) => {
-  test('is written again byte for byte', () => {
+  test('is re-encoded byte for byte', () => {
     expect(encodeEnvelope(decodeEnvelope(raw))).toBe(raw);
   });
 
-  test('has a body that is read, but in pickle only if that is accepted', async () => {
+  test('has a decodable body, where pickle must be explicitly accepted', async () => {
     const envelope = decodeEnvelope(raw);
     if (name.includes('pickle')) {
       expect(() => readBody(envelope, { accept: ACCEPT, maxBytes: 1 << 20 })).toThrow(ContentDisallowedError);
@@ -49,13 +49,13 @@ describe.each(entries)('the recorded envelope "$name"', ({ name, raw, decoded })
     }
   });
 
-  test('may stand in unacked and comes out of an entry unchanged', () => {
+  test('is valid for the unacked hash and round-trips through an unacked entry', () => {
     expect(() => validateEnvelope(raw)).not.toThrow();
     expect(() => validateEnvelope(Buffer.from(raw))).not.toThrow();
     expect(parseEntry(entryText(raw, 'q"é'))).toEqual({ raw, exchange: '', routingKey: 'q"é' });
   });
 
-  test('is a task of protocol 2, or is lifted to one', async () => {
+  test('is a protocol 2 task, or is converted to one', async () => {
     if (name.includes('pickle')) return;
     const envelope = decodeEnvelope(raw);
     const body = await read(envelope);
@@ -154,7 +154,7 @@ describe('the messages of the recorded scenarios', () => {
       .map((step) => ({ name: `${variant} ${scenario}`, step })),
   );
 
-  test('are envelopes, restorable and, as far as Celery sent them, tasks', () => {
+  test('round-trip as valid envelopes, and the task messages among them can be parsed', () => {
     let tasks = 0;
     for (const { name, step } of steps) {
       const body = Buffer.from(JSON.stringify(step.body_decoded ?? null)).toString('base64');
@@ -170,7 +170,7 @@ describe('the messages of the recorded scenarios', () => {
     expect(tasks).toBeGreaterThan(250);
   });
 
-  test('come back with the flags that Python sets on a restore', () => {
+  test('get the same redelivered flags as in Python when they are restored', () => {
     const restored = steps.filter(({ step }) => step.cmd === 'RPUSH' && step.key === 'celery');
     expect(restored.length).toBeGreaterThan(0);
     for (const { step } of restored) {

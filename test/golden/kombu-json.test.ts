@@ -96,7 +96,7 @@ describe('dumps writes what kombu writes', () => {
     expect(() => dumps(value)).toThrow(EncodeError);
   });
 
-  test('no recorded case is left out', () => {
+  test('every recorded case is covered', () => {
     const covered = new Set([...dumped.keys(), ...inexpressible, 'set', 'exception']);
     expect(of('dumps').filter((row) => !covered.has(row.label ?? ''))).toEqual([]);
   });
@@ -110,7 +110,7 @@ describe('loads reads back what kombu wrote, and writes it again unchanged', () 
     else expect(dumps(loads(json))).toBe(json);
   });
 
-  test('a float without a fraction becomes an integer, the one loss', () => {
+  test('except that a whole float becomes an integer', () => {
     expect(loads('3.0')).toBe(3);
     expect(dumps(loads('3.0'))).toBe('3');
   });
@@ -163,7 +163,7 @@ describe('serializers', () => {
   const accept = acceptSet(['json', 'msgpack', 'yaml', 'text']);
   const cases = of('serializer').filter((row) => row.name !== 'pickle');
   test.each(cases.map((row): [string, Row] => [`${String(row.name)} ${row.python ?? ''}`, row]))(
-    '%s: same bytes out, same value in',
+    "%s encodes to kombu's bytes and decodes to the original value",
     (_title, row) => {
       const value = values.get(row.python ?? '') ?? payload;
       const encoded = encodePayload(value, row.name ?? null);

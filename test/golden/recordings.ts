@@ -25,7 +25,7 @@ export interface EnvelopeCase {
   keys: { key: string; type: string; entries?: { raw: string; body_decoded: unknown }[] }[];
 }
 
-/** @param parse - where Python wrote what is no JSON, Infinity: `loads`. */
+/** @param parse - pass `loads` if Python wrote non-standard JSON, such as Infinity. */
 export function readRecording<T = Recorded>(name: string, parse: (line: string) => unknown = JSON.parse): T[] {
   const text = readFileSync(new URL(`recordings/${name}.jsonl`, import.meta.url), 'utf8');
   return text

@@ -51,32 +51,32 @@ const withTexts = (definition: string): string => definition.replaceAll(/"(minut
 /** JavaScript has no microseconds. */
 const withoutMicroseconds = (meta: string): string => meta.replace(/("microsecond": \d+)\d{3}\b/, '$1000');
 
-test('the recordings have what is tested here', () => {
+test('the recordings contain the expected number of RedBeat entries', () => {
   expect([stored().length, saved().length, readable.length]).toEqual([5, 4, 8]);
 });
 
-describe.each(readable)('$key', ({ definition, meta, score }) => {
-  test('its definition', () => {
+describe.each(readable)('the recorded RedBeat entry $key', ({ definition, meta, score }) => {
+  test('has a definition that round-trips', () => {
     expect(writeDefinition(readDefinition(definition))).toBe(withTexts(definition));
   });
 
-  test('its meta', () => {
+  test('has run metadata that round-trips', () => {
     const { lastRunAt, totalRunCount, zone } = readMeta(meta);
     expect(totalRunCount).toBe(0);
     const text = writeMeta(lastRunAt as number, null, zone ?? 'UTC');
     expect(text).toBe(withoutMicroseconds(meta).replace('"timezone": 0.0', '"timezone": "UTC"'));
   });
 
-  test('its score', () => {
+  test('gets the score that RedBeat computed', () => {
     const runs = readMeta(meta);
-    // One that ran long ago has the time at which it was saved.
+    // An overdue entry's score is the time at which it was saved.
     const now = Math.max(runs.lastRunAt as number, runs.zone === null ? score * 1000 : 0);
     const context = { zone: 'UTC', deadlineSeconds: null };
     expect(scoreOf(readDefinition(definition).schedule, runs, now, context)).toBe(score);
   });
 });
 
-test('a recurrence rule is refused by name', () => {
+test('an rrule schedule is rejected with an error that names the type', () => {
   const rule = all.find(({ definition }) => definition.includes('rrule')) as Stored;
   expect(() => readDefinition(rule.definition)).toThrow(ConfigError);
   expect(() => readDefinition(rule.definition)).toThrow('rrule');

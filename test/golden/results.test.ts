@@ -29,21 +29,21 @@ const jsonMetas = metas.flatMap(({ name, serializer, stored }) =>
 const bytesOf = (stored: Stored): Buffer =>
   typeof stored === 'string' ? Buffer.from(stored) : Buffer.from(stored.$b64, 'base64');
 
-test('the recordings hold metas of every state that is stored', () => {
+test('the recordings contain a result for every stored state', () => {
   expect(jsonMetas.length).toBeGreaterThan(300);
   const states = new Set(jsonMetas.map(({ text }) => decodeMeta(text).status));
   expect([...states].sort()).toEqual(['FAILURE', 'MYSTATE', 'PROGRESS', 'RETRY', 'REVOKED', 'STARTED', 'SUCCESS']);
 });
 
 describe('a recorded result meta', () => {
-  test('is written again byte for byte', () => {
+  test('is re-encoded byte for byte', () => {
     for (const { name, text } of jsonMetas) {
       const meta = decodeMeta(text);
       expect([name, encodeMeta(recordOf(meta))]).toEqual([name, text]);
     }
   });
 
-  test('of the serializer msgpack is written again byte for byte', () => {
+  test('in msgpack is re-encoded byte for byte', () => {
     const packed = metas.filter((meta) => meta.serializer === 'msgpack');
     expect(packed.length).toBeGreaterThan(1);
     for (const { stored } of packed) {
@@ -53,7 +53,7 @@ describe('a recorded result meta', () => {
     }
   });
 
-  test('of the serializer yaml is written again with the same values (long lines are not folded)', () => {
+  test('in YAML is re-encoded with the same values (long lines are not folded)', () => {
     const documents = metas.filter((meta) => meta.serializer === 'yaml');
     expect(documents.length).toBeGreaterThan(1);
     for (const { stored } of documents) {
@@ -63,7 +63,7 @@ describe('a recorded result meta', () => {
     }
   });
 
-  test('of the serializer pickle is read, with its exception, and only if it is accepted', () => {
+  test('in pickle is decoded with its exception, but only if pickle is accepted', () => {
     const pickled = metas.filter((meta) => meta.serializer === 'pickle');
     expect(pickled.length).toBeGreaterThan(1);
     for (const { stored } of pickled) {
@@ -135,7 +135,7 @@ describe('a recorded exception', () => {
         return;
       }
       expect(new ErrorRegistry().restore(exception)).toBeInstanceOf(TaskError);
-      // Left aside: what Python constructs from a class of its own with other fields, or refuses.
+      // Skip the exceptions that Python rejects, or builds from a special class with other fields.
       const ownClass = ['Retry', 'system'].includes(exception.exc_type) || python.startsWith('builtins.Exception');
       if (!ownClass) expect(python.endsWith(`: ${exceptionRepr(exception)}`)).toBe(true);
     },

@@ -46,7 +46,7 @@ function attemptOf({ envelope_without_body: envelope, body_decoded: body }: Step
   return { headers: (envelope['headers'] ?? {}) as Recorded, properties: envelope['properties'] as Recorded, body };
 }
 
-/** Both protocols keep them, one in the headers, one in the body. */
+/** Reads a field from the headers (protocol 2) or from the body (protocol 1). */
 function field({ headers, body }: Attempt, name: 'id' | 'retries'): unknown {
   return headers[name] ?? (Array.isArray(body) ? undefined : (body as Recorded | null)?.[name]);
 }
@@ -68,7 +68,7 @@ const pairs: Pair[] = scenarios.flatMap(({ scenario, variant, steps }) => {
   });
 });
 
-test('there are as many recorded retries as the capture made', () => {
+test('the recordings contain the expected number of retries', () => {
   expect(pairs).toHaveLength(15);
 });
 

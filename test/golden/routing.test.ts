@@ -23,7 +23,7 @@ const ofKind = <T>(kind: string): T[] => rows.filter((row) => row.kind === kind)
 describe('a topic binding', () => {
   const cases = ofKind<TopicCase>('topic-pattern');
 
-  test('was recorded', () => expect(cases.length).toBeGreaterThan(5));
+  test('has recorded cases', () => expect(cases.length).toBeGreaterThan(5));
 
   test.each(cases)('of key $binding_key is stored as kombu stores it', ({ binding_key, stored_pattern }) => {
     // Recorded of kombu 5.6. Since 5.7 `*` is one whole word.
@@ -33,7 +33,7 @@ describe('a topic binding', () => {
   });
 
   test.each(cases)(
-    'of key $binding_key takes the routing keys kombu takes',
+    'with key $binding_key matches the same routing keys as in kombu',
     ({ binding_key, stored_pattern, matches }) => {
       const binding: Binding = { routingKey: binding_key, pattern: stored_pattern, queue: 'q' };
       for (const type of ['topic', undefined] as const) {
@@ -49,7 +49,7 @@ describe('a priority', () => {
     Object.entries(mapping).map(([priority, step]) => ({ steps, priority: Number(priority), step })),
   );
 
-  test('was recorded', () => expect(cases.length).toBeGreaterThan(20));
+  test('has recorded cases', () => expect(cases.length).toBeGreaterThan(20));
 
   test.each(cases)('of $priority goes to step $step of $steps', ({ steps, priority, step }) => {
     // The recording has only the lookup. The transport clamps the priority first.

@@ -18,7 +18,7 @@ interface IsoCase {
 
 describe('an ISO 8601 time', () => {
   test.each(readRecording<IsoCase>('misc-tables').filter(({ kind }) => kind === 'iso8601'))(
-    '"$input" in a worker of zone $conf_timezone is the instant Celery takes it for',
+    '"$input" in time zone $conf_timezone is parsed to the same instant as in Celery',
     ({ input, conf_timezone, error, parsed, aware, epoch }) => {
       const instant = parseIso8601(input);
       if (error !== undefined || parsed === null || epoch === null) {

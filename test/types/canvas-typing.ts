@@ -1,6 +1,6 @@
 /**
- * Proofs about the types of canvas, checked by tsc and never run. Each `@ts-expect-error` fails the check when the line
- * below it starts to compile.
+ * Type tests for canvas, checked by tsc and never run. Each `@ts-expect-error` fails the check when the line below it
+ * starts to compile.
  */
 /* oxlint-disable no-unused-vars, typescript/no-unnecessary-type-parameters, typescript/no-unsafe-class-instance-assignment -- names stand here for their types alone */
 import {
@@ -52,17 +52,17 @@ export async function pipes(): Promise<void> {
   (await (await add.s(1, 2).pipe(double.s()).pipe(add.s(4)).applyAsync()).get()) satisfies number;
   const text = upper.s('a').pipe(length.s()).pipe(double.s());
   proof<Same<Awaited<ReturnType<(typeof text)['applyAsync']>>, AsyncResult<number>>>();
-  // @ts-expect-error -- a text is no number
+  // @ts-expect-error -- a string is not a number
   upper.s('a').pipe(double.s());
-  // @ts-expect-error -- a number is no text
+  // @ts-expect-error -- a number is not a string
   add.s(1, 2).pipe(upper.s());
-  // @ts-expect-error -- nothing is left to take the result
+  // @ts-expect-error -- no parameter is left for the result
   add.s(1, 2).pipe(double.s(3));
   // @ts-expect-error -- it takes no arguments at all
   add.s(1, 2).pipe(nothing.s());
   add.s(1, 2).pipe(nothing.si());
   add.s(1, 2).pipe(double.si(3)).pipe(log.s());
-  // What other languages return is unknown, and taken on trust.
+  // The result types of tasks in other languages are unknown, so they are not checked.
   app.signature('python.task').pipe(double.s()).pipe(app.signature('python.other'));
 }
 
@@ -71,12 +71,12 @@ export async function chains(): Promise<void> {
   proof<Same<typeof result, AsyncResult<number>>>();
   // @ts-expect-error -- the second one takes a number
   chain(upper.s('a'), double.s());
-  // @ts-expect-error -- the last one takes a text
+  // @ts-expect-error -- the last task takes a string
   chain(add.s(1, 2), double.s(), upper.s());
   chain(app.signature('python.task'), double.s());
   chain([1, 2, 3].map((n) => add.s(n)));
   chain(...[add.s(1, 1), add.s(1)]);
-  // The arguments that the first task still wants, when it is sent.
+  // delay() supplies the first task's remaining arguments.
   await chain(double.s(), add.s(1)).delay(5);
   // @ts-expect-error -- of the wrong type
   await chain(double.s(), add.s(1)).delay('5');
@@ -93,7 +93,7 @@ export async function groups(): Promise<void> {
   // @ts-expect-error -- one of them takes no number
   add.s(1, 2).pipe(group(double.s(), upper.s()));
   group(double.s(1), double.s(2)).pipe(sum.s());
-  // @ts-expect-error -- the header returns texts too
+  // @ts-expect-error -- the header also returns strings
   group(double.s(1), upper.s('a')).pipe(sum.s());
   group(double.s(1), upper.s('a')).pipe(join.s());
   chain(group(double.s(1), double.s(2)), sum.s(), double.s());
@@ -118,7 +118,7 @@ export async function chords(): Promise<void> {
   chord([double.s(1), double.s(2)], double.s());
   (await chord([double.s(1)], group(sum.s(), sum.s())).applyAsync()) satisfies ResultBase<[number, number]>;
   chord([double.s(1)], sum.s()).pipe(double.s());
-  // @ts-expect-error -- a number is no text
+  // @ts-expect-error -- a number is not a string
   chord([double.s(1)], sum.s()).pipe(upper.s());
 }
 
@@ -132,7 +132,7 @@ export async function maps(): Promise<void> {
       ])
       .applyAsync()
   ).get()) satisfies number[];
-  // @ts-expect-error -- no arguments of it
+  // @ts-expect-error -- wrong argument types
   add.starmap([['a', 'b']]);
   (await (await add.chunks([[1, 2]], 1).applyAsync()).get()) satisfies number[][];
 }

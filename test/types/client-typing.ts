@@ -1,6 +1,6 @@
 /**
- * Proofs about what callers of `app.task` see, checked by tsc and never run. Each `@ts-expect-error` fails the check when
- * the line below it starts to compile.
+ * Type tests for callers of `app.task`, checked by tsc and never run. Each `@ts-expect-error` fails the check when the
+ * line below it starts to compile.
  */
 /* oxlint-disable no-unused-vars, typescript/no-unnecessary-type-parameters -- names stand here for their types alone */
 import { z } from 'zod';
@@ -21,7 +21,7 @@ export async function byPosition(): Promise<void> {
   await add.applyAsync({ args: [1], kwargs: { y: 2 }, countdown: 1 });
   // @ts-expect-error -- of the wrong type
   await add.applyAsync({ args: ['1', 2] });
-  // @ts-expect-error -- none of Celery's options
+  // @ts-expect-error -- not a Celery option
   await add.applyAsync({ args: [1, 2], countDown: 1 });
   add.signature({ args: [1, 2], queue: 'sums' });
   add.signature({ args: [2] }); // x comes from the task before
@@ -29,7 +29,7 @@ export async function byPosition(): Promise<void> {
   add.signature({ args: ['1', 2] });
 }
 
-/** What a schema describes need not be a type alias. */
+/** A schema may describe an interface as well as a type alias. */
 interface Attribute {
   id: string;
 }
@@ -45,7 +45,7 @@ export async function byName(): Promise<void> {
   await profile.applyAsync({ args: [{ version_id: 'v', attributes: [] }] });
   // @ts-expect-error -- of the wrong type
   await profile.applyAsync({ kwargs: { version_id: 5, attributes: [] } });
-  // @ts-expect-error -- no key of the schema
+  // @ts-expect-error -- not a key of the schema
   await profile.applyAsync({ kwargs: { version: 'v' } });
   profile.signature({ kwargs: { version_id: 'v' } });
   // @ts-expect-error -- of the wrong type
@@ -66,7 +66,7 @@ export function events(known: Readonly<Record<string, EventHandler>>): void {
     'task-succeeded': ({ runtime }) => runtime.toFixed(2),
     'task-revoked': ({ uuid }) => uuid.length,
     'worker-online': ({ hostname, sw_ver: version }) => `${hostname.trim()} ${String(version)}`,
-    // @ts-expect-error -- no event of a worker has one
+    // @ts-expect-error -- worker events have no uuid
     'worker-offline': ({ uuid }) => String(uuid.length),
     '*': ({ type }) => type.length,
   };

@@ -1,6 +1,6 @@
 /**
- * Proofs about src/tasks/options/typing.ts, checked by tsc and never run. Each `@ts-expect-error` fails the check when the line
- * below it starts to compile.
+ * Type tests for src/tasks/options/typing.ts, checked by tsc and never run. Each `@ts-expect-error` fails the check
+ * when the line below it starts to compile.
  */
 /* oxlint-disable no-unused-vars, typescript/no-unnecessary-type-parameters -- names stand here for their types alone */
 import { z } from 'zod';
@@ -17,7 +17,7 @@ import {
   type TaskResult,
 } from '../../src/tasks/options/typing.ts';
 
-/** A task as a client may have it; the real one adds to this. */
+/** A minimal client-side task type. The real type has more members. */
 interface Task<Args extends readonly unknown[], Result> {
   delay(...args: Args): Promise<{ get(): Promise<Result> }>;
   s(...args: PartialArgs<Args>): unknown;
@@ -83,10 +83,10 @@ export async function boundHandlers(): Promise<void> {
     async (self: TaskContext, url: string) => self.name + url,
   );
   proof<Same<typeof fetchPage, Task<[url: string], string>>>();
-  // @ts-expect-error -- the context is none of the arguments
+  // @ts-expect-error -- the context is not an argument
   await fetchPage.delay(context, 'url');
 
-  // The context is typed without being told, with the app of the one who defines.
+  // The context's type is inferred, including the app that defines the task.
   const inferred = task('tasks.t', { bind: true }, (self, x: number) => [self.app.main, x]);
   proof<Same<typeof inferred, Task<[x: number], (string | number)[]>>>();
 
@@ -117,8 +117,8 @@ export async function schemas(): Promise<void> {
     proof<Same<typeof self, TaskContext<App>>>();
     proof<Same<typeof version_id, string>>();
     proof<Same<typeof attributes, { id: string }[]>>();
-    proof<Same<typeof limit, number>>(); // the default is in
-    proof<Same<typeof when, Date>>(); // the transform is done
+    proof<Same<typeof limit, number>>(); // the default is applied
+    proof<Same<typeof when, Date>>(); // the transform is applied
     return limit;
   });
   // Callers give what the schema takes, before defaults and transforms.
@@ -162,7 +162,7 @@ export function partialArguments(): void {
   add.s('y');
   add.s(2); // x and y come from a task before
   add.s();
-  // @ts-expect-error -- no tail of the arguments
+  // @ts-expect-error -- does not match the trailing parameters
   add.s(true);
   // @ts-expect-error -- too many
   add.s(1, 'y', 2, 3);

@@ -13,7 +13,7 @@ function foldersAbove(file: string): string[] {
   return folder === '.' ? [folder] : [folder, ...foldersAbove(folder)];
 }
 
-test('the files that comments name are there', () => {
+test('every file that a source comment names exists', () => {
   const sources = readdirSync(join(root, 'src'), { recursive: true, encoding: 'utf8' })
     .filter((name) => name.endsWith('.ts'))
     .map((name) => join('src', name));

@@ -1,7 +1,7 @@
-"""Celery's own integration suite against a worker that is another process: `plugin` is loaded by pytest.
+"""Runs Celery's integration suite against a worker in another process. pytest loads `plugin`.
 
-The suite expects its worker as a thread of the test process and looks into it. Here a command is started instead, and what
-the tests look at is asked for from outside. The environment says how (scripts/conformance/pytest-run.mjs sets it):
+The suite expects a worker thread in the test process and reads its internals. This harness starts a command instead,
+and queries that state remotely. scripts/conformance/pytest-run.mjs sets these variables:
 
   CONFORMANCE_WORKER    shell command that execs the worker
   CONFORMANCE_OUT       folder for results.tsv and worker.log

@@ -20,11 +20,11 @@ from .worker import START_LIMIT, WORKER, connect, start_worker
 
 pytest_plugins = ['celery.contrib.pytest']
 
-# Seconds for a test, which may wait for minutes for something not to happen, and for what follows it.
+# Time limits in seconds for a test and its teardown. A test may wait minutes to show that something does not happen.
 TEST_LIMIT = 300
 TEARDOWN_LIMIT = 60
 
-# Celery only logs what a handler of a signal throws: these would pass with their stamps missing.
+# Celery only logs errors from signal handlers, so these tests would otherwise pass with their stamps missing.
 STRICT_TAP = {
     'test_all_tasks_of_canvas_are_stamped',
     'test_task_received_has_access_to_stamps',
@@ -40,7 +40,7 @@ class PatientRedis(redis.StrictRedis):
 
 
 def flush_after(cls, name):
-    """In one process a task's signals come before its result."""
+    """Deliver a task's signals before its result, as happens within one process."""
     original = getattr(cls, name)
 
     def get(self, *args, **kwargs):
@@ -52,7 +52,7 @@ def flush_after(cls, name):
 
 
 def patient_count(original, get_connection):
-    """With timeout=0 the helper looks once, which is a race where the worker is another process."""
+    """With timeout=0 the helper checks only once, which is a race if the worker is another process."""
     def await_redis_count(expected_count, redis_key='redis-count', timeout=60):
         deadline = time.monotonic() + 20
         while timeout == 0 and time.monotonic() < deadline:
@@ -94,7 +94,7 @@ def _worker(celery_session_worker):
 @pytest.fixture(autouse=True)
 def _own_signals(request, _worker):
     """Handlers that a test connects do not outlive it."""
-    # A result that a test has dropped is subscribed to until it is collected, and some tests count the channels.
+    # A discarded result stays subscribed until it is garbage collected, and some tests count the channels.
     gc.collect()
     if not WORKER.is_alive():
         WORKER.restart()
@@ -151,7 +151,7 @@ def pytest_collection_modifyitems(items):
 
 
 class Limit:
-    """Ends a phase of a test that takes too long; again every 5 s, since a subtest may swallow it."""
+    """Interrupts a test phase that takes too long. Repeats every 5 s, because a subtest may swallow the error."""
 
     def __init__(self, item, phase, seconds):
         self.item, self.phase, self.seconds = item, phase, seconds

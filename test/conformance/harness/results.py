@@ -1,4 +1,4 @@
-"""How each test ended, written after each one: a line of `test, outcome, seconds, note`."""
+"""Writes each test's outcome as it finishes, as a line of `test, outcome, seconds, note`."""
 import os
 import re
 

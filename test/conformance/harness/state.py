@@ -1,4 +1,4 @@
-"""What the tests read of celery.worker.state and of the process, asked of a worker that lives elsewhere."""
+"""Stand-ins for celery.worker.state and the process id, backed by the external worker."""
 import base64
 import json
 import os
@@ -22,7 +22,7 @@ class PidOfWorker:
 
 
 class RevokedStamps(dict):
-    """To clear them is to start another worker: no remote command makes one forget."""
+    """Clearing restarts the worker, because no remote command clears this state."""
 
     def clear(self):
         super().clear()
@@ -42,7 +42,7 @@ class Revoked:
         return task_id in self.as_dict()
 
     def discard(self, task_id):
-        """The tests tidy up with it; the worker may remember."""
+        """Does nothing: the tests call it only to clean up, and the worker may keep the id."""
 
 
 class SuccessfulRequests(set):
@@ -54,7 +54,7 @@ class SuccessfulRequests(set):
     def _listen(self):
         client = redis.Redis.from_url(os.environ['TEST_BROKER'], socket_timeout=None)
         subscription = client.pubsub()
-        # By a pattern: some tests count the channels, among which patterns are not.
+        # Subscribe by pattern: some tests count the channels, and patterns are not counted.
         subscription.psubscribe('/*celeryev/task.*')
         for message in subscription.listen():
             if message['type'] != 'pmessage':
@@ -70,7 +70,7 @@ class SuccessfulRequests(set):
 
 
 class ShouldStop:
-    """celery.worker.state as the test of a shutdown sets it: `should_stop` is a TERM."""
+    """Stand-in for celery.worker.state in the shutdown test. Setting `should_stop` sends SIGTERM."""
 
     def __setattr__(self, name, value):
         if name == 'should_stop' and value is not None:

@@ -1,8 +1,9 @@
-"""The signal task_received in the test process, for what the worker elsewhere receives.
+"""Sends the task_received signal in the test process for each message that the external worker receives.
 
-Whoever takes a message on Redis writes it to the hash `unacked`, or takes it out of its inbox: an idle celeriac worker that
-acknowledges early does only that. MONITOR shows both; the message becomes a request as the worker would make it, and the
-signal is sent with that. Nothing is made up: a stamp that is missing on the wire is missing in the test.
+A Redis consumer writes each message to the hash `unacked`, or removes it from its inbox. An idle celeriac worker
+that acknowledges early does only the latter. MONITOR shows both. The tap builds a request from the message, as the
+worker would, and sends the signal with it. It adds nothing: a stamp that is missing on the wire is missing in the
+test.
 """
 import collections
 import json
@@ -25,7 +26,7 @@ FLUSHED = re.compile(rb'"echo" "tap-', re.IGNORECASE)
 
 
 def unescape(text):
-    """The bytes that MONITOR quotes."""
+    """Decodes a quoted string from MONITOR's output to bytes."""
     def plain(match):
         code = match.group(1)
         return chr(int(code[1:], 16)) if len(code) == 3 else ESCAPED.get(code, code)
@@ -33,7 +34,7 @@ def unescape(text):
 
 
 class WireTap:
-    # Seconds that a message is kept back: a test connects its handler while the first ones are on their way.
+    # Seconds to delay each message, because a test may connect its handler after it sends the first ones.
     DELAY = 0.25
 
     def __init__(self):
@@ -42,7 +43,7 @@ class WireTap:
         self.flushes = {}
         self.socket = None
         self.handler_errors = []
-        # Delivery tags of messages that came out of an inbox. They may be held then, which is not another receipt.
+        # Delivery tags of messages taken from an inbox. A later write to `unacked` is not a second receipt.
         self.landed = set()
 
     def start(self, app):

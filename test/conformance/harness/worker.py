@@ -1,4 +1,4 @@
-"""The worker under test: a process group of its own, restarted where a test wants a fresh or another one."""
+"""The worker under test. It has its own process group, and restarts when a test needs a fresh or different worker."""
 import collections
 import contextlib
 import glob
@@ -14,9 +14,9 @@ import redis
 
 OUT = os.environ['CONFORMANCE_OUT']
 
-# Seconds until it answers: only one that hangs takes so long.
+# Seconds to wait for the worker's first reply. Only a hung worker takes this long.
 START_LIMIT = 180
-# What a worker may take to end by itself before its group is killed.
+# Seconds that a worker has to exit before its process group is killed.
 STOP_LIMIT = 8
 
 
@@ -25,7 +25,7 @@ def connect():
 
 
 def clean_broker():
-    """Drop the tasks that wait or are held. Bindings stay."""
+    """Delete queued and unacknowledged tasks, but keep the bindings."""
     with connect() as client:
         waiting = [key for key in client.keys('celery*')
                    if not key.startswith((b'celery-task-', b'celery-taskset-'))]
@@ -39,7 +39,7 @@ class ExternalWorker:
         self.starts = 0
 
     def start(self, **settings):
-        """Start it and wait until it answers. `settings`: more of its environment."""
+        """Start the worker and wait until it replies. `settings` are extra environment variables."""
         environment = dict(
             os.environ,
             CELERY_BROKER_URL=os.environ['TEST_BROKER'],
@@ -66,7 +66,7 @@ class ExternalWorker:
                 if self.process.poll() is not None:
                     raise RuntimeError(f'the worker ended with {self.process.returncode} before it answered: see worker.log')
                 if any(self.nodename in reply for reply in app.control.ping(timeout=0.5) or ()):
-                    # Which tasks have succeeded is told by events.
+                    # The harness learns from events which tasks have succeeded.
                     app.control.enable_events(destination=[self.nodename], reply=True, timeout=5, limit=1)
                     return
         finally:
@@ -94,13 +94,13 @@ class ExternalWorker:
         self.start()
 
     def pids(self):
-        """Of the command and of all that it started."""
+        """The process ids of the command and all its descendants."""
         if self.process is None:
             return set()
         children = collections.defaultdict(list)
         for stat in glob.glob('/proc/[0-9]*/stat'):
             with contextlib.suppress(OSError), open(stat) as line:
-                # After the name, which may hold anything: state, parent.
+                # The state and the parent id follow the name, which may contain any character.
                 children[int(line.read().rpartition(')')[2].split()[1])].append(int(stat.split('/')[2]))
         found, left = set(), [self.process.pid]
         while left:

@@ -49,7 +49,7 @@ afterEach(() => {
   process.env = { ...environment };
 });
 
-test('what a URL leaves open comes from the service, and then from the variables, as in libpq', () => {
+test('fields missing from a database URL come from the service file, then from the environment, as in libpq', () => {
   const folder = mkdtempSync(join(tmpdir(), 'celeriac-libpq-'));
   const [services, passwords] = [join(folder, 'services'), join(folder, 'passwords')];
   writeFileSync(
@@ -74,7 +74,7 @@ test('what a URL leaves open comes from the service, and then from the variables
   }
 });
 
-test("the files in the user's home count, as in libpq", () => {
+test('certificates and .pgpass are read from the home directory, as in libpq', () => {
   const home = mkdtempSync(join(tmpdir(), 'celeriac-libpq-'));
   mkdirSync(join(home, '.postgresql'));
   for (const file of ['root.crt', 'postgresql.crt', 'postgresql.key'])
@@ -118,7 +118,7 @@ test.each([
   ['postgres://u:secret@/?service=none', /the service "none" is in no pg_service.conf/u],
   ['sqlite://', /SQLite needs a file/u],
   ['sqlite:///:memory:', /SQLite needs a file/u],
-])('%s is refused, without its password', (url, message) => {
+])('the URL %s is rejected with an error that hides its password', (url, message) => {
   expect(() => parse(url)).toThrow(message);
   expect(() => parse(url)).toThrow(/^the_setting: (?!.*secret)/u);
 });
@@ -129,7 +129,7 @@ test.each([
   ['db+sqlite:///a', 'sqlalchemy', 'sqlite:///a'],
   ['database', 'sqlalchemy', 'mysql://own'],
   ['sentinel://a;sentinel://b', 'redis', 'sentinel://a;sentinel://b'],
-])('result_backend %s is %s', (resultBackend, kind, url) => {
+])('result_backend %s selects the %s backend', (resultBackend, kind, url) => {
   const urls = {
     celeriacDjangoDatabaseUrl: 'postgres://django',
     celeriacDjangoCacheUrl: 'redis://cache',
@@ -144,17 +144,17 @@ test.each([
   ['nautobot.core.celery.backends.NautobotDatabaseBackend', /is a Python class.*write "disabled"/u],
   ['rpc://', /does not have the result backend "rpc:\/\/"/u],
   ['cache+memcached://127.0.0.1:11211/', /does not have the result backend/u],
-])('result_backend %s says what to write', (resultBackend, message) => {
+])('result_backend %s throws an error that explains the fix', (resultBackend, message) => {
   expect(() => chooseBackend(configWith({ resultBackend }))).toThrow(message);
 });
 
-test('a missing driver is one line with the command that installs it', () => {
+test('a missing database driver causes a one-line error with the install command', () => {
   expect(() => loadPackage('not-installed', 'PostgreSQL')).toThrow(
     /^results in PostgreSQL need .*`npm install not-installed`$/u,
   );
 });
 
-test('values become parameters, and names are quoted', () => {
+test('the sql template turns values into parameters and quotes identifiers', () => {
   const values: Value[] = [];
   const statement = sql`SELECT 1 FROM ${new Name('a"b', 'c')} WHERE x IN (${list(["'; --", 2])}) ${sql`AND y = ${null}`}`;
   const text = statement.render({ quote: '"', placeholder: (position) => `$${position}` }, values);

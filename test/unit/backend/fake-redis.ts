@@ -9,7 +9,7 @@ export class FakeRedis implements RedisPort {
   /** The keys of each call, in order. */
   readonly calls: string[][] = [];
   readonly published: string[] = [];
-  /** Taken one a call: an Error is thrown, a function may answer for single records (by index). */
+  /** Each call consumes one fault. An Error is thrown, and a function can override the reply for single records. */
   readonly faults: (Error | ((key: string, index: number) => [string, string] | null))[] = [];
   /** While set, a call waits for it. */
   gate: Promise<void> | null = null;

@@ -3,7 +3,7 @@ import { ResultKeys } from '../../../src/backend/redis/keys.ts';
 import { BackendError } from '../../../src/errors.ts';
 
 describe('the keys of the result backend', () => {
-  test("are Celery's", () => {
+  test("match Celery's key names", () => {
     const keys = new ResultKeys();
     expect(keys.task('1')).toBe('celery-task-meta-1');
     expect(keys.group('g')).toBe('celery-taskset-meta-g');
@@ -20,13 +20,13 @@ describe('the keys of the result backend', () => {
     ['app.', 'app.celery-task-meta-1'],
     ['{app}', '{app}_celery-task-meta-1'],
     ['', 'celery-task-meta-1'],
-  ])('take the prefix %j with an underscore only where it has no separator', (prefix, key) => {
+  ])('put an underscore after the prefix %j only if it does not end in a separator', (prefix, key) => {
     const keys = new ResultKeys(prefix);
     expect(keys.task('1')).toBe(key);
     expect(keys.taskOf(key)).toBe('1');
   });
 
-  test("tell a task's channel from a group's", () => {
+  test("distinguish a task's channel from a group's", () => {
     expect(new ResultKeys().taskOf('celery-taskset-meta-1')).toBeNull();
   });
 

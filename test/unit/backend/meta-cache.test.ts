@@ -15,7 +15,7 @@ function filled(max: number): MetaCache {
   return cache;
 }
 
-test('the least used go when there are too many', () => {
+test('a full result cache evicts the least recently used entry', () => {
   const cache = filled(3);
   cache.get('a');
   cache.put('d', meta('d'));
@@ -24,11 +24,11 @@ test('the least used go when there are too many', () => {
   expect(kept(cache, 'abcd')).toBe('ad');
 });
 
-test('0 keeps all, -1 none', () => {
+test('a cache size of 0 means unlimited, and -1 disables the cache', () => {
   expect([kept(filled(0), 'abc'), kept(filled(-1), 'abc')]).toEqual(['abc', '']);
 });
 
-test('only what can change no more is kept', () => {
+test('the result cache stores only results that cannot change', () => {
   const cache = filled(0);
   cache.put('f', meta('f', 'FAILURE'));
   expect(kept(cache, 'af')).toBe('a');

@@ -106,8 +106,8 @@ const idle = async (): Promise<void> => {
 };
 const done = (result: unknown): string => JSON.stringify({ status: 'SUCCESS', result });
 
-describe('one wait', () => {
-  test('subscribes, reads once, and settles with what is stored already', async () => {
+describe('waiting for one result', () => {
+  test('subscribes, reads once, and resolves with an already stored result', async () => {
     stored.set('a', { status: 'SUCCESS', result: 1 });
     await expect(waiter.wait('a')).resolves.toEqual({ status: 'SUCCESS', result: 1 });
     await idle();
@@ -115,7 +115,7 @@ describe('one wait', () => {
     expect(waiter.size).toBe(0);
   });
 
-  test('settles with what is published later, FAILURE and REVOKED too', async () => {
+  test('resolves with a SUCCESS, FAILURE or REVOKED that is published later', async () => {
     for (const status of ['SUCCESS', 'FAILURE', 'REVOKED']) {
       const result = waiter.wait('a');
       await idle();
@@ -127,12 +127,12 @@ describe('one wait', () => {
     expect(subscriber.channels.size).toBe(0);
   });
 
-  test('misses nothing that is published between the read and its answer', async () => {
+  test('receives a result that is published during the initial read', async () => {
     onFetch = () => subscriber.publish('a', done('in time'));
     await expect(waiter.wait('a')).resolves.toMatchObject({ result: 'in time' });
   });
 
-  test('hears of the states before, and a listener that throws is told to the logger', async () => {
+  test('passes intermediate states to onUpdate, and logs an error that it throws', async () => {
     stored.set('a', { status: 'STARTED' });
     const seen: string[] = [];
     const result = waiter.wait('a', {
@@ -150,7 +150,7 @@ describe('one wait', () => {
     expect(lines).toMatchObject([{ level: 'error' }]);
   });
 
-  test('ends with TimeoutError, and unsubscribes', async () => {
+  test('rejects with TimeoutError after the timeout, and unsubscribes', async () => {
     const result = waiter.wait('a', { timeoutMs: 20 });
     await expect(result).rejects.toBeInstanceOf(TimeoutError);
     await expect(result).rejects.toThrow('task a was not ready after 0.02 s');
@@ -159,14 +159,14 @@ describe('one wait', () => {
     expect(waiter.size).toBe(0);
   });
 
-  test('a time beyond what timers take is no time-out at once', async () => {
+  test('does not time out immediately if the timeout exceeds the range of setTimeout', async () => {
     const result = waiter.wait('a', { timeoutMs: 1e12 });
     await idle();
     subscriber.publish('a', done(1));
     await expect(result).resolves.toBeDefined();
   });
 
-  test('ends with the reason of its signal, before or during the wait', async () => {
+  test('rejects with the abort reason if the signal aborts before or during the wait', async () => {
     const abort = new AbortController();
     const result = waiter.wait('a', { signal: abort.signal });
     await idle();
@@ -178,18 +178,18 @@ describe('one wait', () => {
     expect(steps).toEqual(['subscribe 1', 'fetch 1', 'unsubscribe 1']);
   });
 
-  test('rejects with what makes the stored value unreadable', async () => {
+  test('rejects with the decode error if the stored value is corrupt', async () => {
     stored.set('a', new DecodeError('stored rubbish'));
     await expect(waiter.wait('a')).rejects.toThrow('stored rubbish');
   });
 
-  test('refuses an id that is none', async () => {
+  test('rejects an empty task id', async () => {
     await expect(waiter.wait('')).rejects.toBeInstanceOf(BackendError);
   });
 });
 
-describe('many waits', () => {
-  test('of one turn share their commands, and one subscriber', async () => {
+describe('concurrent waits for results', () => {
+  test('share batched commands and one subscriber if they start in the same tick', async () => {
     const ids = Array.from({ length: 1200 }, (_, i) => `id${i}`);
     const all = Promise.all(ids.map((id) => waiter.wait(id)));
     await idle();
@@ -202,7 +202,7 @@ describe('many waits', () => {
     expect(opened).toBe(1);
   });
 
-  test('for one id share one subscription, which stays until the last has left', async () => {
+  test('share one subscription per id until the last wait ends', async () => {
     const first = waiter.wait('a', { timeoutMs: 5 });
     const second = waiter.wait('a');
     await expect(first).rejects.toBeInstanceOf(TimeoutError);
@@ -213,7 +213,7 @@ describe('many waits', () => {
     expect(steps.filter((step) => step.startsWith('fetch'))).toEqual(['fetch 1']);
   });
 
-  test('an id awaited again in the turn it was dropped in is read again and stays subscribed', async () => {
+  test('re-read an id and stay subscribed if it is cancelled and awaited again in the same tick', async () => {
     const abort = new AbortController();
     const first = waiter.wait('a', { signal: abort.signal });
     await idle();
@@ -227,8 +227,8 @@ describe('many waits', () => {
   });
 });
 
-describe('trouble', () => {
-  test('messages that do not decode are told once and ignored', async () => {
+describe('result waiter errors', () => {
+  test('undecodable messages are logged once and ignored', async () => {
     const result = waiter.wait('a');
     await idle();
     for (let i = 0; i < 5; i += 1) subscriber.publish('a', 'rubbish');
@@ -238,7 +238,7 @@ describe('trouble', () => {
     expect(lines).toMatchObject([{ level: 'warn', message: expect.stringContaining('celery-task-meta-a') as unknown }]);
   });
 
-  test('a message that does not decode ends the wait where what is stored does not either', async () => {
+  test('an undecodable message rejects the wait if the stored value is also corrupt', async () => {
     const result = waiter.wait('a');
     await idle();
     stored.set('a', new DecodeError('stored rubbish'));
@@ -258,7 +258,7 @@ describe('trouble', () => {
     await expect(all[1]).resolves.toMatchObject({ result: 'later' });
   });
 
-  test('when the subscriber can not be opened the waits reject, and the next wait tries anew', async () => {
+  test('waits reject if the subscriber cannot connect, and the next wait tries again', async () => {
     subscriber.refusal = new BrokerConnectionError('no');
     await expect(waiter.wait('a')).rejects.toBeInstanceOf(BackendError);
     expect(subscriber.destroyed).toBe(1);
@@ -268,7 +268,7 @@ describe('trouble', () => {
     expect(opened).toBe(2);
   });
 
-  test('close rejects who waits, closes the subscriber, and leaves no timer', async () => {
+  test('close() rejects pending waits, closes the subscriber and clears its timers', async () => {
     const timers = (): number => process.getActiveResourcesInfo().filter((name) => name === 'Timeout').length;
     const before = timers();
     const result = waiter.wait('a', { timeoutMs: 60_000 });

@@ -32,7 +32,7 @@ function write(id: string, state: string, text = ''): Write {
 
 const stored = (id: string): string => redis.values.get(id)?.toString() ?? 'nothing';
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
-/** Settles when the first call is on its way. */
+/** Resolves once the first Redis call has started. */
 const called = async (): Promise<void> => {
   while (redis.calls.length === 0) await turn();
 };
@@ -44,8 +44,8 @@ beforeEach(() => {
   lines = [];
 });
 
-describe('batches', () => {
-  test('writes of one turn travel in one call, in order, and each promise settles', async () => {
+describe('result write batching', () => {
+  test('writes from the same tick are sent in one call, in order', async () => {
     const results = writer();
     await Promise.all([
       results.write(write('a', 'STARTED')),
@@ -57,7 +57,7 @@ describe('batches', () => {
     expect(results.pending).toBe(0);
   });
 
-  test('what is asked for during a call gathers for the next one', async () => {
+  test('writes made during a call are batched into the next call', async () => {
     let open = (): void => {};
     redis.gate = new Promise((resolve) => (open = resolve));
     const results = writer();
@@ -72,7 +72,7 @@ describe('batches', () => {
     expect(redis.calls).toEqual([['a'], ['b', 'c', 'd']]);
   });
 
-  test('a batch ends at its count and before its bytes; a record over the limit goes alone', async () => {
+  test('batches respect the count and byte limits, and an oversized record is sent alone', async () => {
     const results = writer({ maxRecords: 2, maxBytes: 200 });
     const big = 'x'.repeat(500);
     await Promise.all(
@@ -83,15 +83,15 @@ describe('batches', () => {
     expect(redis.calls).toEqual([['a', 'b'], ['c'], ['d']]);
   });
 
-  test('a record larger than Redis takes is refused without being sent', async () => {
+  test("a record above Redis' size limit is rejected without being sent", async () => {
     const value = { length: 512 * 1024 * 1024 + 1 } as Buffer;
     await expect(writer().write({ ...write('a', 'SUCCESS'), value })).rejects.toThrow(/result of task a .*bytes/);
     expect(redis.calls).toEqual([]);
   });
 });
 
-describe('while Redis is away', () => {
-  test('writes wait, go out in their old order when it is back, and the outage is told once at each end', async () => {
+describe('while Redis is unavailable', () => {
+  test('writes are queued and later sent in order, and the outage and the recovery are each logged once', async () => {
     redis.faults.push(lost(), lost(), lost());
     const results = writer();
     await Promise.all([results.write(write('a', 'FAILURE', '1')), results.write(write('a', 'REVOKED', '2'))]);
@@ -106,7 +106,7 @@ describe('while Redis is away', () => {
     expect(lines.map(({ level }) => level)).toEqual(['error', 'info']);
   });
 
-  test('a write begun later never overtakes one that is tried again', async () => {
+  test('a later write never overtakes a write that is being retried', async () => {
     redis.faults.push(lost());
     const results = writer({ maxRecords: 1 });
     const started = results.write(write('a', 'FAILURE'));
@@ -115,7 +115,7 @@ describe('while Redis is away', () => {
     expect(redis.published.map((text) => /FAILURE|REVOKED/.exec(text)?.[0])).toEqual(['FAILURE', 'REVOKED']);
   });
 
-  test('a call that the port keeps and sends itself is an outage all the same', async () => {
+  test('the writer detects the outage even if the connection holds the pending call for resending', async () => {
     let open = (): void => {};
     redis.gate = new Promise((resolve) => (open = resolve));
     const results = writer();
@@ -133,7 +133,7 @@ describe('while Redis is away', () => {
     expect(lines.map(({ level }) => level)).toEqual(['error', 'info']);
   });
 
-  test('a long pause ends when the connection is ready again', async () => {
+  test('the retry backoff ends as soon as the connection is ready', async () => {
     redis.faults.push(lost());
     const results = writer({ retry: { maxRetries: Infinity, pauseMs: () => 3_600_000, maxOutageMs: Infinity } });
     const done = results.write(write('a', 'SUCCESS'));
@@ -144,7 +144,7 @@ describe('while Redis is away', () => {
     expect(stored('a')).toContain('SUCCESS');
   });
 
-  test('a waiting progress gives way to the next one of its task, a ready state never does', async () => {
+  test("a queued progress update is replaced by the task's next state, but a final state never is", async () => {
     redis.faults.push(lost());
     const results = writer({ retry: { maxRetries: Infinity, pauseMs: () => 3_600_000, maxOutageMs: Infinity } });
     const first = results.write(write('a', 'PROGRESS', '1'));
@@ -160,7 +160,7 @@ describe('while Redis is away', () => {
     expect(redis.published.map((text) => (JSON.parse(text) as { result: string }).result)).toEqual(['499', '', 'late']);
   });
 
-  test('beyond the waiting bytes states that are not ready are refused, ready ones are kept', async () => {
+  test('above maxWaitingBytes, intermediate states are rejected but final states are still queued', async () => {
     redis.faults.push(lost());
     const results = writer({
       retry: { maxRetries: Infinity, pauseMs: () => 3_600_000, maxOutageMs: Infinity },
@@ -176,7 +176,7 @@ describe('while Redis is away', () => {
     await results.write(write('c', 'PROGRESS'));
   });
 
-  test('with a limit of tries the promise rejects in the end, and the writer goes on', async () => {
+  test('a write rejects after maxRetries, and later writes still work', async () => {
     redis.faults.push(lost(), lost(), lost());
     const results = writer({ retry: { maxRetries: 2, pauseMs: () => 0, maxOutageMs: Infinity } });
     await expect(results.write(write('a', 'SUCCESS'))).rejects.toMatchObject({
@@ -188,7 +188,7 @@ describe('while Redis is away', () => {
   });
 });
 
-test('a connection that stays away for longer than the policy waits fails what is pending, and later writes in turn', async () => {
+test('an outage longer than maxOutageMs rejects the pending writes and later ones', async () => {
   let open = (): void => {};
   redis.gate = new Promise((resolve) => (open = resolve));
   const results = writer({ retry: { maxRetries: 3, pauseMs: () => 1, maxOutageMs: 20 } });
@@ -209,9 +209,9 @@ test('a connection that stays away for longer than the policy waits fails what i
   expect([...redis.values.keys()]).toEqual(['a', 'd']);
 });
 
-describe('when Redis refuses', () => {
+describe('when Redis rejects a write', () => {
   test.each(['OOM', 'READONLY', 'LOADING', 'MISCONF', 'NOREPLICAS', 'BUSY'])(
-    '%s heals: the record is sent again',
+    'the record is resent after the temporary error %s',
     async (word) => {
       redis.faults.push(new RedisReplyError(word, `${word} not now`), () => ['refused', `${word} not now`]);
       const results = writer();
@@ -222,7 +222,7 @@ describe('when Redis refuses', () => {
     },
   );
 
-  test('a right that was there may come back: the record is sent again', async () => {
+  test('the record is resent after NOPERM if an earlier write succeeded', async () => {
     const results = writer();
     await results.write(write('a', 'SUCCESS'));
     redis.faults.push(new RedisReplyError('NOPERM', 'NOPERM'), () => ['refused', 'NOPERM no permission']);
@@ -230,7 +230,7 @@ describe('when Redis refuses', () => {
     expect(redis.calls).toEqual([['a'], ['b'], ['b'], ['b']]);
   });
 
-  test('a record that is refused for good fails alone', async () => {
+  test('a permanent error fails only the affected record', async () => {
     redis.faults.push((key) => (key === 'b' ? ['refused', 'WRONGTYPE Operation against a key'] : null));
     const results = writer();
     const [a, b, c] = await Promise.allSettled(['a', 'b', 'c'].map((id) => results.write(write(id, 'SUCCESS'))));
@@ -240,7 +240,7 @@ describe('when Redis refuses', () => {
     expect(redis.calls).toHaveLength(1);
   });
 
-  test('a batch refused as a whole is sent record by record, so that only the guilty one fails', async () => {
+  test('a rejected batch is resent record by record, so that only the bad record fails', async () => {
     const denied = new RedisReplyError('CLOSED', 'larger than the server allows');
     redis.faults.push(denied, () => null, denied);
     const results = writer();
@@ -249,7 +249,7 @@ describe('when Redis refuses', () => {
     expect(redis.calls).toEqual([['a', 'b', 'c'], ['a'], ['b'], ['c']]);
   });
 
-  test('an outage in the middle of that keeps the rest, in order', async () => {
+  test('an outage while resending record by record keeps the remaining records in order', async () => {
     redis.faults.push(new RedisReplyError('CLOSED', 'too large'), () => null, oom());
     const results = writer();
     await Promise.all(['a', 'b', 'c', 'b'].map((id, i) => results.write(write(id, 'FAILURE', String(i)))));
@@ -257,7 +257,7 @@ describe('when Redis refuses', () => {
     expect(stored('b')).toContain('"3"');
   });
 
-  test('a refused state is not sent again over a later one that went through', async () => {
+  test('a rejected state is not resent if a later state of the task was stored', async () => {
     redis.faults.push((_key, i) => (i === 0 ? ['refused', 'OOM command not allowed'] : null));
     const results = writer();
     await Promise.all([results.write(write('a', 'STARTED')), results.write(write('a', 'FAILURE'))]);
@@ -265,7 +265,7 @@ describe('when Redis refuses', () => {
     expect(redis.calls).toHaveLength(1);
   });
 
-  test('a refusal to publish is told once and does not fail what is stored', async () => {
+  test('a denied PUBLISH is logged once and does not fail the write', async () => {
     redis.faults.push(
       () => ['unpublished', 'NOPERM channel'],
       () => ['unpublished', 'NOPERM channel'],
@@ -277,8 +277,8 @@ describe('when Redis refuses', () => {
   });
 });
 
-describe('a stored value that the script can not judge', () => {
-  test('is decoded here: a SUCCESS stays', async () => {
+describe('a stored result that the Lua script cannot parse', () => {
+  test('is decoded by the writer, and kept if it is a SUCCESS', async () => {
     redis.faults.push(() => ['unsure', '{"result": 1, "status": "SUCCESS"}']);
     const results = writer();
     await results.write(write('a', 'FAILURE'));
@@ -286,7 +286,7 @@ describe('a stored value that the script can not judge', () => {
     expect(redis.calls).toHaveLength(1);
   });
 
-  test('gives way when it is none, and when nobody can read it, which is told', async () => {
+  test('is overwritten if it is not a SUCCESS, with a warning if it is corrupt', async () => {
     redis.faults.push((key) => ['unsure', key === 'a' ? '{"result": 1, "status": "FAILURE"}' : 'rubbish']);
     const results = writer();
     await Promise.all([results.write(write('a', 'SUCCESS')), results.write(write('b', 'SUCCESS'))]);
@@ -296,8 +296,8 @@ describe('a stored value that the script can not judge', () => {
   });
 });
 
-describe('close', () => {
-  test('writes what is pending, at once even in a pause, and takes nothing more', async () => {
+describe('closing the result writer', () => {
+  test('flushes pending writes immediately, even during a backoff, and rejects new writes', async () => {
     redis.faults.push(lost());
     const results = writer({ retry: { maxRetries: Infinity, pauseMs: () => 3_600_000, maxOutageMs: Infinity } });
     const done = results.write(write('a', 'SUCCESS'));
@@ -311,7 +311,7 @@ describe('close', () => {
     await results.close();
   });
 
-  test('rejects and tells what could not be written in time', async () => {
+  test('rejects and logs the writes that did not finish in time', async () => {
     redis.gate = new Promise(() => {});
     const results = writer();
     const inFlight = results.write(write('a', 'SUCCESS'));

@@ -6,7 +6,7 @@ import { configWith } from './config-with.ts';
 const withTransportRetries = (count: number): Config =>
   configWith({ resultBackendTransportOptions: { retry_policy: { max_retries: count } } });
 
-describe('how long Redis is waited for', () => {
+describe("the result backend's retry policy", () => {
   test('a client gives up as Celery does: 20 retries, the first at once, then one a second', () => {
     const policy = retryPolicy(configWith());
     expect(policy.maxRetries).toBe(20);
@@ -23,7 +23,7 @@ describe('how long Redis is waited for', () => {
     expect(retryPolicy(configWith({ resultBackendAlwaysRetry: true })).maxRetries).toBe(Infinity);
   });
 
-  test('a connection may be away as long as all the pauses take', () => {
+  test('the longest tolerated outage is the sum of all retry delays', () => {
     expect(retryPolicy(configWith()).maxOutageMs).toBe(19_000);
     expect(retryPolicy(withTransportRetries(1)).maxOutageMs).toBe(0);
     expect(retryPolicy(configWith(), true).maxOutageMs).toBe(Infinity);

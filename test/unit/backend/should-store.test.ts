@@ -1,7 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
 import { shouldStore } from '../../../src/backend/should-store.ts';
 
-// state, stored; stored when results are ignored; and when errors are kept nevertheless
+// Columns: the state, and whether it is stored by default, with ignoreResult, and with storeErrorsEvenIfIgnored too.
 const TABLE: [string, boolean, boolean, boolean][] = [
   ['STARTED', true, false, false],
   ['SUCCESS', true, false, false],
@@ -15,11 +15,14 @@ const TABLE: [string, boolean, boolean, boolean][] = [
   ['IGNORED', false, false, false],
 ];
 
-describe('what is stored', () => {
-  test.each(TABLE)('%s: %j, ignored %j, ignored but errors kept %j', (state, normally, ignored, errorsKept) => {
-    expect(shouldStore(state, { ignoreResult: false, storeErrorsEvenIfIgnored: false })).toBe(normally);
-    expect(shouldStore(state, { ignoreResult: false, storeErrorsEvenIfIgnored: true })).toBe(normally);
-    expect(shouldStore(state, { ignoreResult: true, storeErrorsEvenIfIgnored: false })).toBe(ignored);
-    expect(shouldStore(state, { ignoreResult: true, storeErrorsEvenIfIgnored: true })).toBe(errorsKept);
-  });
+describe('shouldStore', () => {
+  test.each(TABLE)(
+    'for %s returns %j by default, %j with ignoreResult, and %j if errors are stored anyway',
+    (state, normally, ignored, errorsKept) => {
+      expect(shouldStore(state, { ignoreResult: false, storeErrorsEvenIfIgnored: false })).toBe(normally);
+      expect(shouldStore(state, { ignoreResult: false, storeErrorsEvenIfIgnored: true })).toBe(normally);
+      expect(shouldStore(state, { ignoreResult: true, storeErrorsEvenIfIgnored: false })).toBe(ignored);
+      expect(shouldStore(state, { ignoreResult: true, storeErrorsEvenIfIgnored: true })).toBe(errorsKept);
+    },
+  );
 });

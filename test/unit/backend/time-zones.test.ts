@@ -14,7 +14,7 @@ test.each([
 });
 
 test.each([null, '0000-00-00 00:00:00', 'infinity', '01.07.2026 12:00:00', 1_700_000_000])(
-  '%s is not a time',
+  'readStoredTime returns null for %s',
   (stored) => {
     expect(readStoredTime(stored, zones('UTC'))).toBeNull();
   },
@@ -26,6 +26,6 @@ test.each([
   // 01:30 in summer time. A row that is written 40 minutes later says 01:10.
   ['winter time shortly before it begins', '2026-11-01T06:30Z', zones('America/Chicago'), '2026-11-01 00:30'],
   ['winter time shortly before it ends', '2026-03-08T07:30Z', zones('America/Chicago'), '2026-03-08 01:30'],
-])('the bound of the cleanup is in %s', (_what, instant, columnZones, bound) => {
+])('the cleanup cutoff is expressed in %s', (_what, instant, columnZones, bound) => {
   expect(boundInEveryZone(Date.parse(instant), columnZones).wallClock).toBe(`${bound}:00.000000`);
 });

@@ -6,7 +6,7 @@ import { Celeriac } from '../../../src/client/app.ts';
 import { ConfigError } from '../../../src/errors.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 
-test('an entry has what beat_schedule says, its options under our names', () => {
+test('readEntry reads a beat_schedule entry and converts its option names to camelCase', () => {
   const options = { queue: 'q', time_limit: 5, softTimeLimit: 4, expires: null, headers: { h: 1 } };
   const entry = readEntry('e', { task: 't', schedule: 10, args: null, kwargs: { k: 1 }, options });
   expect({ ...entry, schedule: String(entry.schedule) }).toEqual({
@@ -19,7 +19,7 @@ test('an entry has what beat_schedule says, its options under our names', () => 
   });
 });
 
-test('numbers in texts are numbers, and a name has no blanks around it', () => {
+test('readEntry converts numeric strings to numbers and trims names', () => {
   const options = { expires: '60', priority: '5', countdown: '1_000', queue: ' mails', routing_key: 'a b ' };
   const entry = readEntry('e', { task: 'tasks.mail\u00a0', schedule: '60', relative: 'yes', options });
   expect(entry).toMatchObject({
@@ -29,7 +29,7 @@ test('numbers in texts are numbers, and a name has no blanks around it', () => {
   expect(entry.schedule.toJSON()).toEqual({ __type__: 'interval', every: 60, relative: true });
 });
 
-test('relative belongs to intervals', () => {
+test('the relative option applies only to interval schedules', () => {
   const read = (schedule: unknown): unknown =>
     readEntry('e', { task: 't', schedule, relative: true }).schedule.toJSON();
   expect(read(60)).toEqual({ __type__: 'interval', every: 60, relative: true });
@@ -57,14 +57,14 @@ test.each([
   [{ task: 't', schedule: 1, options: { priority: 'high' } }, 'option priority must be a number, not "high"'],
   [{ task: 't', schedule: 1, options: { routing_key: 5 } }, 'option routingKey must be a string, not 5'],
   [10, 'it must be a dict'],
-])('%j is refused, by the name of the entry', (fields, message) => {
+])('the entry %j is rejected with an error that names it', (fields, message) => {
   const read = (): unknown => readEntry('nightly', fields);
   expect(read).toThrow(ConfigError);
   expect(read).toThrow('entry "nightly"');
   expect(read).toThrow(message);
 });
 
-test('what the code adds stands over the settings, named as Python prints the call', () => {
+test('addPeriodicTask overrides beat_schedule, and names an entry after its call as Python does', () => {
   const log: string[] = [];
   const beatSchedule = { both: { task: 'old', schedule: 1 }, own: { task: 'own', schedule: 1 } };
   const app = new Celeriac('a', { beatSchedule });
@@ -83,7 +83,7 @@ test('what the code adds stands over the settings, named as Python prints the ca
   expect(log).toEqual([expect.stringContaining("WARNING Periodic task key='tasks.add(2, 2)' shadowed")]);
 });
 
-test('a chain is no periodic task', () => {
+test('addPeriodicTask rejects a chain', () => {
   const app = new Celeriac('a');
   const add = app.task('tasks.add', (x: number, y: number) => x + y);
   expect(() => app.addPeriodicTask(1, chain(add.s(1, 2), add.s(3)))).toThrow('schedule a task that sends the chain');

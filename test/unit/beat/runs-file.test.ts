@@ -15,17 +15,17 @@ afterAll(() => rmSync(root, { recursive: true }));
 const folder = (): string => mkdtempSync(join(root, 'x'));
 const kept: StoredRuns = { zone: 'Europe/Rome', runs: new Map([['__proto__', { lastRunAt: 5, totalRunCount: 1 }]]) };
 
-test('what was kept is read again, whatever the names', () => {
+test('the schedule file round-trips entries with any name', () => {
   const path = join(folder(), 'schedule');
   new RunsFile(path, keepingLogger()).create(kept);
   expect(new RunsFile(path, keepingLogger()).read()).toEqual(kept);
 });
 
 test.each([
-  ['a part of one', '{"format":"celeriac-beat","zone":"UT'],
-  ['a part that is wrong', '{"format":"celeriac-beat","entries":{}}'],
+  ['truncated JSON', '{"format":"celeriac-beat","zone":"UT'],
+  ['invalid fields', '{"format":"celeriac-beat","entries":{}}'],
   ['nothing but zeros', '\0\0\0'],
-])('a file with %s is put aside, and nothing of it lost', (_what, text) => {
+])('a schedule file with %s is renamed to a backup, with its content intact', (_what, text) => {
   const inside = folder();
   const path = join(inside, 'schedule');
   const log: string[] = [];
@@ -38,16 +38,19 @@ test.each([
   expect(log).toHaveLength(2);
 });
 
-test.each(['{"zone":"UTC","entries":{}}', 'broker_url: redis://h\n'])('the file of somebody else stays: %j', (text) => {
-  const path = join(folder(), 'settings');
-  writeFileSync(path, text);
-  const read = (): unknown => new RunsFile(path, keepingLogger()).read();
-  expect(read).toThrow(ConfigError);
-  expect(read).toThrow(`${path} is not a beat schedule file and was left unchanged`);
-  expect(readFileSync(path, 'utf8')).toBe(text);
-});
+test.each(['{"zone":"UTC","entries":{}}', 'broker_url: redis://h\n'])(
+  'an unrelated file at the schedule path is rejected and left unchanged: %j',
+  (text) => {
+    const path = join(folder(), 'settings');
+    writeFileSync(path, text);
+    const read = (): unknown => new RunsFile(path, keepingLogger()).read();
+    expect(read).toThrow(ConfigError);
+    expect(read).toThrow(`${path} is not a beat schedule file and was left unchanged`);
+    expect(readFileSync(path, 'utf8')).toBe(text);
+  },
+);
 
-test('a file that an editor has saved is read', () => {
+test('a schedule file with a byte order mark and CRLF line endings is read', () => {
   const path = join(folder(), 'schedule');
   new RunsFile(path, keepingLogger()).create(kept);
   writeFileSync(
@@ -57,7 +60,7 @@ test('a file that an editor has saved is read', () => {
   expect(new RunsFile(path, keepingLogger()).read()).toEqual(kept);
 });
 
-test('an empty file is one to begin with', () => {
+test('an empty schedule file resets all schedules, with a warning', () => {
   const path = join(folder(), 'schedule');
   const log: string[] = [];
   writeFileSync(path, '');
@@ -66,7 +69,7 @@ test('an empty file is one to begin with', () => {
   expect(readFileSync(path, 'utf8')).toBe('');
 });
 
-test('a last run that is no date is forgotten', () => {
+test('an entry with an invalid last run time is dropped', () => {
   const path = join(folder(), 'schedule');
   const runs = new Map([1, 1e300].map((lastRunAt) => [String(lastRunAt), { lastRunAt, totalRunCount: 1 }]));
   new RunsFile(path, keepingLogger()).create({ zone: 'UTC', runs });
@@ -86,7 +89,7 @@ test.each([
   expect(readFileSync(path)).toEqual(bytes);
 });
 
-test("a file of Python's beat beside ours is told of", () => {
+test('beat warns if a Python schedule file exists next to its own', () => {
   const path = join(folder(), 'schedule');
   writeFileSync(`${path}.dat`, '');
   const log: string[] = [];
@@ -94,7 +97,7 @@ test("a file of Python's beat beside ours is told of", () => {
   expect(log).toEqual([expect.stringMatching(/^WARNING beat: .*schedule\.dat is the schedule of Python's beat/)]);
 });
 
-test('a place that cannot be written is told at the start, and later once', () => {
+test('an unwritable schedule path throws at startup, and later write failures are logged once', () => {
   const path = join(folder(), 'missing', 'schedule');
   const log: string[] = [];
   const file = new RunsFile(path, keepingLogger(log));
@@ -104,7 +107,7 @@ test('a place that cannot be written is told at the start, and later once', () =
   expect(log).toEqual([`ERROR beat: cannot write ${path}`]);
 });
 
-test('another beat that has the same file is told of once', () => {
+test('beat logs once that another beat uses the same schedule file', () => {
   const path = join(folder(), 'schedule');
   const log: string[] = [];
   const [first, second] = [new RunsFile(path, keepingLogger(log)), new RunsFile(path, keepingLogger(log))];

@@ -8,7 +8,7 @@ import { keepingLogger } from '../../support/quiet-logger.ts';
 beforeEach(() => void jest.useFakeTimers());
 afterEach(() => void jest.useRealTimers());
 
-test('an interval of 0 keeps neither Redis nor this process busy', async () => {
+test('a periodic job with an interval of 0 does not busy-loop', async () => {
   const ending = new AbortController();
   const chores = new BackgroundRunner({
     redis: {} as RedisPort,
@@ -30,6 +30,6 @@ test.each([
   [60, 3600, 10],
   [20, 8, 2],
   [20, 0, 0.05],
-])('a lease of %d s is renewed in time, with a visibility timeout of %d s, too', (lease, visibility, expected) => {
+])('a lease of %d s is renewed in time with a visibility timeout of %d s', (lease, visibility, expected) => {
   expect(renewalSeconds(lease, visibility)).toBe(expected);
 });

@@ -37,9 +37,9 @@ function limits(limited: string, dueAt: number, take: WaitListSource['take']): W
 
 export class FetcherRig {
   demand: Demand = { free: 1, room: 0, ahead: 0 };
-  /** Its tasks may have to wait. */
+  /** The name of a task that has a limit. */
   limited: string | undefined;
-  /** When something that waits for a limit may start. */
+  /** The time at which the next task in a limit's wait list may start. */
   startsAt = Infinity;
   readonly skippedTasks = new SkippedTasks();
   readonly deliveries: Delivery[] = [];
@@ -85,7 +85,7 @@ export class FetcherRig {
     this.fetcher.start();
   }
 
-  /** The next call, once the event loop has turned often enough for it; answers what is of no interest here. */
+  /** Waits some event loop turns for the next call with this name. Replies to irrelevant calls automatically. */
   async next(name: string): Promise<Call> {
     for (let turn = 0; turn < 50; turn += 1) {
       const at = this.#calls.findIndex((call) => call.name === name);
@@ -95,7 +95,7 @@ export class FetcherRig {
     throw new Error(`no call of ${name}: the fetcher waits (calls open: ${this.#calls.map((c) => c.name).join(', ')})`);
   }
 
-  /** One message came. */
+  /** Returns a `take` reply with one message. */
   static taken(): unknown[] {
     return [1, [], [1, 'tag', Buffer.from(envelope())], [], 0, []];
   }

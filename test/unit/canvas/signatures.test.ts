@@ -30,18 +30,18 @@ const wire = (fields: Record<string, unknown> = {}): Record<string, unknown> => 
 });
 
 describe('a signature', () => {
-  test('is JSON as Python writes it', () => {
+  test('serializes to the same JSON as in Python', () => {
     expect(dumps(signature('tasks.add', { args: [1, 2], kwargs: { z: 3 }, countdown: 5, timeLimit: 9 }))).toBe(
       '{"task": "tasks.add", "args": [1, 2], "kwargs": {"z": 3}, "options": {"countdown": 5, "time_limit": 9}, "subtask_type": null, "immutable": false}',
     );
   });
 
-  test('keeps what it does not know, and gives it back', () => {
+  test('preserves unknown fields and options', () => {
     const data = wire({ chord_size: 3, options: { made_up: 1, stamped_headers: ['a'], a: 'b' } });
     expect(JSON.parse(JSON.stringify(signature(data)))).toEqual(data);
   });
 
-  test('merges arguments before its own, keywords and options over them', () => {
+  test('prepends args and overrides kwargs and options when it is cloned', () => {
     const copy = signature('t', { args: [2], kwargs: { a: 1, b: 1 }, priority: 1 }).clone(
       [1],
       { b: 2 },
@@ -50,12 +50,12 @@ describe('a signature', () => {
     expect([copy.args, copy.kwargs, copy.options]).toEqual([[1, 2], { a: 1, b: 2 }, { priority: 2 }]);
   });
 
-  test('that is immutable takes options only', () => {
+  test('that is immutable ignores new arguments but accepts options', () => {
     const copy = signature('t', { args: [2], immutable: true }).clone([1], { b: 2 }, { priority: 2 });
     expect([copy.args, copy.kwargs, copy.options]).toEqual([[2], {}, { priority: 2 }]);
   });
 
-  test('keeps its group and its stamps, whatever a call says', () => {
+  test('keeps its group id and stamps even if a call overrides them', () => {
     const stamped = signature('t', { groupId: 'g', stamps: { customer: 'a' } });
     expect(stamped.clone([], {}, { group_id: 'other', customer: 'b', queue: 'q' }).options).toEqual({
       group_id: 'g',
@@ -65,18 +65,18 @@ describe('a signature', () => {
     });
   });
 
-  test('is frozen once', () => {
+  test('keeps its id when it is frozen a second time', () => {
     const frozen = s('t');
     const { id } = frozen.freeze({ rootId: 'r', parentId: 'p' });
     expect(frozen.freeze({ taskId: 'other' }).id).toBe(id);
     expect([frozen.id, frozen.rootId, frozen.parentId]).toEqual([id, 'r', 'p']);
   });
 
-  test('is told the nearest option for one that is none', () => {
+  test('rejects an unknown option and suggests the closest one', () => {
     expect(() => s('t').set({ countdwn: 5 } as never)).toThrow('unknown option "countdwn" (did you mean "countdown"?)');
   });
 
-  test('links a callback once', () => {
+  test('ignores a duplicate callback', () => {
     const linked = s('t');
     linked.link(s('callback'));
     linked.link(s('callback'));
@@ -84,7 +84,7 @@ describe('a signature', () => {
     expect(linked.flattenLinks().map(({ task }) => task)).toEqual(['t', 'callback']);
   });
 
-  test('has callbacks of its own in a copy', () => {
+  test('does not share its callbacks with a clone', () => {
     const original = s('t').onError(s('errback'));
     const copy = original.clone();
     copy.stamp({ customer: 'a' });
@@ -92,12 +92,12 @@ describe('a signature', () => {
     expect(JSON.stringify(copy.options['link_error'])).toContain('customer');
   });
 
-  test('without an app is not sent, and says how it could be', async () => {
+  test('without an app cannot be sent, and the error suggests app.signature()', async () => {
     await expect(s('t').applyAsync()).rejects.toThrow(InvalidSignatureError);
     await expect(chain(s('a'), s('b')).applyAsync()).rejects.toThrow(/app\.signature\(\)/);
   });
 
-  test('is not the task itself, nor a call that was sent', () => {
+  test('is required in a canvas: a task or an already sent call is rejected with a hint', () => {
     const task = new Celeriac('a').task('tasks.add', (x: number) => x);
     const isTask = 'signature: "tasks.add" is a task; write its call with .s(), as in add.s(2, 2)';
     for (const wrong of [
@@ -114,7 +114,7 @@ describe('a signature', () => {
   });
 
   test.each([[s('a')], undefined, null, 5, {}])(
-    'links no %j, which workers would discard the task for',
+    'rejects the link %j, which would make workers discard the task',
     async (wrong) => {
       const app = new Celeriac('a');
       expect(() => s('t').link(wrong as never)).toThrow(/^link must /);
@@ -130,31 +130,31 @@ describe('a signature', () => {
     expect(linked.flattenLinks().map(({ task }) => task)).toEqual(['t', 'callback']);
   });
 
-  test('says what sets arguments, and what stamps are', () => {
+  test('explains the correct usage if set() gets args or stamp() gets a string', () => {
     expect(() => s('t').set({ args: [1] } as never)).toThrow('to change arguments, use replace({ args, kwargs })');
     expect(() => s('t').stamp('c1' as never)).toThrow("stamp() takes stamps by name, such as { customer: 'c1' }");
   });
 
-  test('null is no signature, and stays null', () => {
+  test('is optional in maybeSignature, which returns null for null and undefined', () => {
     expect(maybeSignature(null)).toBeNull();
     expect(maybeSignature(undefined)).toBeNull();
   });
 });
 
-describe('what is composed', () => {
-  test('a chain of chains is one chain, a group before a task a chord', () => {
+describe('canvas composition', () => {
+  test('nested chains are flattened, and a group followed by a task becomes a chord', () => {
     expect((chain(s('a'), chain(s('b'), s('c'))) as Chain).tasks.map(({ task }) => task)).toEqual(['a', 'b', 'c']);
     expect(group(s('a'), s('b')).pipe(s('c'))).toBeInstanceOf(Chord);
     expect(chain(s('a'), group(s('b'), s('c')), s('d')).toString()).toBe('a() | %d([b(), c()])');
   });
 
-  test('a chain of 10,000 tasks is put together at once', () => {
+  test('a chain of 10,000 tasks can be built and frozen', () => {
     const long = chain(Array.from({ length: 10_000 }, (_, n) => s('t', n))) as Chain;
     expect(long.tasks).toHaveLength(10_000);
     expect(long.freeze().parent).not.toBeNull();
   });
 
-  test('the result of a chain has the links before it as its parents', () => {
+  test("a chain's result has the earlier tasks' results as its parents", () => {
     const canvas = chain(s('a'), s('b'), s('c')) as Chain;
     const result = canvas.freeze();
     expect([result.id, result.parent?.id, result.parent?.parent?.id]).toEqual(
@@ -162,12 +162,12 @@ describe('what is composed', () => {
     );
   });
 
-  test('a chord counts its header: chains by their last part, chords by their body', () => {
+  test('the chord size counts a nested chain by its last step and a nested chord by its body', () => {
     const header = group(s('a'), chain(s('b'), group(s('c'), s('d'))), chord([s('e'), s('f')], s('g')));
     expect(header.chordSize()).toBe(4);
   });
 
-  test('an empty group or chain is none that could fail', () => {
+  test('an empty group or chain freezes to an empty result', () => {
     expect(group([]).freeze().results).toEqual([]);
     expect(
       chain([] as AnySignature[])
@@ -176,12 +176,12 @@ describe('what is composed', () => {
     ).toEqual([]);
   });
 
-  test('chunks need a size', () => {
+  test('chunks() requires a positive integer size', () => {
     expect(() => chunks(s('t'), [[1]], 0)).toThrow(InvalidSignatureError);
     expect(() => chunks(s('t'), [[1]], 1.5)).toThrow('chunks of "t" need a size of at least 1, found 1.5');
   });
 
-  test('a group takes no callbacks at the call', async () => {
+  test('applyAsync on a group rejects link and linkError', async () => {
     const app = new Celeriac('t', { brokerUrl: 'redis://localhost:1' });
     await expect(group(app.signature('t')).applyAsync({ link: s('x') })).rejects.toThrow(
       'Cannot add link to group: use a chord',
@@ -205,17 +205,17 @@ describe('what is composed', () => {
   });
 });
 
-describe('signatures from the wire', () => {
+describe('deserializing a signature', () => {
   const tasks = (list: unknown): Record<string, unknown> =>
     wire({ task: 'celery.chain', subtask_type: 'chain', kwargs: { tasks: list } });
 
   test.each<[string, unknown, string | RegExp]>([
     ['a number', 7, 'signature must be an object, found 7'],
     ['a list', [1], 'signature must be an object, found an array'],
-    ['nothing of a task', {}, 'signature must name its task, found nothing'],
+    ['an object without a task', {}, 'signature must name its task, found nothing'],
     ['a task that is a number', { task: 7 }, 'signature must name its task, found 7'],
     ['an empty task', { task: '' }, 'signature must name its task, found ""'],
-    ['args that are a text', wire({ args: 'ab' }), 'signature of "t": args must be an array or null, found "ab"'],
+    ['args that are a string', wire({ args: 'ab' }), 'signature of "t": args must be an array or null, found "ab"'],
     ['kwargs that are a list', wire({ kwargs: [] }), 'kwargs must be an object or null, found an array'],
     ['options that are a number', wire({ options: 7 }), 'options must be an object or null, found 7'],
     ['a subtask type that is a number', wire({ subtask_type: 7 }), 'subtask_type must be a string or null, found 7'],
@@ -224,7 +224,11 @@ describe('signatures from the wire', () => {
       wire({ subtask_type: 'tree' }),
       /unknown subtask_type "tree" \(known: chain, group, chord/,
     ],
-    ['a subtask type of every object', wire({ subtask_type: 'constructor' }), 'unknown subtask_type "constructor"'],
+    [
+      'a subtask type named like a member of Object.prototype',
+      wire({ subtask_type: 'constructor' }),
+      'unknown subtask_type "constructor"',
+    ],
     ['a chain without tasks', wire({ subtask_type: 'chain' }), 'tasks must be an array of signatures, found null'],
     ['a chain of numbers', tasks([1]), 'task 0 of chain must be an object, found 1'],
     ['a chain of an unnamed task', tasks([wire(), {}]), 'task 1 of chain must name its task'],
@@ -234,7 +238,7 @@ describe('signatures from the wire', () => {
       'header must be a group or an array',
     ],
     [
-      'a chord of a wrong body',
+      'a chord with an invalid body',
       wire({ subtask_type: 'chord', kwargs: { header: [], body: 7 } }),
       'body of chord must be an object',
     ],
@@ -244,21 +248,21 @@ describe('signatures from the wire', () => {
       'it must be an array, found nothing',
     ],
     [
-      'chunks of no size',
+      'chunks of size 0',
       wire({ subtask_type: 'chunks', kwargs: { task: wire(), it: [], n: 0 } }),
       'need a size of at least 1',
     ],
-  ])('%s', (_what, data, message) => {
+  ])('rejects %s', (_what, data, message) => {
     expect(() => maybeSignature(data)).toThrow(InvalidSignatureError);
     expect(() => maybeSignature(data)).toThrow(message);
   });
 
-  test('what is missing is empty', () => {
+  test('uses empty defaults for missing fields', () => {
     const read = signature({ task: 't', args: null, options: null });
     expect(JSON.parse(JSON.stringify(read))).toEqual(wire());
   });
 
-  test.each(['chain', 'group', 'chord'])('a %s nested 10,000 deep is an error and no stack overflow', (subtask) => {
+  test.each(['chain', 'group', 'chord'])('rejects a %s nested 10,000 deep without a stack overflow', (subtask) => {
     let data: Record<string, unknown> = wire();
     for (let depth = 0; depth < 10_000; depth += 1) {
       const kwargs = subtask === 'chord' ? { header: [wire()], body: data } : { tasks: [data] };
@@ -268,7 +272,7 @@ describe('signatures from the wire', () => {
     expect(() => signature(data)).toThrow('nested more than 200 levels deep');
   });
 
-  test('what a loop nests without end is an error where it goes too deep', () => {
+  test('has a depth limit that also applies to signatures nested in code', () => {
     expect(() => {
       let canvas: AnySignature = s('t');
       for (let depth = 0; depth < 10_000; depth += 1) canvas = chord([canvas], s('body'));
@@ -277,11 +281,11 @@ describe('signatures from the wire', () => {
     let last = first;
     for (let depth = 0; depth < 10_000; depth += 1) last = last.link(s('t', depth));
     expect(() => first.clone()).toThrow('nested more than 200 levels deep');
-    // The next one is none the worse for it.
+    // The error does not affect the next clone.
     expect(s('t').onError(s('e')).clone().task).toBe('t');
   });
 
-  test('a name of every object is data like any other', () => {
+  test('does not let __proto__ pollute any prototype', () => {
     const data = JSON.parse(
       '{"task": "t", "__proto__": {"polluted": 1}, "kwargs": {"__proto__": {"polluted": 1}}}',
     ) as object;
@@ -291,7 +295,7 @@ describe('signatures from the wire', () => {
   });
 });
 
-describe('a canvas for people', () => {
+describe('a canvas is rendered', () => {
   const canvas = (): AnySignature => chain(s('a', 1), group(s('b'), s('c').onError(s('e'))), s('d'));
 
   test('as a tree', () => {
@@ -310,11 +314,11 @@ describe('a canvas for people', () => {
     expect(dot).toContain('label="error", style="dashed"');
   });
 
-  test('quotes what DOT would read otherwise', () => {
+  test('in DOT with quotes and backslashes escaped', () => {
     expect(canvasGraph(s('t', 'a "b" \\ c')).toDot()).toContain(String.raw`label="t('a \"b\" \\\\ c')"`);
   });
 
-  test('a group is what it holds', () => {
+  test("as a string that lists a group's tasks", () => {
     expect(String(group(s('a'), s('b')))).toBe('group([a(), b()])');
     expect(group(s('a'))).toBeInstanceOf(Group);
   });

@@ -14,7 +14,7 @@ const conf = (fields: object = {}) => ({
 });
 
 describe('conf', () => {
-  test('starts as createClient was called, and may be changed until first use', () => {
+  test("is initialized from createClient's arguments, and can be changed until first use", () => {
     const client = createClient(URL, 'redis://localhost:1/1', 'q');
     expect(client.conf).toEqual(conf());
     client.conf.CELERY_QUEUE = 'other';
@@ -22,7 +22,7 @@ describe('conf', () => {
     expect(client.app.config.brokerUrl).toBe(URL);
   });
 
-  test('what createClient was given holds against CELERY_BROKER_URL, further settings are taken', () => {
+  test("createClient's URL overrides CELERY_BROKER_URL, and extra settings are applied", () => {
     process.env['CELERY_BROKER_URL'] = 'redis://elsewhere:1/0';
     const { app } = createClient(URL, URL, 'celery', { taskSerializer: 'msgpack' });
     expect(app.config.brokerUrl).toBe(URL);
@@ -34,12 +34,12 @@ describe('conf', () => {
 
   test.each<[what: string, fields: object, settings: object]>([
     [
-      'password and db where the URL has none',
+      'password and db apply if the URL has none',
       { CELERY_BROKER: 'redis://localhost:1', CELERY_BROKER_OPTIONS: { password: 'a/b', db: 3 } },
       { brokerUrl: 'redis://:a%2Fb@localhost:1/3' },
     ],
     [
-      'but not over those of the URL',
+      'credentials and db in the URL take precedence',
       { CELERY_BROKER: 'redis://u:p@localhost:1/2', CELERY_BROKER_OPTIONS: { username: 'x', password: 'y', db: 3 } },
       { brokerUrl: 'redis://u:p@localhost:1/2' },
     ],
@@ -52,7 +52,7 @@ describe('conf', () => {
       },
     ],
     [
-      'tls that checks certificates, unless told otherwise',
+      'tls verifies certificates by default',
       { CELERY_BROKER_OPTIONS: { tls: {} } },
       { brokerUrl: 'rediss://localhost:1/0', brokerUseSsl: { ssl_cert_reqs: 'required' } },
     ],
@@ -64,7 +64,7 @@ describe('conf', () => {
         resultBackendTransportOptions: { global_keyprefix: 'b:' },
       },
     ],
-    ['how a connection is kept up: not looked at', { CELERY_BROKER_OPTIONS: { maxRetriesPerRequest: null } }, {}],
+    ['reconnect options are ignored', { CELERY_BROKER_OPTIONS: { maxRetriesPerRequest: null } }, {}],
     ['protocol 1, sent as 2', { TASK_PROTOCOL: 1 }, {}],
   ])('options of ioredis: %s', (_, fields, settings) => {
     const common = { brokerUrl: URL, resultBackend: 'redis://localhost:1/1', taskDefaultQueue: 'q' };
@@ -78,7 +78,7 @@ describe('conf', () => {
     [{ CELERY_BROKER_OPTIONS: { tls: { cert: 'x' } } }, 'conf.CELERY_BROKER_OPTIONS: tls.cert is not supported'],
     [{ CELERY_BROKER_OPTIONS: { password: {} } }, 'conf.CELERY_BROKER_OPTIONS: password must be a string, not object'],
     [{ CELERY_BROKER: 'nonsense', CELERY_BROKER_OPTIONS: { db: 1 } }, 'conf.CELERY_BROKER is not a URL'],
-  ])('%j is refused, by name', (fields, message) => {
+  ])('%j is rejected with an error that names the field', (fields, message) => {
     expect(() => settingsOf(conf(fields))).toThrow(message);
   });
 });
@@ -86,24 +86,24 @@ describe('conf', () => {
 describe("celery-node's default, amqp://", () => {
   const said = 'amqp:// is not supported, celeriac talks to Redis only';
 
-  test('is refused where a client is used', () => {
+  test('is rejected when a client sends a task', () => {
     expect(() => createClient().createTask('tasks.add').delay(1)).toThrow(said);
   });
 
-  test('is refused where a worker starts', async () => {
+  test('is rejected when a worker starts', async () => {
     await expect(createWorker().start()).rejects.toThrow(said);
   });
 });
 
 describe('a worker', () => {
-  test('refuses no handler, and a second one, in the words of celery-node', () => {
+  test("rejects a missing or duplicate handler with celery-node's error messages", () => {
     const worker = createWorker(URL, URL);
     expect(() => worker.register('tasks.add', undefined as never)).toThrow('Undefined handler');
     worker.register('tasks.add', () => 1);
     expect(() => worker.register('tasks.add', () => 1)).toThrow('Handler is already set');
   });
 
-  test('has no jobs, and stops, before it was started', async () => {
+  test('can be drained and stopped before it was started', async () => {
     const worker = createWorker(URL, URL);
     await worker.whenCurrentJobsFinished();
     await worker.stop();
@@ -111,13 +111,13 @@ describe('a worker', () => {
   });
 });
 
-test('a client refuses arguments of the wrong kind in the words of celery-node, before anything is sent', () => {
+test("a client rejects invalid args or kwargs synchronously, with celery-node's error messages", () => {
   const task = celery.createClient(URL, URL).createTask('tasks.add');
   expect(() => task.applyAsync('x' as never)).toThrow('args is not array');
   expect(() => task.applyAsync([], 'x' as never)).toThrow('kwargs is not object');
 });
 
-test('a message that cannot be made rejects get, status and result with what is wrong', async () => {
+test('an unserializable call makes get() and status() reject with the encode error', async () => {
   const client = createClient(URL, URL);
   const lines: unknown[] = [];
   client.app.logger.error = (message) => void lines.push(message);

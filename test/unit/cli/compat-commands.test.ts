@@ -22,21 +22,21 @@ function rowsBelow(heading: string): string[][] {
 
 const quoted = (text = ''): string[] => [...text.matchAll(/`([^`]+)`/g)].map(([, name = '']) => name);
 
-/** Each command with its options, by the words that call it. */
+/** Returns the full name and the options of each command. */
 function optionsOf(command: Command, words: readonly string[] = []): [name: string, options: string[]][] {
   const own: [string, string[]] = [words.join(' ') || '(global)', command.options.map(({ long }) => String(long))];
   return [own, ...command.commands.flatMap((child) => optionsOf(child, [...words, child.name()]))];
 }
 
 describe('docs/reference/compat.md', () => {
-  test('tells of each command', () => {
+  test('documents every command', () => {
     const told = rowsBelow('## Command line').flatMap(([names]) => quoted(names).map((name) => name.split(' ')[0]));
     const commands = program.commands.map((command) => command.name());
     expect(commands.length).toBeGreaterThan(15);
     expect(commands.filter((name) => !told.includes(name))).toEqual([]);
   });
 
-  test('tells of each option of each command, and of no other', () => {
+  test('documents exactly the options that each command has', () => {
     const told = new Map<string, string[]>();
     for (const [names = '', ...options] of rowsBelow('### Options of the other commands')) {
       const of = names === '(global)' ? [names] : quoted(names);

@@ -10,7 +10,7 @@ const flags = SETTING_NAMES.flatMap((name) => {
   return long === undefined ? [] : [[name, long] as const];
 });
 
-test('there are such settings', () => {
+test('the settings table names more than 15 worker flags', () => {
   expect(flags.length).toBeGreaterThan(15);
 });
 
@@ -22,7 +22,7 @@ test.each(flags)('%s is set by %s', (name, long) => {
   expect(settingsOf({ [attribute]: given }, [])[name]).toBe(set);
 });
 
-/** Options that are more than one value, or another one. */
+/** Options whose parsed value differs from the setting's value. */
 const SPECIAL: Readonly<Record<string, { given: unknown; set: string }>> = {
   umask: { given: 18, set: '022' },
   autoscale: { given: { max: 'given', min: 'given' }, set: 'given' },

@@ -31,7 +31,7 @@ const examples = [
   ...new Set(helps.flatMap(([, help]) => [...help.matchAll(/\$ (celeriac .+)/gu)].map(([, line]) => line ?? ''))),
 ];
 
-test.each(examples)('%s: is understood', async (line) => {
+test.each(examples)('the help example parses: %s', async (line) => {
   const understood: string[] = [];
   const own = await createProgram();
   for (const command of commandsBelow(own)) {
@@ -44,7 +44,7 @@ test.each(examples)('%s: is understood', async (line) => {
   expect(understood).toHaveLength(1);
 });
 
-test('blanks around names and ids that were pasted do not count', async () => {
+test('the CLI trims whitespace around task names and ids', async () => {
   const own = await createProgram();
   const given: unknown[] = [];
   for (const command of commandsBelow(own)) {

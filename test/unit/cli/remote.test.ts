@@ -9,12 +9,15 @@ test.each<[args: string[], defaultTimeout: number | undefined, seconds: number]>
   [[], 60, 60],
   [['-t', '5'], 60, 5],
   [['-t', '1'], 60, 1],
-])('%j, where the command needs %p s: waits %p s', (args, defaultTimeout, seconds) => {
-  const command = withRemoteOptions(new Command('inspect')).parse(args, { from: 'user' });
-  expect(timeoutOf(defaultTimeout === undefined ? {} : { defaultTimeout }, command)).toBe(seconds);
-});
+])(
+  'with the arguments %j, a remote command with a default timeout of %p s waits %p s',
+  (args, defaultTimeout, seconds) => {
+    const command = withRemoteOptions(new Command('inspect')).parse(args, { from: 'user' });
+    expect(timeoutOf(defaultTimeout === undefined ? {} : { defaultTimeout }, command)).toBe(seconds);
+  },
+);
 
-test('workers that share a name count as one, and are warned of', async () => {
+test('workers with the same name count as one and cause a warning', async () => {
   const said: string[] = [];
   const hear = (text: unknown): boolean => said.push(String(text)) > 0;
   const spies = [process.stdout, process.stderr].map((stream) => jest.spyOn(stream, 'write').mockImplementation(hear));

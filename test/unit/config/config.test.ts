@@ -31,13 +31,13 @@ const refusal = (sources: Parameters<typeof resolveConfig>[0]): string => {
 };
 const settings = (value: Record<string, unknown>): Settings => value;
 
-describe('names', () => {
-  test('lower-case and camelCase names mean the same', () => {
+describe('setting names', () => {
+  test('snake_case and camelCase names are equivalent', () => {
     const config: Config = resolveConfig({ explicit: { task_acks_late: true, workerPrefetchMultiplier: 1 } });
     expect([config.taskAcksLate, config.workerPrefetchMultiplier]).toEqual([true, 1]);
   });
 
-  test('the type of each setting follows from the table', () => {
+  test("each setting's TypeScript type is derived from the settings table", () => {
     const config = resolveConfig();
     const typed: [
       boolean,
@@ -68,7 +68,7 @@ describe('names', () => {
     expect(refusal({ explicit: settings({ [key]: 1 }) })).toBe(`the app: unknown setting "${key}", ${hint}`);
   });
 
-  test('names from before Celery 4 are read, and told of', () => {
+  test('names from before Celery 4 are accepted with a warning', () => {
     const module = { CELERYD_CONCURRENCY: 3, BROKER_URL: 'redis://old', CELERY_RESULT_DBURI: 'sqlite://' };
     const config = resolveConfig({ module });
     expect([config.workerConcurrency, config.brokerUrl]).toEqual([3, 'redis://old']);
@@ -78,19 +78,19 @@ describe('names', () => {
     ]);
   });
 
-  test('an old name counts where the new one is missing', () => {
+  test('an old name applies only if the new name is absent', () => {
     const module = { CELERY_DEFAULT_QUEUE: 'old', CELERY_TASK_DEFAULT_QUEUE: 'new', CELERY_ACKS_LATE: true };
     expect(resolveConfig({ module })).toMatchObject({ taskDefaultQueue: 'new', taskAcksLate: true });
   });
 
-  test("names are read as in Django's settings, with its time zone where Celery has none", () => {
+  test('Django-style names are accepted, and TIME_ZONE is the fallback time zone', () => {
     const module = { CELERY_TASK_TIME_LIMIT: 60, REDBEAT_LOCK_TIMEOUT: 45, TIME_ZONE: 'Europe/Rome' };
     const config = resolveConfig({ module });
     expect(config).toMatchObject({ taskTimeLimit: 60, redbeatLockTimeout: 45, timezone: 'Europe/Rome', warnings: [] });
     expect(resolveConfig({ module: { ...module, CELERY_TIMEZONE: 'UTC' } }).timezone).toBe('UTC');
   });
 
-  test('names in capitals that are no settings belong to others, and are told of in one line', () => {
+  test('unknown upper-case names are ignored with a single warning', () => {
     const others = { CELERY_EMAIL_BACKEND: 'x', CELERY_SOFT_TIME_LIMIT: 5, DEBUG: true };
     expect(resolveConfig({ module: others }).warnings).toEqual([
       'the settings module: ignoring names that are not Celery settings: "CELERY_EMAIL_BACKEND", ' +
@@ -126,7 +126,7 @@ describe('names', () => {
     expect(readings).not.toContain('ACKS_LATE');
   });
 
-  test('all unknown settings are told of at once', () => {
+  test('all unknown settings are reported in one error', () => {
     expect(refusal({ module: { task_ack_late: 1, timezne: 'UTC' } })).toBe(
       'the settings module: unknown setting "task_ack_late", did you mean "task_acks_late"?; ' +
         'unknown setting "timezne", did you mean "timezone"?',
@@ -148,7 +148,7 @@ describe('names', () => {
     );
   });
 
-  test("settings of Celery's other brokers and backends are only warned of", () => {
+  test('settings for unsupported brokers and backends cause only warnings', () => {
     const { warnings } = resolveConfig({
       module: { mongodb_backend_settings: {}, cassandraServers: [], broker_transport: 'amqp' },
     });
@@ -156,13 +156,13 @@ describe('names', () => {
     expect(warnings[0]).toContain('"mongodb_backend_settings" has no effect');
   });
 
-  test('settings that are no object are refused', () => {
+  test('settings that are not an object are rejected', () => {
     for (const module of [[], 'x', 7])
       expect(refusal({ module })).toBe('the settings module: settings must be an object');
   });
 });
 
-describe('values', () => {
+describe('setting values', () => {
   test.each<[string, unknown, string]>([
     ['task_acks_late', 'perhaps', 'the app: task_acks_late must be true or false, not "perhaps"'],
     ['taskAcksLate', 2, 'the app: taskAcksLate must be true or false, not 2'],
@@ -229,16 +229,16 @@ describe('values', () => {
       { ' tasks.send': ' mails', 'a.*': { queue: 'a ' } },
       { 'tasks.send': 'mails', 'a.*': { queue: 'a' } },
     ],
-  ])('blanks around names do not count: %s = %j', (key, value, expected) => {
+  ])('whitespace around names is trimmed: %s = %j', (key, value, expected) => {
     const config = resolveConfig({ explicit: settings({ [key]: value }) });
     expect(config[key as keyof Config]).toEqual(expected);
   });
 
-  test('a serializer that only Python knows is none of the worker’s business', () => {
+  test('a task_serializer that only Python supports is accepted', () => {
     expect(resolveConfig({ explicit: { task_serializer: 'auth' } }).taskSerializer).toBe('auth');
   });
 
-  test('a refused value does not show its password', () => {
+  test('the error for an invalid value hides its password', () => {
     expect(refusal({ explicit: settings({ redis_password: 77_777 }) })).not.toContain('77');
     expect(refusal({ explicit: settings({ broker_url: ['redis://:hunter2@h', 7] }) })).not.toContain('hunter2');
     expect(refusal({ explicit: settings({ broker_transport_options: [{ password: 'hunter2' }] }) })).not.toContain(
@@ -246,7 +246,7 @@ describe('values', () => {
     );
   });
 
-  test('a concurrency of "auto", or of 0 as in Celery, leaves it to the pool', () => {
+  test('a concurrency of "auto", or 0 as in Celery, selects the pool\'s default', () => {
     for (const value of ['auto', ' AUTO ', 0, null]) {
       expect(resolveConfig({ explicit: settings({ worker_concurrency: value }) }).workerConcurrency).toBeNull();
     }
@@ -254,17 +254,17 @@ describe('values', () => {
     expect(resolveConfig({ explicit: { workerConcurrency: 4 }, cli }).workerConcurrency).toBeNull();
   });
 
-  test("a broker_url of null, Celery's default, is none given", () => {
+  test("a broker_url of null, Celery's default, counts as unset", () => {
     expect(resolveConfig({ module: { broker_url: null }, env: { REDIS_URL: 'redis://h' } }).brokerUrl).toBe(
       'redis://h',
     );
   });
 
-  test('a single content type is a list of one', () => {
+  test('a single content type is converted to a list', () => {
     expect(resolveConfig({ module: { accept_content: 'json' } }).acceptContent).toEqual(['json']);
   });
 
-  test('values of settings that take anything keep their identity, functions and class instances too', () => {
+  test('functions and class instances in free-form settings are not copied', () => {
     const route = (): string => 'x';
     const when = new Date();
     const config = resolveConfig({ explicit: { task_routes: route, beatSchedule: { entry: when } } });
@@ -272,7 +272,7 @@ describe('values', () => {
     expect(config.beatSchedule.entry).toBe(when);
   });
 
-  test('the result and what hangs on it are frozen, what was given is not', () => {
+  test('the resolved config is deeply frozen, but the input objects are not', () => {
     const options = { visibility_timeout: 10 };
     const config = resolveConfig({ explicit: { brokerTransportOptions: options } });
     expect(() => ((config as { taskAcksLate: boolean }).taskAcksLate = true)).toThrow(TypeError);
@@ -286,7 +286,7 @@ describe('values', () => {
 });
 
 describe('precedence', () => {
-  test('command line, variables, app, module, default', () => {
+  test('the order is command line, environment, app, module, default', () => {
     const module = { task_default_queue: 'module', worker_concurrency: 1, task_time_limit: 1, result_expires: 1 };
     const explicit = { taskDefaultQueue: 'app', workerConcurrency: 2, task_time_limit: 2 };
     const env = { CELERY_TASK_DEFAULT_QUEUE: 'env', CELERY_WORKER_CONCURRENCY: '3' };

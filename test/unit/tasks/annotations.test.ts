@@ -9,21 +9,21 @@ describe('task_annotations', () => {
   // The first two cases match Celery 5.6.3 with the same settings.
   test.each([
     [
-      'the star overrides the name',
+      'the "*" entry overrides the entry for the task name',
       { '*': { rate_limit: '1/s', max_retries: 1 }, a: { rate_limit: '2/s' } },
       { rateLimit: '1/s', maxRetries: 1, acksLate: true },
     ],
     [
-      'of a list the first of each counts',
+      'in a list, the first "*" entry and the first named entry apply',
       [
         { '*': { rate_limit: '1/s', max_retries: 1 } },
         { a: { rate_limit: '2/s', priority: 3 }, '*': { time_limit: 5 } },
       ],
       { rateLimit: '1/s', maxRetries: 1, priority: 3, timeLimit: undefined },
     ],
-    ['a pattern is only a name', { 'a*': { rateLimit: '2/s' } }, { rateLimit: '9/s' }],
-    ['camelCase means the same', { a: { rateLimit: '2/s' } }, { rateLimit: '2/s' }],
-    ['null takes a limit away', { a: { rate_limit: null } }, { rateLimit: null }],
+    ['glob patterns are not expanded', { 'a*': { rateLimit: '2/s' } }, { rateLimit: '9/s' }],
+    ['option names may be camelCase', { a: { rateLimit: '2/s' } }, { rateLimit: '2/s' }],
+    ['null removes a rate limit', { a: { rate_limit: null } }, { rateLimit: null }],
   ])('%s', (_what, setting, expected) => {
     const { options } = annotated(task, setting);
     expect(Object.fromEntries(Object.keys(expected).map((name) => [name, options[name as never]]))).toEqual(expected);

@@ -131,7 +131,7 @@ describe('autoretryFor', () => {
 
 test.each<[what: string, thrown: unknown, kind: string]>([
   ['another error', new RangeError('x'), 'failure'],
-  ['one that dontAutoretryFor lists', new VeryFlaky('x'), 'failure'],
+  ['an error that dontAutoretryFor lists', new VeryFlaky('x'), 'failure'],
   ['Ignore', new Ignore(), 'ignored'],
   ['Reject', new Reject('x'), 'rejected'],
 ])('autoretryFor does not retry %s', async (_what, thrown, kind) => {
@@ -175,13 +175,23 @@ describe('the arguments of a retry', () => {
   const parameters = ['a', 'b', 'c'].map((name) => ({ name, kind: 'positional' as const, required: false }));
   // The expected arguments were observed with Celery 5.7.0.
   test.each<[what: string, plan: Partial<Arguments>, request: Arguments, next: Arguments]>([
-    ['what the request had', {}, { args: [1], kwargs: { b: 2 } }, { args: [1], kwargs: { b: 2 } }],
-    ['args over kwargs', { args: [5] }, { args: [], kwargs: { a: 1, b: 2 } }, { args: [5], kwargs: { b: 2 } }],
-    ['kwargs over args', { kwargs: { b: 6 } }, { args: [1, 2], kwargs: {} }, { args: [1, 6], kwargs: {} }],
+    ['default to those of the request', {}, { args: [1], kwargs: { b: 2 } }, { args: [1], kwargs: { b: 2 } }],
+    [
+      'replace old keywords with new positional arguments',
+      { args: [5] },
+      { args: [], kwargs: { a: 1, b: 2 } },
+      { args: [5], kwargs: { b: 2 } },
+    ],
+    [
+      'replace old positional arguments with new keywords',
+      { kwargs: { b: 6 } },
+      { args: [1, 2], kwargs: {} },
+      { args: [1, 6], kwargs: {} },
+    ],
     ['new kwargs', { kwargs: { c: 6 } }, { args: [1], kwargs: { b: 2 } }, { args: [1], kwargs: { c: 6 } }],
     ['both anew', { args: [1], kwargs: { b: 2 } }, { args: [3], kwargs: { a: 4 } }, { args: [1], kwargs: { b: 2 } }],
     [
-      'more args than names',
+      'keep positional arguments beyond the named parameters',
       { kwargs: { a: 0 } },
       { args: [1, 2, 3, 4], kwargs: {} },
       { args: [0, 2, 3, 4], kwargs: {} },
@@ -191,8 +201,16 @@ describe('the arguments of a retry', () => {
   });
 
   test.each<[what: string, plan: Partial<Arguments>, request: Arguments]>([
-    ["args over a keyword in Python's spelling", { args: [2] }, { args: [], kwargs: { version_id: 1 } }],
-    ["a keyword in Python's spelling over args", { kwargs: { version_id: 2 } }, { args: [1], kwargs: {} }],
+    [
+      'replace a snake_case keyword with a new positional argument',
+      { args: [2] },
+      { args: [], kwargs: { version_id: 1 } },
+    ],
+    [
+      'replace a positional argument with a new snake_case keyword',
+      { kwargs: { version_id: 2 } },
+      { args: [1], kwargs: {} },
+    ],
   ])('%s', async (_, { args = null, kwargs = null }, request) => {
     const { definition } = bench((versionId: number, more = 0) => [versionId, more]);
     const next = nextArguments({ args, kwargs }, request, definition.parameters);
@@ -203,11 +221,26 @@ describe('the arguments of a retry', () => {
     const open = z.object({ id: z.number(), itemCount: z.number() });
     const closed = open.transform((input) => input);
     test.each<[what: string, schema: z.ZodType, plan: Partial<Arguments>, request: Arguments]>([
-      ['keywords over the whole', open, { kwargs: { itemCount: 2 } }, { args: [{ id: 1, itemCount: 9 }], kwargs: {} }],
-      ['the same without keys', closed, { kwargs: { itemCount: 2 } }, { args: [{ id: 1, itemCount: 9 }], kwargs: {} }],
-      ['keywords over args', open, { kwargs: { id: 1, item_count: 2 } }, { args: [7, 9], kwargs: {} }],
       [
-        'the whole over keywords',
+        'merge new keywords into the input object',
+        open,
+        { kwargs: { itemCount: 2 } },
+        { args: [{ id: 1, itemCount: 9 }], kwargs: {} },
+      ],
+      [
+        'merge new keywords if the schema hides its keys',
+        closed,
+        { kwargs: { itemCount: 2 } },
+        { args: [{ id: 1, itemCount: 9 }], kwargs: {} },
+      ],
+      [
+        'replace positional arguments with new keywords',
+        open,
+        { kwargs: { id: 1, item_count: 2 } },
+        { args: [7, 9], kwargs: {} },
+      ],
+      [
+        'replace keywords with a new input object',
         open,
         { args: [{ id: 1, itemCount: 2 }] },
         { args: [], kwargs: { id: 7, item_count: 9 } },

@@ -6,14 +6,14 @@ const due = (schedule: Schedule, last: string, now: string, zone = 'UTC', deadli
   schedule.isDue(Date.parse(last), Date.parse(now), { zone, deadlineSeconds });
 
 describe('the fields of a crontab', () => {
-  test('are named as in TypeScript or as in Celery', () => {
+  test('accept camelCase and snake_case names', () => {
     const ours = crontab({ minute: '*/15', hour: 9, dayOfWeek: 'mon-fri', dayOfMonth: '1-7', monthOfYear: 'jan' });
     const theirs = { minute: '*/15', hour: 9, day_of_week: 'mon-fri', day_of_month: '1-7', month_of_year: 'jan' };
     expect(ours.toJSON()).toEqual(crontab(theirs).toJSON());
     expect(String(ours)).toBe('<crontab: */15 9 1-7 jan mon-fri (m/h/dM/MY/d)>');
   });
 
-  test('may be several numbers', () => {
+  test('accept arrays and sets of numbers', () => {
     expect(crontab({ minute: [0, 30], hour: new Set([8, 9]) }).toJSON()).toEqual({
       __type__: 'crontab',
       minute: '0,30',
@@ -24,7 +24,7 @@ describe('the fields of a crontab', () => {
     });
   });
 
-  test('that do not exist are refused with the nearest', () => {
+  test('are rejected if unknown, with the closest name as a suggestion', () => {
     expect(() => crontab({ dayOfWeeks: 1 } as object)).toThrow(
       'a crontab has no "dayOfWeeks"; did you mean "dayOfWeek"?',
     );
@@ -46,7 +46,7 @@ describe('the fields of a crontab', () => {
     expect(() => crontab(options)).toThrow(message);
   });
 
-  test('stand in a line in the order of cron', () => {
+  test('are parsed from a string in cron order', () => {
     expect(crontab.fromString(' 0  9 1 jan\tmon-fri ').toJSON()).toEqual(
       crontab({ minute: 0, hour: 9, dayOfMonth: 1, monthOfYear: 'jan', dayOfWeek: 'mon-fri' }).toJSON(),
     );
@@ -63,12 +63,12 @@ describe('a crontab is due', () => {
     expect(new Date(Date.parse('2072-02-29') + nextSeconds * 1000).toISOString()).toBe('2112-02-29T00:00:00.000Z');
   });
 
-  test('for what was missed just before midnight, which Celery forgets', () => {
+  test('for a run missed just before midnight, which Celery skips', () => {
     const late = crontab({ minute: '*/15', hour: 23 });
     expect(due(late, '2026-05-05T23:01:00Z', '2026-05-06T00:05:00Z')).toEqual({ isDue: true, nextSeconds: 82_500 });
   });
 
-  test('once for all it missed, unless the last of it is older than the deadline', () => {
+  test('once for all missed runs, unless the latest is older than the deadline', () => {
     const quarterly = crontab({ minute: '*/15' });
     const at = (deadline: number): boolean =>
       due(quarterly, '2026-05-05T10:14:59Z', '2026-05-05T10:59:00Z', 'UTC', deadline).isDue;
@@ -100,7 +100,7 @@ describe('a crontab is due', () => {
     // From midnight back to 23:00.
     [{ minute: 0, hour: '23,0' }, 'Asia/Beirut', '2024-10-26T19:00Z', ['26 23:00', '27 00:00', '27 23:00']],
     [{ minute: 0, dayOfWeek: 'sat' }, 'Asia/Beirut', '2024-10-26T19:30Z', ['26 23:00', '26 23:00', '02 00:00']],
-  ])('%j, where %s sets its clocks back', (fields, zone, last, shown) => {
+  ])('at the right times for %j when %s sets its clocks back', (fields, zone, last, shown) => {
     expect(runs(fields, zone, last, shown.length)).toEqual(shown);
   });
 
@@ -109,9 +109,9 @@ describe('a crontab is due', () => {
     [{ minute: '*/30' }, 'Europe/Paris', '2026-03-29T00:10Z', ['29 01:30', '29 03:00', '29 03:30']],
     [{ minute: 15, hour: 2 }, 'Australia/Lord_Howe', '2026-10-03T12:00Z', ['04 02:45', '05 02:15']],
     [{ minute: 0, hour: 0 }, 'America/Havana', '2026-03-07T12:00Z', ['08 01:00', '09 00:00']],
-    // It had no 30 December.
+    // Samoa skipped 30 December 2011.
     [{ minute: 0, hour: 9 }, 'Pacific/Apia', '2011-12-29T12:00Z', ['29 09:00', '31 09:00', '01 09:00']],
-  ])('%j, where %s sets its clocks forward', (fields, zone, last, shown) => {
+  ])('at the right times for %j when %s sets its clocks forward', (fields, zone, last, shown) => {
     expect(runs(fields, zone, last, shown.length)).toEqual(shown);
   });
 });

@@ -4,7 +4,7 @@ import { schedule } from '../../../../src/beat/schedules/interval.ts';
 const PARIS = { zone: 'Europe/Paris', deadlineSeconds: null };
 
 describe('an interval', () => {
-  test('is real time, also in the hour that clocks repeat', () => {
+  test('measures elapsed time, even in the repeated hour at the end of DST', () => {
     const last = Date.parse('2026-10-25T00:59:55Z');
     expect(schedule(10).isDue(last, last + 9000, PARIS)).toEqual({ isDue: false, nextSeconds: 1 });
     expect(schedule(10).isDue(last, last + 10_000, PARIS)).toEqual({ isDue: true, nextSeconds: 10 });
@@ -38,7 +38,7 @@ describe('an interval', () => {
     });
   });
 
-  test('that ends after all dates is refused', () => {
+  test('beyond the range of Date is rejected', () => {
     expect(() => schedule(1e12, { relative: true })).toThrow('an interval of 1000000000000 seconds is too long');
   });
 

@@ -27,14 +27,14 @@ describe('a schedule is read from', () => {
   });
 
   test.each([schedule(60, { relative: true }), crontab({ hour: '*/2' }), solar('sunset', 1.5, -2)])(
-    'itself, and what it writes: %s',
+    'a schedule object or its JSON form: %s',
     (given) => {
       expect(read(given)).toBe(given);
       expect(JSON.stringify(read(JSON.parse(JSON.stringify(given))))).toBe(JSON.stringify(given));
     },
   );
 
-  test('two that differ are not written the same', () => {
+  test('JSON that distinguishes relative from absolute intervals', () => {
     expect(JSON.stringify(schedule(60))).not.toBe(JSON.stringify(schedule(60, { relative: true })));
   });
 });
@@ -59,7 +59,7 @@ test.each([
   [{ __type__: 'solar', event: 'sunset', latitude: 1, lon: 2 }, 'a schedule of type solar has no "latitude"'],
   [{ __type__: 'interval', every: 5, relative: 'perhaps' }, 'relative must be true or false, not "perhaps"'],
   [{ __type__: 'crontab', minute: 'x' }, 'minute: "x" is not from 0 to 59'],
-])('%j is refused, and the place is named', (value, message) => {
+])('the schedule %j is rejected with an error that names its entry', (value, message) => {
   expect(() => read(value)).toThrow(ConfigError);
   expect(() => read(value)).toThrow(`beat_schedule.report: ${message}`);
 });

@@ -1,8 +1,8 @@
 import { describe, expect, test } from '@jest/globals';
 import { solar } from '../../../../src/beat/schedules/solar.ts';
 
-describe('an event of the sun', () => {
-  test('is waited for through the polar night, in which Celery fails', () => {
+describe('a solar schedule', () => {
+  test('finds the next sunrise after the polar night, where Celery fails', () => {
     const solstice = Date.parse('2026-12-21T12:00:00Z');
     const { isDue, nextSeconds } = solar('sunrise', 78.22, 15.65).isDue(solstice, solstice + 1000, {
       zone: 'UTC',
@@ -17,7 +17,7 @@ describe('an event of the sun', () => {
     [() => solar('sunset', 91, 0), 'a latitude is from -89.8 to 89.8, not 91'],
     [() => solar('sunset', 0, 181), 'a longitude is from -180 to 180, not 181'],
     [() => solar('sunset', undefined as never, 0), 'not undefined'],
-  ])('is refused where it cannot be: %s', (make, message) => {
+  ])('rejects invalid arguments: %s', (make, message) => {
     expect(make).toThrow(message);
   });
 });

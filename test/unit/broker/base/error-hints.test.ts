@@ -13,7 +13,7 @@ function explain(...strings: string[]): Promise<string> {
   return explainWithKey(new RedisReplyError('WRONGTYPE', 'WRONGTYPE ...'), keys, { pipeline } as RedisPort);
 }
 
-test('a key of the wrong type is named, with what to do', async () => {
+test('the WRONGTYPE hint names the conflicting key and suggests a fix', async () => {
   expect(await explain('p:unacked_index')).toBe(
     'WRONGTYPE .... "p:unacked_index" is used for something else: choose other keys by broker_transport_options (unacked_key, unacked_index_key), or choose another database',
   );
@@ -22,6 +22,6 @@ test('a key of the wrong type is named, with what to do', async () => {
   );
 });
 
-test('no key is blamed that is not at fault', async () => {
+test('the WRONGTYPE hint does not name keys that have no conflict', async () => {
   expect(await explain('p:something')).not.toContain('unacked');
 });

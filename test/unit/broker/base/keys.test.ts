@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
 
-test("kombu's keys, as Python members write them", () => {
+test("the broker's key names match kombu's", () => {
   const keys = new BrokerKeys();
   expect([keys.list('celery', 0), keys.list('celery', 3), keys.binding('celery')]).toEqual([
     'celery',
@@ -11,7 +11,7 @@ test("kombu's keys, as Python members write them", () => {
   expect([keys.unacked, keys.unackedIndex, keys.unackedMutex]).toEqual(['unacked', 'unacked_index', 'unacked_mutex']);
 });
 
-test('transport options rename them, and the prefix stands before every one', () => {
+test("transport options rename the broker's keys, and the global prefix applies to all of them", () => {
   const keys = new BrokerKeys({
     globalKeyprefix: 'p-',
     separator: ':',
@@ -23,7 +23,7 @@ test('transport options rename them, and the prefix stands before every one', ()
   expect([keys.unacked, keys.unackedIndex, keys.unackedMutex]).toEqual(['p-u', 'p-ui', 'p-um']);
 });
 
-test("every key of celeriac's own is under celeriac: and the prefix, none twice", () => {
+test("celeriac's own keys are distinct, and start with the global prefix and celeriac:", () => {
   const keys = new BrokerKeys({ globalKeyprefix: 'p-' });
   const own = [
     keys.members,

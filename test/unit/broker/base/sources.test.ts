@@ -6,12 +6,12 @@ const keys = new BrokerKeys({ separator: ':' });
 const create = (strategy: QueueOrderStrategy, queues: readonly string[], steps: readonly number[] = [0, 3]): Sources =>
   new Sources(keys, steps, strategy, queues);
 
-describe('the order lists are emptied in', () => {
+describe('the order in which queue lists are consumed', () => {
   test('priority steps come before queues', () => {
     expect(create('round_robin', ['b', 'a']).lists).toEqual(['b', 'a', 'b:3', 'a:3']);
   });
 
-  test('round_robin: the queues of a step take turns', () => {
+  test('round_robin: queues of the same priority take turns', () => {
     expect(create('round_robin', ['b', 'a']).withInboxes([]).width).toBe(2);
   });
 
@@ -25,19 +25,19 @@ describe('the order lists are emptied in', () => {
     expect([sources.lists, sources.withInboxes([]).width]).toEqual([['a', 'b', 'a:3', 'b:3'], 1]);
   });
 
-  test('without a queue there is nothing to empty', () => {
+  test('there are no lists if there are no queues', () => {
     const { keys: lists, width } = create('round_robin', []).withInboxes([]);
     expect([lists, width]).toEqual([[], 1]);
   });
 });
 
-describe('each list', () => {
-  test('knows its queue, with the prefix and a separator in its name too', () => {
+describe('each queue list', () => {
+  test('maps back to its queue, even with a key prefix and a separator in the name', () => {
     const prefixed = new Sources(new BrokerKeys({ globalKeyprefix: 'p' }), [0, 9], 'round_robin', ['a\x06\x16b']);
     expect(prefixed.lists.map((list) => prefixed.queueOf(list))).toEqual(['a\x06\x16b', 'a\x06\x16b']);
   });
 
-  test('has its queue beside it, as JSON too', () => {
+  test('comes with its queue name, both plain and JSON-encoded', () => {
     const { queues, queuesJson } = create('round_robin', ['ü', 'a'], [0]).withInboxes([]);
     expect([queues, queuesJson]).toEqual([
       ['ü', 'a'],
@@ -46,8 +46,8 @@ describe('each list', () => {
   });
 });
 
-describe('inboxes where something landed', () => {
-  test('come first, in full rows', () => {
+describe('inboxes that contain a message', () => {
+  test('are consumed first, and are repeated to fill a whole round-robin row', () => {
     const lists = create('round_robin', ['a', 'b', 'c'], [0]).withInboxes([['in:b', 'b']]);
     expect(lists.keys).toEqual(['in:b', 'in:b', 'in:b', 'a', 'b', 'c']);
     expect(lists.queues).toEqual(['b', 'b', 'b', 'a', 'b', 'c']);
@@ -55,12 +55,12 @@ describe('inboxes where something landed', () => {
   });
 });
 
-describe('while idle', () => {
-  test('few lists are all watched', () => {
+describe('an idle worker', () => {
+  test('watches all lists if there are few', () => {
     expect(create('round_robin', ['a', 'b']).watched()).toEqual(['a', 'b', 'a:3', 'b:3']);
   });
 
-  test('of many only the first step, and those where something was found', () => {
+  test('with many lists watches only the first priority step and the lists that had messages', () => {
     const sources = create('round_robin', ['a', 'b', 'c'], [0, 3, 6]);
     expect(sources.watched()).toEqual(['a', 'b', 'c']);
     sources.markSeen('c:6');
@@ -68,14 +68,14 @@ describe('while idle', () => {
     expect(sources.watched()).toEqual(['a', 'b', 'c', 'c:6']);
   });
 
-  test('never more than 32', () => {
+  test('watches at most 32 lists and polls the rest', () => {
     const many = Array.from({ length: 50 }, (_, i) => `q${String(i)}`);
     const sources = create('round_robin', many, [0, 3]);
     expect(sources.watched()).toHaveLength(32);
     expect(sources.polled(sources.watched())).toHaveLength(68);
   });
 
-  test('what priorities never used is not beyond', () => {
+  test('does not poll priority lists that were never used', () => {
     const sources = create('round_robin', ['a', 'b', 'c'], [0, 3, 6]);
     expect(sources.polled(sources.watched())).toEqual([]);
   });

@@ -61,7 +61,7 @@ afterEach(async () => {
   jest.useRealTimers();
 });
 
-test('a plain channel is subscribed as such, since an ACL may allow nothing else; patterns are patterns', async () => {
+test('plain channels use SUBSCRIBE, which an ACL may require, and patterns use PSUBSCRIBE', async () => {
   consumer = create([queue('a'), queue('b', 'x.#'), queue('c', 'x.#')]);
   await consumer.start();
   expect(subscribed).toEqual(['SUBSCRIBE /0.e/k', 'PSUBSCRIBE /0.e/x.*']);
@@ -71,7 +71,7 @@ test('a plain channel is subscribed as such, since an ACL may allow nothing else
   expect(deliveries.map((delivery) => delivery.queue)).toEqual(['a', 'b', 'c']);
 });
 
-test('a flood is cut off at 10,000 copies in hand, which is said once in a thousand', async () => {
+test('broadcasts beyond 10,000 pending are dropped, with one log line per thousand', async () => {
   await consumer.start();
   for (let i = 0; i < 11_500; i += 1) send();
   expect(deliveries).toHaveLength(10_000);
@@ -86,7 +86,7 @@ test('a flood is cut off at 10,000 copies in hand, which is said once in a thous
   expect(deliveries).toHaveLength(10_001);
 });
 
-test('one for later than the timers of Node reach is delivered at its time', async () => {
+test('a broadcast with an ETA beyond the range of setTimeout is delivered on time', async () => {
   await consumer.start();
   send();
   const now = Date.now() / 1000;
@@ -97,7 +97,7 @@ test('one for later than the timers of Node reach is delivered at its time', asy
   expect(deliveries).toHaveLength(2);
 });
 
-test('each copy is settled once, and its verbs answer false after that', async () => {
+test('a broadcast can be settled only once, and later attempts return false', async () => {
   await consumer.start();
   send();
   const field = deliveries[0]?.field as string;
@@ -108,7 +108,7 @@ test('each copy is settled once, and its verbs answer false after that', async (
   expect(await consumer.deadLetter(field, 'one', 'x')).toBe(false);
 });
 
-test('nothing is delivered once it stopped', async () => {
+test('a stopped fanout consumer delivers nothing', async () => {
   await consumer.start();
   send();
   await consumer.stop();

@@ -12,7 +12,7 @@ beforeEach(() => {
 });
 afterEach(() => rig.destroy());
 
-/** The only slot is taken; the fetcher looks for what it may hold ahead. */
+/** Fills the only slot, and returns the fetcher's next call, which prefetches. */
 async function lookAhead(): ReturnType<FetcherRig['next']> {
   (await rig.next('take-due')).answer(NOTHING_DUE);
   const first = await rig.next('take');
@@ -21,7 +21,7 @@ async function lookAhead(): ReturnType<FetcherRig['next']> {
   return rig.next('take');
 }
 
-test('a slot that becomes free while a take is under way is filled at once', async () => {
+test('a slot that becomes free during a fetch is filled immediately', async () => {
   const ahead = await lookAhead();
   expect(requestOf(ahead)).toMatchObject({ free: 0, room: 3, ahead: 0 });
   rig.demand = { free: 1, room: 3, ahead: 0 };
@@ -30,21 +30,21 @@ test('a slot that becomes free while a take is under way is filled at once', asy
   expect(requestOf(await rig.next('take')).free).toBe(1);
 });
 
-test('so is one that becomes free when nobody says so: the demand itself is looked at', async () => {
+test('a slot that becomes free during a fetch is filled even without a demandChanged() call', async () => {
   const ahead = await lookAhead();
   rig.demand = { free: 1, room: 3, ahead: 0 };
   ahead.answer(NOTHING_TAKEN);
   expect(requestOf(await rig.next('take')).free).toBe(1);
 });
 
-test('room that grows while a take is under way is used at once', async () => {
+test('prefetch capacity that grows during a fetch is used immediately', async () => {
   const ahead = await lookAhead();
   rig.demand = { free: 0, room: 4, ahead: 0 };
   ahead.answer(NOTHING_TAKEN);
   expect(requestOf(await rig.next('take')).room).toBe(4);
 });
 
-test('a slot that becomes free while Redis looks for what waits for a limit is filled at once', async () => {
+test('a slot that becomes free during a check of the limit wait lists is filled immediately', async () => {
   (await rig.next('take-due')).answer(NOTHING_DUE);
   const first = await rig.next('take');
   rig.demand = { free: 0, room: 0, ahead: 0 };
@@ -58,11 +58,11 @@ test('a slot that becomes free while Redis looks for what waits for a limit is f
   await rig.next('take');
 });
 
-test('a slot that was taken elsewhere during the idle wait is waited for as soon as it is free again', async () => {
+test('the fetcher stops its blocking pops while the slot is in use, and resumes when it is free', async () => {
   (await rig.next('take-due')).answer(NOTHING_DUE);
   (await rig.next('take')).answer(NOTHING_TAKEN);
   const pop = await rig.next('BLMOVE');
-  // A broadcast came, which needs no take.
+  // A broadcast took the slot, without a fetch.
   rig.demand = { free: 0, room: 0, ahead: 0 };
   pop.answer(null);
   await expect(rig.next('BLMOVE')).rejects.toThrow('the fetcher waits');
@@ -80,7 +80,7 @@ async function popping(): ReturnType<FetcherRig['next']> {
 }
 
 test.each([false, true])(
-  'what a blocking pop brings is delivered at once; taken is what else waits: %s',
+  'a message from a blocking pop is delivered immediately, and a fetch follows if more are queued: %s',
   async (isMore) => {
     const pop = await popping();
     rig.demand = { free: 2, room: 0, ahead: 0 };
@@ -97,7 +97,7 @@ test.each([
   ['take', 'limited', 'limited', 'py.only'],
   ['take', 'py.only', 'limited', 'py.only'],
 ])(
-  '%s follows a message of task %s where %s has a limit and %s is left to others',
+  'the fetcher calls %s after popping task %s, when %s is limited and %s is skipped',
   async (call, task, limited, theirs) => {
     const pop = await popping();
     rig.limited = limited;
@@ -108,7 +108,7 @@ test.each([
   },
 );
 
-test('a pop that was answered before its inbox was given back, and is heard of only now, brings nothing', async () => {
+test('a late pop reply delivers nothing if its inbox has been requeued since', async () => {
   const pop = await popping();
   rig.fetcher.recheck();
   (await rig.next('take')).answer(NOTHING_TAKEN);
@@ -117,24 +117,24 @@ test('a pop that was answered before its inbox was given back, and is heard of o
   expect(rig.deliveries).toEqual([]);
 });
 
-test('what is parked while Redis looks for what is due is not slept over', async () => {
+test('the fetcher wakes for a message that is delayed during its check for due messages', async () => {
   const due = await rig.next('take-due');
   const inTheAnswer = Date.now() + 4000;
   rig.fetcher.wakeAt((Date.now() + 2) / 1000);
   due.answer([[], String((inTheAnswer - Date.now()) / 1000)]);
   (await rig.next('take')).answer(NOTHING_TAKEN);
-  // Due within the next moment: the fetcher does not begin to block, it looks again.
+  // The message is due shortly, so the fetcher checks again instead of blocking.
   await rig.next('take');
 });
 
-test('a connection that is back ends the pause after a failure', async () => {
+test("a reconnect ends the fetcher's backoff after an error", async () => {
   (await rig.next('take-due')).refuse(new Error('LOADING'));
   await expect(rig.next('take-due')).rejects.toThrow('the fetcher waits');
   rig.fetcher.wake();
   await rig.next('take-due');
 });
 
-test('an idle worker looks for parked messages each second while there are any, and takes nothing from lists with a pop', async () => {
+test('an idle worker polls for delayed messages each second while any exist, and does not poll watched lists', async () => {
   const looksAfter = async (ms: number, answer: unknown): Promise<void> => {
     await jest.advanceTimersByTimeAsync(ms - 100);
     await expect(rig.next('take-due')).rejects.toThrow('the fetcher waits');
@@ -151,7 +151,7 @@ test('an idle worker looks for parked messages each second while there are any, 
   await rig.next('take');
 });
 
-test("a pop lasts about five seconds on a quiet list, and as long as Python's after a message", async () => {
+test('a blocking pop times out after about five seconds when idle, and about one second after a message', async () => {
   const quiet = await popping();
   expect(Number(quiet.args.at(-1))).toBeGreaterThanOrEqual(4.5);
   expect(Number(quiet.args.at(-1))).toBeLessThanOrEqual(5.5);

@@ -7,7 +7,7 @@ import { keepingLogger } from '../../../support/quiet-logger.ts';
 beforeEach(() => void jest.useFakeTimers());
 afterEach(() => void jest.useRealTimers());
 
-test('one question at a time, until something is found and the wait has ended', async () => {
+test('the list poller sends one query at a time, until it finds a message and the wait ends', async () => {
   const answers = [deferred<unknown>(), deferred<unknown>()];
   const asked: unknown[] = [];
   const command = (...words: unknown[]): Promise<unknown> => {

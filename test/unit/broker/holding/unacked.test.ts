@@ -5,7 +5,7 @@ import { Unacked } from '../../../../src/broker/holding/unacked.ts';
 import type { RedisPort } from '../../../../src/redis/base/port.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
 
-/** @returns how many are being parked, at each word of one that is. */
+/** @returns the number of messages still being parked at each notification. */
 async function parkThree(run: () => Promise<unknown>): Promise<number[]> {
   const heard: number[] = [];
   const unacked: Unacked = new Unacked({
@@ -23,10 +23,10 @@ async function parkThree(run: () => Promise<unknown>): Promise<number[]> {
   return heard;
 }
 
-test('who is told that a message was parked finds it no longer counted: taking goes on by that word', async () => {
+test('the count of messages being parked drops before the listener is notified', async () => {
   expect(await parkThree(() => Promise.resolve([]))).toEqual([2, 1, 0]);
 });
 
-test('also where Redis refuses for good', async () => {
+test('the count of messages being parked also drops if parking fails permanently', async () => {
   expect(await parkThree(() => Promise.reject(new Error('a bug of ours')))).toEqual([2, 1, 0]);
 });

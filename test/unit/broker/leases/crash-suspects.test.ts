@@ -10,23 +10,39 @@ const anyOf = (suspects: number): Crashes => ({ among: 1, suspects, alone: [] })
 const guilty: Crashes = { among: 0, suspects: 1, alone: ['w'] };
 
 test.each<[what: string, record: Partial<RunState>, told: (Crashes | null)[]]>([
-  ['any may have killed it', { state: 'runs' }, [anyOf(40), anyOf(40), anyOf(40)]],
-  ['no trial is under way', { state: 'runs', trial: '' }, [anyOf(40), anyOf(40), anyOf(40)]],
-  ['one was alone', { state: 'runs', trial: alone }, [guilty, null, null]],
-  ['one began beside others', { state: 'runs', trial: beside }, [anyOf(2), anyOf(2), null]],
-  ['one began beside some that are not held', { state: 'runs', trial: besideEarly }, [anyOf(2), null, null]],
-  ['the note is damaged', { state: 'runs', trial: '{' }, [anyOf(40), anyOf(40), anyOf(40)]],
-  ['the note is none', { state: 'runs', trial: '5' }, [anyOf(40), anyOf(40), anyOf(40)]],
-])('%s', (_what, record, told) => {
+  ['all held tasks are suspects by default', { state: 'runs' }, [anyOf(40), anyOf(40), anyOf(40)]],
+  [
+    'all held tasks are suspects if no isolation run was active',
+    { state: 'runs', trial: '' },
+    [anyOf(40), anyOf(40), anyOf(40)],
+  ],
+  ['a task that ran in isolation is the only suspect', { state: 'runs', trial: alone }, [guilty, null, null]],
+  ['only the tasks recorded as running are suspects', { state: 'runs', trial: beside }, [anyOf(2), anyOf(2), null]],
+  [
+    'acknowledged running tasks add to the number of suspects',
+    { state: 'runs', trial: besideEarly },
+    [anyOf(2), null, null],
+  ],
+  [
+    'all held tasks are suspects if the isolation record is corrupt',
+    { state: 'runs', trial: '{' },
+    [anyOf(40), anyOf(40), anyOf(40)],
+  ],
+  [
+    'all held tasks are suspects if the isolation record is not an object',
+    { state: 'runs', trial: '5' },
+    [anyOf(40), anyOf(40), anyOf(40)],
+  ],
+])('when a worker dies, %s', (_what, record, told) => {
   const blamed = blame(record, 'w', 40);
   expect(['tried', 'long', 'waiting'].map((field) => blamed?.changeOf(field)(null))).toEqual(told);
 });
 
-test('a worker that held a single message may have run more: nobody is guilty yet', () => {
+test("a dead worker's only unacknowledged task is just a suspect, because other tasks may have been running", () => {
   expect(blame({ state: 'runs' }, 'w', 1)?.changeOf('a')(null)).toEqual(anyOf(2));
 });
 
-test('deaths add up', () => {
+test("a task's crash counts accumulate over worker deaths", () => {
   const before: Crashes = { among: 2, suspects: 9, alone: ['v'] };
   expect(blame({ state: 'runs', trial: alone }, 'w', 3)?.changeOf('tried')(before)).toEqual({
     among: 2,
@@ -38,8 +54,8 @@ test('deaths add up', () => {
 });
 
 test.each<[what: string, record: Partial<RunState>]>([
-  ['had been told to stop', { state: 'stops', trial: alone }],
-  ['keeps no notes', {}],
-])('the death of a worker that %s is no task’s doing', (_what, record) => {
+  ['was shutting down', { state: 'stops', trial: alone }],
+  ['has no recorded state', {}],
+])('no task is blamed for the death of a worker that %s', (_what, record) => {
   expect(blame(record, 'w', 40)).toBeNull();
 });

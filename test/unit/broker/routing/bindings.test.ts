@@ -28,13 +28,13 @@ describe('a binding', () => {
     expect(bindingMember(new BrokerKeys({ separator: ':' }), direct('k', 'q'))).toBe('k::q');
   });
 
-  test('is read back; what has too few parts is none', () => {
+  test('is parsed back, unless it has too few parts', () => {
     const binding = topic('a.*', 'q');
     expect(parseBinding(keys, bindingMember(keys, binding))).toEqual(binding);
     expect(parseBinding(keys, 'a\x06\x16b')).toBeUndefined();
   });
 
-  test('each of a queue with several is in the set of its exchange, and its own exchange has none', () => {
+  test("of a queue with explicit bindings is stored under the binding's exchange, not the queue's", () => {
     const queue: QueueDeclaration = {
       name: 'q',
       exchange: 'celery',
@@ -69,30 +69,30 @@ describe('a key of a topic binding', () => {
 describe('a message', () => {
   const bindings = [direct('k', 'd'), topic('k.#', 't'), direct('k', 'd2')];
 
-  test('through a direct exchange reaches the queues bound by its very key', () => {
+  test('through a direct exchange reaches the queues bound with exactly its routing key', () => {
     expect(matchBindings(bindings, 'direct', 'k')).toEqual(['d', 'd2']);
     expect(matchBindings(bindings, 'direct', 'k.1')).toEqual([]);
   });
 
-  test('through a fanout exchange reaches all', () => {
+  test('through a fanout exchange reaches all bound queues', () => {
     expect(matchBindings(bindings, 'fanout', 'whatever')).toEqual(['d', 't', 'd2']);
   });
 
-  test('through an exchange nobody declared here follows what each binding tells', () => {
+  test('through an undeclared exchange is matched by the type of each binding', () => {
     expect(matchBindings(bindings, undefined, 'k.1')).toEqual(['t']);
     expect(matchBindings(bindings, undefined, 'k')).toEqual(['d', 'd2']);
   });
 
-  test('reaches a queue bound twice once', () => {
+  test('reaches a queue only once, even if two bindings match', () => {
     expect(matchBindings([topic('#', 'q'), topic('a.*', 'q')], 'topic', 'a.b')).toEqual(['q']);
   });
 
-  test('passes by a pattern that is no regular expression', () => {
+  test('skips a binding whose pattern is not a valid regular expression', () => {
     expect(matchBindings([{ routingKey: 'x', pattern: '^(', queue: 'q' }], 'topic', 'x')).toEqual([]);
   });
 });
 
-describe('declaring', () => {
+describe('declaring a queue', () => {
   class FakeRedis extends EventEmitter {
     readonly sent: RedisCommand[] = [];
     members: string[] = [];
@@ -113,7 +113,7 @@ describe('declaring', () => {
     return { redis, bindings: new Bindings(redis as unknown as RedisPort, keys) };
   };
 
-  test('writes once per connection', async () => {
+  test('writes its binding once per connection', async () => {
     const { redis, bindings } = create();
     expect(bindings.isDeclared(queue)).toBe(false);
     await bindings.declare(queue);
@@ -128,7 +128,7 @@ describe('declaring', () => {
     expect(redis.sent).toHaveLength(2);
   });
 
-  test('tells what the exchange is from then on', async () => {
+  test('records the type of its exchange', async () => {
     const { bindings } = create();
     expect(bindings.typeOf('media')).toBeUndefined();
     await bindings.declare(queue);
@@ -143,7 +143,7 @@ describe('declaring', () => {
     expect(redis.sent.map(([name]) => name)).toEqual(['bind', 'unbind', 'bind']);
   });
 
-  test('is done again where a message misses the binding, and only there', async () => {
+  test('is repeated only when a message needs a binding that is missing from Redis', async () => {
     const { redis, bindings } = create();
     await bindings.declare(queue);
     redis.members = ['x\x06\x16^x$\x06\x16other'];
@@ -153,7 +153,7 @@ describe('declaring', () => {
     expect(redis.sent.map(([name]) => name)).toEqual(['bind', 'SMEMBERS', 'SMEMBERS', 'bind']);
   });
 
-  test('the anonymous exchange needs no look-up', async () => {
+  test('is not needed for the anonymous exchange, which routes without a Redis lookup', async () => {
     const { redis, bindings } = create();
     expect(await bindings.lookup('', 'q')).toEqual(['q']);
     expect(redis.sent).toEqual([]);

@@ -12,11 +12,11 @@ test.each<[Settings, unknown[]]>([
   [{ task_publish_retry: false }, [false, false, 3, 0, 200, 1000]],
   [{ task_publish_retry_policy: { max_retries: 0 } }, [false, false, 0, 1000, 1000, 1000]],
   [{ task_publish_retry_policy: { max_retries: null, interval_start: 0 } }, [true, true, Infinity, 0, 1000, 1000]],
-])('%j', (settings, expected) => {
+])('the publish retry policy follows the settings %j', (settings, expected) => {
   expect(of(settings)).toEqual(expected);
 });
 
-test('what is no number is refused', () => {
+test('task_publish_retry_policy rejects a non-numeric value', () => {
   expect(() => of({ task_publish_retry_policy: { max_retries: 'many' } })).toThrow(
     'task_publish_retry_policy: max_retries must be a number from 0, not "many"',
   );

@@ -17,14 +17,14 @@ const direct = (name: string, exchange = name, routingKey = name) => ({
 });
 
 describe('without task_queues', () => {
-  test('there is the default queue', () => {
+  test('only the default queue exists', () => {
     expect(create().get('celery')).toEqual(direct('celery'));
     expect(select({})).toEqual(['celery']);
     expect(select({ taskQueues: [] })).toEqual(['celery']);
     expect(select({ task_queues: {} })).toEqual(['celery']);
   });
 
-  test('its exchange, type and key are settings', () => {
+  test('the default queue takes its exchange, type and routing key from the settings', () => {
     const queues = create({
       task_default_queue: 'dq',
       task_default_exchange: 'dx',
@@ -36,7 +36,7 @@ describe('without task_queues', () => {
 });
 
 test.each(['unacked', 'unacked_index', 'unacked_mutex', 'celeriac:members', '_kombu.binding.celery'])(
-  'no queue can be called %s, where the broker keeps something else',
+  'the queue name %s is rejected because the broker reserves that key',
   (name) => {
     expect(() => create().get(name)).toThrow(ConfigError);
   },
@@ -61,11 +61,11 @@ describe('task_queues as a dict', () => {
     ['m', { name: 'm', exchange: 'media', exchangeType: 'topic', routingKey: 'video.#' }],
     ['f', { name: 'f', exchange: 'fx', exchangeType: 'fanout', routingKey: 'f', isAutoDelete: true }],
     ['t', { ...direct('t', 'tx', 't'), deliveryMode: 1 }],
-  ])('%s is bound by its own name unless it says otherwise', (name, expected) => {
+  ])('queue %s uses its name as the routing key unless one is configured', (name, expected) => {
     expect(queues.get(name)).toEqual(expected);
   });
 
-  test('tells what each exchange is', () => {
+  test('records the type of each exchange', () => {
     expect(Object.fromEntries(queues.exchangeTypes)).toEqual({
       celery: 'direct',
       bx: 'direct',
@@ -77,7 +77,7 @@ describe('task_queues as a dict', () => {
 });
 
 describe('task_queues as a list', () => {
-  test('a queue is bound by the default routing key unless it says otherwise, as a kombu Queue is', () => {
+  test('a queue uses the default routing key unless one is configured, as a kombu Queue does', () => {
     const queues = create({
       taskDefaultQueue: 'dq',
       task_queues: [{ name: 'a' }, { name: 'b', exchange: 'bx', routingKey: 'bk' }],
@@ -86,12 +86,12 @@ describe('task_queues as a list', () => {
     expect(queues.get('b')).toEqual(direct('b', 'bx', 'bk'));
   });
 
-  test('one that kombu wrote, whose exchange has no name, has none', () => {
+  test('an exchange with an empty name, as kombu writes it, counts as unset', () => {
     const queues = create({ task_queues: [{ name: 'a', exchange: { name: '', type: 'direct' }, routing_key: 'a' }] });
     expect(queues.get('a')).toEqual(create({ task_queues: [{ name: 'a', routing_key: 'a' }] }).get('a'));
   });
 
-  test('a name stands for what would be made of it', () => {
+  test('a plain name declares the same queue as automatic creation would', () => {
     expect(create({ task_queues: ['mails'] }).get('mails')).toEqual(direct('mails'));
     expect(
       create({ task_queues: ['mails'], task_create_missing_queue_exchange_type: 'topic' }).get('mails'),
@@ -113,7 +113,7 @@ describe('task_queues as a list', () => {
 });
 
 describe('a broadcast', () => {
-  test('has a queue of its own, and is known by the name of its exchange', () => {
+  test('gets a unique queue, with the exchange name as its alias', () => {
     const queues = create({ task_queues: [new Broadcast('news')] });
     const queue = queues.get('news');
     expect(queue).toEqual({
@@ -129,12 +129,12 @@ describe('a broadcast', () => {
     expect(new Broadcast('news').name).not.toBe(new Broadcast('news').name);
   });
 
-  test('may name it, also with something fresh behind', () => {
+  test('accepts a queue name, and appends a UUID with unique: true', () => {
     expect(new Broadcast('news', { queue: 'mine' }).name).toBe('mine');
     expect(new Broadcast('news', { queue: 'mine', unique: true }).name).toMatch(/^mine\.[0-9a-f-]{36}$/);
   });
 
-  test('is chosen and excluded by either name, also out of a dict', () => {
+  test('can be selected or excluded by its alias or queue name, also in a dict', () => {
     const settings = { task_queues: { any: new Broadcast('news', { queue: 'n1' }), a: {} } };
     expect(select(settings, ['news'])).toEqual(['n1']);
     expect(select(settings, undefined, ['news'])).toEqual(['a']);
@@ -142,25 +142,25 @@ describe('a broadcast', () => {
   });
 });
 
-describe('a queue nobody configured', () => {
-  test('is made, direct, with exchange and key as its name', () => {
+describe('an unconfigured queue', () => {
+  test('is created with a direct exchange and a routing key of the same name', () => {
     const queues = create();
     expect(queues.has('new')).toBe(false);
     expect(queues.get('new')).toEqual(direct('new'));
     expect(queues.has('new')).toBe(true);
   });
 
-  test('is not consumed because somebody sent to it', () => {
+  test('is not consumed just because a task was sent to it', () => {
     const queues = create({ task_queues: ['a'] });
     queues.get('celery');
     expect(queues.select({ nodename: 'w@h' }).map(({ name }) => name)).toEqual(['a']);
   });
 
-  test('is made of another type where the settings say so', () => {
+  test('is created with the type in task_create_missing_queue_exchange_type', () => {
     expect(create({ task_create_missing_queue_exchange_type: 'fanout' }).get('new').exchangeType).toBe('fanout');
   });
 
-  test('is refused with the names that are known', () => {
+  test('is rejected with a list of the known queues if task_create_missing_queues is off', () => {
     const queues = create({ task_create_missing_queues: false, task_queues: ['mails', new Broadcast('news')] });
     expect(queues.find('mail')).toBeUndefined();
     expect(() => queues.get('mail')).toThrow(ConfigError);
@@ -171,26 +171,28 @@ describe('a queue nobody configured', () => {
   });
 });
 
-describe('a worker consumes', () => {
+describe('a worker', () => {
   const settings = { task_queues: ['a', 'b', 'c'] };
 
-  test('all that is configured', () => expect(select(settings)).toEqual(['a', 'b', 'c']));
-  test('what -Q names, once, also what it makes', () =>
+  test('consumes all configured queues by default', () => expect(select(settings)).toEqual(['a', 'b', 'c']));
+  test('consumes each queue in -Q once, and creates missing ones', () =>
     expect(select(settings, ['b', 'new', 'b'])).toEqual(['b', 'new']));
-  test('all but what -X names', () => expect(select(settings, [], ['b', 'unknown'])).toEqual(['a', 'c']));
-  test('what -Q names and -X does not', () => expect(select(settings, ['a', 'b'], ['b'])).toEqual(['a']));
-  test('not nothing', () =>
+  test('consumes all queues except those in -X', () =>
+    expect(select(settings, [], ['b', 'unknown'])).toEqual(['a', 'c']));
+  test('consumes the queues that are in -Q but not in -X', () =>
+    expect(select(settings, ['a', 'b'], ['b'])).toEqual(['a']));
+  test('throws if -X excludes every queue', () =>
     expect(() => select(settings, ['a', 'b'], ['a', 'b'])).toThrow(
       'no queue is left to consume: -X excludes a, b of a, b',
     ));
 
-  test('its own queue too with worker_direct, whatever -Q says', () => {
+  test('also consumes its direct queue with worker_direct, regardless of -Q', () => {
     const selected = create({ ...settings, worker_direct: true }).select({ include: ['a'], nodename: 'w1@host' });
     expect(selected).toEqual([direct('a'), direct('w1@host.dq2', 'C.dq2', 'w1@host')]);
   });
 });
 
-describe('unsound settings are refused', () => {
+describe('invalid queue settings are rejected', () => {
   test.each<[string, unknown]>([
     ['task_queues must be a list of queues or a dict by name, not 5', 5],
     ['task_queues: a queue in a list needs a name', [{}]],

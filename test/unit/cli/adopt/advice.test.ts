@@ -8,7 +8,7 @@ function adviceFor(ours: string[], theirs: string[]): string {
   return new Advice(config, { settings: { accept_content: theirs }, findings: [] }).for('call', 'it failed');
 }
 
-test('a list that differs is to be changed, but not one in another order, since adopt sorts it', () => {
+test('adopt advises changing a list setting if its items differ, but not if only their order does', () => {
   expect(adviceFor(['json'], ['pickle', 'json'])).toMatch(/^Change accept_content/u);
   expect(adviceFor(['json', 'pickle'], ['pickle', 'json'])).toMatch(/^Check /u);
 });

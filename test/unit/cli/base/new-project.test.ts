@@ -16,7 +16,7 @@ test('a project in JavaScript has no types and needs no compiler', () => {
   expect(files.get('tasks.mjs')).toContain('(x, y) => x + y');
 });
 
-test('scripts that are there stay; the one npm init writes for want of a test does not', () => {
+test('existing npm scripts are kept, except for the placeholder test script of npm init', () => {
   const facts = { name: 'shop', isTypeScript: true };
   const given = { name: 'shop', scripts: { worker: 'mine', test: 'echo "Error: no test specified" && exit 1' }, x: 1 };
   const { manifest, added } = withScripts(given, facts);
@@ -28,7 +28,7 @@ test('scripts that are there stay; the one npm init writes for want of a test do
   expect(withScripts(manifest, facts).added).toEqual([]);
 });
 
-test('a project of which nothing is known but its packages gets ES modules', () => {
+test('a package.json that has only dependencies gets "type": "module"', () => {
   const facts = { name: 'shop', isTypeScript: true };
   expect(withScripts({ dependencies: { celeriac: '1' } }, facts).manifest['type']).toBe('module');
   expect(withScripts({ name: 'shop', dependencies: {} }, facts).manifest['type']).toBeUndefined();

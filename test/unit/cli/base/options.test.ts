@@ -16,7 +16,7 @@ import {
 } from '../../../../src/cli/base/options.ts';
 import { readVariables, envVariableNames } from '../../../../src/cli/base/variables.ts';
 
-describe('option values', () => {
+describe('the option parser', () => {
   test.each([
     ['a whole number', wholeNumber(1), '3', 3],
     ['seconds', seconds, '0.5', 0.5],
@@ -28,17 +28,17 @@ describe('option values', () => {
     ['a JSON list', jsonList, '[1, {"a": null}]', [1, { a: null }]],
     ['a JSON object', jsonDict, '{"a": 1}', { a: 1 }],
     ['a moment', dateTime, '2026-12-31T23:59:00+01:00', new Date('2026-12-31T22:59:00Z')],
-    ['a moment without a zone, which is UTC', dateTime, '2026-12-31T23:59:00', new Date('2026-12-31T23:59:00Z')],
-    ['a moment with a space', dateTime, '2026-12-31 23:59:00', new Date('2026-12-31T23:59:00Z')],
+    ['a timestamp without a zone, as UTC', dateTime, '2026-12-31T23:59:00', new Date('2026-12-31T23:59:00Z')],
+    ['a timestamp with a space', dateTime, '2026-12-31 23:59:00', new Date('2026-12-31T23:59:00Z')],
     ['a day', dateTime, '2026-12-31', new Date('2026-12-31T00:00:00Z')],
-    ['a moment in the basic form', dateTime, '20261231T2359+0100', new Date('2026-12-31T22:59:00Z')],
-    ['a moment with hours alone in its zone', dateTime, '2026-12-31T23:59+01', new Date('2026-12-31T22:59:00Z')],
-    ['a moment as people type it', dateTime, ' 2026-12-31 7:05 +01:00', new Date('2026-12-31T06:05:00Z')],
+    ['a timestamp in ISO 8601 basic format', dateTime, '20261231T2359+0100', new Date('2026-12-31T22:59:00Z')],
+    ['a timestamp with an hours-only offset', dateTime, '2026-12-31T23:59+01', new Date('2026-12-31T22:59:00Z')],
+    ['a loosely formatted timestamp', dateTime, ' 2026-12-31 7:05 +01:00', new Date('2026-12-31T06:05:00Z')],
     ['seconds as expiry', secondsOrDateTime, '30', 30],
-    ['a moment as expiry', secondsOrDateTime, '2026-12-31', new Date('2026-12-31T00:00:00Z')],
+    ['a date as expiry', secondsOrDateTime, '2026-12-31', new Date('2026-12-31T00:00:00Z')],
     ['an octal mask', umask, '022', 0o22],
     ['a decimal mask', umask, '18', 18],
-  ])('%s', (_what, read: (text: string) => unknown, text, value) => {
+  ])('accepts %s', (_what, read: (text: string) => unknown, text, value) => {
     expect(read(text)).toEqual(value);
   });
 
@@ -66,25 +66,25 @@ describe('option values', () => {
   });
 });
 
-test('a size is in KiB, or has its unit', () => {
+test('a size option is in KiB unless it has a unit', () => {
   expect(kib('204800')).toBe(204_800);
   expect(kib('200MB')).toBe(204_800);
   expect(() => kib('much')).toThrow('It must be a whole number from 1.');
 });
 
-test('a duration is in seconds, or has its unit', () => {
+test('a duration option is in seconds unless it has a unit', () => {
   expect(seconds('10min')).toBe(600);
   expect(secondsOrDateTime('5m')).toBe(300);
 });
 
-test('a queue whose name has a separator in it is told, unless there is one', () => {
+test('-Q warns about a name that looks like a list, unless such a queue exists', () => {
   const advice = '-Q: "a b" is one queue; to name several, put commas between them';
   expect(queueListWarning(['c', 'a b'], () => false)).toBe(advice);
   expect(queueListWarning(['a;b'], (name) => name === 'a;b')).toBeUndefined();
   expect(queueListWarning(undefined, () => false)).toBeUndefined();
 });
 
-test('what is no JSON is told what to write', () => {
+test('a JSON option accepts Python literals, and gives a hint for invalid JSON', () => {
   expect(jsonList("['a', None]")).toEqual(['a', null]);
   expect(() => jsonList("['a', b]")).toThrow(
     /^It must be a JSON list, as '\[1, 2\]', but is not valid JSON: .*; JSON has double quotes\.$/u,
@@ -109,7 +109,7 @@ function parse(args: readonly string[], env: NodeJS.ProcessEnv): Record<string, 
 }
 
 describe('options from the environment', () => {
-  test('are named as click names them', () => {
+  test("use the same variable names as Python's click", () => {
     const worker = new Command('worker');
     const child = new Command('bindings');
     new Command('celeriac').addCommand(worker).addCommand(new Command('list').addCommand(child));
@@ -122,7 +122,7 @@ describe('options from the environment', () => {
     expect(envVariableNames(program, new Option('-A, --app <module>'))).toEqual(['CELERY_APP']);
   });
 
-  test('are read and converted; the command line comes first, an empty one counts as not set', () => {
+  test('are parsed, are overridden by the command line, and are ignored if empty', () => {
     const env = {
       CELERY_WORKER_QUEUES: 'a,b',
       CELERY_WORKER_LOGLEVEL: 'DEBUG',
@@ -145,7 +145,7 @@ describe('options from the environment', () => {
     expect(parse(['-b', '', 'worker'], { CELERY_BROKER: 'redis://h' })).toMatchObject({ broker: 'redis://h' });
   });
 
-  test('blanks around a value do not count', () => {
+  test('whitespace around a value is trimmed', () => {
     expect(parse(['-b', ' redis://h ', 'worker', '-Q', 'a, b '], {})).toMatchObject({
       broker: 'redis://h',
       queues: ['a', 'b'],
@@ -153,7 +153,7 @@ describe('options from the environment', () => {
     expect(parse(['-b', ' ', 'worker'], { CELERY_BROKER: 'redis://h' })).toMatchObject({ broker: 'redis://h' });
   });
 
-  test('what env files leave around a value is taken off', () => {
+  test('quotes and carriage returns from env files are stripped', () => {
     const env = { CELERY_WORKER_LOGLEVEL: '"debug"\r', CELERY_WORKER_QUEUES: "'a,b' " };
     expect(parse(['worker'], env)).toMatchObject({ loglevel: 'debug', queues: ['a', 'b'] });
   });

@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { printableJson } from '../../../../src/cli/base/printing.ts';
 
-test('no control character of a value reaches the terminal, and none is lost', () => {
+test('printableJson escapes all control characters without losing data', () => {
   const value = { text: '\u001b[2J\u007f\u009b2J\u0085\nä' };
   expect(printableJson(value)).not.toMatch(/\p{Cc}/u);
   expect(JSON.parse(printableJson(value))).toEqual(value);

@@ -20,7 +20,7 @@ test.each([
   expect(await linesOf(bytes)).toEqual(['grüße', '\u2028🌱']);
 });
 
-test('a line in another encoding is not guessed, and costs only that line', async () => {
+test('an invalid UTF-8 line is returned as null, and the other lines are still read', async () => {
   expect(await linesOf(Buffer.from('a\ngrüße\nb\n', 'latin1'))).toEqual(['a', null, 'b']);
 });
 

@@ -9,7 +9,7 @@ async function textOf(names: readonly string[], message = Buffer.alloc(1)): Prom
   return (await deadLetterFindings({ each }))[0]?.text;
 }
 
-test('the count is a lower bound only if the search has ended at a limit', async () => {
+test('the dead letter count says "At least" only if the scan stopped at a limit', async () => {
   const names = (length: number): string[] => Array.from({ length }, () => 'a');
   expect(await textOf(names(1))).toMatch(/^1 message could not run, and stays a dead letter /u);
   expect(await textOf(names(1000))).toMatch(/^1000 messages /u);
@@ -17,7 +17,7 @@ test('the count is a lower bound only if the search has ended at a limit', async
   expect(await textOf(names(3), Buffer.alloc(5_000_000))).toMatch(/^At least 2 messages /u);
 });
 
-test('the most frequent names are listed, without control characters', async () => {
+test('the dead letter finding lists the most frequent task names, with control characters escaped', async () => {
   expect(await textOf(['a', 'b', 'c', 'd', 'e', 'f', 'x\u001b', 'x\u001b'])).toContain(
     '(2 of x\\x1b, 1 of a, 1 of b, 1 of c, 1 of d, and calls of 2 more)',
   );

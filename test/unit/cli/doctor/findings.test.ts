@@ -27,7 +27,7 @@ test.each<[Partial<MachineFacts>, RegExp]>([
   [{ memoryBytes: 256 * MIB, pool: 'async' }, /^$/u],
   [{ memoryBytes: 192 * MIB, pool: 'async' }, /^surprises: .* 200 MiB, .* --max-old-space-size=96"`$/u],
   [{ concurrency: 40 }, /^delays: 40 processes share 4 CPUs/u],
-])('a pool on a machine: %j', (facts, told) => {
+])('doctor reports the expected findings for the machine %j', (facts, told) => {
   expect(texts(machineFindings({ ...MACHINE, ...facts }))).toMatch(told);
 });
 
@@ -56,16 +56,16 @@ test.each<[Partial<ServerFacts>, RegExp]>([
   [{ clockSkew: -90.3 }, /^surprises: the clock of this machine is 90 s behind/u],
   [{ info: readInfo('redis_version:6.0.9') }, /^loses: .*is Redis 6\.0\.9; celeriac needs/u],
   [{ info: readInfo('') }, /^surprises: .*\+info$/u],
-])('a server: %j', (facts, told) => {
+])('doctor reports the expected findings for the Redis server %j', (facts, told) => {
   expect(texts(serverFindings({ ...SERVER, ...facts }))).toMatch(told);
 });
 
-test('tasks of Python members that nobody has put back are counted', () => {
+test('doctor reports overdue unacknowledged tasks that were not requeued', () => {
   expect(texts(unackedFindings({ deadWorkers: 1, heldByDead: 0, overdue: 0 }))).toBe('');
   expect(texts(unackedFindings({ deadWorkers: 0, heldByDead: 0, overdue: 3 }))).toMatch(/^delays: 3 tasks were taken/u);
 });
 
-test('members that disagree on the visibility timeout are named; one that says nothing has the standard', () => {
+test('doctor names workers with different visibility timeouts, and assumes the default if none is reported', () => {
   const answer = (options: unknown): WorkerStats =>
     ({ broker: { transport_options: options } }) as unknown as WorkerStats;
   const byNode = visibilityTimeouts({ a: answer({ visibility_timeout: 90 }), b: answer({}), c: answer(null) });
@@ -74,7 +74,7 @@ test('members that disagree on the visibility timeout are named; one that says n
   expect(texts(visibilityFindings(byNode, 3600))).toBe('');
 });
 
-test('settings: early and late acknowledgement, limits beyond the visibility timeout', () => {
+test('doctor checks the acknowledgement settings, and time limits above the visibility timeout', () => {
   const app = new Celeriac('shop', { taskTimeLimit: 7200 });
   // Do not read the test runner's environment variables as settings.
   app.configure({ env: {} });

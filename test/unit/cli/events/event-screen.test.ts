@@ -39,7 +39,7 @@ function model(overrides: Partial<ScreenModel> = {}): ScreenModel {
   return { ...base, state, rates, ...overrides };
 }
 
-test('fills the terminal, and no more', () => {
+test('the event screen fills the terminal exactly', () => {
   for (const [width, height] of [
     [100, 24],
     [40, 12],
@@ -51,7 +51,7 @@ test('fills the terminal, and no more', () => {
   }
 });
 
-test('shows workers with their load, those that are gone as such, and tasks, the latest first', () => {
+test("the event screen shows each worker's status and load, and lists tasks newest first", () => {
   const lines = renderScreen(model());
   expect(lines[0]).toMatch(/^celeriac events 1\.0 .*events: 5 \(5\.0\/s\) tasks: 1 workers: 1\/2$/);
   expect(lines[3]).toMatch(/^w1@host .* online +3 +12 +0\.50 1\.00 2\.00 +1 s ago/);
@@ -61,24 +61,24 @@ test('shows workers with their load, those that are gone as such, and tasks, the
   expect(tasks[1]).toMatch(/^0f6f2b9e-1 +w1@host +proj\.tasks\.add +00:16:40 SUCCESS/);
 });
 
-test('what others send cannot move the cursor', () => {
+test('control characters in events do not reach the terminal', () => {
   // oxlint-disable-next-line no-control-regex
   expect(renderScreen(model()).join('')).not.toMatch(/[\u0000-\u001f]/);
 });
 
-test('the selected task is told of, and a question takes the place of the keys', () => {
+test('the footer shows the selected task, and a prompt replaces the key help', () => {
   const lines = renderScreen(model({ selected: '0f6f2b9e-1', prompt: 'New rate limit: 5' }));
   expect(lines.at(-3)).toMatch(/^Selected: name=proj\.tasks\.add args=\(1, 2\) kwargs=\{\} result=3 runtime=0\.25/);
   expect(lines.at(-1)).toMatch(/^New rate limit: 5/);
 });
 
-test('a page is shown instead of the tables', () => {
+test('a detail page replaces the tables', () => {
   const lines = renderScreen(model({ page: { title: 'Traceback', lines: ['one\ntwo'] } }));
   expect(lines.slice(0, 4).map((line) => line.trim())).toEqual(['Traceback', '', 'one', 'two']);
   expect(lines.at(-1)).toMatch(/^Press any key/);
 });
 
-test('colours change no width', () => {
+test('colors do not change the line widths', () => {
   // Since Node.js 22, `styleText` looks for itself whether the output is a terminal.
   const { stdout } = process;
   const { isTTY } = stdout;

@@ -16,12 +16,12 @@ function own(lines: string[] = []): RootLogger {
   return Object.assign(keepingLogger(lines), { setLevel: () => undefined, close: () => Promise.resolve() });
 }
 
-test('without receivers the logger is made, and nobody is asked', async () => {
+test('setUpLogging uses the default logger if no signal has a receiver', async () => {
   const made = own();
   expect(await setUpLogging(OPTIONS, () => made)).toBe(made);
 });
 
-test('afterSetupLogger gets the logger and how it was set up, and is waited for', async () => {
+test('afterSetupLogger receives the logger and its options, and is awaited', async () => {
   const made = own();
   const seen: unknown[] = [];
   off.push(
@@ -34,7 +34,7 @@ test('afterSetupLogger gets the logger and how it was set up, and is waited for'
   expect(seen).toEqual([{ ...OPTIONS, sender: null, logger: made }]);
 });
 
-test('a logger that a receiver of setupLogging returns takes the place of ours, which is never made', async () => {
+test('a logger returned by a setupLogging receiver replaces the default logger, which is never created', async () => {
   const lines: string[] = [];
   const brought = keepingLogger(lines);
   const calls: unknown[] = [];
@@ -55,7 +55,7 @@ test('a logger that a receiver of setupLogging returns takes the place of ours, 
 });
 
 test.each([['nothing', undefined] as const, ['no logger', { info: 1 }] as const])(
-  'a receiver that returns %s leaves the choice to us',
+  'the default logger is used if a setupLogging receiver returns %s',
   async (_, returned) => {
     const made = own();
     off.push(signals.setupLogging.connect(() => returned));
@@ -63,7 +63,7 @@ test.each([['nothing', undefined] as const, ['no logger', { info: 1 }] as const]
   },
 );
 
-test('a receiver that throws is told of in the log that was set up in spite of it', async () => {
+test('an error in a setupLogging receiver is logged by the default logger', async () => {
   const lines: string[] = [];
   off.push(
     signals.setupLogging.connect(function formatter() {

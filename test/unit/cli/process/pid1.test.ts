@@ -14,7 +14,7 @@ test.each([
   ['an init that waits for signals', status('busybox', '0000000000000000', '0000000000004000'), null],
   ['another program', status('tini', '0000000000000000'), null],
   ['another system than Linux', '', null],
-])('process 1 is %s', (_name, text, advice) => {
+])('pid1Warning warns only about a shell that drops SIGTERM: %s', (_name, text, advice) => {
   if (advice === null) expect(pid1Warning(text)).toBeUndefined();
   else expect(pid1Warning(text)).toMatch(advice);
 });

@@ -26,7 +26,7 @@ const file = (name: string, text?: string): string => {
   return path;
 };
 
-test('holds the pid as Celery writes it, and goes when it is released', () => {
+test("a pidfile contains the pid in Celery's format, and is deleted on release", () => {
   const path = file('new.pid');
   const lock = acquirePidfile(path);
   expect(readdirSync(folder).filter((name) => name.startsWith('new.pid'))).toEqual(['new.pid']);
@@ -36,7 +36,7 @@ test('holds the pid as Celery writes it, and goes when it is released', () => {
   expect(existsSync(path)).toBe(false);
 });
 
-test('/dev/null holds nothing, and is not removed', () => {
+test('a pidfile that links to /dev/null locks nothing and is not deleted', () => {
   const path = file('null.pid');
   symlinkSync('/dev/null', path);
   const locks = [acquirePidfile(path), acquirePidfile(path)];
@@ -45,7 +45,7 @@ test('/dev/null holds nothing, and is not removed', () => {
   expect(existsSync(path)).toBe(true);
 });
 
-test('a link stays one, whether the file behind it is there or not', () => {
+test('a symlinked pidfile stays a symlink, whether or not its target exists', () => {
   const link = file('link.pid');
   symlinkSync('behind.pid', link);
   for (const before of [undefined, '12']) {
@@ -57,7 +57,7 @@ test('a link stays one, whether the file behind it is there or not', () => {
   }
 });
 
-test('a living process keeps others away, with exit code 73', () => {
+test('the pidfile of a running process is refused with exit code 73', () => {
   const path = file('held.pid', `${process.ppid}\n`);
   expect(() => acquirePidfile(path)).toThrow(
     expect.objectContaining({
@@ -69,19 +69,19 @@ test('a living process keeps others away, with exit code 73', () => {
 });
 
 test.each([
-  ['of a process that is gone', () => `${execFileSync('sh', ['-c', 'echo $$'], { encoding: 'utf8' }).trim()}\n`],
-  ['of our own number, as in a container', () => `${process.pid}\n`],
+  ['of a dead process', () => `${execFileSync('sh', ['-c', 'echo $$'], { encoding: 'utf8' }).trim()}\n`],
+  ['with the current pid, as in a container', () => `${process.pid}\n`],
   ['cut short', () => '12'],
-  ['of something else', () => 'hello\n'],
+  ['with invalid content', () => 'hello\n'],
   ['empty', () => ''],
-])('a file %s is replaced', (what, text) => {
+])('a stale pidfile is replaced: %s', (what, text) => {
   const path = file(`${what}.pid`, text());
   const lock = acquirePidfile(path);
   expect(readFileSync(path, 'utf8')).toBe(`${process.pid}\n`);
   lock.release();
 });
 
-test('a file that somebody else has written since is left alone', () => {
+test('release() keeps a pidfile that another process has overwritten', () => {
   const path = file('taken.pid');
   const lock = acquirePidfile(path);
   writeFileSync(path, '1\n');
@@ -89,7 +89,7 @@ test('a file that somebody else has written since is left alone', () => {
   expect(readFileSync(path, 'utf8')).toBe('1\n');
 });
 
-test('a folder that is not there is said so, with exit code 73', () => {
+test('a pidfile in a missing directory fails with exit code 73', () => {
   expect(() => acquirePidfile(join(folder, 'no', 'such.pid'))).toThrow(
     expect.objectContaining({ exitCode: 73, message: expect.stringContaining('cannot write the pidfile') }),
   );

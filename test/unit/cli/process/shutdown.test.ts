@@ -39,17 +39,17 @@ afterEach(() => {
   jest.useRealTimers();
 });
 
-describe('signals', () => {
+describe('shutdown signals', () => {
   test.each([
     ['TERM', ['SIGTERM'], 0, {}, ['warm SIGTERM'], [WARM], 0],
-    ['TERM again changes nothing', ['SIGTERM', 'SIGTERM'], 0, {}, ['warm SIGTERM'], [WARM, WARM], 0],
+    ['a second TERM', ['SIGTERM', 'SIGTERM'], 0, {}, ['warm SIGTERM'], [WARM, WARM], 0],
     ['INT', ['SIGINT'], 0, {}, ['warm SIGINT'], [HIT_COLD, WARM], 1],
     ['INT twice', ['SIGINT', 'SIGINT'], 0, {}, ['warm SIGINT', 'cold SIGINT'], [HIT_COLD, WARM, HIT_END], 1],
     ['QUIT', ['SIGQUIT'], 0, {}, ['cold SIGQUIT'], [HIT_END, COLD], 0],
     ['TERM, then QUIT', ['SIGTERM', 'SIGQUIT'], 0, {}, ['warm SIGTERM', 'cold SIGQUIT'], [WARM, HIT_END, COLD], 0],
     ['QUIT with a soft timeout', ['SIGQUIT'], 5, {}, ['soft SIGQUIT'], [HIT_END, COLD], 0],
     [
-      'QUIT in the soft time',
+      'a second QUIT during the soft timeout',
       ['SIGQUIT', 'SIGQUIT'],
       5,
       {},
@@ -57,17 +57,20 @@ describe('signals', () => {
       [HIT_END, COLD, GRACE],
       0,
     ],
-    ['TERM as QUIT', ['SIGTERM'], 0, { REMAP_SIGTERM: 'SIGQUIT' }, ['cold SIGTERM'], [HIT_END, COLD], 0],
+    ['TERM remapped to QUIT', ['SIGTERM'], 0, { REMAP_SIGTERM: 'SIGQUIT' }, ['cold SIGTERM'], [HIT_END, COLD], 0],
     ['HUP', ['SIGHUP'], 0, {}, ['warm SIGHUP'], [WARM], 0],
-  ])('%s', async (_what, sent, soft, env, modes, said, code) => {
-    const stopping = stage(soft, env);
-    for (const signal of sent) stopping.signals.emit(signal);
-    expect([stopping.modes, stopping.said, stopping.codes]).toEqual([modes, said, []]);
-    stopping.finish();
-    await Promise.resolve();
-    await Promise.resolve();
-    expect(stopping.codes[0]).toBe(code);
-  });
+  ])(
+    'the worker uses the expected shutdown mode, messages and exit code for %s',
+    async (_what, sent, soft, env, modes, said, code) => {
+      const stopping = stage(soft, env);
+      for (const signal of sent) stopping.signals.emit(signal);
+      expect([stopping.modes, stopping.said, stopping.codes]).toEqual([modes, said, []]);
+      stopping.finish();
+      await Promise.resolve();
+      await Promise.resolve();
+      expect(stopping.codes[0]).toBe(code);
+    },
+  );
 
   test('a third QUIT ends the process', () => {
     const { signals, codes } = stage();
@@ -75,7 +78,7 @@ describe('signals', () => {
     expect(codes).toEqual([1]);
   });
 
-  test('a cold stop that hangs is cut off, after the soft time', () => {
+  test('a hung cold shutdown exits with code 1 ten seconds after the soft timeout', () => {
     const { signals, codes } = stage(5);
     signals.emit('SIGQUIT');
     jest.advanceTimersByTime(14_900);

@@ -3,7 +3,7 @@ import { autoscaleOf, poolOf, settingsOf, umaskOf } from '../../../../src/cli/wo
 import { resolveConfig } from '../../../../src/config/config.ts';
 
 describe('the worker’s options as settings', () => {
-  test('each lands in its setting', () => {
+  test('each option overrides its setting', () => {
     const config = resolveConfig({
       explicit: { worker_concurrency: 1, task_time_limit: 1 },
       cli: settingsOf({ concurrency: 5, timeLimit: 2.5, disablePrefetch: true, events: true, umask: 0o22 }, []),
@@ -18,7 +18,7 @@ describe('the worker’s options as settings', () => {
     });
   });
 
-  test('further settings, as Celery reads them after its options', () => {
+  test('name=value arguments after the options are read as settings, as in Celery', () => {
     expect(
       settingsOf({}, [
         'task_acks_late=true',
@@ -55,7 +55,7 @@ describe('the worker’s options as settings', () => {
     expect(poolOf(setting)).toBe(pool);
   });
 
-  test('any other is refused', () => {
+  test('an unknown pool is a usage error', () => {
     expect(() => poolOf('turbo')).toThrow(expect.objectContaining({ exitCode: 2 }));
   });
 
@@ -65,17 +65,17 @@ describe('the worker’s options as settings', () => {
     [{ worker_autoscale_max: 10, worker_autoscale_min: 3 }, 'threads', { max: 10, min: 3 }],
     [{ worker_autoscale_max: 2, worker_autoscale_min: 3 }, 'async', { max: 2, min: 2 }],
     [{ worker_autoscale_max: 2, worker_autoscale_min: 0 }, 'async', { max: 2, min: 1 }],
-  ] as const)('%j in pool %s is the range %j', (explicit, pool, range) => {
+  ] as const)('the settings %j with pool %s give the autoscale range %j', (explicit, pool, range) => {
     expect(autoscaleOf(resolveConfig({ explicit }), pool)).toEqual(range);
   });
 
-  test('a pool of one slot has no range', () => {
+  test('autoscaling the solo pool is a usage error', () => {
     const config = resolveConfig({ explicit: { worker_autoscale_max: 10 } });
     expect(() => autoscaleOf(config, 'solo')).toThrow(expect.objectContaining({ exitCode: 2 }));
   });
 });
 
-test('a wrong umask of the settings is told by its name', () => {
+test('an invalid worker_umask is rejected with an error that names the setting', () => {
   expect([umaskOf(null), umaskOf('022'), umaskOf('18')]).toEqual([undefined, 0o22, 18]);
   expect(() => umaskOf('888')).toThrow('worker_umask must be an octal number with a leading 0, as "022", not "888"');
 });

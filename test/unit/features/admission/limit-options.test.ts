@@ -7,33 +7,41 @@ const define = (options: object) => () => defineTask('tasks.export', options, (t
 
 describe('task registration rejects limits', () => {
   test.each<[what: string, limits: unknown, words: string]>([
-    ['that limit nothing', {}, 'limits limit nothing: give a rate, a concurrency, or both'],
+    ['with neither a rate nor a concurrency', {}, 'limits limit nothing: give a rate, a concurrency, or both'],
     ['with only a key', { by: 'tenant_id' }, 'limits limit nothing'],
-    ['of 0 at once', { concurrency: 0 }, 'limits.concurrency must be a whole number from 1, not 0; to stop tasks'],
-    ['of half a task', { concurrency: 0.5 }, 'limits.concurrency must be a whole number from 1, not 0.5'],
+    [
+      'with a concurrency of 0',
+      { concurrency: 0 },
+      'limits.concurrency must be a whole number from 1, not 0; to stop tasks',
+    ],
+    [
+      'with a fractional concurrency',
+      { concurrency: 0.5 },
+      'limits.concurrency must be a whole number from 1, not 0.5',
+    ],
     [
       'at a rate of 0',
       { rate: '0/m' },
       "limits.rate must be a number per second, or a string such as '10/s', '10/m' or '10/h', not \"0/m\"; to stop tasks",
     ],
-    ['at no rate', { rate: '9 per hour' }, 'not "9 per hour"; write 9/h'],
+    ['with a malformed rate', { rate: '9 per hour' }, 'not "9 per hour"; write 9/h'],
     ['at a negative rate', { rate: -1 }, 'limits.rate must be a number per second'],
     [
-      'by an argument that the task has not',
+      'keyed by an unknown argument',
       { concurrency: 1, by: 'tenant' },
       'limits.by names "tenant", which is not one of its arguments',
     ],
-    ['by no name', { concurrency: 1, by: -1 }, 'limits.by must be the name of an argument'],
+    ['keyed by an invalid name', { concurrency: 1, by: -1 }, 'limits.by must be the name of an argument'],
     ['that keep order without a concurrency', { rate: '1/s', keepOrder: true }, 'add concurrency: 1'],
-    ['with a keepOrder that is no boolean', { concurrency: 1, keepOrder: 'yes' }, 'keepOrder must be true or false'],
-    ['with a word on keys and no key', { concurrency: 1, onBadKey: 'fail' }, 'has no effect without "by"'],
+    ['with a non-boolean keepOrder', { concurrency: 1, keepOrder: 'yes' }, 'keepOrder must be true or false'],
+    ['with onBadKey but no key', { concurrency: 1, onBadKey: 'fail' }, 'has no effect without "by"'],
     [
-      'with another word on keys',
+      'with an invalid onBadKey',
       { concurrency: 1, by: 'tenant_id', onBadKey: 'drop' },
       "onBadKey must be 'run' or 'fail'",
     ],
     ['with an option mistyped', { concurency: 1 }, 'unknown option "concurency" (did you mean "concurrency"?)'],
-    ['that are no object', 5, 'the option limits must be an object such as'],
+    ['that are not an object', 5, 'the option limits must be an object such as'],
   ])('%s', (_what, limits, words) => {
     expect(define({ limits })).toThrow(ConfigError);
     expect(define({ limits })).toThrow(words);

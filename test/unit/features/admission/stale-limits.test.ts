@@ -14,13 +14,13 @@ const types = new Map(
 );
 
 test.each([
-  ['of a task that has none any more', 'a.plain', true],
-  ['of a task that has one', 'a.limited', false],
-  ['that another task has', 'a.lends', false],
-  ['of a task that has another one now', 'a.renamed', false],
+  ['of a task whose limit was removed', 'a.plain', true],
+  ['of a task that still has it', 'a.limited', false],
+  ['that another task uses', 'a.lends', false],
+  ['of a task that uses a differently named limit', 'a.renamed', false],
   ['of tasks of other workers', 'b.limited', false],
-  ['of a queue that has none any more', 'queue/mails', true],
-  ['of a queue that has one', 'queue/reports%3Abig', false],
-])('the limit %s', (_what, name, isEnded) => {
+  ['of a queue whose limit was removed', 'queue/mails', true],
+  ['of a queue that still has it', 'queue/reports%3Abig', false],
+])('isStaleLimit classifies the stored limit %s', (_what, name, isEnded) => {
   expect(isStaleLimit(name, types, new Map([['reports:big', {}]]))).toBe(isEnded);
 });

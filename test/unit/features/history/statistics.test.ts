@@ -64,10 +64,14 @@ describe("a task's queue wait time", () => {
   const started = step('STARTED', 20_000);
 
   test.each<[string, Change[], number[]]>([
-    ['is not known from its receipt', [received(19_000), started], []],
+    ['is unknown if there is no send time', [received(19_000), started], []],
     ['counts from the sent event', [sent(10_000), received(19_000), started], [10]],
     ['counts from a sent event that comes late', [received(19_000), started, sent(10_000)], [10]],
-    ['counts once if both report it', [received(19_000, { sentAtMs: 10_000 }), started, sent(10_000)], [10]],
+    [
+      'is counted once if two events report the send time',
+      [received(19_000, { sentAtMs: 10_000 }), started, sent(10_000)],
+      [10],
+    ],
     ['counts from an ETA that was still ahead', [received(1000, { eta }), started], [5]],
     ['is not known from an ETA that had passed', [received(19_000, { eta }), started], []],
     ["is not known if the sender's clock is ahead", [sent(90_000), received(19_000), started], []],

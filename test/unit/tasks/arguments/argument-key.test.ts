@@ -35,29 +35,29 @@ describe('keyReader reads a key', () => {
   test.each([
     ['by keyword', 'tenant_id', [], { tenant_id: 'acme' }, 'acme'],
     ['by position', 'tenant_id', ['acme'], {}, 'acme'],
-    ['from a place', '2', ['acme', {}, 7], {}, '7'],
-    ['from a place given as a number', 0, ['acme'], {}, 'acme'],
-    ['from within a value', 'order.customer.id', ['acme', { customer: { id: 7 } }], {}, '7'],
+    ['from a position given as a string', '2', ['acme', {}, 7], {}, '7'],
+    ['from a position given as a number', 0, ['acme'], {}, 'acme'],
+    ['from a nested property', 'order.customer.id', ['acme', { customer: { id: 7 } }], {}, '7'],
     ['from an item of a list', 'order.0', ['acme', ['first']], {}, 'first'],
     ['from several', ['tenant_id', 'page'], ['a,b', {}], { page: 2 }, 'a%2Cb,2'],
-    ['of a number and of its text alike', 'tenant_id', [7], {}, '7'],
+    ['from a number, as its string form', 'tenant_id', [7], {}, '7'],
     [
-      'of a UUID',
+      'from a UUID',
       'tenant_id',
       [new Uuid('12345678123456781234567812345678')],
       {},
       '12345678-1234-5678-1234-567812345678',
     ],
     [
-      'of a moment in Python',
+      'from a Python datetime',
       'tenant_id',
       [new DateTime('2026-01-02T03:04:05.000006')],
       {},
       '2026-01-02T03:04:05.000006',
     ],
-    ['of a Date', 'tenant_id', [new Date(0)], {}, '1970-01-01T00:00:00.000Z'],
-    ['of an empty text', 'tenant_id', [''], {}, ''],
-    ['of half a character', 'tenant_id', ['a\ud800'], {}, 'a\ufffd'],
+    ['from a Date', 'tenant_id', [new Date(0)], {}, '1970-01-01T00:00:00.000Z'],
+    ['from an empty string', 'tenant_id', [''], {}, ''],
+    ['from a string with a lone surrogate', 'tenant_id', ['a\ud800'], {}, 'a\ufffd'],
   ])('%s', (_what, by, args, kwargs, key) => {
     expect(keyReader(by, task)(args, kwargs)).toBe(key);
   });

@@ -117,7 +117,7 @@ describe('a class as handler', () => {
       /the class Empty has no method run/,
     ],
     [
-      'a class that cannot be made',
+      'a class whose constructor throws',
       class Needy {
         constructor() {
           throw new TypeError('needs a url');
@@ -129,7 +129,7 @@ describe('a class as handler', () => {
       /Needy cannot be constructed without arguments \(TypeError: needs a url\); give an instance/,
     ],
     [
-      'a hook that is no method',
+      'a hook that is not a method',
       { run: () => 1, onSuccess: 5 },
       /the member onSuccess of its class must be a method, not number/,
     ],

@@ -47,12 +47,12 @@ test.each<[string, Middleware, boolean, object]>([
   ['replaces the result', async (_task, next) => Number(await next()) + 1, false, { kind: 'success', value: 2 }],
   ['skips the handler', () => 'cached', true, { kind: 'success', value: 'cached' }],
   ['recovers from an error', (_task, next) => next().catch(() => null), true, { kind: 'success', value: null }],
-  ['only looks at an error', (_task, next) => next().catch(() => undefined), true, { kind: 'failure' }],
-  ['forgets to wait', (_task, next) => void next(), true, { kind: 'failure' }],
+  ['catches an error but returns nothing', (_task, next) => next().catch(() => undefined), true, { kind: 'failure' }],
+  ['does not await next()', (_task, next) => void next(), true, { kind: 'failure' }],
   ['asks for a retry', (task, next) => next().catch(() => task.retry()), true, { kind: 'retry' }],
   ['ignores the task', () => Promise.reject(new Ignore()), false, { kind: 'ignored' }],
-  ['throws what is retried automatically', () => Promise.reject(new RangeError('busy')), false, { kind: 'retry' }],
-])('a middleware that %s', async (_what, middleware, throws, outcome) => {
+  ['throws an error listed in autoretryFor', () => Promise.reject(new RangeError('busy')), false, { kind: 'retry' }],
+])('the task has the expected outcome if a middleware %s', async (_what, middleware, throws, outcome) => {
   const task = eagerApp().task('one', { middleware, autoretryFor: [RangeError] }, async () => {
     if (throws) throw await Promise.resolve(new Error('no'));
     return 1;

@@ -67,7 +67,7 @@ describe('a task resource', () => {
       },
     ],
     [
-      'a result that is no data',
+      'an unserializable result',
       'failure',
       'cannot encode value: a Set is not serializable; convert it to an array',
       () => new Set(),

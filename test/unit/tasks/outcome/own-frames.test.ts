@@ -11,7 +11,10 @@ const failed = 'ValueError: no\n  at all';
 
 test.each([
   ['ends with the last call in user code', '\n    at send (/app/mails.ts:18:34)\n    at async /app/tasks.ts:1:2'],
-  ['keeps calls between two of the user', `\n    at send (/app/mails.ts:18:34)${inside}\n    at C:\\app\\tasks.js:1:2`],
+  [
+    'keeps internal frames between two user frames',
+    `\n    at send (/app/mails.ts:18:34)${inside}\n    at C:\\app\\tasks.js:1:2`,
+  ],
 ])('a traceback %s', (_what, users) => {
   expect(withoutOwnFrames(failed + users + inside, own)).toBe(failed + users);
 });

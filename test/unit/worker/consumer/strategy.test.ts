@@ -4,9 +4,9 @@ import { createStrategy } from '../../../../src/worker/consumer/strategy.ts';
 import { makeRequest } from '../requests.ts';
 
 test.each([
-  ['in the hour that clocks repeat it is the first time', '2099-10-25T02:30:00', '2099-10-25T00:30:00Z'],
-  ['a time that clocks skip comes as much later', '2099-03-29T02:30:00', '2099-03-29T01:30:00Z'],
-  ['any other time comes once', '2099-07-01T12:00:00', '2099-07-01T10:00:00Z'],
+  ['an ambiguous DST time uses its first occurrence', '2099-10-25T02:30:00', '2099-10-25T00:30:00Z'],
+  ['a time in a DST gap is shifted forward by the gap', '2099-03-29T02:30:00', '2099-03-29T01:30:00Z'],
+  ['an ordinary time is unambiguous', '2099-07-01T12:00:00', '2099-07-01T10:00:00Z'],
 ])('the worker resolves an ETA using its time zone: %s', async (_what, eta, instant) => {
   const { type, delivery, envelope, headers, body } = makeRequest().request;
   const admitted: Request[] = [];

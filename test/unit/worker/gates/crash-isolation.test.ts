@@ -170,12 +170,12 @@ test('the isolation time of a task grows with its crash count', async () => {
 const killer: Crashes = { among: 0, suspects: 1, alone: ['1234'] };
 type Case = [what: string, isIsolated: boolean, crashes: Crashes, given?: Partial<CrashIsolationOptions>];
 test.each<Case>([
-  ['that killed a process of a pool', true, killer],
-  ['that killed one, where each task has its own', false, killer, { isolates: true }],
-  ['that was in a whole worker that died', true, ONCE, { isolates: true }],
+  ['that crashed a pool process', true, killer],
+  ['that crashed its own dedicated process', false, killer, { isolates: true }],
+  ['that was running when a whole worker died', true, ONCE, { isolates: true }],
   ['that acknowledges early', false, ONCE, { acksLate: () => false }],
-  ['where nobody is to be suspected', false, ONCE, { maxCrashes: 0 }],
-  ['that will not run any more', false, { ...ONCE, alone: ['1', '2', '3', '4'] }],
+  ['under maxCrashes: 0', false, ONCE, { maxCrashes: 0 }],
+  ['that has exceeded maxCrashes', false, { ...ONCE, alone: ['1', '2', '3', '4'] }],
 ])('a task %s is isolated: %s', async (...[, isIsolated, crashes, given]) => {
   start(given);
   await reserve('s', crashes);

@@ -10,9 +10,9 @@ test.each([
     ['--import', 'tsx', '--max-old-space-size=60'],
   ],
   ['no debugger', ['--inspect-brk=9229', '--no-warnings'], ['--no-warnings']],
-  ['no program, which would start workers of its own', ['--input-type=module', '-e', 'start()'], []],
+  ['drops -e, which would run the program again', ['--input-type=module', '-e', 'start()'], []],
   [
-    'nor one in another form',
+    'drops --eval and --input-type',
     ['--eval=start()', '--input-type', 'module', '--conditions', 'dev'],
     ['--conditions', 'dev'],
   ],

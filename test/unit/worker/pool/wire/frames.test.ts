@@ -18,9 +18,12 @@ test.each([1, 3, 13, 1000, 1_000_000])('frames round-trip when they are read in 
 
 test.each([
   ['too short a frame', Buffer.from([3, 0, 0, 0, 1, 2, 3, 0, 0, 0, 0, 0, 0])],
-  ['a kind there is not', Buffer.from([64, 0, 0, 0, 99, 0, 0, 0, 0, 0, 0, 0, 0])],
+  ['an unknown frame kind', Buffer.from([64, 0, 0, 0, 99, 0, 0, 0, 0, 0, 0, 0, 0])],
   ['a frame of gigabytes', Buffer.from('GET / HTTP/1.1\r\n')],
-  ['a head longer than its frame, before the rest has come,', Buffer.from([99, 0, 0, 0, 1, 1, 0, 0, 0, 255, 0, 0, 0])],
+  [
+    'an incomplete frame whose header is longer than the frame',
+    Buffer.from([99, 0, 0, 0, 1, 1, 0, 0, 0, 255, 0, 0, 0]),
+  ],
 ])('FrameReader rejects %s', (_what, bytes) => {
   expect(() => new FrameReader(() => undefined).push(bytes)).toThrow(RangeError);
 });
