@@ -1,4 +1,4 @@
-/** Middleware without a worker: in runTask, eager calls and map. The pools are in integration/pools/around-runs.test.ts. */
+/** Middleware without a worker: in runTask, eager calls and map. The pools are in integration/pools/context-propagation.test.ts. */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { expect, test } from '@jest/globals';
 import { TaskRevokedError } from '../../../../src/errors.ts';
