@@ -123,4 +123,4 @@ export type { TaskRequest } from './tasks/outcome/request.ts';
 export { defineResource, type Resource } from './tasks/context/resources.ts';
 // This empty re-export makes the compiler include types.ts, which provides 'celeriac/types'.
 export type {} from './types.ts';
-export { startWorker, type StartedWorker, type StartWorkerOptions } from './worker/start-worker.ts';
+export { startWorker, type StartedWorker, type StartWorkerOptions } from './app/start-worker.ts';

@@ -65,7 +65,7 @@ function uniqueKeyOf({ args, kwargs }: TaskRequest, definition: TaskDefinition):
   return typeof key === 'string' ? key : null;
 }
 
-/** Describes a replacement for the worker, which decides what it inherits (worker/request/continuation.ts). */
+/** Describes a replacement for the worker, which decides what it inherits (features/admission/worker/continuation.ts). */
 function describe(id: string, replacement: Signature, { canvas }: CanvasApp): Replacement {
   const heir = heirOf(id, replacement);
   const ignoresResult =

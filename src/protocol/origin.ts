@@ -1,4 +1,4 @@
-/** The reasons for which a task message is sent, and the headers that record them (worker/request/continuation.ts). */
+/** The reasons for which a task message is sent, and the headers that record them (features/admission/worker/continuation.ts). */
 
 /** Why a message was sent. */
 export type Origin =

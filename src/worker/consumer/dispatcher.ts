@@ -11,7 +11,7 @@ import type { Pool } from '../pool/base/pool.ts';
 import type { Request } from '../request/request.ts';
 import type { WorkerState } from '../request/state.ts';
 import type { CrashIsolation } from '../gates/crash-isolation.ts';
-import type { CleanupHooks } from '../settling/cleanup-hooks.ts';
+import type { CleanupHooks } from '../settling/features.ts';
 import type { Settlement } from '../settling/settle.ts';
 import type { TaskObserver } from '../reporting/task-observer.ts';
 import type { Acceptance } from './acceptance.ts';

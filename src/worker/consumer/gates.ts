@@ -16,7 +16,7 @@ import type { JobGate } from '../../features/jobs/worker/job-gate.ts';
 import { LATER, type GateResult } from '../request/gate-result.ts';
 import type { Request } from '../request/request.ts';
 import type { WorkerState } from '../request/state.ts';
-import type { CleanupHooks } from '../settling/cleanup-hooks.ts';
+import type { CleanupHooks } from '../settling/features.ts';
 import { exceedsCrashLimit } from '../settling/poison.ts';
 import type { Settlement } from '../settling/settle.ts';
 import type { ReceivedReporter } from '../reporting/task-received.ts';

@@ -16,7 +16,7 @@ import { sleep } from '../../util/async/sleep.ts';
 import type { RateLimits } from '../gates/rate-limits.ts';
 import type { Request } from '../request/request.ts';
 import type { WorkerState } from '../request/state.ts';
-import type { CleanupHook } from '../settling/cleanup-hooks.ts';
+import type { CleanupHook } from '../settling/features.ts';
 import type { Gates } from './gates.ts';
 
 export interface RevokedMessagesPorts {

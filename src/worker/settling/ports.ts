@@ -14,9 +14,9 @@ import type { TaskEvents, ReceivedEventHeaders } from '../reporting/task-events.
 import type { FollowUps } from '../canvas/follow-ups.ts';
 import type { JobGate } from '../../features/jobs/worker/job-gate.ts';
 import type { TaskObserver } from '../reporting/task-observer.ts';
-import type { RecordFailure } from '../../features/history/worker/record-failure.ts';
+import type { RecordFailure } from '../../features/history/worker/failure-history.ts';
 import type { RerunDelay } from '../../features/history/worker/rerun-delay.ts';
-import type { CleanupHooks } from './cleanup-hooks.ts';
+import type { CleanupHooks } from './features.ts';
 
 export interface SettlementPorts {
   readonly backend: Backend;

@@ -5,7 +5,7 @@ import { exceptionRepr, PythonError, toWireException, type WireException } from 
 import type { LostOutcome, RetryOutcome, TimeoutOutcome } from '../../tasks/outcome/outcome.ts';
 import { Retry } from '../../tasks/outcome/predicates.ts';
 import { exitStatus } from '../../util/system/process-signals.ts';
-import { hasRetriesLeft } from '../request/continuation.ts';
+import { hasRetriesLeft } from '../../features/admission/worker/continuation.ts';
 import type { Request } from '../request/request.ts';
 import { emitFailure } from '../reporting/worker-signals.ts';
 import { endFailed, storeFinalFailure } from './end-failed.ts';

@@ -17,7 +17,7 @@ import { textOrNull } from '../../../util/values/text-or-null.ts';
 import type { GateResult } from '../../../worker/request/gate-result.ts';
 import type { Request } from '../../../worker/request/request.ts';
 import type { WorkerState } from '../../../worker/request/state.ts';
-import type { CleanupHook } from '../../../worker/settling/cleanup-hooks.ts';
+import type { CleanupHook } from '../../../worker/settling/features.ts';
 
 /** The permit and the unique key of a request, which depend on its arguments. */
 export interface Resources {

@@ -16,11 +16,11 @@ import { readMapCall } from '../../../tasks/map-steps.ts';
 import { limitName, type LimitOptions, type QueueLimitOptions } from '../limits/options.ts';
 import type { NextCall } from '../../../tasks/outcome/predicates.ts';
 import type { TaskDefinition } from '../../../tasks/task.ts';
-import { continuationOf, continuedIds, originOf } from '../../../worker/request/continuation.ts';
+import { continuationOf, continuedIds, originOf } from './continuation.ts';
 import { LATER, type GateResult, type Resume } from '../../../worker/request/gate-result.ts';
 import type { Request } from '../../../worker/request/request.ts';
 import type { TaskType } from '../../../worker/request/task-type.ts';
-import type { CleanupHook } from '../../../worker/settling/cleanup-hooks.ts';
+import type { CleanupHook } from '../../../worker/settling/features.ts';
 
 export interface LimitGatePorts {
   readonly waitLists: WaitLists;

@@ -19,7 +19,7 @@ import { snakeCase } from '../../../util/values/snake-case.ts';
 import type { RequestOutcome } from '../../../worker/request/end.ts';
 import type { GateResult } from '../../../worker/request/gate-result.ts';
 import type { Request } from '../../../worker/request/request.ts';
-import type { CleanupHook } from '../../../worker/settling/cleanup-hooks.ts';
+import type { CleanupHook } from '../../../worker/settling/features.ts';
 
 export interface PythonLocksApp {
   readonly config: Config;

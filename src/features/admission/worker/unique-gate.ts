@@ -32,11 +32,11 @@ import type { TaskDefinition } from '../../../tasks/task.ts';
 import { uniqueReader } from '../unique/key.ts';
 import type { Background } from '../../../util/async/background.ts';
 import { periodic } from '../../../util/async/periodic.ts';
-import { continuationOf, originOf } from '../../../worker/request/continuation.ts';
+import { continuationOf, originOf } from './continuation.ts';
 import type { RequestOutcome } from '../../../worker/request/end.ts';
 import type { GateResult } from '../../../worker/request/gate-result.ts';
 import type { Request } from '../../../worker/request/request.ts';
-import type { CleanupHook } from '../../../worker/settling/cleanup-hooks.ts';
+import type { CleanupHook } from '../../../worker/settling/features.ts';
 
 export interface UniqueGatePorts {
   readonly channel: Pick<Channel, 'redis' | 'instance' | 'isBroadcast' | 'canTrustLeases' | 'wakeAt' | 'forget'>;

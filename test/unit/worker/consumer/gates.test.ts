@@ -5,7 +5,7 @@ import { Background } from '../../../../src/util/async/background.ts';
 import type { Request } from '../../../../src/worker/request/request.ts';
 import { WorkerState } from '../../../../src/worker/request/state.ts';
 import { Gates, type GatesPorts } from '../../../../src/worker/consumer/gates.ts';
-import { CleanupHooks } from '../../../../src/worker/settling/cleanup-hooks.ts';
+import { CleanupHooks } from '../../../../src/worker/settling/features.ts';
 import { ReceivedReporter } from '../../../../src/worker/reporting/task-received.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
 import { makeRequest } from '../requests.ts';

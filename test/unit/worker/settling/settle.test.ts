@@ -20,7 +20,7 @@ import { LimitedSet } from '../../../../src/util/values/limited-set.ts';
 import { LamportClock } from '../../../../src/util/values/lamport-clock.ts';
 import { followUps } from '../../../../src/worker/canvas/follow-ups.ts';
 import type { JobGate } from '../../../../src/features/jobs/worker/job-gate.ts';
-import { CleanupHooks } from '../../../../src/worker/settling/cleanup-hooks.ts';
+import { CleanupHooks } from '../../../../src/worker/settling/features.ts';
 import { Settlement } from '../../../../src/worker/settling/settle.ts';
 import { TaskEvents } from '../../../../src/worker/reporting/task-events.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';

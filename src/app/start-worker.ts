@@ -13,8 +13,8 @@ import { workerNodename } from '../protocol/nodename.ts';
 import { nearestOption } from '../util/values/nearest.ts';
 import { flushTelemetry } from '../tasks/tracing/flush.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
-import type { PoolName } from './pool/create.ts';
-import type { StopMode } from './worker.ts';
+import type { PoolName } from '../worker/pool/create.ts';
+import type { StopMode } from '../worker/worker.ts';
 
 /** Options of `startWorker`. They correspond to the options of `celeriac worker`. */
 export interface StartWorkerOptions {
@@ -74,9 +74,9 @@ export async function startWorker(app: Celeriac, options: StartWorkerOptions = {
   checkArguments(app, options);
   // Import lazily, so that programs that only send tasks do not load the worker code.
   const [{ Worker }, { defaultConcurrency, poolNamed }, { settingsWarnings }] = await Promise.all([
-    import('./worker.ts'),
-    import('./pool/create.ts'),
-    import('./settings-warnings.ts'),
+    import('../worker/worker.ts'),
+    import('../worker/pool/create.ts'),
+    import('../worker/settings-warnings.ts'),
   ]);
   const { config, logger } = app;
   const nodename = workerNodename(options.hostname ?? null, hostname());

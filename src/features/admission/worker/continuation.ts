@@ -16,10 +16,10 @@
  *
  * A redelivery is not a continuation, because it is the same message again.
  */
-import { RERUN_HEADER, type Origin } from '../../protocol/origin.ts';
-import type { NextCall } from '../../tasks/outcome/predicates.ts';
-import { nextArguments } from '../../tasks/retry.ts';
-import type { Request } from './request.ts';
+import { RERUN_HEADER, type Origin } from '../../../protocol/origin.ts';
+import type { NextCall } from '../../../tasks/outcome/predicates.ts';
+import { nextArguments } from '../../../tasks/retry.ts';
+import type { Request } from '../../../worker/request/request.ts';
 
 /** How a task goes on after the worker is done with its current message. */
 export type Continuation =
