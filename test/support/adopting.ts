@@ -1,8 +1,8 @@
 /** A temporary project for running `celeriac adopt`, with this checkout and tsx installed. */
 import { execFile } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { tempFolder } from './cleanup.ts';
 
 const root = join(import.meta.dirname, '..', '..');
 export const COMMAND = join(root, 'dist', 'cli', 'main.js');
@@ -14,7 +14,7 @@ export interface Ended {
 }
 
 export class Project {
-  readonly folder = realpathSync(mkdtempSync(join(tmpdir(), 'celeriac-adopt-')));
+  readonly folder = tempFolder();
   readonly env: NodeJS.ProcessEnv;
 
   constructor(env: NodeJS.ProcessEnv = {}) {

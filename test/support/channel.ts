@@ -10,6 +10,7 @@ import { DEFAULT_PRIORITY_STEPS } from '../../src/broker/base/priorities.ts';
 import { openRedis } from '../../src/redis/connection/connection.ts';
 import type { RedisPort } from '../../src/redis/base/port.ts';
 import { parseRedisTarget } from '../../src/redis/address/url.ts';
+import { autoClose, onCleanup } from './cleanup.ts';
 import { keepingLogger } from './quiet-logger.ts';
 
 export interface TestChannel {
@@ -54,11 +55,12 @@ export function testChannel(url: string, overrides: Partial<ChannelOptions> = {}
     ...overrides,
     queues,
   });
+  onCleanup(() => channel.destroy());
   return Object.assign(test, { channel });
 }
 
 export function testPort(url: string): RedisPort {
-  return openRedis(parseRedisTarget(url));
+  return autoClose(openRedis(parseRedisTarget(url)));
 }
 
 /** Returns a message envelope in kombu's format, with optional overrides. */

@@ -3,6 +3,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Redis } from 'ioredis';
+import { autoClose, keepForFile } from './cleanup.ts';
 import { startServer, type TestServer } from './redis.ts';
 import { until } from './until.ts';
 
@@ -37,6 +38,7 @@ export class TestCluster {
   /** Starts a cluster, and waits until all nodes are up and all replicas are in sync. The first nodes use `ports`. */
   static async start(shards: number, replicasEach: number, ports: readonly number[] = []): Promise<TestCluster> {
     const cluster = new TestCluster(await mkdtemp(join(tmpdir(), 'celeriac-cluster-')));
+    autoClose(cluster);
     const { nodes } = cluster;
     for (let index = 0; index < shards * (1 + replicasEach); index += 1) {
       const port = await cluster.#startNode(index, ports[index]);
@@ -143,7 +145,8 @@ export class TestCluster {
       'repl-ping-replica-period': '1',
     };
     const args = Object.entries(settings).flatMap(([name, value]) => [`--${name}`, value]);
-    const server = await startServer(args, port === undefined ? {} : { port });
+    // A node that a test revives belongs to the cluster, and must outlive that test.
+    const server = await keepForFile(() => startServer(args, port === undefined ? {} : { port }));
     this.#running.set(server.port, { server, client: new Redis(server.port, '127.0.0.1', { protocol: 2 }) });
     return server.port;
   }

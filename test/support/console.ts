@@ -3,6 +3,7 @@ import { expect } from '@jest/globals';
 import axe from 'axe-core';
 import { join } from 'node:path';
 import { chromium, type Browser, type Locator, type Page } from 'playwright-core';
+import { autoClose } from './cleanup.ts';
 import { executablePath } from './chromium.ts';
 import { until } from './until.ts';
 
@@ -53,7 +54,7 @@ export class Operator {
 
   static async start(home: string): Promise<Operator> {
     const args = ['--disable-background-networking', '--disable-component-update'];
-    const browser = await chromium.launch({ executablePath: executablePath ?? '', args });
+    const browser = autoClose(await chromium.launch({ executablePath: executablePath ?? '', args }));
     return new Operator(browser, await browser.newPage({ viewport: { width: 1280, height: 800 } }), home);
   }
 

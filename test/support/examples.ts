@@ -2,9 +2,9 @@
  * Writes the code blocks of the docs to files, as a reader would: one folder per page, each with access to the README's
  * tasks.
  */
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
+import { tempFolder } from './cleanup.ts';
 
 const root = join(import.meta.dirname, '..', '..');
 
@@ -39,7 +39,7 @@ export function writeExamples(urlOf: (url: string) => string): {
   readonly folder: string;
   readonly examples: Example[];
 } {
-  const folder = realpathSync(mkdtempSync(join(tmpdir(), 'celeriac-docs-')));
+  const folder = tempFolder();
   mkdirSync(join(folder, 'node_modules', '@types'), { recursive: true });
   symlinkSync(root, join(folder, 'node_modules', 'celeriac'), 'dir');
   for (const name of ['zod', 'tsx', 'postgres', 'winston', '@sentry', '@opentelemetry', '@types/node'])

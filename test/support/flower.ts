@@ -1,6 +1,7 @@
 /** Starts the real Flower with `npm run flower`, and a celeriac worker for it to monitor. */
 import { join } from 'node:path';
 import type { Celeriac } from '../../src/client/app.ts';
+import { autoClose } from './cleanup.ts';
 import { launch, SHORT_GRACE, startWorker, type RunningWorker } from './processes.ts';
 import { freePort } from './redis.ts';
 import { until } from './until.ts';
@@ -30,6 +31,8 @@ export async function startWithFlower(app: Celeriac, broker: string): Promise<Wa
       null,
     ),
   ]);
+  // npm passes SIGTERM on to Flower. SIGKILL would leave Flower running.
+  autoClose(flower);
   const node = /(node@\S+) ready/u.exec(worker.output())?.[1] ?? '';
   const knows = async (): Promise<boolean> => {
     const response = await fetch(`${base}/api/workers?status=1`);

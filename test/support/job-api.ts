@@ -2,6 +2,7 @@
 import { SignJWT } from 'jose';
 import { Celeriac, JobManager } from '../../src/index.ts';
 import { serve, type RunningServer } from '../../src/manager/api/server.ts';
+import { autoClose } from './cleanup.ts';
 import { keepingLogger } from './quiet-logger.ts';
 
 export const SECRET = 'a secret that is long enough for a test';
@@ -63,10 +64,11 @@ export async function startJobApi(
     celeriacManagerJwtSecret: SECRET,
     ...settings,
   });
+  autoClose(app);
   app.configure({ logger: keepingLogger(lines) });
   setUp(app);
   const manager = new JobManager(app);
-  const server = await serve(manager, { port: 0 });
+  const server = autoClose(await serve(manager, { port: 0 }));
   const ask: JobApi['ask'] = async (caller, method, path, body) => {
     const response = await fetch(`${server.url}/api/v1${path}`, {
       method,

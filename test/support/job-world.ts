@@ -11,6 +11,7 @@ import { Celeriac, JobManager } from '../../src/index.ts';
 import { STANDARD_KEYS } from '../../src/features/jobs/store/keys.ts';
 import type { RedisPort } from '../../src/redis/base/port.ts';
 import { testPort } from './channel.ts';
+import { keepForFile, onCleanup } from './cleanup.ts';
 import { killLeftovers, startWorker, type RunningWorker } from './processes.ts';
 import { Proxy } from './proxy.ts';
 import { keepingLogger } from './quiet-logger.ts';
@@ -100,6 +101,7 @@ export class JobWorld {
     await Promise.all(checkouts.map(hire));
     await world.#open(0);
     await world.#open(1);
+    onCleanup(() => world.end());
     return world;
   }
 
@@ -182,13 +184,13 @@ export class JobWorld {
   async #hire(place: number): Promise<void> {
     const args = ['-c', '4', '-n', `${randomUUID()}@%h`];
     const options = { app: this.#modules[place] as string, checkout: this.#checkouts[place] as string, args };
-    const worker = await startWorker({ broker: this.#url }, options);
+    const worker = await keepForFile(() => startWorker({ broker: this.#url }, options));
     this.#workers[place] = worker;
     this.#outputs.push(() => worker.output());
   }
 
   async #open(place: number): Promise<void> {
-    const proxy = await Proxy.start(this.#url);
+    const proxy = await keepForFile(() => Proxy.start(this.#url));
     const app = this.#newApp(proxy.url);
     const manager = new JobManager(app);
     await manager.start();

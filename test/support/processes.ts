@@ -1,11 +1,12 @@
 /**
- * Runs real workers and Python programs as child processes. Any that still run are killed when the test process exits.
+ * Runs real workers and Python programs as child processes. The fixture kills any that still run (see fixture.ts).
  */
 import { execFile, spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { onCleanup } from './cleanup.ts';
 import { until } from './until.ts';
 
 const root = join(import.meta.dirname, '..', '..');
@@ -16,10 +17,7 @@ process.on('exit', () => {
   for (const child of running) child.kill('SIGKILL');
 });
 
-/**
- * Kills all child processes. Call it in `afterEach`: leftovers of a failed test would interfere with the next test and
- * keep Jest from exiting.
- */
+/** Kills all child processes, for a test that must be rid of them before it ends. */
 export async function killLeftovers(): Promise<void> {
   const exits = [...running].map((child) => once(child, 'exit'));
   for (const child of running) child.kill('SIGKILL');
@@ -184,6 +182,7 @@ export async function launch(
   }
   const exited = once(child, 'exit').then(() => running.delete(child));
   const ended = once(child, 'close').then(([code]) => code as number | null);
+  onCleanup(() => child.kill('SIGKILL') && exited);
   if (ready !== null) {
     await until(
       `a worker that is ready; it wrote:\n${output}`,

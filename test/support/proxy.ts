@@ -7,6 +7,7 @@ import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import type { Script } from '../../src/redis/base/port.ts';
+import { autoClose } from './cleanup.ts';
 
 export type Instant = 'command' | 'reply';
 /** Selects commands. `reply` is the raw RESP reply, and is only passed at the `reply` instant. */
@@ -50,7 +51,7 @@ export class Proxy {
     server.on('connection', (client) => proxy.#connected(client));
     server.listen(0, '127.0.0.1');
     await once(server, 'listening');
-    return proxy;
+    return autoClose(proxy);
   }
 
   /** The URL that was passed to `start()`, routed through this proxy. */

@@ -1,6 +1,6 @@
 /**
  * Provides a real Redis for tests: the server at CELERIAC_TEST_REDIS_URL, or else a new one for each test file. Servers
- * started here run until `stop()` is called or the test process exits.
+ * started here run until `stop()` is called or the fixture closes them (see fixture.ts).
  */
 
 import { spawn, type ChildProcess } from 'node:child_process';
@@ -10,6 +10,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { createServer, connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { onCleanup } from './cleanup.ts';
 
 export interface TestRedis {
   /** The URL of database 0. */
@@ -126,6 +127,8 @@ export async function startServer(
       await rm(directory, { recursive: true, force: true });
     },
   };
+  // SIGKILL also ends a server that is suspended or busy with a script.
+  onCleanup(() => server.kill().then(() => server.stop()), { isLast: true });
   try {
     await untilListening(child, port);
   } catch (error) {

@@ -4,6 +4,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { brotliDecompressSync, gunzipSync } from 'node:zlib';
+import { autoClose } from './cleanup.ts';
 
 export interface SentryError {
   readonly exception: { readonly values: readonly { readonly type: string; readonly value: string }[] };
@@ -69,10 +70,10 @@ export async function startSentrySink(): Promise<SentrySink> {
     );
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
-  return {
+  return autoClose({
     ...kept,
     dsn: `http://key@127.0.0.1:${(server.address() as AddressInfo).port}/1`,
     stall: () => void (isStalled = true),
     stop: () => server.close().closeAllConnections(),
-  };
+  });
 }

@@ -5,6 +5,7 @@
  */
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
+import { autoClose } from './cleanup.ts';
 
 /** The network conditions. They can be changed at any time, and apply to data that arrives afterwards. */
 export interface Line {
@@ -54,7 +55,7 @@ export class SlowLine {
     server.on('connection', (client) => slow.#connected(client));
     server.listen(0, '127.0.0.1');
     await once(server, 'listening');
-    return slow;
+    return autoClose(slow);
   }
 
   /** The URL that was passed to `start()`, routed through this proxy. */

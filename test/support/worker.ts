@@ -1,9 +1,13 @@
-/** Creates a small in-process worker for an app's tasks. The caller starts it. */
+/** Creates a small in-process worker for an app's tasks. The caller starts it, and the fixture stops it. */
 import type { Celeriac } from '../../src/index.ts';
 import { Worker, type WorkerOptions } from '../../src/worker/worker.ts';
+import { onCleanup } from './cleanup.ts';
+
+/** After a failed assertion, a task may wait forever for the test to release it. */
+const WARM_STOP_MS = 5000;
 
 export function testWorker(app: Celeriac, options: Partial<WorkerOptions> = {}): Worker {
-  return new Worker(app, {
+  const worker = new Worker(app, {
     nodename: 'test@h',
     pool: 'async',
     concurrency: 2,
@@ -12,4 +16,11 @@ export function testWorker(app: Celeriac, options: Partial<WorkerOptions> = {}):
     withoutMingle: true,
     ...options,
   });
+  onCleanup(async () => {
+    // If the test has called `stop()`, it has also received any error.
+    const stopped = worker.isStopping ? worker.stop().catch(() => undefined) : worker.stop();
+    const timer = setTimeout(() => void worker.stop('cold').catch(() => undefined), WARM_STOP_MS);
+    await stopped.finally(() => clearTimeout(timer));
+  });
+  return worker;
 }

@@ -6,6 +6,7 @@ import type { AddressInfo } from 'node:net';
 import WebSocket, { type ClientOptions } from 'ws';
 import { Celeriac, JobManager } from '../../../src/index.ts';
 import { serve, type RunningServer } from '../../../src/manager/api/server.ts';
+import { keepForFile } from '../../support/fixture.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { SECRET, tokenOf } from '../../support/job-api.ts';
 import { startServer, type TestServer } from '../../support/redis.ts';
@@ -232,7 +233,7 @@ test('during a Redis outage the API returns 503 without revealing the Redis addr
     expect(headers.get('retry-after')).toBe('5');
     expect(JSON.stringify(body)).not.toContain(String(port));
   }
-  redis = await startServer([], { port });
+  redis = await keepForFile(() => startServer([], { port }));
   await until('Redis to be known as back', async () => (await ask(server, '/jobs', alice)).status === 200);
   expect((await ask(server, '/jobs/some', alice)).status).toBe(404);
   expect((await ask(server, '/health-check/redis', {})).status).toBe(200);

@@ -16,6 +16,7 @@ import {
 } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
+import { keepForFile } from '../../support/fixture.ts';
 import { killLeftovers, launch, startWorker, type RunningWorker } from '../../support/processes.ts';
 import { Proxy } from '../../support/proxy.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';
@@ -146,7 +147,7 @@ test('after a worker is killed, its early-ack job fails and its late-ack job run
   expect(await waiting).toMatchObject({ message: expect.stringContaining('its message was acknowledged') });
   const { error } = await manager.getJob(early);
   expect(error).toMatchObject({ type: 'WorkerLostError' });
-  worker = await startOne();
+  worker = await keepForFile(startOne);
   await untilStatus(late, 'completed');
   expect(await length('hung:late')).toBe(2);
   expect(await length('hung:early')).toBe(1);
@@ -183,7 +184,7 @@ test('an early-ack job that is lost with its worker fails its chord and the rest
   const [ofChord, ofChain] = (await Promise.all(ends)).map(String);
   expect(ofChord).toContain('raised WorkerLostError(');
   expect(ofChain).toContain('its message was acknowledged');
-  worker = await startOne();
+  worker = await keepForFile(startOne);
   expect(await length('summed:lost')).toBe(0);
 });
 
@@ -202,7 +203,7 @@ test('a cancelled job fails its chord even if its worker dies before stopping it
   const isStopping = async (): Promise<boolean> =>
     (await port.command('ZSCORE', 'celeriac:jobs:stopping', id)) !== null;
   await until('nobody to look after it any more', async () => !(await isStopping()));
-  worker = await startOne();
+  worker = await keepForFile(startOne);
 });
 
 /** Returns a chord of a checkpointing job and a quick task, and the id of that job. */

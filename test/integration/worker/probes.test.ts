@@ -5,6 +5,7 @@ import { createServer } from 'node:net';
 import { once } from 'node:events';
 import { getPriority, hostname, setPriority } from 'node:os';
 import { Celeriac } from '../../../src/client/app.ts';
+import { keepForFile } from '../../support/fixture.ts';
 import { closedGate } from '../../support/gate.ts';
 import { killLeftovers, SHORT_GRACE, startWorker, type RunningWorker } from '../../support/processes.ts';
 import { freePort, startServer, type TestServer } from '../../support/redis.ts';
@@ -161,7 +162,7 @@ test('during a Redis outage, /readyz fails and /livez still passes', async () =>
   expect(await ask('/readyz')).toEqual({ status: 503, text: 'the worker does not consume\n' });
   expect([await statusOf('/livez'), await statusOf('/metrics')]).toEqual([200, 200]);
   await until('the queues are not told of', async () => isNaN(await metric('celery_queue_length{queue="celery"}')));
-  server = await startServer([], { port: server.port });
+  server = await keepForFile(() => startServer([], { port: server.port }));
   await until('it is ready again', async () => (await statusOf('/readyz')) === 200);
   await until('that is counted', async () => (await metric('celery_broker_reconnects_total')) === 1);
 });

@@ -12,6 +12,7 @@ import ts from 'typescript';
 import { parseAllDocuments } from 'yaml';
 import { createProgram } from '../../../src/cli/program.ts';
 import { isTest, isTracing, writeExamples, type Example } from '../../support/examples.ts';
+import { keepForFile } from '../../support/fixture.ts';
 import { findPython, startWorker, type RunningWorker } from '../../support/processes.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';
 
@@ -77,7 +78,7 @@ test('the examples in the docs run and print what their comments say', async () 
   // An example's own settings override these variables.
   const env = { ...process.env, REDIS_URL: broker, REDIS_BACKEND_URL: backend, NODE_OPTIONS: '' };
   const options = { cwd: folder, env, timeout: 120_000 };
-  worker = await startWorker({ broker, backend }, { app: join(folder, 'all.ts'), env });
+  worker = await keepForFile(() => startWorker({ broker, backend }, { app: join(folder, 'all.ts'), env }));
 
   const { stdout } = await run(process.execPath, ['--import', 'tsx', 'run.mjs'], options);
   const printed = JSON.parse(stdout) as Record<string, string[]>;

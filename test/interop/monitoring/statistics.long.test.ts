@@ -10,6 +10,7 @@ import { promisify } from 'node:util';
 import type { z } from 'zod';
 import { Celeriac } from '../../../src/index.ts';
 import * as documents from '../../../src/manager/api/documents.ts';
+import { keepForFile } from '../../support/fixture.ts';
 import { keyOf, startJobApi, type JobApi } from '../../support/job-api.ts';
 import { killLeftovers, startPythonWorker, startWorker } from '../../support/processes.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';
@@ -142,7 +143,7 @@ test('failures of both languages are kept after successes are trimmed, grouped b
   await until('the first tasks to be trimmed', async () => (await list('name=tasks.sleep')).total === 0);
   // A new manager has nothing in its memory.
   await api.stop();
-  api = await startJobApi(broker, SETTINGS);
+  api = await keepForFile(() => startJobApi(broker, SETTINGS));
   await whenRecording();
 
   expect((await list('name=tasks.sleep')).coverage.missing).toContainEqual(
@@ -227,7 +228,7 @@ const isReleased = (await whyNotReleased('a1af68a')) === undefined;
       old.kill();
       await ended;
       rmSync(folder, { recursive: true });
-      api = await startJobApi(broker, SETTINGS);
+      api = await keepForFile(() => startJobApi(broker, SETTINGS));
     }
     await whenRecording();
     expect((await list('search=hunter2')).total).toBe(0);

@@ -7,6 +7,7 @@ import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import type { z } from 'zod';
 import { Celeriac } from '../../../src/index.ts';
 import type * as documents from '../../../src/manager/api/documents.ts';
+import { keepForFile } from '../../support/fixture.ts';
 import { closedGate } from '../../support/gate.ts';
 import { keyOf, startJobApi, type JobApi } from '../../support/job-api.ts';
 import {
@@ -272,7 +273,7 @@ print('null')`,
     const killedAt = Date.now();
     // As a supervisor does, restart one of them at once under its name. It has not run the task that its name started.
     gates.node[1].open();
-    await start('node');
+    await keepForFile(() => start('node'));
 
     await Promise.all(
       LANGUAGES.map(async (language) => {
@@ -292,7 +293,7 @@ print('null')`,
     expect(chord.states).toEqual({ 'early-node': 'LOST!', 'dead-body': 'unsent' });
 
     await api.stop();
-    api = await startJobApi(url);
+    api = await keepForFile(() => startJobApi(url));
     const departed = (await get<'DepartedWorkerList'>('/history/workers')).workers;
     const summaries = departed.map(({ name, language, status, is_back: isBack, tasks }) => [
       name,
@@ -404,7 +405,7 @@ print('null')`,
       state: 'SUCCESS',
       result: "'done'",
     });
-    api = await startJobApi(url);
+    api = await keepForFile(() => startJobApi(url));
     expect((await expectEverywhere(resultless, 'UNKNOWN')).note).toContain('was not recorded');
   }, 180_000);
 });

@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Celeriac, JobManager, type JobStatus } from '../../../../src/index.ts';
 import { testPort } from '../../../support/channel.ts';
+import { keepForFile } from '../../../support/fixture.ts';
 import { killLeftovers, python, startWorker, type RunningWorker } from '../../../support/processes.ts';
 import { testRedis, type TestRedis } from '../../../support/redis.ts';
 import { until } from '../../../support/until.ts';
@@ -56,7 +57,7 @@ beforeAll(async () => {
 
 afterEach(async () => {
   if (worker.child.exitCode === null && worker.child.signalCode === null) return;
-  worker = await startWorker(urls, { app: module, args: ['-c', '4'] });
+  worker = await keepForFile(() => startWorker(urls, { app: module, args: ['-c', '4'] }));
 });
 
 afterAll(async () => {
@@ -203,7 +204,7 @@ test('a job loses no step across a pause and repeated worker kills, and repeats 
     await worker.kill();
     kills += 1;
     await until('the job to be no longer running', async () => (await manager.getJob(id)).status !== 'running');
-    worker = await startWorker(urls, { app: module, args: ['-c', '4'] });
+    worker = await keepForFile(() => startWorker(urls, { app: module, args: ['-c', '4'] }));
     await until('it to go on', async () => (await done('kill')).length > at + 20);
     if (at === 310) {
       await manager.pauseJob(id);
