@@ -23,12 +23,12 @@ const documents = [
   ...filesBelow('src', /\.md$/),
 ];
 
-/** The text without code, whose brackets are no links. */
+/** Removes code, whose brackets would look like links. */
 const withoutCode = (text: string): string => text.replace(/^```[^]*?^```$/gm, '').replace(/`[^`\n]*`/g, '');
 
 const anchors = new Map<string, Set<string>>();
 
-/** As GitHub makes them of headings. */
+/** Returns the anchors that GitHub generates from a page's headings. */
 function anchorsOf(path: string): Set<string> {
   const known = anchors.get(path);
   if (known !== undefined) return known;
@@ -49,7 +49,7 @@ function anchorsOf(path: string): Set<string> {
 }
 
 describe.each(documents)('%s', (path) => {
-  test('its links lead somewhere', () => {
+  test('has no broken links', () => {
     const links = [...withoutCode(read(path)).matchAll(/\]\(([^)\s]+)\)/g)].map(([, target = '']) => target);
     const broken = links.filter((link) => {
       if (/^https?:/.test(link)) return false;
@@ -61,7 +61,7 @@ describe.each(documents)('%s', (path) => {
     expect(broken).toEqual([]);
   });
 
-  test('the files it names are there', () => {
+  test('names only files that exist', () => {
     const named = [...read(path).matchAll(/`((?:src|test|scripts|docs|examples)\/[\w./-]+)`/g)].map(
       ([, name = '']) => name,
     );
@@ -85,7 +85,7 @@ test('no page runs celeriac by npx before it says how to install it, because npx
 
 const decisions = readdirSync(join(root, 'docs', 'contributing', 'adr')).toSorted();
 
-test('the documents that the code names are there', () => {
+test('every doc page that the code names exists', () => {
   const sources = ['src', 'scripts', 'test'].flatMap((folder) => filesBelow(folder, /\.(ts|mjs|py)$/));
   const missing = sources.flatMap((file) =>
     [...read(file).matchAll(/\bdocs\/(contributing\/adr\/\d{4}|[\w/-]+\.md)/g)]
@@ -99,7 +99,7 @@ test('the documents that the code names are there', () => {
   expect(missing).toEqual([]);
 });
 
-test('decisions are numbered without a gap, and have the same three parts', () => {
+test('decision records are numbered consecutively and have the same three sections', () => {
   expect(decisions.map((page) => Number(page.slice(0, 4)))).toEqual(decisions.map((_page, index) => index + 1));
   for (const page of decisions) {
     const parts = [...read(join('docs', 'contributing', 'adr', page)).matchAll(/^## (.+)$/gm)].map(([, part]) => part);
@@ -118,7 +118,7 @@ describe('docs/contributing/dependencies.md', () => {
       version,
       licence,
     ]);
-  /** Those that have it as a text only. */
+  /** Packages that state their licence only in a text file. */
   const UNNAMED: Readonly<Record<string, string>> = { suncalc: 'BSD-2-Clause' };
   const licenceOf = (name: string): string | undefined =>
     (JSON.parse(read(join('node_modules', name, 'package.json'))) as { license?: string }).license ?? UNNAMED[name];
@@ -132,7 +132,7 @@ describe('docs/contributing/dependencies.md', () => {
 });
 
 describe('docs/reference/redis-keys.md', () => {
-  test('has every key of ours', () => {
+  test('lists every celeriac key', () => {
     const sources = ['broker/base', 'backend/redis', 'jobs', 'history']
       .map((folder) => read(`src/${folder}/keys.ts`))
       .join('');
@@ -144,7 +144,7 @@ describe('docs/reference/redis-keys.md', () => {
     expect([...new Set(listed)].toSorted()).toEqual([...new Set(made)].toSorted());
   });
 
-  test('has the rule that refusals name', () => {
+  test('contains the ACL rule that permission errors suggest', () => {
     expect(read('docs/reference/redis-keys.md')).toContain(
       `ACL SETUSER worker on >password ${aclRule(new BrokerKeys())}\n`,
     );
@@ -200,7 +200,7 @@ describe('docs/reference/compat.md', () => {
     const unread = SETTING_NAMES.filter((name) => {
       const row: Row<unknown> = SETTINGS[name];
       const key = camelCase(name);
-      // Names of one word are words of other things too.
+      // One-word names also occur with other meanings, so they need a stricter pattern.
       const pattern = name.includes('_')
         ? `\\b${key}\\b`
         : `[cC]onfig\\.${key}\\b|\\{[^{}]*\\b${key}\\b[^{}]*\\} = (this\\.)?#?config\\b`;
@@ -222,13 +222,13 @@ describe('docs/reference/compat.md', () => {
     );
   };
 
-  test('tells of each option of a worker', () => {
+  test('documents every worker option', () => {
     const given = workerCommand().options.map(({ long }) => String(long));
     expect(given.length).toBeGreaterThan(30);
     expect(tabled('### Options of `worker`').toSorted()).toEqual(given.toSorted());
   });
 
-  test('tells of each option of a task', () => {
+  test('documents every task option', () => {
     const [, fields = ''] =
       /^const validators: [^]*? = \{\n([^]*?)\n\};/m.exec(read('src/tasks/options/options.ts')) ?? [];
     const given = [...fields.matchAll(/^ {2}(\w+):/gm)].map(([, name = '']) => name);
@@ -236,7 +236,7 @@ describe('docs/reference/compat.md', () => {
     expect(tabled('## Task options')).toEqual(expect.arrayContaining(given));
   });
 
-  test('has a row for what differs, absent or the same: nothing else', () => {
+  test('uses only the states same, differs, partly and absent', () => {
     const states = [...read('docs/reference/compat.md').matchAll(/^\| [^|]+ \| ([^|]+) \| [^|]* \|$/gm)]
       .map(([, state = '']) => state.trim())
       .filter((state) => state !== 'state' && !/^-+$/.test(state));

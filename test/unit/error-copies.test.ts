@@ -23,7 +23,7 @@ const classesOf = (module: object): Classes =>
 test.each([
   ['errors', '../../src/errors.ts?copy', errors],
   ['predicates', '../../src/tasks/outcome/predicates.ts?copy', predicates],
-])('%s', async (_name, path, module) => {
+])('instanceof recognizes error classes from another copy of the package: %s', async (_name, path, module) => {
   const ours = classesOf(module);
   const theirs = classesOf((await import(path)) as object);
   expect(Object.keys(ours).length).toBeGreaterThan(4);
@@ -37,7 +37,7 @@ test.each([
   }
 });
 
-test('a subclass of the program’s own is itself alone', () => {
+test("instanceof a user's error subclass does not match instances of its base class", () => {
   class Own extends errors.ConfigError {}
   expect([new errors.ConfigError('x') instanceof Own, new Own('x') instanceof errors.ConfigError]).toEqual([
     false,
@@ -45,7 +45,7 @@ test('a subclass of the program’s own is itself alone', () => {
   ]);
 });
 
-test('what a failed task threw is a TaskError of each copy', async () => {
+test('instanceof TaskError works across two copies of the package', async () => {
   const path = '../../src/protocol/exceptions.ts?copy';
   const theirs = (await import(path)) as typeof exceptions;
   const wire = { exc_type: 'Odd', exc_message: ['x'], exc_module: 'shop' };
@@ -55,7 +55,7 @@ test('what a failed task threw is a TaskError of each copy', async () => {
   expect(new Error('x') instanceof exceptions.TaskError).toBe(false);
 });
 
-test('a signature of the other copy is taken, as replace and addToChord of its tasks give it', async () => {
+test('asSignature accepts a signature from another copy of the package', async () => {
   const path = '../../src/canvas/signature.ts?copy';
   const theirs = (await import(path)) as { readonly Signature: typeof Signature };
   const parts = { task: 'add', args: [1, 2], kwargs: {}, options: { queue: 'q' } };
@@ -68,7 +68,7 @@ test('a signature of the other copy is taken, as replace and addToChord of its t
   expect(asSignature({ ...both.toJSON(), kwargs: { tasks: [given] } }).toJSON()).toEqual(both.toJSON());
 });
 
-test('a signature of the other copy keeps the app that sends it', async () => {
+test('a signature from another copy of the package keeps its app', async () => {
   const path = '../../src/canvas/signature.ts?copy';
   const theirs = (await import(path)) as { readonly Signature: typeof Signature };
   const app = { canvas: {} } as CanvasApp;
@@ -77,7 +77,7 @@ test('a signature of the other copy keeps the app that sends it', async () => {
   expect(chain([asSignature(new Group([given])), asSignature(given)]).app).toBe(app);
 });
 
-test('a typed value of the other copy keeps its type, and a DateTime its microseconds', async () => {
+test('a typed value from another copy of the package keeps its type and precision', async () => {
   const path = '../../src/protocol/values/typed-values.ts?copy';
   const theirs = (await import(path)) as typeof values;
   const made = ({ DateTime, PlainDate, PlainTime, Decimal, Uuid }: typeof values): object[] => [

@@ -49,7 +49,7 @@ test('docs/reference/errors.md lists every class and code, each once, and nothin
   expect(new Set(codes).size).toBe(codes.length);
 });
 
-test('no code is made anywhere else in src', () => {
+test('src defines no undocumented error codes', () => {
   const files = readdirSync(join(root, 'src'), { recursive: true, encoding: 'utf8' }).filter((file) =>
     file.endsWith('.ts'),
   );
@@ -59,7 +59,7 @@ test('no code is made anywhere else in src', () => {
   expect(used.toSorted()).toEqual(documented.map(([, code]) => code).toSorted());
 });
 
-test('a subclass of a subclass is named like itself and keeps the code', () => {
+test('an error subclass gets its own name and inherits the code', () => {
   class Away extends errors.BackendError {}
   const error = new Away('text', { cause: 'why' });
   expect([error.name, error.code, error.cause]).toEqual(['Away', 'CELERIAC_BACKEND', 'why']);

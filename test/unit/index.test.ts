@@ -43,7 +43,7 @@ test('the package exports these types and no others', () => {
   expect(types.toSorted()).toEqual(names(TYPES));
 });
 
-test('nothing is exported by star or as default, which would export what nobody decided', () => {
+test('the package has no star or default exports', () => {
   const source = readFileSync(join(import.meta.dirname, '..', '..', 'src', 'index.ts'), 'utf8');
   expect(source).not.toMatch(/export \*|export default/);
 });

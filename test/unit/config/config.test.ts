@@ -313,7 +313,9 @@ describe('precedence', () => {
     ],
     ['REDIS_DB on localhost', { REDIS_DB: '4', REDIS_PASSWORD: 'p' }, 'redis://:p@localhost:6379/4'],
     ['nothing', {}, 'redis://localhost:6379/0'],
-  ])('the broker from %s', (_name, env, expected) => expect(resolveConfig({ env }).brokerUrl).toBe(expected));
+  ])('the broker URL is resolved from %s', (_name, env, expected) =>
+    expect(resolveConfig({ env }).brokerUrl).toBe(expected),
+  );
 
   test("the app's broker wins over REDIS_URL, and CELERY_BROKER_URL and -b over the app's", () => {
     const explicit = { brokerUrl: 'redis://app', broker_read_url: 'redis://app-read' };
@@ -341,26 +343,30 @@ describe('precedence', () => {
       { explicit: { resultBackend: 'redis://app' }, env: { REDIS_BACKEND_URL: 'redis://no' } },
       'redis://app',
     ],
-    ['the app that wants none', { explicit: { resultBackend: null }, env: { REDIS_BACKEND_URL: 'redis://no' } }, null],
+    [
+      'an explicit null in the app',
+      { explicit: { resultBackend: null }, env: { REDIS_BACKEND_URL: 'redis://no' } },
+      null,
+    ],
     [
       'REDIS_BACKEND_URL',
       { explicit: { brokerUrl: 'redis://app' }, env: { REDIS_BACKEND_URL: 'redis://url' } },
       'redis://url',
     ],
     [
-      'nowhere, when only the broker was chosen',
+      'no source, if only the broker is set',
       { explicit: { brokerUrl: 'redis://app' }, env: { REDIS_URL: 'redis://no' } },
       null,
     ],
     ['REDIS_URL', { env: { REDIS_URL: 'redis://url' } }, 'redis://url'],
     ['REDIS_HOST', { env: { REDIS_HOST: 'h' } }, 'redis://h:6379/0'],
     [
-      'REDIS_HOST, whoever chose the broker',
+      'REDIS_HOST, even if the app sets the broker',
       { explicit: { brokerUrl: 'redis://app' }, env: { REDIS_HOST: 'h', REDIS_DB: '1' } },
       'redis://h:6379/1',
     ],
-    ['localhost, when nothing was said', {}, 'redis://localhost:6379/0'],
-  ])('the result backend from %s', (_name, sources, expected) =>
+    ['the localhost default', {}, 'redis://localhost:6379/0'],
+  ])('the result backend is resolved from %s', (_name, sources, expected) =>
     expect(resolveConfig(sources).resultBackend).toBe(expected),
   );
 });
@@ -423,7 +429,7 @@ describe('environment variables', () => {
     ['CELERY_WORKER_CONCURRENCY', '10.000', 'workerConcurrency', 10],
     ['CELERY_TASK_ACKS_LATE', '# not yet', 'taskAcksLate', false],
     ['CELERY_WORKER_LOG_FORMAT', '%(asctime)s # %(message)s', 'workerLogFormat', '%(asctime)s # %(message)s'],
-    // As Python has them.
+    // Python literals.
     ['CELERY_TASK_ROUTES', "{'mail.*': 'mails',}", 'taskRoutes', { 'mail.*': 'mails' }],
     ['CELERY_ACCEPT_CONTENT', "('json',)", 'acceptContent', ['json']],
     ['CELERY_ACCEPT_CONTENT', 'None', 'acceptContent', ['json']],
@@ -435,13 +441,13 @@ describe('environment variables', () => {
     ['CELERY_TASK_SERIALIZER', 'JSON', 'taskSerializer', 'json'],
     ['\uFEFFCELERY_TASK_ACKS_LATE', 'true', 'taskAcksLate', true],
     ['\uFEFFREDIS_URL', 'redis://h # here', 'brokerUrl', 'redis://h'],
-  ])('%s=%s', (variable, value, key, expected) => {
+  ])('%s=%s is parsed without a warning', (variable, value, key, expected) => {
     const config = resolveConfig({ env: { [variable]: value } });
     expect(config[key]).toEqual(expected);
     expect(config.warnings).toEqual([]);
   });
 
-  test('a wrong value is refused by the name of its variable', () => {
+  test('an invalid value is rejected with an error that names its variable', () => {
     expect(refusal({ env: { CELERY_WORKER_CONCURRENCY: 'many' } })).toBe(
       'CELERY_WORKER_CONCURRENCY must be a whole number from 1, or null, or "auto", not "many"',
     );
@@ -459,7 +465,7 @@ describe('environment variables', () => {
     ['CELERIAC_MANAGER_API_KEYS', '{"ci": {key: hunter2}}', 'JSON has names in double quotes'],
     ['CELERY_TIMEZONE', 'new york', 'did you mean "America/New_York"\\?'],
     ['CELERY_WORKER_CONCURRENCY', '${CPUS}', '\\$\\{CPUS\\} was not expanded, as it would be by a shell'],
-  ])('%s=%s is refused, with what to write: %s', (variable, value, advice) => {
+  ])('%s=%s is rejected with the hint: %s', (variable, value, advice) => {
     expect(refusal({ env: { [variable]: value } })).toMatch(new RegExp(`^${variable} must be .*; ${advice}$`, 's'));
   });
 
@@ -476,14 +482,14 @@ describe('environment variables', () => {
     ['CELERIAC_BROKER_URL', 'CELERY_BROKER_URL'],
     ['CELERIAC_TASK_ACKS_LATE', 'CELERY_TASK_ACKS_LATE'],
     ['CELERIAC_WORKER_QUEUES', 'CELERY_WORKER_QUEUES'],
-  ])('%s is only warned of, with what is nearest: %s', (variable, meant) => {
+  ])('the unknown variable %s causes a warning that suggests %s', (variable, meant) => {
     expect(resolveConfig({ env: { [variable]: '1' } }).warnings).toEqual([
       expect.stringMatching(`^the variable ${variable} is .*ignored; did you mean ${meant}\\?$`),
     ]);
   });
 
   test.each(['CELERY_REDIS', 'CELERIAC_METRICS', 'CELERY_WORKER', 'CELERIAC'])(
-    'what Kubernetes sets for a Service %s is neither a setting nor warned of',
+    'the variables that Kubernetes sets for a Service %s are silently ignored',
     (service) => {
       const link = 'tcp://[fd00::1]:80';
       const made = { PORT: link, PORT_80_TCP: link, PORT_80_TCP_PORT: '80', PORT_80_TCP_ADDR: 'fd00::1' };
@@ -495,7 +501,7 @@ describe('environment variables', () => {
     },
   );
 
-  test('a service called redis in Kubernetes chooses no Redis', () => {
+  test('the variables of a Kubernetes Service named redis do not select a broker by themselves', () => {
     const env = { REDIS_PORT: 'tcp://10.0.0.1:6380', REDIS_SERVICE_HOST: '10.0.0.1' };
     expect(resolveConfig({ env }).brokerUrl).toBe('redis://localhost:6379/0');
     expect(resolveConfig({ env, explicit: { brokerUrl: 'redis://app' } }).resultBackend).toBeNull();
@@ -511,7 +517,7 @@ describe('environment variables', () => {
     expect(refusal({ env: { [variable]: value } })).toMatch(new RegExp(`^${variable} must be `));
   });
 
-  test("variables of Celery's own programs are not warned of", () => {
+  test("the variables of Celery's own commands cause no warning", () => {
     const env = {
       CELERY_APP: 'x',
       CELERY_WORKER_QUEUES: 'a',
@@ -525,12 +531,12 @@ describe('environment variables', () => {
   });
 });
 
-test('a name with a blank behind it is the setting', () => {
+test('trailing whitespace in a setting name is ignored', () => {
   expect(resolveConfig({ module: { 'task_time_limit ': 5 } }).taskTimeLimit).toBe(5);
 });
 
-describe('options in a dict', () => {
-  test('are read in camelCase, too', () => {
+describe('transport options', () => {
+  test('accept camelCase names', () => {
     const brokerTransportOptions = { visibilityTimeout: 5, priority_steps: [0] };
     expect(resolveConfig({ explicit: { brokerTransportOptions } })).toMatchObject({
       brokerTransportOptions: { visibility_timeout: 5, priority_steps: [0] },
@@ -538,7 +544,7 @@ describe('options in a dict', () => {
     });
   });
 
-  test('that are unknown, or elsewhere, are warned of', () => {
+  test('cause a warning if they are unknown or set at the top level', () => {
     const module = { broker_transport_options: { visiblity_timeout: 5 }, visibility_timeout: 5 };
     expect(resolveConfig({ module }).warnings).toEqual([
       'the settings module: broker_transport_options: the option "visiblity_timeout" has no effect; did you mean "visibility_timeout"?',
@@ -547,7 +553,7 @@ describe('options in a dict', () => {
   });
 });
 
-test('a comment that may be part of a name is warned of', () => {
+test('a queue name that seems to end in a comment causes a warning', () => {
   const warningsOf = (env: Record<string, string>) => resolveConfig({ env }).warnings;
   expect(warningsOf({ CELERY_TASK_DEFAULT_QUEUE: 'mails # all' })).toEqual([
     'CELERY_TASK_DEFAULT_QUEUE is "mails # all": a trailing comment becomes part of the value, put it on a line of its own',
@@ -556,7 +562,7 @@ test('a comment that may be part of a name is warned of', () => {
   expect(warningsOf({ CELERY_TASK_DEFAULT_QUEUE: '"mails #1"' })).toEqual([]);
 });
 
-test('an option whose value is none is warned of', () => {
+test('an invalid transport option value causes a warning', () => {
   const env = { CELERY_BROKER_TRANSPORT_OPTIONS: '{"visibility_timeout": "long"}' };
   expect(resolveConfig({ env })).toMatchObject({
     brokerTransportOptions: { visibility_timeout: 'long' },
@@ -564,12 +570,12 @@ test('an option whose value is none is warned of', () => {
   });
 });
 
-test('a soft time limit that never comes is warned of', () => {
+test('a soft time limit that is not below the hard limit causes a warning', () => {
   const config = resolveConfig({ explicit: { taskTimeLimit: 60 }, env: { CELERY_TASK_SOFT_TIME_LIMIT: '60' } });
   expect(config.warnings).toEqual([expect.stringContaining('task_soft_time_limit (60) has no effect')]);
 });
 
-test('where a setting was given is told', () => {
+test('settingWithOrigin names the source of a setting', () => {
   const config = resolveConfig({ explicit: { brokerUrl: 'x' }, env: { CELERY_RESULT_BACKEND: 'y' } });
   expect([settingWithOrigin(config, 'broker_url'), settingWithOrigin(config, 'result_backend')]).toEqual([
     'broker_url (the app)',
@@ -578,14 +584,14 @@ test('where a setting was given is told', () => {
   expect(settingWithOrigin(config, 'redbeat_redis_url')).toBe('redbeat_redis_url');
 });
 
-test('a kind is a schema, too', () => {
+test('each setting kind also provides a validation schema', () => {
   const { schema } = SETTINGS.worker_concurrency.kind;
   expect(schema.parse('auto')).toBeNull();
   expect(schema.safeParse('many')).toMatchObject({ success: false });
 });
 
-describe('the table', () => {
-  test('every default is a value of its kind', () => {
+describe('the settings table', () => {
+  test('every default is valid for its setting', () => {
     for (const name of SETTING_NAMES) {
       const row: Row<unknown> = SETTINGS[name];
       expect([name, readAs(row.kind, row.default)]).toEqual([name, row.default]);
@@ -597,17 +603,17 @@ describe('the table', () => {
     expect(new Set(SETTING_NAMES.map(environmentVariable)).size).toBe(SETTING_NAMES.length);
   });
 
-  test('no setting stands in two files', () => {
+  test('no setting is defined in two files', () => {
     const names = SECTIONS.flatMap(([, rows]) => Object.keys(rows));
     expect(names.toSorted()).toEqual(SETTING_NAMES.toSorted());
   });
 
-  test('docs/settings.md is what the table says (npm run docs)', () => {
+  test('docs/settings.md is up to date (npm run docs)', () => {
     expect(readFileSync(new URL('../../../docs/settings.md', import.meta.url), 'utf8')).toBe(settingsDocument());
   });
 });
 
-describe('what is shown', () => {
+describe('censored settings', () => {
   const config = resolveConfig({
     explicit: {
       brokerUrl: ['redis://:hunter2@a', 'redis://u:hunter2@b/0'],
@@ -617,7 +623,7 @@ describe('what is shown', () => {
     },
   });
 
-  test('no secret, and the rest as it is', () => {
+  test('mask secrets and leave other values unchanged', () => {
     expect(JSON.stringify(censor(config, true))).not.toContain('hunter2');
     expect(censor(config)).toEqual({
       broker_url: ['redis://:**@a', 'redis://u:**@b/0'],
@@ -627,13 +633,13 @@ describe('what is shown', () => {
     });
   });
 
-  test('a password from REDIS_PASSWORD is hidden too', () => {
+  test('mask a password from REDIS_PASSWORD', () => {
     expect(
       JSON.stringify(censor(resolveConfig({ env: { REDIS_HOST: 'h', REDIS_PASSWORD: 'hunter2' } }), true)),
     ).not.toContain('hunter2');
   });
 
-  test('what was given is told apart from defaults', () => {
+  test('distinguish explicit values from defaults', () => {
     expect([isGiven(config, 'redis_password'), isGiven(config, 'task_acks_late')]).toEqual([true, false]);
     expect(Object.keys(censor(config, true))).toHaveLength(SETTING_NAMES.length);
   });

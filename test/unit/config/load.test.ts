@@ -60,52 +60,56 @@ afterAll(() => rmSync(cwd, { recursive: true }));
 const load = (source: unknown, namespace?: string): unknown =>
   loadSettings(source, { cwd, ...(namespace === undefined ? {} : { namespace }) });
 
-describe('settings from elsewhere', () => {
+describe('the settings loader', () => {
   test.each([
     ['JSON, with a byte order mark', 'plain.json', { task_acks_late: true, resultExpires: 5 }],
     ['a path without its extension', './plain', { task_acks_late: true, resultExpires: 5 }],
     ['YAML', 'plain.yaml', { task_acks_late: true, task_routes: { 'feed.*': { queue: 'feeds' } } }],
-    ['CommonJS, in Python’s way of writing a path', 'proj.settings', { task_acks_late: true, CELERY_TIMEZONE: 'UTC' }],
+    [
+      'a CommonJS module by its Python-style dotted path',
+      'proj.settings',
+      { task_acks_late: true, CELERY_TIMEZONE: 'UTC' },
+    ],
     ['an extension in capitals', 'CAPITALS.JSON', { task_acks_late: true }],
     [
-      'YAML with a part that is shared',
+      'YAML with anchors',
       'shared.yaml',
       { task_routes: { a: { queue: 'mails' }, b: { queue: 'mails', priority: 3 } } },
     ],
     ['octal numbers in YAML, as in Python', 'octal.yaml', { worker_umask: 0o22 }],
-    ['blanks from a web page', 'blanks.yaml', { task_acks_late: true }],
-    ['UTF-16 with its mark', 'utf-16.yaml', { task_default_queue: 'grüße' }],
-    ['the other UTF-16 with its mark', 'utf-16-be.json', { task_default_queue: 'grüße' }],
+    ['YAML with Unicode spaces from a web page', 'blanks.yaml', { task_acks_late: true }],
+    ['UTF-16LE with a byte order mark', 'utf-16.yaml', { task_default_queue: 'grüße' }],
+    ['UTF-16BE with a byte order mark', 'utf-16-be.json', { task_default_queue: 'grüße' }],
     [
-      'yes and off in YAML, where they are no texts',
+      "YAML's yes and off as booleans, except in string settings",
       'words.yml',
       { task_acks_late: true, task_ignore_result: false, task_default_queue: 'on' },
     ],
-    ['line ends of old systems', 'old-mac.yaml', { task_acks_late: true, result_expires: 5 }],
-    ['a file where all is commented out', 'comments.yaml', {}],
-    ['JSON with names without quotes', 'names.json', { task_acks_late: true }],
-    ['JSON with a comma too many', 'comma.json', { broker_url: 'redis://:a@h' }],
+    ['CR line endings', 'old-mac.yaml', { task_acks_late: true, result_expires: 5 }],
+    ['a file with only comments', 'comments.yaml', {}],
+    ['JSON with unquoted keys', 'names.json', { task_acks_late: true }],
+    ['JSON with a trailing comma', 'comma.json', { broker_url: 'redis://:a@h' }],
     ['JSON as Python prints it', 'python.json', { result_expires: 5, task_acks_late: true }],
     ['JSON with single quotes', 'quotes.json', { result_expires: 5 }],
     ['JSON with comments', 'remark.json', { result_expires: 3600 }],
-    ['what was copied from a web page as Markdown', 'fenced.yaml', { task_acks_late: true }],
-    ['YAML where only tabs indent', 'tabs.yaml', { task_routes: { mail: { queue: 'mails' } } }],
+    ['YAML in a Markdown code fence', 'fenced.yaml', { task_acks_late: true }],
+    ['YAML indented with tabs', 'tabs.yaml', { task_routes: { mail: { queue: 'mails' } } }],
     ['an export of a package', 'our-settings:nested.deep', { task_acks_late: true }],
-  ])('%s', (_what, spec, expected) => {
+  ])('reads %s', (_what, spec, expected) => {
     expect(load(spec)).toEqual(expected);
   });
 
-  test('a file: URL, and an object', () => {
+  test('accepts a file: URL or a plain object', () => {
     expect(load(pathToFileURL(join(cwd, 'plain.json')))).toEqual({ task_acks_late: true, resultExpires: 5 });
     const route = (): string => 'q';
     expect(load({ task_routes: route })).toEqual({ task_routes: route });
   });
 
-  test('with a namespace only what begins so', () => {
+  test('filters names by the namespace prefix', () => {
     const given = { CELERY_TASK_ACKS_LATE: true, celery_timezone: 'x', DEBUG: true, task_acks_late: false };
     expect(load(given, 'CELERY')).toEqual({ task_acks_late: true });
     expect(load({ celery_taskAcksLate: true, CELERY_X: 1 }, 'celery')).toEqual({ taskAcksLate: true });
-    // Celery reads these too, and others have the namespace in common with it.
+    // Celery also reads these names, and other packages share its namespace.
     const kept = { CELERY_DEFAULT_QUEUE: 'q', CELERYD_CONCURRENCY: 2, TIME_ZONE: 'UTC', CELERY_EMAIL_BACKEND: 'x' };
     expect(load({ ...kept, BROKER_URL: 'x' }, 'CELERY')).toEqual(kept);
   });
@@ -131,13 +135,13 @@ describe('settings from elsewhere', () => {
     ['throws.cjs', 'throws.cjs: RangeError: no secret found'],
     ['proj.settings:nothing', 'has no export "nothing"'],
     [5, 'configFromObject: settings must be an object, not 5'],
-  ])('%s is refused', (source, message) => {
+  ])('rejects %s', (source, message) => {
     expect(() => load(source)).toThrow(ConfigError);
     expect(() => load(source)).toThrow(message);
     expect(() => load(source)).not.toThrow('hunter2');
   });
 
-  test('a name that stands twice in a JSON object is warned of, with its line', () => {
+  test('warns about a duplicate JSON key, with its line number', () => {
     expect(sourceOf(load('twice.json'))).toEqual({
       name: 'twice.json',
       warnings: [

@@ -11,14 +11,14 @@ function variablesBelow(command: Command): string[] {
   return [...own, ...command.commands.flatMap(variablesBelow)];
 }
 
-test('no variable that the command line reads is warned of', async () => {
+test('the environment variables of command line options cause no warning', async () => {
   const variables = variablesBelow(await createProgram());
   expect(variables.length).toBeGreaterThan(100);
   const warnings = variables.flatMap((variable) => {
     try {
       return resolveConfig({ env: { [variable]: '1' } }).warnings;
     } catch {
-      // A setting, too, of which 1 is no value.
+      // The variable is also a setting, for which 1 is invalid.
       return [];
     }
   });

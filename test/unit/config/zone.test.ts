@@ -2,7 +2,7 @@ import { expect, test } from '@jest/globals';
 import { execFileSync } from 'node:child_process';
 import { usableZone, zoneOf } from '../../../src/config/zone.ts';
 
-test('the setting stands over UTC, and that over the system', () => {
+test('the time zone is the timezone setting, else UTC with enable_utc, else the system zone', () => {
   const system = usableZone(Intl.DateTimeFormat().resolvedOptions().timeZone);
   expect(zoneOf({ timezone: 'Asia/Tokyo', enableUtc: false })).toBe('Asia/Tokyo');
   expect(zoneOf({ timezone: null, enableUtc: true })).toBe('UTC');

@@ -20,7 +20,7 @@ function dispatcher(options: { groups?: readonly string[] | null; batched?: read
   return { events, sent, clock };
 }
 
-test('an event has what all events have, in the order Python writes it, and its own fields', () => {
+test("an event has the common fields in Python's order, plus its own fields", () => {
   const { events, sent } = dispatcher({});
   const before = Date.now() / 1000;
   events.send('worker-heartbeat', { freq: 2, active: 1 });
@@ -33,7 +33,7 @@ test('an event has what all events have, in the order Python writes it, and its 
   expect(event.timestamp).toBeGreaterThanOrEqual(before);
 });
 
-test('events of tasks are gathered for a moment, each with its own clock', async () => {
+test('task events are batched briefly, and each has its own clock value', async () => {
   const { events, sent } = dispatcher({ batched: ['task'] });
   events.send('task-received', { uuid: 'a' });
   events.send('worker-heartbeat');
@@ -50,14 +50,14 @@ test('events of tasks are gathered for a moment, each with its own clock', async
   expect(sent.slice(2).flatMap(({ payload }) => payload as Event[])).toMatchObject([{ type: 'task-succeeded' }]);
 });
 
-test('no more than 200 events go together', async () => {
+test('a batch has at most 200 events', async () => {
   const { events, sent } = dispatcher({ batched: ['task'] });
   for (let i = 0; i < 250; i += 1) events.send('task-started', { uuid: String(i) });
   await until('both batches', () => sent.length === 2);
   expect(sent.map(({ payload }) => (payload as Event[]).length)).toEqual([200, 50]);
 });
 
-test('a group that is not sent costs no clock, and can be switched on and off', () => {
+test('a disabled event group does not advance the clock, and can be toggled', () => {
   const { events, sent, clock } = dispatcher({ groups: ['worker'] });
   expect(events.sendsTasks).toBe(false);
   events.send('task-started', { uuid: 'a' });
@@ -68,12 +68,12 @@ test('a group that is not sent costs no clock, and can be switched on and off', 
   expect(sent).toHaveLength(1);
 });
 
-test('where all groups are sent nothing switches them off, as in Celery', () => {
+test('event groups cannot be toggled if all groups are enabled, as in Celery', () => {
   const { events } = dispatcher({ groups: null });
   expect([events.enable('task'), events.disable('task'), events.sendsTasks]).toEqual([false, false, true]);
 });
 
-test('a dispatcher that is off sends nothing but what task code asks for', () => {
+test('a disabled dispatcher sends only custom events from task code', () => {
   const { events, sent } = dispatcher({ isEnabled: false });
   events.send('worker-online');
   events.sendCustom('task-imported', { uuid: 'a', rows: 3 });
@@ -81,7 +81,7 @@ test('a dispatcher that is off sends nothing but what task code asks for', () =>
   expect(sent[0]).toMatchObject({ routingKey: 'task.imported', payload: { uuid: 'a', rows: 3 } });
 });
 
-test('as JSON gathered events are what the others are, byte for byte as Python writes them', async () => {
+test('pre-serialized JSON event batches match normally encoded batches byte for byte', async () => {
   const sent: (Event | readonly Event[] | JsonEvents)[] = [];
   const options = { hostname: 'wörker@h', batched: ['task'] };
   const publish = (payload: Event | readonly Event[] | JsonEvents): void => void sent.push(payload);

@@ -59,11 +59,11 @@ const event = (fields: Record<string, unknown> = {}): Record<string, unknown> =>
   ...fields,
 });
 
-test('listens to all events of the exchange', () => {
+test('the receiver subscribes to all events of the exchange', () => {
   expect(patterns).toEqual(['/3.celeryev/*']);
 });
 
-test('one event, and several together, each in the order they were sent', () => {
+test('the receiver delivers single and batched events in order', () => {
   publish(envelope(event({ n: 1 })));
   publish(envelope([event({ n: 2 }), event({ n: 3 })]));
   expect(events.map(({ n }) => n)).toEqual([1, 2, 3]);
@@ -75,20 +75,20 @@ test.each([5, 0, -5.5, -9])('the time of a sender %d hours west of UTC is not sh
   expect(events[0]?.timestamp).toBe(1000.5);
 });
 
-describe('the clock', () => {
-  test('goes on from what was heard', () => {
+describe("the receiver's logical clock", () => {
+  test('advances past the clock of a received event', () => {
     publish(envelope(event()));
     expect(clock.value).toBe(21);
   });
 
-  test.each([[null], ['later'], [1e300], [-4], [1.5], [undefined]])('%j as a time hurts nobody', (given) => {
+  test.each([[null], ['later'], [1e300], [-4], [1.5], [undefined]])('tolerates the invalid clock value %j', (given) => {
     publish(envelope(event({ clock: given })));
     expect(events).toHaveLength(1);
     expect(Number.isFinite(events[0]?.clock)).toBe(true);
     expect(clock.value).toBe(6);
   });
 
-  test('of clients is not believed', () => {
+  test("ignores the clock of a client's task-sent event", () => {
     publish(envelope(event({ type: 'task-sent', clock: 1000 })));
     expect([events[0]?.clock, clock.value]).toEqual([4, 6]);
   });
@@ -97,25 +97,25 @@ describe('the clock', () => {
 test.each([
   ['no JSON', '{'],
   ['no envelope', '"x"'],
-  ['a body that is no JSON', envelope('{')],
+  ['a body that is not JSON', envelope('{')],
   ['pickle', envelope('x', 'application/x-python-serialize')],
-  ['an event that is a text', envelope('"x"')],
+  ['an event that is a string', envelope('"x"')],
   ['an event without a type', envelope({ hostname: 'w@h' })],
   ['an event without a node name', envelope({ type: 'worker-online' })],
-  ['a message of more bytes than allowed', envelope(event({ more: 'x'.repeat(10_000) }))],
-])('%s is dropped and told', (_what, payload) => {
+  ['an oversized message', envelope(event({ more: 'x'.repeat(10_000) }))],
+])('the receiver drops and logs invalid input: %s', (_what, payload) => {
   publish(payload);
   publish(envelope(event()));
   expect(events).toHaveLength(1);
   expect(log).toEqual([expect.stringMatching(/^WARNING An event can't be read and is dropped \(1 so far\)/)]);
 });
 
-test('a flood of bad ones is told once in a thousand', () => {
+test('only one in a thousand invalid events is logged', () => {
   for (let n = 0; n < 2500; n += 1) publish('{');
   expect(log).toHaveLength(3);
 });
 
-test('a handler that fails is told, and the next event heard', () => {
+test('an error in an event handler is logged, and the next event is still delivered', () => {
   publish(envelope([event({ type: 'task-bad' }), event()]));
   expect(log).toEqual(['ERROR A handler of task-bad failed: mine']);
   expect(events).toHaveLength(1);

@@ -26,8 +26,8 @@ const stateAfter = (events: readonly ReceivedEvent[], options: ClusterStateOptio
 const received = (uuid: string, fields: Record<string, unknown> = {}): ReceivedEvent =>
   event('task-received', { uuid, name: 'tasks.add', args: '(1,)', kwargs: '{}', parent_id: null, ...fields });
 
-describe('workers', () => {
-  test('live for twice their frequency after the last sign of life, and go with worker-offline', () => {
+describe('worker state from events', () => {
+  test('a worker is alive for two heartbeat intervals after its last event, or until worker-offline', () => {
     const state = stateAfter([event('worker-online', { freq: 2, active: 1, loadavg: [1, 2, 3] })]);
     const worker = state.workers.get('w@h');
     expect([worker?.isAlive(1003.9), worker?.isAlive(1004)]).toEqual([true, false]);
@@ -39,12 +39,12 @@ describe('workers', () => {
     expect([state.workers.size, worker?.isAlive(1010)]).toEqual([0, false]);
   });
 
-  test('one first seen by a task counts as alive for two minutes', () => {
+  test('a worker first seen in a task event counts as alive for two minutes', () => {
     const worker = stateAfter([event('task-started', { uuid: 't' })]).workers.get('w@h');
     expect([worker?.isAlive(1119), worker?.isAlive(1120)]).toEqual([true, false]);
   });
 
-  test('joining and leaving are told, an offline of a stranger only as leaving', () => {
+  test('onNodeJoin and onNodeLeave are called, and an unknown worker going offline only leaves', () => {
     const told: string[] = [];
     const options = {
       onNodeJoin: ({ hostname }: { hostname: string }) => told.push(`+${hostname}`),
@@ -63,8 +63,8 @@ describe('workers', () => {
   });
 });
 
-describe('tasks', () => {
-  test('a late event of an earlier state adds to what is known, and changes no state', () => {
+describe('task state from events', () => {
+  test('an out-of-order event adds its fields but does not change the state', () => {
     const state = stateAfter([
       event('task-succeeded', { uuid: 't', result: '3', runtime: 0.5 }),
       received('t', { result: 'never' }),
@@ -81,7 +81,7 @@ describe('tasks', () => {
     expect(task?.isReady).toBe(true);
   });
 
-  test('a retry always counts, and so does what follows it', () => {
+  test('a retry event always sets the state, and so does the next event', () => {
     const state = stateAfter([
       received('t'),
       event('task-started', { uuid: 't' }),
@@ -92,11 +92,11 @@ describe('tasks', () => {
     expect(state.tasks.get('t')?.state).toBe('RECEIVED');
   });
 
-  test('other subjects are states of the task’s own', () => {
+  test('a custom event type sets a custom task state', () => {
     expect(stateAfter([received('t'), event('task-halfway', { uuid: 't' })]).tasks.get('t')?.state).toBe('HALFWAY');
   });
 
-  test('children find their parents, whichever comes first', () => {
+  test('children are linked to their parent regardless of event order', () => {
     const state = stateAfter([
       received('early', { parent_id: 'p' }),
       received('p'),
@@ -105,7 +105,7 @@ describe('tasks', () => {
     expect([...(state.tasks.get('p')?.children ?? [])].toSorted()).toEqual(['early', 'late']);
   });
 
-  test('the latest come first; by type and by worker', () => {
+  test('tasks are listed newest first, and can be filtered by type or worker', () => {
     const state = stateAfter([received('1'), received('2', { name: 'other', hostname: 'x@h' }), received('3')]);
     const ids = (tasks: readonly { uuid: string }[]): string[] => tasks.map(({ uuid }) => uuid);
     expect(ids(state.tasksByTime())).toEqual(['3', '2', '1']);
@@ -116,7 +116,7 @@ describe('tasks', () => {
     expect([state.taskCount, state.eventCount]).toEqual([3, 3]);
   });
 
-  test('memory has its bounds: the first seen go', () => {
+  test('the oldest tasks and workers are evicted above maxTasks and maxWorkers', () => {
     const state = stateAfter(
       Array.from({ length: 30 }, (_, n) => received(String(n), { hostname: `w${n}`, parent_id: `p${n}` })),
       { maxTasks: 10, maxWorkers: 5 },
@@ -128,19 +128,19 @@ describe('tasks', () => {
     expect([state.tasks.size, state.tasks.has('29')]).toEqual([9, false]);
   });
 
-  test('events that are none of a worker or task are counted, and no more', () => {
+  test('events without a valid task or worker only increase the event count', () => {
     const state = stateAfter([event('task-received'), event('task-received', { uuid: 5 }), event('backup-done')]);
     expect([state.eventCount, state.tasks.size, state.workers.size]).toEqual([3, 0, 0]);
   });
 });
 
-test('a task whose id was sent as a UUID is known by its text', () => {
+test('a task id sent as a UUID object is indexed by its string', () => {
   const [id, parentId] = ['00000000-0000-0000-0000-000000000001', '00000000-0000-0000-0000-000000000002'];
   const sent = received(id, { uuid: new Uuid(id), parent_id: new Uuid(parentId) });
   expect(stateAfter([sent]).tasks.get(id)).toMatchObject({ uuid: id, parentId });
 });
 
-test('rates look back ten seconds', () => {
+test('event rates cover the last ten seconds', () => {
   const rates = new EventRates();
   for (let second = 0; second < 20; second += 1) {
     for (let n = 0; n < 5; n += 1) rates.record('task-received', second);

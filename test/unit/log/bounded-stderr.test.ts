@@ -30,8 +30,8 @@ class Reader extends Writable {
   }
 }
 
-describe('what is logged', () => {
-  test('has left when the log is closed, also to a slow reader', async () => {
+describe('log output', () => {
+  test('is fully flushed by close(), even to a slow reader', async () => {
     const reader = new Reader();
     const logger = createLogger({ level: 'info', format: '%(message)s', stream: reader });
     for (let i = 0; i < 1000; i += 1) logger.info(`line ${i}`);
@@ -48,7 +48,7 @@ describe('what is logged', () => {
     expect(reader.lines.at(-1)).toBe('line 999\n');
   });
 
-  test('to a reader that stands still costs bounded memory, and what is lost is counted', async () => {
+  test('to a stalled reader uses bounded memory, and dropped lines are counted', async () => {
     const reader = new Reader();
     const logger = createLogger({ level: 'info', format: '%(message)s', stream: reader });
     const line = 'x'.repeat(1023);
@@ -66,13 +66,13 @@ describe('what is logged', () => {
   });
 });
 
-test('a process whose reader stands still ends all the same', async () => {
+test('finish() resolves after its timeout if the reader is stalled', async () => {
   const output = new BoundedStderr(new Reader());
   output.write('never taken');
   await expect(output.finish(10)).resolves.toBeUndefined();
 });
 
-test('lines that the reader takes at once are with it before the turn of the event loop is over', () => {
+test('lines are written synchronously if the reader keeps up', () => {
   const reader = new Reader();
   reader.readAll();
   const output = new BoundedStderr(reader);

@@ -22,7 +22,7 @@ test.each([
   [sentences.tryingAgain(0.5, 1, 100), 'Trying again now... (1/100)'],
   [sentences.tryingAgain(61, 1, 100), 'Trying again in 1.02 minutes... (1/100)'],
   [sentences.cannotConnect('redis://h', 'why', 'next'), 'consumer: Cannot connect to redis://h: why.\nnext\n'],
-])('"%s"', (sentence, expected) => expect(sentence).toBe(expected));
+])('the log line "%s" matches Celery\'s', (sentence, expected) => expect(sentence).toBe(expected));
 
 test('a traceback follows on its own lines', () => {
   expect(sentences.taskFailed('a', 'i', 'E()', 'Traceback ...')).toBe(
@@ -30,19 +30,19 @@ test('a traceback follows on its own lines', () => {
   );
 });
 
-test('an unknown task is named as Celery names it, with the size of its body', () => {
+test("the log line for an unregistered task uses Celery's wording and gives the body size", () => {
   const text = sentences.unknownTask('no.such', Buffer.from('[[], {}, {}]'), '{}');
   expect(text).toContain("Received unregistered task of type 'no.such'.\nThe message is kept as a dead letter");
   expect(text).toContain('body: [[], {}, {}] (12b)\nheaders: {}');
 });
 
-test('a body is cut to 1024 characters and cannot steer a terminal', () => {
+test('a logged body is truncated to 1024 characters, with control characters escaped', () => {
   const text = sentences.decodeError('bad', `\x1b]0;title\x07${'x'.repeat(5_000)}`);
   expect(text).toContain('body: \\x1b]0;title\\x07xxx');
   expect(text.length).toBeLessThan(1_200);
   expect(text).toMatch(/\.\.\. \(5010b\)$/);
 });
 
-test('bytes that are no UTF-8 do not throw', () => {
+test('logging a body with invalid UTF-8 does not throw', () => {
   expect(sentences.decodeError('bad', new Uint8Array([255, 254]))).toMatch(/\(2b\)$/);
 });

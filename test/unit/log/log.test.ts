@@ -40,7 +40,7 @@ function logTo(options: LogOptions = {}, isTTY = false): { logger: RootLogger; t
 
 const STAMP = String.raw`\[\d{4}-\d\d-\d\d \d\d:\d\d:\d\d,\d{3}`;
 
-describe('format', () => {
+describe('log format', () => {
   test('lines are written as Celery writes them', () => {
     const { logger, text } = logTo();
     logger.info('Task tasks.add[1] received');
@@ -71,7 +71,7 @@ describe('format', () => {
     expect(text()).toMatch(/it failed\nError: outer\n\s+at .*\nCaused by: TypeError: inner\n/s);
   });
 
-  test('whoever is named or heard in a line makes no other line, and steers no terminal', () => {
+  test('task names, ids and messages cannot inject log lines or terminal escape codes', () => {
     const forged = '\n[2026-12-17 00:00:00,000: INFO/MainProcess] audit: root cancel job x: done\x1b[2J\x9b2J\u2028';
     const { logger, text } = logTo();
     logger.info(logLines.taskReceived(`t${forged}`, `i${forged}`));
@@ -90,13 +90,13 @@ describe('format', () => {
     for (const char of '\x1b\x9b') expect(line).not.toContain(char);
   });
 
-  test('templates in Python style are followed, with widths', () => {
+  test('Python-style templates are supported, including field widths', () => {
     const { logger, text } = logTo({ format: '%(levelname)-8s|%(levelno)s|%(process)d|100%%|%(message)s' });
     logger.info('x');
     expect(text()).toBe(`INFO    |20|${process.pid}|100%|x\n`);
   });
 
-  test("what Python alone knows, or a project's filters add there, is a field or nothing", () => {
+  test('Python-only and custom placeholders print the log field of that name, or a dash', () => {
     const { logger, text } = logTo({ format: '%(filename)s:%(lineno)d %(request_id)s %(constructor)s|%(levelname)s' });
     logger.info('x');
     logger.child({ request_id: 'r\n1' }).info('x');
@@ -110,7 +110,7 @@ describe('format', () => {
     );
   });
 
-  test('JSON lines hold the fields, and survive what JSON cannot hold', () => {
+  test('JSON lines include the fields, even bigints, errors and cycles', () => {
     const { logger, text } = logTo({ format: 'json' });
     const loop: Record<string, unknown> = {};
     loop.self = loop;
@@ -132,7 +132,7 @@ describe('format', () => {
     expect(second).toMatchObject({ level: 'WARNING', message: 'round', loop: '[unprintable]' });
   });
 
-  test('an error is shown with stack and cause, wherever it is given', () => {
+  test('an error is logged with its stack and cause, in any argument position', () => {
     const error = new Error('no money', { cause: new TypeError('no bank') });
     const task = { task_name: 'tasks.pay', task_id: '1' };
     const whole = /Error: no money\\?\n\s+at .*Caused by: TypeError: no bank\\?\n\s+at /su;
@@ -149,7 +149,7 @@ describe('format', () => {
     }
   });
 
-  test('fields stand behind the text, without those that Celery has in a place of their own', () => {
+  test("extra fields are appended to the message, except for Celery's standard task fields", () => {
     const { logger, text } = logTo({ format: '%(message)s|', taskFormat: '%(message)s|' });
     const task = logger.child({ task_name: 'tasks.pay', task_id: '1', correlation_id: '1' });
     task.info('paid');
@@ -163,7 +163,7 @@ describe('format', () => {
     expect(long).toMatch(/^long body="(🙂)+\.\.\.\|$/u);
   });
 
-  test('what cannot be shown hides nothing else, and no call of a program without types fails', () => {
+  test('an unprintable field does not hide other fields, and untyped calls do not throw', () => {
     const loop: Record<string, unknown> = {};
     loop.self = loop;
     const thrower = {
@@ -184,15 +184,15 @@ describe('format', () => {
     }
   });
 
-  test('the time is local and of the given instant', () => {
+  test('asctime formats a timestamp in local time', () => {
     const date = new Date(2026, 10, 22, 1, 12, 21, 7);
     expect(asctime(date.getTime())).toBe('2026-11-22 01:12:21,007');
     expect(asctime(date.getTime() + 993)).toBe('2026-11-22 01:12:22,000');
   });
 });
 
-describe('levels', () => {
-  test('what tasks log themselves has a level of its own', () => {
+describe('log levels', () => {
+  test('task loggers have a separate level', () => {
     const { logger, text } = logTo({ level: 'warning', taskLevel: 'debug' });
     const task = logger.child({ task_name: 'tasks.add', task_id: '1' });
     task.debug('seen');
@@ -202,7 +202,7 @@ describe('levels', () => {
     expect(() => createLogger({ taskLevel: 'loud' })).toThrow(ConfigError);
   });
 
-  test('lines below the level are not written, whatever Celery name it has', () => {
+  test('lines below the level are dropped, whether it is given by name or by number', () => {
     for (const level of ['WARNING', 'warning', 30] as const) {
       const { logger, text } = logTo({ level });
       logger.info('no');
@@ -213,23 +213,23 @@ describe('levels', () => {
     }
   });
 
-  test('FATAL is CRITICAL', () => {
+  test('FATAL is an alias for CRITICAL', () => {
     const { logger } = logTo({ level: 'fatal' });
     expect([logger.isEnabled('error'), logger.isEnabled('critical')]).toEqual([false, true]);
   });
 
-  test('a change of level reaches the children', () => {
+  test('a level change applies to child loggers', () => {
     const { logger } = logTo({ level: 'error' });
     const child = logger.child({ a: 1 });
     logger.setLevel('debug');
     expect(child.isEnabled('debug')).toBe(true);
   });
 
-  test('an unknown level is refused with the known ones', () => {
+  test('an unknown level is rejected with a list of the valid levels', () => {
     expect(() => createLogger({ level: 'loud' as 'debug' })).toThrow(/unknown log level "loud" \(known: DEBUG/);
   });
 
-  test('a disabled line costs no more than a comparison', () => {
+  test('a disabled log call does not read its fields', () => {
     const { logger } = logTo({ level: 'error' });
     const poisoned = Object.defineProperty({}, 'x', { enumerable: true, get: () => expect(true).toBe(false) });
     logger.debug('never', poisoned);
@@ -237,7 +237,7 @@ describe('levels', () => {
 });
 
 describe('colour', () => {
-  test('a terminal gets colours by level, anything else none', () => {
+  test('lines are coloured by level only on a terminal', () => {
     const saved = { NO_COLOR: process.env.NO_COLOR, TERM: process.env.TERM };
     delete process.env.NO_COLOR;
     process.env.TERM = 'xterm';
@@ -266,11 +266,13 @@ describe('colour', () => {
     [{ isTTY: true }, { NO_COLOR: '' }, true],
     [{ isTTY: true }, { TERM: 'dumb' }, false],
     [{}, {}, false],
-  ])('stream %j with %j: %s', (stream, env, wanted) => expect(supportsColor(stream, env)).toBe(wanted));
+  ])('supportsColor for the stream %j and environment %j returns %s', (stream, env, wanted) =>
+    expect(supportsColor(stream, env)).toBe(wanted),
+  );
 });
 
-describe('file', () => {
-  test('lines are appended, and a moved file is opened anew', async () => {
+describe('log file', () => {
+  test('lines are appended, and the path is reopened after the file is moved', async () => {
     const directory = mkdtempSync(join(tmpdir(), 'celeriac-log-'));
     try {
       const file = join(directory, 'w.log');
@@ -291,7 +293,7 @@ describe('file', () => {
     }
   });
 
-  test('a relative path is the one of the start, wherever a task goes', async () => {
+  test('a relative path is unaffected by a later chdir', async () => {
     const directory = mkdtempSync(join(tmpdir(), 'celeriac-log-'));
     const before = process.cwd();
     try {
@@ -307,7 +309,7 @@ describe('file', () => {
     }
   });
 
-  (existsSync('/dev/full') ? test : test.skip)('a disk that is full is told once, and when it has room', async () => {
+  (existsSync('/dev/full') ? test : test.skip)('a full disk is reported once, and so is the recovery', async () => {
     const directory = mkdtempSync(join(tmpdir(), 'celeriac-log-'));
     try {
       const path = join(directory, 'w.log');
@@ -372,7 +374,7 @@ describe('rotation by size', () => {
     expect(files()).toEqual({ 'w.log': 'üß\na\n', 'w.log.1': 'äö\n', 'w.log.2': 'six\nten\n' });
   });
 
-  test('counts what an earlier run has written, and gives a line that is too long a file of its own', () => {
+  test('counts existing file content, and writes an oversized line to its own file', () => {
     open({}).info('earlier');
     const logger = open({ maxBytes: 10 });
     for (const line of ['longer than ten', 'next']) logger.info(line);
@@ -393,7 +395,7 @@ describe('rotation by size', () => {
     expect(Object.values(files()).join('').trim().split('\n').toSorted()).toEqual(lines.toSorted());
   });
 
-  test('a file that cannot be rotated grows, and the operator is told once', async () => {
+  test('a file that cannot be rotated keeps growing, and the error is reported once', async () => {
     mkdirSync(`${file}.1`);
     const told: string[] = [];
     const output = new WatchedFile(file, { maxBytes: 4, backupCount: 1 }, (text) => told.push(text));

@@ -15,7 +15,7 @@ function keeping(options: LoggerOptions = {}): { readonly logger: Pino; readonly
 
 const ALL = ['debug', 'info', 'warn', 'error', 'critical'] as const;
 
-test('each level has its counterpart', () => {
+test('each log level maps to a pino level', () => {
   const { logger, lines } = keeping();
   const adopted = fromPino(logger);
   for (const method of ALL) adopted[method](method);
@@ -28,7 +28,7 @@ test('each level has its counterpart', () => {
   expect(ALL.map((method) => adopted.isEnabled(method))).toEqual([false, true, true, true, true]);
 });
 
-test('fields, errors and those of a child arrive whole', () => {
+test('pino receives fields, errors and child logger fields', () => {
   const { logger, lines } = keeping();
   const task = fromPino(logger).child({ task_id: 'a' });
   task.info('paid %s', { order: 17 });
@@ -42,7 +42,7 @@ test('fields, errors and those of a child arrive whole', () => {
   ]);
 });
 
-test('an app takes it', () => {
+test('app.configure() accepts a pino logger', () => {
   const { logger, lines } = keeping();
   const app = new Celeriac('shop');
   app.configure({ logger });
@@ -50,7 +50,7 @@ test('an app takes it', () => {
   expect(lines).toEqual([{ level: 40, msg: 'hello' }]);
 });
 
-test('an object from a receiver of setupLogging that is not a supported logger is named in the log', async () => {
+test('an unsupported logger returned by a setupLogging receiver is reported in the log', async () => {
   const lines: string[] = [];
   const off = signals.setupLogging.connect(() => ({ info: () => undefined }));
   const options = { loglevel: 'info', logfile: null, format: null, colorize: false };

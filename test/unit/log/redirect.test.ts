@@ -3,7 +3,7 @@ import { PassThrough } from 'node:stream';
 import { createLogger } from '../../../src/log.ts';
 import { redirectToLog } from '../../../src/log/redirect.ts';
 
-test('printed lines name their task in JSON, and a character that comes in two pieces stays whole', () => {
+test('redirected stdout lines get the task id, and a character split across writes stays intact', () => {
   const stream = new PassThrough();
   const undo = redirectToLog(createLogger({ format: 'json', stream }), 'warn', () => ({ task_id: 'abc' }));
   try {

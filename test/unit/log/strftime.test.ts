@@ -14,6 +14,6 @@ test.each<[format: string, date: [number, number, number, number, number, number
   ['%j %U %W %G-W%V-%u', [2027, 0, 1, 0, 0, 0], '001 00 00 2026-W53-5'],
   ['%j %U %W %G-W%V-%u', [2024, 11, 30, 0, 0, 0], '365 52 53 2025-W01-1'],
   ['100%% %Q %', [2026, 0, 1, 0, 0, 0], '100% %Q %'],
-])('%s of %j', (format, date, expected) => {
+])('strftime("%s") formats %j as Python does', (format, date, expected) => {
   expect(strftime(format, new Date(...date))).toBe(expected);
 });

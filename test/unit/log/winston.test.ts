@@ -32,7 +32,7 @@ const ALL = ['debug', 'info', 'warn', 'error', 'critical'] as const;
 test.each([
   ['npm', undefined, ['info', 'warn', 'error', 'error']],
   ['syslog', winston.config.syslog.levels, ['info', 'warning', 'error', 'crit']],
-])('each level has its counterpart among those of %s', (_name, levels, expected) => {
+])('each log level maps to a winston level of %s', (_name, levels, expected) => {
   const { logger, lines } = keeping({ level: 'info', ...(levels && { levels }) });
   const adopted = fromWinston(logger);
   for (const method of ALL) adopted[method](method);
@@ -40,7 +40,7 @@ test.each([
   expect(ALL.map((method) => adopted.isEnabled(method))).toEqual([false, true, true, true, true]);
 });
 
-test('fields, errors and those of a child arrive whole', () => {
+test('winston receives fields, errors and child logger fields', () => {
   const { logger, lines } = keeping();
   const task = fromWinston(logger).child({ task_id: 'a' });
   task.info('paid', { order: 17, message: 'a field of this name' });
@@ -51,7 +51,7 @@ test('fields, errors and those of a child arrive whole', () => {
   ]);
 });
 
-test('a worker takes the one that a receiver of setupLogging returns', async () => {
+test('a worker uses the winston logger that a setupLogging receiver returns', async () => {
   const { logger, lines } = keeping();
   const off = signals.setupLogging.connect(() => logger);
   const options = { loglevel: 'info', logfile: null, format: '%(message)s', colorize: false };

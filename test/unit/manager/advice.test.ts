@@ -59,18 +59,18 @@ function shownCommands(file: string): string[] {
 
 const files = readdirSync(src, { recursive: true, encoding: 'utf8' }).filter((file) => /\.tsx?$/u.test(file));
 
-test('no message that can reach the console names a command', () => {
+test('no message that the web console can show mentions a CLI command', () => {
   const shown = files.filter((file) => !NOT_SHOWN.some((pattern) => pattern.test(file)));
   expect(shown.length).toBeGreaterThan(400);
   expect(shown.flatMap(shownCommands)).toEqual([]);
 });
 
-test('the console does not read the advice of why', () => {
+test('the web console does not use the advice field of `celeriac why`', () => {
   const views = files.filter((file) => file.startsWith('console/'));
   expect(views.filter((file) => /\.advice\b|[{,] advice\b/u.test(readFileSync(join(src, file), 'utf8')))).toEqual([]);
 });
 
-test('an error reaches the console without its command, also inside a longer message', () => {
+test('CLI command hints are stripped from errors for the web console, even mid-message', () => {
   const message = withCommand('pg is missing. Install it', 'npm install pg');
   expect(message).toMatch(COMMAND);
   expect(problemOf(new ConfigError(message))?.detail).toBe('pg is missing. Install it');

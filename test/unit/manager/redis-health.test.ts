@@ -6,9 +6,9 @@ function pulseOf(ping: () => Promise<unknown>): RedisHealth {
   return new RedisHealth([{ isReady: false, command: ping } as unknown as RedisPort]);
 }
 
-test('an answer that lies there while this process works is an answer', async () => {
+test('Redis counts as available if its reply is delayed only by a busy event loop', async () => {
   const pulse = pulseOf(async () => {
-    // Behind much else that has come.
+    // The reply is queued behind other events.
     for (let turn = 0; turn < 20; turn += 1) await new Promise((resolve) => setImmediate(resolve));
   });
   const beats = pulse.isAvailable();
@@ -16,7 +16,7 @@ test('an answer that lies there while this process works is an answer', async ()
   expect(await beats).toBe(true);
 });
 
-test('no reply within a moment is told as that, also to whoever asks later', async () => {
+test('Redis counts as unavailable if it does not reply quickly, and later checks fail fast', async () => {
   const pulse = pulseOf(() => new Promise(() => undefined));
   expect(await pulse.isAvailable()).toBe(false);
   const askedAt = performance.now();

@@ -26,7 +26,7 @@ function repairOf(pending: readonly string[], ensureSent: (id: string) => Promis
   return { repair: new Repair(ports), looked, lines };
 }
 
-test('a job that cannot be sent holds up neither the others nor the index', async () => {
+test('a job that cannot be sent blocks neither other jobs nor the index repair', async () => {
   const asked: string[] = [];
   const { repair, looked, lines } = repairOf(['bad', 'good'], async (id) => {
     asked.push(id);
@@ -45,7 +45,7 @@ test('a job that cannot be sent holds up neither the others nor the index', asyn
   expect(lines).toEqual([expect.stringMatching(/^ERROR job bad waits/)]);
 });
 
-test('a broker that is away is waited for once, not for each job', async () => {
+test('the repair stops resending jobs after the first broker connection error', async () => {
   const asked: string[] = [];
   const { repair } = repairOf(['one', 'two'], async (id) => {
     asked.push(id);

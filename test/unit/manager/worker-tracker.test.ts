@@ -6,7 +6,7 @@ import type { ReceivedEvent } from '../../../src/events/receiver.ts';
 import { senderOf, type WorkerProcess } from '../../../src/features/history/roster.ts';
 import { WorkerTracker } from '../../../src/manager/watching/worker-tracker.ts';
 
-/** One worker with pid 1, as in a container, and a manager that has a round every second. */
+/** Simulates one worker with pid 1, as in a container, and a manager that polls every second. */
 function world({ software = 'py-celery', isSolo = false, hasHeartbeats = true } = {}) {
   const state = { now: 100, startedAt: 90, isUp: true, mailboxes: ['w'], members: [] as Member[] };
   let tracker = new WorkerTracker([], state.now * 1000);
@@ -33,7 +33,7 @@ function world({ software = 'py-celery', isSolo = false, hasHeartbeats = true } 
 const lease = (isAlive: boolean): Member[] => [{ node: 'w', isAlive } as Member];
 
 test.each([true, false])(
-  'a Python worker (heartbeats: %s) is lost if it leaves its mailbox behind',
+  'a vanished Python worker (heartbeats: %s) is marked lost only if its mailbox remains',
   (hasHeartbeats) => {
     for (const [mailboxes, status] of [
       [['w'], 'lost'],
@@ -46,7 +46,7 @@ test.each([true, false])(
   },
 );
 
-test('a solo pool that does not reply is only silent, and is online again when it returns', () => {
+test('an unresponsive solo worker is marked silent rather than lost, and online when it replies', () => {
   const { state, statusesAfter } = world({ isSolo: true });
   state.isUp = false;
   expect(statusesAfter(100)).toEqual(['silent']);
@@ -68,7 +68,7 @@ test('a Python worker is lost even if a celeriac worker with its name renews its
   expect(statusesAfter(20)).toEqual(['lost']);
 });
 
-test('after one of two workers with the same name has died, events belong to the other, and the report says what is unknown', () => {
+test('after one of two same-named workers dies, events go to the survivor and the report notes the ambiguity', () => {
   const common = { name: 'w', tasks: [], active: 0 };
   const workers = [
     { ...common, status: 'online', fromMs: 0, startedMs: 0, lastSeenMs: 90_000, leftByMs: null },
@@ -80,7 +80,7 @@ test('after one of two workers with the same name has died, events belong to the
   ]);
 });
 
-test('a restart with the same pid is told from a reconnect', () => {
+test('a worker restart with the same pid is distinguished from a reconnect', () => {
   const { state, round, statusesAfter } = world();
   round('worker-online');
   expect(statusesAfter(5)).toEqual(['online']);
@@ -92,7 +92,7 @@ test('a restart with the same pid is told from a reconnect', () => {
   expect(statusesAfter(30)).toEqual(['lost', 'stopped', 'online']);
 });
 
-test('a worker that leaves while no manager runs is not called lost without evidence', () => {
+test('a worker that exits while no manager runs is marked gone, not lost', () => {
   const { state, statusesAfter, restartManager } = world({ software: 'celeriac' });
   restartManager(600);
   expect(statusesAfter(30)).toEqual(['online']);

@@ -5,18 +5,18 @@ import { System } from '../../../src/manager/api/system.ts';
 import { Workers } from '../../../src/manager/api/workers.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 
-test('the queues of a Python worker are known', async () => {
+test('the manager lists the queues of a Python worker', async () => {
   const { config } = new Celeriac('client');
   const answer = async <T>(value: T) => ({ 'py@host': value });
   const inspect = () => ({ registered: () => answer(['py.add']), activeQueues: () => answer([{ name: 'heavy' }]) });
   const control = { inspect, ping: async () => [{ 'py@host': { ok: 'pong' } }] };
-  // No worker of ours has a lease.
+  // No celeriac worker has a lease.
   const broker = { pipeline: async (commands: unknown[]) => (commands.length === 2 ? [['1', '0'], []] : []) };
   const workers = new Workers({ config, control } as unknown as Celeriac, broker as unknown as RedisPort);
   expect([...(await workers.cachedQueues())]).toEqual(['heavy']);
 });
 
-test('queues are listed for a user of Redis who may not walk through all keys', async () => {
+test('queues are listed even if the Redis user may not run SCAN', async () => {
   const { config, queues } = new Celeriac('client');
   const control = {
     inspect: () => ({ registered: async () => null, activeQueues: async () => null }),

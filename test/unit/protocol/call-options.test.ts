@@ -14,10 +14,10 @@ const told = 'option countdown must be a number of seconds, not "soon"';
 
 test.each<[string, () => unknown]>([
   ['a task', () => add.applyAsync({ ...options, args: [1, 2] })],
-  ['the name of a task', () => app.sendTask('tasks.add', options)],
+  ['sendTask by name', () => app.sendTask('tasks.add', options)],
   ['a signature', () => add.s(1, 2).set(options).applyAsync()],
   ['a chain', () => chain(add.s(1, 2).set(options), add.s(3)).applyAsync()],
-  ['an entry of the beat', () => readEntry('nightly', { task: 'tasks.add', schedule: 60, options })],
-])('%s is refused with the same words', async (_what, call) => {
+  ['a beat entry', () => readEntry('nightly', { task: 'tasks.add', schedule: 60, options })],
+])('an invalid call option causes the same error in %s', async (_what, call) => {
   await expect((async () => call())()).rejects.toThrow(told);
 });

@@ -9,7 +9,7 @@ test.each([
   ['msgpack', 'application/x-msgpack'],
   ['pickle', 'application/x-python-serialize'],
   ['unheard-of', 'application/json'],
-])('with the serializer %s a command goes out as %s', (serializer, contentType) => {
+])('with the serializer %s a control command is sent as %s', (serializer, contentType) => {
   const envelope = encodeControlRequest(command, {
     exchange: 'celery.pidbox',
     serializer,

@@ -9,7 +9,7 @@ const written = '"celeriac_crashes": {"among":2,"suspects":9,"alone":["a"]}';
 test.each([
   ['{"exchange": "", "redelivered": true}', `{"exchange": "", "redelivered": true, ${written}}`],
   ['{}', `{${written}}`],
-])('%s', (before, after) => {
+])('a crash record can be added to, updated in and removed from the delivery_info %s', (before, after) => {
   const changed = changeCrashes(message(before), (told) => {
     expect(told).toBeNull();
     return crashes;
@@ -20,13 +20,16 @@ test.each([
   expect(readCrashes({ delivery_info: JSON.parse(after) as unknown })).toEqual(crashes);
 });
 
-test('one that stands first or alone is taken out too', () => {
+test('a crash record is also removed if it is the first key', () => {
   expect(changeCrashes(message(`{${written}, "b": 1}`), () => null)).toBe(message('{"b": 1}'));
 });
 
-test.each(['{"properties": {}}', '{"properties": {"delivery_info": null}}', '{}'])('%s has no place for it', (raw) => {
-  expect(changeCrashes(raw, () => crashes)).toBe(raw);
-});
+test.each(['{"properties": {}}', '{"properties": {"delivery_info": null}}', '{}'])(
+  'changeCrashes leaves %s unchanged, because it has no delivery_info',
+  (raw) => {
+    expect(changeCrashes(raw, () => crashes)).toBe(raw);
+  },
+);
 
 test.each([
   ...[1, null, 'x', [], {}, { among: -1, suspects: 1, alone: [] }, { among: 1, suspects: 0, alone: [] }],
@@ -34,12 +37,15 @@ test.each([
     { among: 1, suspects: 1, alone: [1] },
     { among: 'x', suspects: 1, alone: 'y' },
   ],
-])('%j tells nothing', (told) => {
+])('the malformed crash record %j is ignored and overwritten', (told) => {
   expect(readCrashes({ delivery_info: { celeriac_crashes: told } })).toBeNull();
   const raw = message(`{"celeriac_crashes": ${JSON.stringify(told)}}`);
   expect(changeCrashes(raw, (before) => addCrash(before, 'a', 1))).toContain('{"among":0,"suspects":1,"alone":["a"]}');
 });
 
-test.each([{}, { delivery_info: null }, { delivery_info: 'celeriac_crashes' }])('%j tells nothing', (properties) => {
-  expect(readCrashes(properties)).toBeNull();
-});
+test.each([{}, { delivery_info: null }, { delivery_info: 'celeriac_crashes' }])(
+  'readCrashes returns null for the properties %j',
+  (properties) => {
+    expect(readCrashes(properties)).toBeNull();
+  },
+);

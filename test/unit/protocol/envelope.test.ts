@@ -39,18 +39,18 @@ describe('decodeEnvelope', () => {
     expect(() => decodeEnvelope(raw)).toThrow(reason);
   });
 
-  test('reads what may be missing as none', () => {
+  test('uses defaults for missing optional fields', () => {
     const read = decodeEnvelope(`{"body": "", ${PROPERTIES}}`);
     expect(read).toMatchObject({ contentType: null, contentEncoding: null, headers: {} });
   });
 
-  test('keeps what JSON.parse would lose or refuse, and writes it again', () => {
+  test('round-trips NaN and big integers', () => {
     const raw = encodeEnvelope(envelope({ headers: { nan: NaN, big: 2n ** 70n } }));
     expect(raw).toContain('"headers": {"nan": NaN, "big": 1180591620717411303424}');
     expect(encodeEnvelope(decodeEnvelope(raw))).toBe(raw);
   });
 
-  test('takes __proto__ in headers for a header and nothing else', () => {
+  test('treats __proto__ as an ordinary header', () => {
     const { headers } = decodeEnvelope(`{"body": "", "headers": {"__proto__": {"task": "t"}}, ${PROPERTIES}}`);
     expect(Object.keys(headers)).toEqual(['__proto__']);
     expect(headers['task']).toBeUndefined();
@@ -58,10 +58,13 @@ describe('decodeEnvelope', () => {
 });
 
 describe('bodyBytes', () => {
-  test.each([undefined, null, '', 'utf-8', 'UTF-8'])('takes the text itself under the body encoding %j', (encoding) => {
-    const text = envelope({ body: '[1, "é"]', properties: { body_encoding: encoding } });
-    expect(bodyBytes(text).toString()).toBe('[1, "é"]');
-  });
+  test.each([undefined, null, '', 'utf-8', 'UTF-8'])(
+    'returns the body text unchanged for the body encoding %j',
+    (encoding) => {
+      const text = envelope({ body: '[1, "é"]', properties: { body_encoding: encoding } });
+      expect(bodyBytes(text).toString()).toBe('[1, "é"]');
+    },
+  );
 
   test.each([
     ['', ''],
@@ -73,7 +76,7 @@ describe('bodyBytes', () => {
     expect(bodyBytes(envelope({ body })).toString()).toBe(expected);
   });
 
-  test('skips foreign characters as Python does, where Node would read another alphabet', () => {
+  test('skips non-base64 characters as Python does, instead of reading them as base64url', () => {
     expect(bodyBytes(envelope({ body: '-_YWJj' })).toString()).toBe('abc');
   });
 
@@ -96,7 +99,7 @@ describe('readBody', () => {
     expect(await readBody(packed, OPTIONS)).toEqual([2]);
   });
 
-  test('refuses content that is not accepted before anything is read of it', () => {
+  test('rejects a disallowed content type before decoding it', () => {
     const pickled = envelope({ body: base64('x'), contentType: 'application/x-python-serialize' });
     expect(() => readBody(pickled, OPTIONS)).toThrow(ContentDisallowedError);
   });

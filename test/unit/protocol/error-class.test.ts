@@ -41,11 +41,11 @@ test.each<[Error, string, unknown[], string | null]>([
   [new Plain('as it is'), 'Plain', ['as it is'], 'shop.errors'],
   [new Wrapped({ id: 7 }), 'Wrapped', ['wrapped 7'], null],
   [new (class Other extends OutOfStock {})('socks', 3), 'Other', ['socks: 3 left'], 'celeriac.errors'],
-])('%s is stored under the name it was given, with what makes it anew', (error, type, message, module) => {
+])('%s is stored with its registered name and constructor arguments', (error, type, message, module) => {
   expect(toWireException(error)).toEqual({ exc_type: type, exc_message: message, exc_module: module });
 });
 
-test('its reader has the same fields', () => {
+test('a restored error has its original class and fields', () => {
   const error = app.errors.restore(toWireException(new OutOfStock('socks', 3)));
   expect(error).toBeInstanceOf(OutOfStock);
   expect(error).toMatchObject({ sku: 'socks', left: 3, message: 'socks: 3 left' });

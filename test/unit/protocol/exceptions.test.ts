@@ -31,30 +31,36 @@ const hostile: unknown = new Proxy(new Error('x'), {
   },
 });
 
-describe('what a task threw is stored', () => {
+describe('toWireException serializes', () => {
   test.each<[string, unknown, string, unknown[], string | null]>([
-    ['a TypeError as Python’s', new TypeError('bad'), 'TypeError', ['bad'], 'builtins'],
-    ['a SyntaxError as Python’s', new SyntaxError('bad'), 'SyntaxError', ['bad'], 'builtins'],
-    ['a RangeError, which Python has none of', new RangeError('bad'), 'RangeError', ['bad'], 'celeriac.errors'],
+    ["a TypeError as Python's TypeError", new TypeError('bad'), 'TypeError', ['bad'], 'builtins'],
+    ["a SyntaxError as Python's SyntaxError", new SyntaxError('bad'), 'SyntaxError', ['bad'], 'builtins'],
+    ['a RangeError, which has no Python equivalent', new RangeError('bad'), 'RangeError', ['bad'], 'celeriac.errors'],
     ['an Error', new Error('bad'), 'Error', ['bad'], 'celeriac.errors'],
     ['an Error without message', new Error(), 'Error', [], 'celeriac.errors'],
     ['a subclass under its class name', new NotFound('x'), 'NotFound', ['x'], 'celeriac.errors'],
     ['a subclass that sets a name', new Named('x'), 'ShownName', ['x'], 'celeriac.errors'],
     [
-      'an error renamed to one of Python’s',
+      'an error that has the name of a Python built-in',
       Object.assign(new Error('x'), { name: 'ValueError' }),
       'ValueError',
       ['x'],
       'builtins',
     ],
     [
-      'an error named like the end of the reader',
+      'an error named SystemExit as a non-built-in, so that Python readers do not exit',
       Object.assign(new Error('x'), { name: 'SystemExit' }),
       'SystemExit',
       ['x'],
       'celeriac.errors',
     ],
-    ['a class that declares all three', new Declared('a', 1), 'Outer.Inner', ['a', 1], 'proj.errors'],
+    [
+      'a class that declares its type, module and arguments',
+      new Declared('a', 1),
+      'Outer.Inner',
+      ['a', 1],
+      'proj.errors',
+    ],
     ['a class that declares no module', new Moduleless('x'), 'Moduleless', ['x'], null],
     [
       'our own errors under Celery’s names',
@@ -72,19 +78,25 @@ describe('what a task threw is stored', () => {
       'proj.errors',
     ],
     ['a PythonError of a built-in', new PythonError('KeyError', ['k']), 'KeyError', ['k'], 'builtins'],
-    ['one that takes more than a message', new PythonError('StopIteration', [1]), 'StopIteration', [1], 'builtins'],
+    [
+      'a built-in PythonError with a non-string argument',
+      new PythonError('StopIteration', [1]),
+      'StopIteration',
+      [1],
+      'builtins',
+    ],
     ['a DOMException', new DOMException('late', 'TimeoutError'), 'TimeoutError', ['late'], 'builtins'],
     ['an object that looks like an error', { name: 'Odd', message: 'x' }, 'Odd', ['x'], 'celeriac.errors'],
     ['a string', 'boom', 'Error', ['boom'], 'celeriac.errors'],
     ['undefined', undefined, 'Error', [], 'celeriac.errors'],
     ['null', null, 'Error', [null], 'celeriac.errors'],
     ['an object', { code: 5 }, 'Error', [{ code: 5 }], 'celeriac.errors'],
-    ['an error that throws at every touch', hostile, 'Error', [], 'celeriac.errors'],
+    ['an error that throws on every property access', hostile, 'Error', [], 'celeriac.errors'],
   ])('%s', (_what, thrown, exc_type, exc_message, exc_module) => {
     expect(toWireException(thrown)).toEqual({ exc_type, exc_message, exc_module });
   });
 
-  test('with the repr of those arguments only that cannot be serialised', () => {
+  test('only the unserializable arguments as their repr', () => {
     const cycle: unknown[] = [];
     cycle.push(cycle);
     const args = ['x', new Set([1]), () => 1, cycle, new TypeError('in'), undefined, 10n, [{ a: 1 }]];
@@ -93,7 +105,7 @@ describe('what a task threw is stored', () => {
     ]);
   });
 
-  test('as the given serializer can, not as JSON could', () => {
+  test('arguments according to what the given serializer supports', () => {
     const refuseNumbers = (value: unknown): void => {
       if (typeof value === 'number') throw new Error('no numbers');
     };
@@ -104,7 +116,7 @@ describe('what a task threw is stored', () => {
 describe('a remote failure', () => {
   const failure = { exc_type: 'NotFound', exc_message: ['x', 2], exc_module: 'proj.errors' };
 
-  test('arrives as a TaskError with its three fields and goes on under them', () => {
+  test('is restored as a TaskError that serializes back to the same fields', () => {
     const error = new ErrorRegistry().restore(failure, 'Traceback ...');
     expect(error).toBeInstanceOf(TaskError);
     expect(error).toBeInstanceOf(Error);
@@ -118,7 +130,7 @@ describe('a remote failure', () => {
     expect(toWireException(error)).toEqual(failure);
   });
 
-  test('has the remote traceback in its stack where that is asked for', () => {
+  test('has the remote traceback in its stack if that is enabled', () => {
     const stack = (shows: boolean, traceback: string | null): string | undefined =>
       new ErrorRegistry(() => shows).restore(failure, traceback).stack;
     expect(stack(true, 'Traceback ...')).toMatch(
@@ -147,7 +159,7 @@ describe('a remote failure', () => {
     expect(new Missing('y')).not.toBeInstanceOf(TaskError);
   });
 
-  test('is a plain TaskError where the registered class does not take the arguments', () => {
+  test("is a plain TaskError if the registered class's constructor throws", () => {
     class Strict extends Error {
       constructor(n: number) {
         super(n.toFixed(1));
@@ -169,7 +181,7 @@ describe('a remote failure', () => {
 });
 
 describe('readWireException', () => {
-  test('reads none where Celery reads None, and old messages that are no array', () => {
+  test('returns null for empty values, and wraps a legacy string message in an array', () => {
     expect(readWireException(null)).toBeNull();
     expect(readWireException({})).toBeNull();
     expect(readWireException({ exc_type: 'E', exc_message: 'boom' })).toEqual({

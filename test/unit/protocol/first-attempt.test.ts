@@ -10,6 +10,6 @@ test.each([
   ['{"headers": {"retries": 2}}', '{"headers": {"retries": 0, "eta": null, "expires": null}}'],
   ['{"headers": {}}', '{"headers": {"retries": 0, "eta": null, "expires": null}}'],
   ['{"body": ""}', '{"body": ""}'],
-])('%s', (raw, fresh) => {
+])('asFirstAttempt resets only the retry fields of %s', (raw, fresh) => {
   expect(asFirstAttempt(raw)).toBe(fresh);
 });

@@ -8,7 +8,7 @@ const edges = (next: object): string[] =>
     ({ id, after, bodyOf }) => `${after.join('+')}>${id}${bodyOf === null ? '' : ` of ${bodyOf}`}`,
   );
 
-test('a chain is stored in reverse, and a chord in it follows the task before it', () => {
+test('followersOf reads a reversed chain, including a nested chord, in execution order', () => {
   const header = [task('x', { group_id: 'inner' }), task('y', { group_id: 'inner' })];
   const chord = { subtask_type: 'chord', kwargs: { header, body: task('sum') } };
   expect(edges({ chain: [task('last'), chord, task('second')] })).toEqual([
@@ -25,7 +25,7 @@ test("only the first task of a chord's body follows the header", () => {
   expect(edges({ chord, callbacks: [{ task: 'without an id' }] })).toEqual(['first>a of g', 'a>b']);
 });
 
-test('signatures of any shape are read or skipped', () => {
+test('followersOf tolerates signatures of any shape and respects its limit', () => {
   const key = fc.constantFrom(
     'subtask_type',
     'kwargs',
@@ -45,7 +45,7 @@ test('signatures of any shape are read or skipped', () => {
   );
 });
 
-test('groups of tasks without ids do not multiply the tasks before them', () => {
+test("groups of tasks without ids do not duplicate a task's predecessors", () => {
   const group = { subtask_type: 'group', kwargs: { tasks: [{ task: 'a' }, { task: 'b' }] } };
   const chain = [{ task: 'last', options: { task_id: 'last' } }, ...Array<object>(12).fill(group)];
   expect(followersOf('first', null, { chain }, 100).map(({ after }) => after.length)).toEqual([1]);

@@ -22,18 +22,18 @@ describe('the node name of a worker', () => {
     ['other', 'celery@other'],
     ['a@b@c', 'a@b@c'],
     ['w%i%I@h', 'w0@h'],
-  ])('made of the option %j is %s', (option, expected) => {
+  ])('for the option %j is %s', (option, expected) => {
     expect(workerNodename(option, HOST)).toBe(expected);
   });
 
-  test('is refused with an abbreviation nobody knows', () => {
+  test('is rejected if it has an unknown placeholder', () => {
     expect(() => workerNodename('w%x@h', HOST)).toThrow(ConfigError);
     expect(() => hostFormat('%constructor', { host: HOST })).toThrow('unknown abbreviation %c');
     expect(() => hostFormat('%p', { host: HOST })).toThrow(ConfigError);
   });
 });
 
-test('names of files take the worker name, its host and the index of the pool process', () => {
+test('file name templates expand the worker name, the host and the pool process index', () => {
   expect(nodeFormat('/var/log/%n%I-%h-%p.log', 'w1@box.example.com', 3)).toBe(
     '/var/log/w1-3-box.example.com-w1@box.example.com.log',
   );
@@ -41,7 +41,7 @@ test('names of files take the worker name, its host and the index of the pool pr
   expect(nodeFormat('%i 100%%', 'w1@box', 2)).toBe('2 100%%');
 });
 
-test('a name without @ is a host, and only the first @ parts', () => {
+test('a node name is split at its first @, and is a host if it has none', () => {
   expect(nodesplit('box')).toEqual({ name: null, host: 'box' });
   expect(nodesplit('a@b@c')).toEqual({ name: 'a', host: 'b@c' });
   expect(defaultNodename(null, HOST)).toBe('celery@box.example.com');

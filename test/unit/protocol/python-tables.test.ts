@@ -37,9 +37,12 @@ describe('decimals are what str(Decimal(...)) prints', () => {
   });
 });
 
-test.each(readTable<{ bits: string; json: string }>('float.jsonl'))('the float $json is written so', (row) => {
-  expect(dumps(Buffer.from(row.bits, 'hex').readDoubleBE())).toBe(row.json);
-});
+test.each(readTable<{ bits: string; json: string }>('float.jsonl'))(
+  'dumps writes the float $json as Python does',
+  (row) => {
+    expect(dumps(Buffer.from(row.bits, 'hex').readDoubleBE())).toBe(row.json);
+  },
+);
 
 /** Python keeps 1.0 and -0.0 apart from integers, JavaScript only the latter. */
 const withoutWholeFloats = (json: string): string =>
@@ -59,7 +62,7 @@ describe('JSON is accepted, refused and understood as kombu does', () => {
     ['closed arrays with NaN', `${'['.repeat(100_000)}NaN${']'.repeat(100_000)}`],
     ['513 levels', '['.repeat(513) + ']'.repeat(513)],
     ['513 levels with NaN', `${'['.repeat(513)}NaN${']'.repeat(513)}`],
-  ])('nesting without bounds is refused: %s', (_label, json) => {
+  ])('excessive nesting is rejected: %s', (_label, json) => {
     expect(() => loads(json)).toThrow(CeleriacError);
   });
 

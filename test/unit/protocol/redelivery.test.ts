@@ -41,7 +41,7 @@ const anyEnvelope = fc
   });
 
 describe('markRedelivered', () => {
-  test('gives the JSON with both flags set, whatever the envelope holds', () => {
+  test('sets both redelivered flags in any envelope', () => {
     fc.assert(
       fc.property(anyEnvelope, (raw) => {
         const expected = JSON.parse(raw) as Record<string, Record<string, unknown>>;
@@ -60,7 +60,7 @@ describe('markRedelivered', () => {
     const flag = /(, )?"redelivered": true/g;
     fc.assert(
       fc.property(anyEnvelope, (raw) => {
-        // Only additions to what is there can be taken out again.
+        // The edit can be reversed only if both objects exist and have no flag yet.
         fc.pre(raw.includes('"headers"') && raw.includes('"delivery_info"') && !raw.includes('elivered":'));
         const marked = markRedelivered(raw);
         expect(marked.replace(flag, '')).toBe(raw);
@@ -69,7 +69,7 @@ describe('markRedelivered', () => {
     );
   });
 
-  test('is done once and for all', () => {
+  test('is idempotent', () => {
     fc.assert(
       fc.property(anyEnvelope, (raw) => {
         const marked = markRedelivered(raw);
@@ -78,7 +78,7 @@ describe('markRedelivered', () => {
     );
   });
 
-  test('works on bytes read as latin1 without touching them', () => {
+  test('preserves non-ASCII bytes that were read as latin1', () => {
     const raw = withHeaders('{"naïve ☃": "😀", "n": 12345678901234567890.0}');
     const bytes = Buffer.from(raw);
     const marked = Buffer.from(markRedelivered(bytes.toString('latin1')), 'latin1');
@@ -135,7 +135,7 @@ describe('unwrapEntry', () => {
     );
   });
 
-  test('no message can give its entry another route, even for a reader that parses the entry', () => {
+  test('a crafted message cannot change the route of its unacked entry', () => {
     fc.assert(
       fc.property(text, (tail) => {
         let route = ['', 'celery'];
@@ -164,7 +164,7 @@ describe('unwrapEntry', () => {
 });
 
 describe('parseEntry', () => {
-  test('takes apart what entryText wrote, text unchanged', () => {
+  test('returns the message and the queue that entryText wrote', () => {
     fc.assert(
       fc.property(anyEnvelope, fc.string({ unit: 'grapheme' }), (raw, queue) => {
         const entry = entryText(raw, queue);
@@ -201,7 +201,7 @@ describe('parseEntry', () => {
 });
 
 describe('normalizeHeaders', () => {
-  test('puts an empty object where there are none, and leaves other headers alone', () => {
+  test('replaces null or missing headers with an empty object, and leaves others unchanged', () => {
     expect(normalizeHeaders(withHeaders('null'))).toBe(withHeaders('{}'));
     expect(normalizeHeaders('{"body": ""}')).toBe('{"body": "", "headers": {}}');
     expect(normalizeHeaders('{}')).toBe('{"headers": {}}');
@@ -210,7 +210,7 @@ describe('normalizeHeaders', () => {
   });
 });
 
-test('names of an entry are read alike from its text and from its bytes, escaped or not', () => {
+test('parseEntry reads the same routing key from text and from bytes, escaped or not', () => {
   for (const name of ['"m\\u00e4rz \\u65e5"', '"märz 日"']) {
     const entry = `[{"x": "é"}, "", ${name}]`;
     expect(parseEntry(entry).routingKey).toBe('märz 日');

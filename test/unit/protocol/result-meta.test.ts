@@ -15,7 +15,7 @@ describe('encodeMeta', () => {
     );
   });
 
-  test('dates ready states only, and leaves ids out that are none', () => {
+  test('sets date_done only for ready states, and omits empty ids', () => {
     expect(encode({ state: 'PROGRESS', groupId: null, parentId: '' })).toBe(
       '{"status": "PROGRESS", "result": 3, "traceback": null, "children": [], "date_done": null, "task_id": "i"}',
     );
@@ -34,14 +34,14 @@ describe('encodeMeta', () => {
     );
   });
 
-  test('stores undefined as null and refuses what is no data', () => {
+  test('stores undefined as null and rejects unserializable values', () => {
     expect(encode({ result: undefined })).toContain('"result": null');
     expect(() => encode({ result: new Set() })).toThrow(EncodeError);
   });
 });
 
 describe('decodeMeta', () => {
-  test('gives back what was stored, whatever the serializer', () => {
+  test('round-trips a result in JSON, msgpack and YAML', () => {
     const record: ResultRecord = {
       taskId: 'i',
       state: 'FAILURE',

@@ -16,7 +16,7 @@ function message(headers: Record<string, unknown>): Envelope {
 const task = (headers: Record<string, unknown>): Envelope => message({ task: 't', id: 'i', ...headers });
 
 describe('the headers of a task', () => {
-  test('need no more than task and id', () => {
+  test('require only task and id', () => {
     expect(readHeaders(task({}))).toEqual({
       lang: null,
       task: 't',
@@ -47,14 +47,14 @@ describe('the headers of a task', () => {
     expect(readHeaders(task({ timelimit: [null, 0.5] })).timelimit).toEqual({ hard: null, soft: 0.5 });
   });
 
-  test('are read as Python takes what a program has from its variables', () => {
+  test("coerce string time limits, and read ignore_result by Python's truthiness", () => {
     expect(readHeaders(task({ timelimit: ['60', '0.5'] })).timelimit).toEqual({ hard: 60, soft: 0.5 });
     expect(readHeaders(task({ timelimit: ['', null] })).timelimit).toEqual({ hard: null, soft: null });
     const ignored = ['False', 1, '', 0].map((given) => readHeaders(task({ ignore_result: given })).ignoreResult);
     expect(ignored).toEqual([true, true, false, false]);
   });
 
-  test('have ids as text, also where the sender gave Python’s UUID', () => {
+  test('convert UUID ids to strings', () => {
     const uuid = new Uuid('12345678123456781234567812345678');
     const text = '12345678-1234-5678-1234-567812345678';
     const envelope = task({ id: uuid, root_id: uuid, parent_id: uuid, group: uuid });
@@ -62,7 +62,7 @@ describe('the headers of a task', () => {
     expect(read).toMatchObject({ id: text, rootId: text, parentId: text, group: text, correlationId: text });
   });
 
-  test('keep what is not Celery’s for the task, even under the name __proto__', () => {
+  test('keep custom headers, even one named __proto__', () => {
     const headers = JSON.parse('{"task": "t", "id": "i", "x-trace": 1, "__proto__": {"shadow": "s"}}') as Record<
       string,
       unknown
@@ -72,7 +72,7 @@ describe('the headers of a task', () => {
     expect(shadow).toBeNull();
   });
 
-  test('take an eta that is a typed datetime, and none where it is empty', () => {
+  test('accept a typed datetime as eta, and read an empty eta as null', () => {
     expect(readHeaders(task({ eta: new DateTime('2026-01-02T03:04:05.5+05:30') })).eta).toBe(
       '2026-01-02T03:04:05.500000+05:30',
     );
@@ -174,7 +174,7 @@ describe('protocol 1', () => {
     chord: { task: 'c' },
   };
 
-  test('is told by a body that names its task under headers that do not', () => {
+  test('is detected when the body, not the headers, names the task', () => {
     expect(isTaskMessage(message({}))).toBe(false);
     expect(isProtocol1Body(body, message({}))).toBe(true);
     expect(isProtocol1Body([[], {}, {}])).toBe(false);
@@ -183,7 +183,7 @@ describe('protocol 1', () => {
     expect(isProtocol1Body(JSON.parse('{"__proto__": {"task": "t"}}'))).toBe(false);
   });
 
-  test('is lifted with the group index that Celery loses, and old names of the group', () => {
+  test('is converted to protocol 2, keeping group_index and the legacy taskset field', () => {
     const lifted = liftProtocol1(message({ 'x-trace': 1 }), { ...body, taskset: 'g' });
     expect(lifted.headers).toMatchObject({
       ...{ task: 't', id: 'i', group: 'g', groupIndex: 3, argsrepr: null, rootId: null, custom: { 'x-trace': 1 } },
@@ -201,7 +201,7 @@ describe('protocol 1', () => {
     });
   });
 
-  test('under headers of protocol 2 gives way to them', () => {
+  test('body fields are overridden by protocol 2 headers', () => {
     const { headers } = liftProtocol1(task({ id: 'real', retries: 2 }), { ...body, retries: 1, group: 'g' });
     expect(headers).toMatchObject({ id: 'real', retries: 2, group: 'g' });
   });

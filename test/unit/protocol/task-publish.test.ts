@@ -13,7 +13,7 @@ describe('a task message', () => {
     expect(body).toEqual([[], {}, { callbacks: null, errbacks: null, chain: null, chord: null }]);
   });
 
-  test('prints args as the tuple or list the caller meant, unless he says what to print', () => {
+  test('formats argsrepr as a tuple or a list, unless the caller overrides it', () => {
     expect(build({ args: [1] }).headers['argsrepr']).toBe('(1,)');
     expect(build({ args: [1], argsAsList: true }).headers['argsrepr']).toBe('[1]');
     expect(build({ args: [], argsAsList: true }).headers['argsrepr']).toBe('()');
@@ -23,13 +23,13 @@ describe('a task message', () => {
     });
   });
 
-  test('has no eta for a countdown of 0, and the countdown’s where both are given', () => {
+  test('has no eta for a countdown of 0, and prefers a nonzero countdown to eta', () => {
     expect(build({ countdown: 0 }).headers['eta']).toBeNull();
     expect(build({ countdown: 1.25, eta: '2030-01-01' }).headers['eta']).toBe('2026-01-02T03:04:06.250000+00:00');
     expect(build({ countdown: 0, eta: new Date(0) }).headers['eta']).toBe('1970-01-01T00:00:00+00:00');
   });
 
-  test('expires in whole milliseconds, at once where the time has passed', () => {
+  test('has an expiration in whole milliseconds, or 0 if it is in the past', () => {
     expect(build({}).properties).not.toHaveProperty('expiration');
     expect(build({ expires: 0 }).properties['expiration']).toBe('0');
     expect(build({ expires: -5 }).properties['expiration']).toBe('0');
@@ -45,7 +45,7 @@ describe('a task message', () => {
     },
   );
 
-  test('takes stamps by name, and own headers over standard ones', () => {
+  test('includes only the listed stamps, and lets custom headers override standard ones', () => {
     const { headers } = build({
       stampedHeaders: ['a', 'toString'],
       stamps: { a: [1], unnamed: 2 },
@@ -66,18 +66,18 @@ test.each([
   [{ priority: 'high' }, 'priority must be a number, not "high"'],
   [{ queue: 5 }, 'queue must be a string, not 5'],
   [{ headers: 'x' }, 'headers must be an object, not "x"'],
-])('an option that no worker could read is refused: %j', (changes, message) => {
+])('building a message rejects the invalid option %j', (changes, message) => {
   expect(() => build(changes)).toThrow(EncodeError);
   expect(() => build(changes)).toThrow(message);
 });
 
-test('a number in a text is sent as a number', () => {
+test('a numeric string option is sent as a number', () => {
   const { headers } = build({ retries: '2', timeLimit: '1m', softTimeLimit: null, countdown: '5' });
   expect(headers).toMatchObject({ retries: 2, timelimit: [60, null], eta: '2026-01-02T03:04:10+00:00' });
   expect(build({ expires: '10' }).properties['expiration']).toBe('10000');
 });
 
-test('arguments and ids that are none are refused', () => {
+test('building a message rejects an id, args or kwargs of the wrong type', () => {
   expect(() => build({ id: 5 })).toThrow('a task id must be a string, not 5');
   expect(() => build({ args: 'ab' })).toThrow('task args must be a list or tuple');
   expect(() => build({ kwargs: [1] })).toThrow('task keyword arguments must be a mapping');

@@ -9,7 +9,7 @@ const TEXT = '12345678-1234-5678-1234-567812345678';
 const JSON_OF_IT = '{"__type__": "uuid", "__value__": {"hex": "12345678123456781234567812345678"}}';
 const record = { taskId: TEXT, state: 'SUCCESS', result: 3 };
 
-test('an id is written as it was received: a text, or Python’s UUID', () => {
+test('a task id is written back in the type in which it was received: string or UUID', () => {
   expect(idString(new Uuid(TEXT))).toBe(TEXT);
   expect(encodeMeta(record)).toContain(`"task_id": "${TEXT}"}`);
 
@@ -17,7 +17,7 @@ test('an id is written as it was received: a text, or Python’s UUID', () => {
   const stored = encodeMeta(record);
   expect(stored).toContain(`"task_id": ${JSON_OF_IT}}`);
   expect(decodeMeta(stored).taskId).toBe(TEXT);
-  // Its next attempt, too.
+  // A retry keeps the type too.
   const { headers, properties } = buildTaskMessage({ id: TEXT, task: 't', origin: 'o' });
   expect([headers['id'], properties['correlation_id'], headers['root_id']]).toEqual([
     new Uuid(TEXT),
@@ -27,12 +27,12 @@ test('an id is written as it was received: a text, or Python’s UUID', () => {
   expect(idToWrite('other')).toBe('other');
 });
 
-test('the next task of a chain has such an id in its options', () => {
+test("a UUID task_id in a signature's options is read as a string", () => {
   const { options } = readSignatureParts({ task: 't', options: { task_id: new Uuid(TEXT), queue: 'q' } });
   expect(options).toEqual({ task_id: TEXT, queue: 'q' });
 });
 
-test('of many such ids the oldest are forgotten', () => {
+test('the cache of UUID-typed ids evicts its oldest entries', () => {
   const first = new Uuid('0'.repeat(32));
   receivedId(first);
   for (let n = 1; n <= 100_000; n++) receivedId(new Uuid(n.toString(16).padStart(32, '0')));

@@ -30,15 +30,15 @@ describe('validateEnvelope', () => {
     withProperties('{"delivery_info": {}, "delivery_tag": "x", "priority": "high"}'),
     withProperties('{"delivery_info": {}, "delivery_tag": "x", "priority": NaN}'),
     `  ${ENVELOPE}\n`,
-  ])('passes %s', (raw) => {
+  ])('accepts %s', (raw) => {
     expect(() => validateEnvelope(raw)).not.toThrow();
     expect(() => validateEnvelope(Buffer.from(raw))).not.toThrow();
   });
 
   test.each([
-    ['text that is no JSON', '{"body": '],
+    ['invalid JSON', '{"body": '],
     ['a list', '[]'],
-    ['text behind it', `${ENVELOPE},`],
+    ['trailing text', `${ENVELOPE},`],
     ['Python words', withHeaders('{"a": nan}')],
     ['hexadecimal numbers', withHeaders('{"a": 0x1F}')],
     ['an integer of 4301 digits', withHeaders(`{"n": -${'9'.repeat(4301)}}`)],
@@ -48,16 +48,19 @@ describe('validateEnvelope', () => {
     ['no body', ENVELOPE.replace('"body"', '"text"')],
     ['headers that are a list', withHeaders('[["task", "t"]]')],
     ['headers of an extended type', withHeaders('{"__type__": "datetime", "__value__": "2026-01-02"}')],
-    ['the same, escaped', withHeaders('{"\\u005f_type__": "bytes", "__v\\u0061lue__": "x"}')],
+    [
+      'headers of an extended type with escaped keys',
+      withHeaders('{"\\u005f_type__": "bytes", "__v\\u0061lue__": "x"}'),
+    ],
     ['an unknown type', typed('set', '[1]')],
-    ['a date that is none', typed('datetime', '"yesterday"')],
-    ['a decimal that is none', typed('decimal', '"one"')],
+    ['an invalid date', typed('datetime', '"yesterday"')],
+    ['an invalid decimal', typed('decimal', '"one"')],
     ['no properties', ENVELOPE.replace('"properties"', '"props"')],
     ['properties that are null', withProperties('null')],
     ['delivery_info that is null', withProperties('{"delivery_info": null, "delivery_tag": "x"}')],
     ['no delivery tag', withProperties('{"delivery_info": {}}')],
     ['a delivery tag that is a number', withProperties('{"delivery_info": {}, "delivery_tag": 1}')],
-    ['a delivery tag that is no Unicode', withProperties('{"delivery_info": {}, "delivery_tag": "\\ud800"}')],
+    ['a delivery tag with a lone surrogate', withProperties('{"delivery_info": {}, "delivery_tag": "\\ud800"}')],
     ['an infinite priority', withProperties('{"delivery_info": {}, "delivery_tag": "x", "priority": -1e999}')],
     [
       'an infinite decimal as priority',
@@ -70,11 +73,11 @@ describe('validateEnvelope', () => {
     expect(() => validateEnvelope(Buffer.from(raw))).toThrow(DecodeError);
   });
 
-  test('lets an envelope without delivery_info pass: kombu leaves out its mark then', () => {
+  test('accepts an envelope without delivery_info, which kombu can still restore', () => {
     expect(() => validateEnvelope(withProperties('{"delivery_tag": "x"}'))).not.toThrow();
   });
 
-  test('tells a real replacement character from damaged bytes', () => {
+  test('distinguishes a real replacement character from invalid UTF-8', () => {
     const real = Buffer.from(withHeaders('{"a": "\ufffd"}'));
     const damaged = Buffer.concat([real.subarray(0, 10), Buffer.from([0xc3]), real.subarray(10)]);
     expect(() => validateEnvelope(real)).not.toThrow();

@@ -10,7 +10,7 @@ import { resultFromTuple } from '../../../src/results/read-tuple.ts';
 import type { ResultBase, ResultPorts } from '../../../src/results/result-base.ts';
 import { treeText } from '../../../src/util/values/graph.ts';
 
-/** A backend of what is stored: state, result, children by id. */
+/** A fake backend with a state, a result and children for each id. */
 function portsOf(
   stored: Record<string, { status: string; result?: unknown; children?: unknown[] }>,
   forgotten: string[] = [],
@@ -48,8 +48,8 @@ function portsOf(
 const failure = { status: 'FAILURE', result: { exc_type: 'ValueError', exc_message: ['no'], exc_module: 'builtins' } };
 const tuple = (id: string): unknown => [[id, null], null];
 
-describe('tuples of results', () => {
-  test('keep parents and members, there and back', () => {
+describe('result tuples', () => {
+  test('round-trip with their parents and group members', () => {
     const ports = portsOf({});
     const header = new GroupResult('g', [new AsyncResult('a', ports), new AsyncResult('b', ports)], ports);
     const body = new AsyncResult('body', ports, header);
@@ -68,7 +68,7 @@ describe('tuples of results', () => {
     expect(resultFromTuple(wire, ports).parent).toBeInstanceOf(GroupResult);
   });
 
-  test('of a chain of 10,000 take no stack', () => {
+  test('handle a chain of 10,000 results without a stack overflow', () => {
     const ports = portsOf({});
     let result = new AsyncResult('0', ports);
     for (let n = 1; n < 10_000; n += 1) result = new AsyncResult(String(n), ports, result);
@@ -76,7 +76,7 @@ describe('tuples of results', () => {
     expect(result.asList()).toHaveLength(10_000);
   });
 
-  test('of a long chain in a group leave out its beginning, and can be stored and read', async () => {
+  test('omit the oldest parents of a long chain in a group, so that they can be stored and read', async () => {
     const ports = portsOf({});
     let last = new AsyncResult('0', ports);
     for (let n = 1; n < 1000; n += 1) last = new AsyncResult(String(n), ports, last);
@@ -91,7 +91,7 @@ describe('tuples of results', () => {
   });
 
   test.each([null, 7, [], [['a']], [['a', null]], [[7, null], null], [['a', 7], null], [['a', null], [7]]])(
-    '%j is none',
+    'reject the invalid value %j',
     (value) => {
       expect(() => resultFromTuple(value, portsOf({}))).toThrow(/stored result is invalid/);
     },
@@ -99,7 +99,7 @@ describe('tuples of results', () => {
 });
 
 describe('the result of a group', () => {
-  test('counts members that have ended well, a group among them as one', async () => {
+  test('counts successful members in completedCount(), with a nested group as one', async () => {
     const ports = portsOf({ a: { status: 'SUCCESS' }, b: { status: 'SUCCESS' }, c: { status: 'SUCCESS' }, d: failure });
     const task = (id: string): AsyncResult => new AsyncResult(id, ports);
     const inner = new GroupResult('inner', [task('a'), task('b')], ports);
@@ -110,7 +110,7 @@ describe('the result of a group', () => {
 });
 
 describe('a result with parents', () => {
-  test('is forgotten with all of them, however many', async () => {
+  test('forgets all its ancestors on forget(), even 10,000', async () => {
     const forgotten: string[] = [];
     const ports = portsOf({}, forgotten);
     let last = new AsyncResult('0', ports);
@@ -120,7 +120,7 @@ describe('a result with parents', () => {
     expect(new Set(forgotten)).toEqual(new Set(body.asList().map((id) => (id === 'header' ? 'a' : id))));
   });
 
-  test('throws what the parent failed with, though it has not ended itself', async () => {
+  test("throws a parent's error from get() while it is still pending", async () => {
     const ports = portsOf({ a: failure });
     const result = new AsyncResult('b', ports, new AsyncResult('a', ports));
     await expect(result.get()).rejects.toMatchObject({ excType: 'ValueError' });
@@ -131,20 +131,20 @@ describe('a result with parents', () => {
     expect(await new AsyncResult('a', ports).get({ timeout: timeout as never })).toBe(5);
   });
 
-  test('refuses a timeout that is no number', async () => {
+  test('rejects a timeout of NaN', async () => {
     await expect(new AsyncResult('a', portsOf({})).get({ timeout: NaN })).rejects.toThrow(
       'timeout must be a number of seconds, not NaN',
     );
   });
 
-  test('waits for itself where that is not wanted', async () => {
+  test('ignores a failed parent with followParents: false', async () => {
     const ports = portsOf({ a: failure, b: { status: 'SUCCESS', result: 5 } });
     const result = new AsyncResult('b', ports, new AsyncResult('a', ports));
     expect(await result.get({ followParents: false })).toBe(5);
   });
 });
 
-describe('what a task sent', () => {
+describe("a task's child results", () => {
   const stored = {
     a: {
       status: 'SUCCESS',
@@ -163,7 +163,7 @@ describe('what a task sent', () => {
     d: { status: 'SUCCESS', result: 4, children: [] },
   };
 
-  test('is collected, level by level', async () => {
+  test('are collected breadth first', async () => {
     const values: unknown[] = [];
     for await (const [result, value] of new AsyncResult('a', portsOf(stored)).collect())
       values.push([result.id, value]);
@@ -176,20 +176,20 @@ describe('what a task sent', () => {
     ]);
   });
 
-  test('is a graph', async () => {
+  test('can be rendered as a tree or a DOT graph', async () => {
     const { graph, tree } = await resultGraph(new AsyncResult('a', portsOf(stored)));
     expect(treeText(tree)).toBe(['a SUCCESS', '  b SUCCESS', '  g group', '    c SUCCESS', '    d SUCCESS'].join('\n'));
     expect(graph.toDot()).toContain('"a" -> "g"');
   });
 
-  test('is an error where it has not ended, unless that is wanted', async () => {
+  test('cause IncompleteStreamError if one is pending, unless that is allowed', async () => {
     const { d: _, ...others } = stored;
     await expect(resultGraph(new AsyncResult('a', portsOf(others)))).rejects.toBeInstanceOf(IncompleteStreamError);
     const { tree } = await resultGraph(new AsyncResult('a', portsOf(others)), true);
     expect(treeText(tree)).toContain('d PENDING');
   });
 
-  test('a result that is its own child is told once', async () => {
+  test('do not loop forever if a result is its own child', async () => {
     const seen: string[] = [];
     const ports = portsOf({ a: { status: 'SUCCESS', children: [tuple('a')] } });
     for await (const [result] of new AsyncResult('a', ports).collect()) seen.push(result.id);

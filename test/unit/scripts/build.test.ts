@@ -17,7 +17,7 @@ function build(files: Record<string, string>): void {
   writeFolder(folder, outputs, (fileName: string) => fileName.endsWith('.d.ts'));
 }
 
-test('a program that has opened a file reads the whole old one, and the next reads the new one', () => {
+test('the build replaces files atomically, so an open file keeps its old content', () => {
   build({ 'parts/client.js': 'the old code' });
   const opened = openSync(join(folder, 'parts/client.js'), 'r');
   build({ 'parts/client.js': 'new' });
@@ -26,7 +26,7 @@ test('a program that has opened a file reads the whole old one, and the next rea
   expect(readFileSync(join(folder, 'parts/client.js'), 'utf8')).toBe('new');
 });
 
-test('an unchanged file is left alone, files of earlier builds go, and a command can be executed', () => {
+test('the build skips unchanged files, deletes stale ones and makes commands executable', () => {
   build({ 'same.js': 'a', 'old.js': 'b', 'kept.d.ts': 'c' });
   const { ino } = statSync(join(folder, 'same.js'));
   build({ 'same.js': 'a', 'main.js': '#!/usr/bin/env node' });

@@ -9,39 +9,39 @@ const { baselineOf } = await script('conformance/suite');
 
 const result = (name: string, outcome = 'passed', seconds = 1) => ({ test: name, outcome, seconds, note: '' });
 
-describe('the parts of the suite', () => {
+describe("the conformance suite's shards", () => {
   const { baseline } = baselineOf('5.7.0');
 
-  test('hold each test once, in the order of the suite', () => {
+  test('contain each test once, in suite order', () => {
     const parts = cut(baseline, 4);
     const all = baseline.map(({ test: name }) => name);
     expect(parts.flat().toSorted()).toEqual(all.toSorted());
     for (const part of parts) expect(part).toEqual(all.filter((name) => part.includes(name)));
   });
-  test('take about as long, also where one test takes as long as all others', () => {
+  test('are balanced by duration, even if one test dominates', () => {
     expect(cut([result('a', 'passed', 9), ...'bcde'.split('').map((name) => result(name))], 2)).toEqual([
       ['a'],
       ['b', 'c', 'd', 'e'],
     ]);
   });
-  test('are without what waits for minutes, where that is left out', () => {
+  test('can exclude the tests that take minutes', () => {
     const short = withoutLong(baseline);
     expect(short.length).toBeLessThan(baseline.length);
     expect(short.length).toBeGreaterThan(330);
   });
 });
 
-describe('the verdict', () => {
+describe('the conformance verdict', () => {
   const baseline = [result('a'), result('b'), result('c', 'xfailed'), result('d', 'xpassed')];
 
-  test('fails what passes with a Python worker, and only that', () => {
+  test('counts a failure only if the test passes with a Python worker', () => {
     const results = [result('a', 'timeout'), result('b', 'xpassed'), result('c', 'failed'), result('d')];
     expect(judge(results, baseline)).toEqual({
       tally: { passed: 2, failed: 1, skipped: 1 },
       lost: [result('a', 'timeout')],
     });
   });
-  test('skips what is left out, and fails what the baseline does not know', () => {
+  test('skips excluded tests, and counts the failure of a test that is not in the baseline', () => {
     expect(judge([result('a', 'skipped'), result('new', 'error')], baseline).tally).toEqual({
       passed: 0,
       failed: 1,
@@ -50,7 +50,7 @@ describe('the verdict', () => {
   });
 });
 
-test.each(['5.7.0', '5.6.3'])('whatever is left out of the suite of %s has its reason', (version) => {
+test.each(['5.7.0', '5.6.3'])('every test excluded from the Celery %s suite has a reason', (version) => {
   const rows = readFileSync(baselineOf(version).excluded, 'utf8').trimEnd().split('\n').slice(1);
   expect(rows.length).toBeGreaterThan(3);
   expect(rows.filter((row) => !/^test_\w+\.py(::.+)?\t.{10,}$/.test(row))).toEqual([]);

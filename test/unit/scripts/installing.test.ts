@@ -14,7 +14,7 @@ const { run, which } = await script('bootstrap/run');
 const folder = mkdtempSync(join(tmpdir(), 'celeriac-installing-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-describe('whether npm ci is needed', () => {
+describe('npm ci', () => {
   const wanted = {
     packages: {
       '': {},
@@ -23,13 +23,13 @@ describe('whether npm ci is needed', () => {
     },
   };
 
-  test('not when each package is there in its version', () => {
+  test('is skipped if every package is installed in its locked version', () => {
     expect(isInstalled(wanted, { packages: { 'node_modules/a': { version: '1.0.0' } } })).toBe(true);
   });
-  test('when one is missing', () => {
+  test('is needed if a package is missing', () => {
     expect(isInstalled(wanted, { packages: {} })).toBe(false);
   });
-  test('when one has another version, be it an optional one', () => {
+  test('is needed if a package has another version, even an optional package', () => {
     expect(isInstalled(wanted, { packages: { 'node_modules/a': { version: '1.0.1' } } })).toBe(false);
     expect(
       isInstalled(wanted, {
@@ -39,7 +39,7 @@ describe('whether npm ci is needed', () => {
   });
 });
 
-test('of an npm failure its reason is kept, not the manual page behind it', () => {
+test('npmProblem keeps the cause of an npm failure and drops the usage text', () => {
   const stderr =
     'npm warn EBADENGINE x\nnpm error code EUSAGE\nnpm error\nnpm error Missing: a@1 from lock file\nnpm error Clean install a project\nnpm error Usage:\n';
   expect(npmProblem(stderr)).toBe('code EUSAGE\nMissing: a@1 from lock file');
@@ -51,7 +51,7 @@ test('the packages that apt would install are read from its simulation', () => {
   expect(packagesToInstall(simulation)).toEqual(['liblzf1', 'redis-server']);
 });
 
-test('of several pip wheels the newest is taken, and nothing else for one', () => {
+test('pipWheelIn picks the newest pip wheel and ignores other files', () => {
   for (const name of [
     'pip-9.0.1-py3-none-any.whl',
     'pip-23.0.1-py3-none-any.whl',
@@ -93,7 +93,7 @@ describe('a package index', () => {
 });
 
 describe('a lock', () => {
-  test('lets one in at a time', async () => {
+  test('admits one holder at a time', async () => {
     const path = join(folder, 'one.lock');
     let inside = 0;
     const most: number[] = [];
@@ -107,14 +107,14 @@ describe('a lock', () => {
     expect(most).toEqual([1, 1]);
   });
 
-  test('whose holder is gone is taken over', async () => {
+  test('is taken over if its holder has exited', async () => {
     const path = join(folder, 'stale.lock');
     const { stdout } = await run(process.execPath, ['-p', 'process.pid']);
     writeFileSync(path, stdout.trim());
     await expect(withLock(path, async () => 'done')).resolves.toBe('done');
   });
 
-  test('is given back when the work fails', async () => {
+  test('is released when the work fails', async () => {
     const path = join(folder, 'failed.lock');
     await expect(withLock(path, async () => Promise.reject(new Error('no')))).rejects.toThrow('no');
     await expect(withLock(path, async () => 'again')).resolves.toBe('again');
@@ -122,10 +122,10 @@ describe('a lock', () => {
 });
 
 describe('running a command', () => {
-  test('gives its last line as the reason of a failure', async () => {
+  test('rejects with the last line of stderr on failure', async () => {
     await expect(run('sh', ['-c', 'echo first >&2; echo last >&2; exit 2'])).rejects.toThrow(/^last$/);
   });
-  test('ends it and its children when its time is up', async () => {
+  test('kills it and its children at the time limit', async () => {
     await expect(run('sh', ['-c', 'sleep 30 & wait'], { limitMs: 100 })).rejects.toThrow('took longer than');
   });
   test('says which program is missing', async () => {

@@ -4,11 +4,11 @@ import { script } from '../../support/scripts.ts';
 const { readRedisUrl, withDatabase, hidePassword } = await script('bootstrap/redis/redis-address');
 
 describe('reading the URL of a server', () => {
-  test('a bare host has the usual port and no database named', () => {
+  test('a bare host gets the default port and no explicit database', () => {
     expect(readRedisUrl('redis://cache')).toMatchObject({ host: 'cache', port: 6379, database: 0, hasDatabase: false });
   });
 
-  test('everything an URL can say is understood', () => {
+  test('credentials, an IPv6 host, port, database and TLS options are parsed', () => {
     expect(readRedisUrl('rediss://me:p%40ss@[::1]:7000/3?ssl_cert_reqs=CERT_NONE')).toEqual({
       host: '::1',
       port: 7000,
@@ -21,7 +21,7 @@ describe('reading the URL of a server', () => {
     });
   });
 
-  test('a TLS server has to show a good certificate unless the URL says otherwise', () => {
+  test('TLS certificates are verified by default', () => {
     expect(readRedisUrl('rediss://cache').rejectUnauthorized).toBe(true);
   });
 
@@ -47,11 +47,11 @@ test.each([
   ['redis://host', 'redis://host/7'],
   ['unix:///r.sock?db=1', 'unix:///r.sock?db=7'],
   ['redis+socket:///r.sock?virtual_host=1', 'redis+socket:///r.sock?virtual_host=7'],
-])('another database of %s', (url, expected) => {
+])('withDatabase replaces the database in %s', (url, expected) => {
   expect(withDatabase(url, 7)).toBe(expected);
 });
 
-test('a password is not printed', () => {
+test('hidePassword masks the password in a URL', () => {
   expect(hidePassword('redis://me:secret@host:1/0')).toBe('redis://me:***@host:1/0');
   expect(hidePassword('redis://:secret@host')).toBe('redis://:***@host');
   expect(hidePassword('redis://:p@ss@host/0')).toBe('redis://:***@host/0');

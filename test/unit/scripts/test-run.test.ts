@@ -11,11 +11,11 @@ const { default: SlowestFirst, estimateWallTime, readDurations } = await script(
 const { readNodeName } = await script('quickstart/worker-process');
 
 const ALL = ['static', 'unit', 'golden', 'integration', 'compat', 'interop', 'conformance'];
-/** Those whose tests lie in files and have names. */
+/** The suites that consist of test files. */
 const WITH_FILES = ALL.slice(1, -1);
 
-describe('what npm test is asked for', () => {
-  test('the quick tests and the long ones are everything together, and share no file', () => {
+describe('the arguments of npm test', () => {
+  test('the quick and long runs together cover every file exactly once', () => {
     expect(readArguments(['--all'])).toMatchObject({ suites: ALL, speeds: ['quick', 'long'] });
     const [quick, long] = [readArguments([]), readArguments(['--long'])];
     expect(quick.suites).toEqual(ALL.filter((name) => name !== 'conformance'));
@@ -28,19 +28,19 @@ describe('what npm test is asked for', () => {
     expect(request.speeds).toEqual(['quick', 'long']);
     expect(testFilesOf('unit', request)).toEqual([expect.stringMatching(/test-run\.test\.ts$/)]);
   });
-  test('named suites, in their own order', () => {
+  test('named suites run in the standard order', () => {
     expect(readArguments(['golden', 'unit'])).toMatchObject({ suites: ['unit', 'golden'], paths: [] });
   });
-  test('a path runs in the suite it lies in', () => {
+  test('a path selects the suite that contains it', () => {
     expect(readArguments(['test/unit/scripts/a.test.ts'])).toMatchObject({
       suites: ['unit'],
       paths: ['test/unit/scripts/a.test.ts'],
     });
   });
-  test('another word is a pattern for all suites that have test files', () => {
+  test('any other word is a path pattern for all suites that have test files', () => {
     expect(readArguments(['broker'])).toMatchObject({ suites: WITH_FILES, paths: ['broker'] });
   });
-  test('a test name goes to jest with its value, and leaves the static checks out', () => {
+  test('-t NAME is passed to Jest and skips the static checks', () => {
     expect(readArguments(['-t', 'unit'])).toMatchObject({ suites: WITH_FILES, paths: [], flags: ['-t', 'unit'] });
   });
 });
@@ -86,27 +86,27 @@ describe('the recorded durations', () => {
 
 const tally = (passed: number, failed: number, skipped = 0) => ({ passed, failed, skipped });
 
-describe('the count', () => {
+describe('the test tally', () => {
   test('a test file that could not be loaded is a failed test', () => {
     const result = { numPassingTests: 0, numFailingTests: 0, numPendingTests: 0, numTodoTests: 0 };
     expect(tallyOfFile({ ...result, testExecError: { message: 'no such module' } })).toEqual(tally(0, 1));
     expect(tallyOfFile({ ...result, numPassingTests: 3, numPendingTests: 2, numTodoTests: 1 })).toEqual(tally(3, 0, 3));
   });
-  test('the closing line', () => {
+  test('the closing line sums the passed, failed and skipped tests', () => {
     const total = sum([
       { passed: 1, failed: 0, skipped: 2 },
       { passed: 3, failed: 0, skipped: 0 },
     ]);
     expect(closingLine(total)).toBe('4 passed, 0 failed, 2 skipped');
   });
-  test('is good only when something passed and nothing failed', () => {
+  test('a run succeeds only if some test passed and none failed', () => {
     expect(isGood({ passed: 1, failed: 0, skipped: 0 })).toBe(true);
     expect(isGood({ passed: 0, failed: 0, skipped: 9 })).toBe(false);
     expect(isGood({ passed: 9, failed: 1, skipped: 0 })).toBe(false);
   });
 });
 
-describe('what jest has told when it dies', () => {
+describe('the journal of a crashed Jest run', () => {
   const lines = [
     { event: 'start', file: 'a', at: 1 },
     { event: 'start', file: 'b', at: 2 },
@@ -121,13 +121,13 @@ describe('what jest has told when it dies', () => {
       isComplete: false,
     });
   });
-  test('may end in the middle of a line', () => {
+  test('is readable even if its last line is truncated', () => {
     expect(readJournal(lines.join('').slice(0, -3)).isComplete).toBe(false);
     expect(readJournal(lines.join('')).isComplete).toBe(true);
   });
 });
 
-describe('the second try', () => {
+describe('retrying failed test files', () => {
   const first = new Map([
     ['steady.long.test.ts', { tally: tally(4, 0, 1) }],
     ['chance.long.test.ts', { tally: tally(2, 1), failure: 'timed out' }],
@@ -138,7 +138,7 @@ describe('the second try', () => {
     ['broken.long.test.ts', { tally: tally(1, 2), failure: 'is not a function' }],
   ]);
 
-  test('is for the files that failed; what passes then counts as passed and is listed', async () => {
+  test('reruns only failed files, and counts those that then pass as passed but unsteady', async () => {
     const tried: string[] = [];
     const outcome = await tryAgain(first, async (file) => {
       tried.push(file);
@@ -150,20 +150,20 @@ describe('the second try', () => {
       unsteady: [{ file: 'chance.long.test.ts', failure: 'timed out' }],
     });
   });
-  test('is never for a quick file', async () => {
+  test('does not apply to quick files', async () => {
     const quick = new Map([['race.test.ts', { tally: tally(2, 1), failure: 'timed out' }]]);
     expect(await tryAgain(quick, async () => ({ tally: tally(3, 0) }))).toEqual({ tally: tally(2, 1), unsteady: [] });
   });
-  test('may save two files, and a third fails the run', () => {
+  test('tolerates two unsteady files, but a third fails the run', () => {
     const unsteady = ['a', 'b', 'c'].map((file) => ({ file, failure: 'timed out' }));
     expect(tallyOfUnsteady(unsteady.slice(0, 2))).toEqual(tally(0, 0));
     expect(tallyOfUnsteady(unsteady)).toEqual(tally(0, 1));
     expect(describeUnsteady(unsteady)[0]).toContain('The run fails');
   });
-  test('changes nothing when it comes to nothing', async () => {
+  test('keeps the first result if the retry produces none', async () => {
     expect(await tryAgain(first, async () => undefined)).toEqual({ tally: tally(6, 4, 1), unsteady: [] });
   });
-  test('is told in lines of its own, and not at all where nothing is unsteady', () => {
+  test('prints a report only if some file was unsteady', () => {
     expect(describeUnsteady([])).toEqual([]);
     const [title, ...lines] = describeUnsteady([
       { file: `${process.cwd()}/test/unit/a.test.ts`, failure: 'it works\nError: no' },
@@ -173,7 +173,7 @@ describe('the second try', () => {
   });
 });
 
-test("the worker's sentence that it is ready is recognised in its log", () => {
+test("readNodeName extracts the node name from the worker's ready line", () => {
   expect(readNodeName('[2026-01-01 00:00:00,000: INFO/MainProcess] celery@host ready.')).toBe('celery@host');
   expect(readNodeName('tasks ready to run')).toBeUndefined();
 });

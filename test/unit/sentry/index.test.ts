@@ -12,13 +12,13 @@ afterEach(() => {
 
 const send = (): Promise<string> => instrumentSend({}, 'celery', () => Promise.resolve('sent'));
 
-test('an integration that is never set up warns once, and tasks are still sent', async () => {
+test('a Sentry integration that is never set up warns once, and tasks are still sent', async () => {
   celeryIntegration();
   expect([...(await Promise.all([send(), send()])), await send()]).toEqual(['sent', 'sent', 'sent']);
   expect(emitWarning.mock.calls).toEqual([[expect.stringContaining('Call Sentry.init(')]]);
 });
 
-test('Sentry.init without a DSN causes no warning, and leaves no instrument', async () => {
+test('Sentry.init without a DSN causes no warning and registers no instrumentation', async () => {
   Sentry.init({
     dsn: '',
     defaultIntegrations: false,

@@ -14,7 +14,7 @@ let calls: [name: string, ...details: unknown[]][];
 let off: (() => boolean)[];
 
 function note(name: Name, details: (payload: Record<string, unknown>) => unknown[]): void {
-  // Each signal has a payload type of its own; here all are looked at alike.
+  // Each signal has its own payload type. This test treats them all alike.
   const signal = signals[name] as unknown as Signal<SignalPayload & Record<string, unknown>>;
   off.push(signal.connect((payload) => calls.push([name, ...details(payload)])));
 }
@@ -53,7 +53,7 @@ const error = new TypeError('no');
 const over = (state: string, retval: unknown): unknown[] => ['taskPostrun', state, retval, 'tasks.t', 'tasks.t'];
 const start = ['taskPrerun', 'tasks.t', 'id-1', [], 'id-1'];
 
-describe('the signals of a run', () => {
+describe('task signals', () => {
   test.each<[what: string, handler: (task: TaskContext) => unknown, expected: unknown[]]>([
     ['a success', () => 5, [start, ['taskSuccess', 5], over('SUCCESS', 5)]],
     ['an asynchronous success', async () => 5, [start, ['taskSuccess', 5], over('SUCCESS', 5)]],
@@ -65,20 +65,20 @@ describe('the signals of a run', () => {
       [start, ['taskRetry', error], over('RETRY', expect.objectContaining({ exc: error }))],
     ],
     ['ignore', () => raise(new Ignore()), [start, over('IGNORED', expect.any(Ignore))]],
-  ])('%s', async (_, handler, expected) => {
+  ])('are sent in order for %s', async (_, handler, expected) => {
     listenToAll();
     await runWhole(bench(handler, { bind: true }));
     expect(calls).toEqual(expected);
   });
 
-  test('an automatic retry is told as one, with its cause', async () => {
+  test('an automatic retry sends taskRetry with its cause', async () => {
     listenToAll();
     await runWhole(bench(() => raise(error), { autoretryFor: [TypeError] }));
     expect(calls.map(([name]) => name)).toEqual(['taskPrerun', 'taskRetry', 'taskPostrun']);
     expect(calls[1]?.[1]).toBe(error);
   });
 
-  test('stand between the hooks as in Celery: each behind its hook, postrun after all', async () => {
+  test("interleave with the hooks in Celery's order, with taskPostrun last", async () => {
     listenToAll();
     const hook = (name: string) => () => void calls.push([name]);
     const hooks = {
@@ -95,13 +95,13 @@ describe('the signals of a run', () => {
     ]);
   });
 
-  test('an onSuccess that throws changes nothing that others hear', async () => {
+  test('still report success if onSuccess throws', async () => {
     listenToAll();
     await runWhole(bench(() => 1, { onSuccess: () => raise(error) }));
     expect(calls.slice(1)).toEqual([['taskSuccess', 1], over('SUCCESS', 1)]);
   });
 
-  test('another hook that throws is an internal error, and then a failure', async () => {
+  test('an onRetry hook that throws sends taskInternalError and then taskFailure', async () => {
     listenToAll();
     const task = bench((self: TaskContext) => self.retry({ countdown: 0 }), {
       bind: true,
@@ -122,7 +122,7 @@ describe('the signals of a run', () => {
     expect(calls).toEqual([['prerun done'], ['handler']]);
   });
 
-  test('a receiver that throws is logged with the task, and the run is none the wiser', async () => {
+  test('an error in a receiver is logged with the task id and does not affect the task', async () => {
     off.push(signals.taskPrerun.connect(() => raise(error)));
     const failing = bench(() => 5);
     expect(await runTask(failing.definition, failing.context, [], {})).toMatchObject({ kind: 'success', value: 5 });
@@ -143,7 +143,7 @@ describe('the signals of a run', () => {
   });
 });
 
-test('without receivers there is nobody to tell: no end is waited for, no logger made', async () => {
+test('without receivers, a run needs no end callbacks and creates no logger', async () => {
   const silent = bench(() => 5);
   expect(needsEndCallbacks(silent.definition)).toBe(false);
   let asked = 0;

@@ -12,7 +12,7 @@ let signal: Signal<Payload>;
 let log: string[];
 
 beforeEach(() => {
-  // A name of its own: signals of one name share their receivers.
+  // Use a unique name, because signals with the same name share their receivers.
   signal = new Signal(`test-${count++}`);
   log = [];
 });
@@ -21,8 +21,8 @@ function send(value = 1, sender: string | null = 'tasks.add'): Promise<readonly 
   return signal.send({ sender, value }, keepingLogger(log));
 }
 
-describe('connecting', () => {
-  test('nobody is listening at first, and every receiver in order afterwards', async () => {
+describe('connecting to a signal', () => {
+  test('a signal starts without receivers, and calls them in connection order', async () => {
     const calls: string[] = [];
     expect(signal.isListened).toBe(false);
     signal.connect(({ value }) => calls.push(`first ${value}`));
@@ -32,7 +32,7 @@ describe('connecting', () => {
     expect(calls).toEqual(['first 5', 'second 5']);
   });
 
-  test('the same function is called once, unless for different senders', async () => {
+  test('a function connected twice is called once, unless the senders differ', async () => {
     const calls: unknown[] = [];
     const receiver = ({ sender }: Payload): unknown => calls.push(sender);
     signal.connect(receiver);
@@ -44,7 +44,7 @@ describe('connecting', () => {
     expect(calls).toHaveLength(3);
   });
 
-  test('a dispatchUid stands for the function, so that a module loaded twice connects once', async () => {
+  test('receivers with the same dispatchUid are connected only once', async () => {
     const calls: number[] = [];
     for (const version of [1, 2]) signal.connect(() => calls.push(version), { dispatchUid: 'tracer' });
     await send();
@@ -54,7 +54,7 @@ describe('connecting', () => {
   });
 
   test.each([['a name', 'tasks.add'] as const, ['a task', { name: 'tasks.add' }] as const])(
-    'with a sender (%s) only what that one sends arrives',
+    "a receiver with a sender filter (%s) gets only that sender's signals",
     async (_, sender) => {
       const calls: unknown[] = [];
       signal.connect(({ sender: from }) => calls.push(from), { sender });
@@ -68,7 +68,7 @@ describe('connecting', () => {
     },
   );
 
-  test('disconnect needs the sender it was connected with, and what connect returned needs nothing', async () => {
+  test('disconnect() needs the original sender, but the function returned by connect() does not', async () => {
     const receiver = (): undefined => undefined;
     const off = signal.connect(receiver, { sender: 'tasks.add' });
     expect(signal.disconnect(receiver)).toBe(false);
@@ -81,7 +81,7 @@ describe('connecting', () => {
     await send();
   });
 
-  test('once: the next time only, even when the receiver causes the signal again', async () => {
+  test('once() calls its receiver only once, even if the receiver sends the signal again', async () => {
     let calls = 0;
     signal.once(async () => {
       calls += 1;
@@ -93,14 +93,14 @@ describe('connecting', () => {
     expect(signal.isListened).toBe(false);
   });
 
-  test('what is no function is refused with the signal and the value named', () => {
+  test('a non-function receiver is rejected with an error that names the signal and the value', () => {
     expect(() => signal.connect(undefined as never)).toThrow(
       /^signals\.test-\d+ needs a function to call, not undefined$/,
     );
   });
 });
 
-describe('sending', () => {
+describe('sending a signal', () => {
   test('synchronous receivers are done before send returns', () => {
     const calls: number[] = [];
     signal.connect(() => calls.push(1));
@@ -109,7 +109,7 @@ describe('sending', () => {
     expect(calls).toEqual([1, 2]);
   });
 
-  test('an asynchronous receiver is waited for, and the next comes after it', async () => {
+  test('an asynchronous receiver is awaited before the next is called', async () => {
     const calls: string[] = [];
     signal.connect(async () => {
       await new Promise((resolve) => setImmediate(resolve));
@@ -120,7 +120,7 @@ describe('sending', () => {
     expect(calls).toEqual(['slow', 'fast']);
   });
 
-  test('what receivers return is returned', async () => {
+  test("send() returns the receivers' return values", async () => {
     signal.connect(() => 1);
     signal.connect(() => Promise.resolve(2));
     expect(await send()).toEqual([1, 2]);
@@ -140,9 +140,9 @@ describe('sending', () => {
   test.each<[string, () => unknown]>([
     ['throws', () => fail(new RangeError('broken'))],
     ['rejects', () => Promise.reject(new RangeError('broken'))],
-    ['throws no error', () => fail('broken')],
+    ['throws a string', () => fail('broken')],
     ['throws undefined', () => fail(undefined)],
-    ['throws a thing that cannot be looked at', () => fail(proxy)],
+    ['throws an uninspectable proxy', () => fail(proxy)],
   ])('a receiver that %s is logged by its name, and the others are called', async (_, broken) => {
     let calls = 0;
     signal.connect(function tracer() {
@@ -155,7 +155,7 @@ describe('sending', () => {
     expect(log[0]).toMatch(/^ERROR The receiver tracer of the signal test-\d+ failed: ./);
   });
 
-  test('a receiver may take itself or others off while the signal is being sent', async () => {
+  test('a receiver can disconnect itself while the signal is being sent', async () => {
     const calls: number[] = [];
     const off = signal.connect(() => {
       calls.push(1);
@@ -177,7 +177,7 @@ test('another copy of the package shares the receivers', async () => {
   expect(calls).toEqual([7]);
 });
 
-test("every signal is named as its key, and nobody is listening at first: a worker's way costs nothing", () => {
+test('every built-in signal is named after its key and starts without receivers', () => {
   for (const [key, each] of Object.entries(signals)) {
     expect(each.name).toBe(key);
     expect(each.isListened).toBe(false);

@@ -5,7 +5,7 @@ import { runTask } from '../../../src/testing/index.ts';
 const app = new Celeriac('test', { brokerUrl: 'redis://127.0.0.1:1/0' });
 
 describe('runTask of celeriac/testing', () => {
-  test('runs a task on arguments by place or name, typed, and returns what came of it', async () => {
+  test('runs a task with typed positional or keyword arguments and returns the outcome', async () => {
     const add = app.task('add', (x: number, y = 2) => x + y);
     const { result, outcome, error } = await runTask(add, { args: [1] });
     const sum: number | undefined = result;
@@ -19,7 +19,7 @@ describe('runTask of celeriac/testing', () => {
     expect(missing.result).toBeUndefined();
   });
 
-  test('writes down all that would have left the process, and sends nothing', async () => {
+  test('records logs, states, events and child tasks instead of sending them', async () => {
     const other = app.task('other', (x: number) => x);
     const busy = app.task('busy', { bind: true }, async (task) => {
       task.logger.info('begun', { n: 1 });
@@ -45,7 +45,7 @@ describe('runTask of celeriac/testing', () => {
     expect(run.checkpoint).toEqual({ at: 1 });
   });
 
-  test('goes on from a checkpoint, tells a retry, gives what was thrown', async () => {
+  test('resumes from a checkpoint, reports a retry and returns the thrown error', async () => {
     const failure = new RangeError('no');
     const task = app.task('resumes', { bind: true }, async (self: TaskContext, fail: boolean) => {
       if (fail) throw self.retry({ exc: failure, countdown: 5 });
@@ -57,7 +57,7 @@ describe('runTask of celeriac/testing', () => {
     expect(run.error).toMatchObject({ exc: failure });
   });
 
-  test('calls hooks and ends resources; a result that is no data is a failure', async () => {
+  test('calls hooks, commits or rolls back resources, and fails on an unserializable result', async () => {
     const log: unknown[] = [];
     const database = defineResource({
       open: () => 'db',
@@ -81,7 +81,7 @@ describe('runTask of celeriac/testing', () => {
     expect((await runTask(plain)).outcome).toMatchObject({ exception: { excType: 'EncodeError' } });
   });
 
-  test('tells of a hook that failed', async () => {
+  test('reports a failed hook', async () => {
     const task = app.task(
       'bad hook',
       {
@@ -95,7 +95,7 @@ describe('runTask of celeriac/testing', () => {
     expect([result, hookFailure?.hook, hookFailure?.exception.excArgs]).toEqual([1, 'onSuccess', ['bad']]);
   });
 
-  test('shows what a task does when it is to end', async () => {
+  test('lets a test abort the task with an AbortController', async () => {
     const controller = new AbortController();
     const task = app.task('patient', { bind: true }, async (self) => {
       controller.abort(new SoftTimeLimitExceeded());

@@ -26,13 +26,13 @@ describe('decompress', () => {
     expect(crc32(data)).toBe(row.crc32);
   });
 
-  test.each(rows.filter((row) => row.size > 0))('refuses $label cut short', async (row) => {
+  test.each(rows.filter((row) => row.size > 0))('rejects truncated $label', async (row) => {
     const isIgnorable = row.label.startsWith('bzip2 before garbage') || row.label.startsWith('bzip2 of two');
     const cut = bytesOf(row).subarray(0, isIgnorable ? 40 : -4);
     await expect(async () => decompress(cut, row.name, LIMIT)).rejects.toThrow(DecodeError);
   });
 
-  test.each(['gzip', 'bzip2', 'lzma', 'brotli', 'zstd'])('refuses what is no %s', async (name) => {
+  test.each(['gzip', 'bzip2', 'lzma', 'brotli', 'zstd'])('rejects data that is not %s', async (name) => {
     for (const data of [
       Buffer.alloc(0),
       Buffer.from('no such thing at all'),
@@ -49,7 +49,7 @@ describe('decompress', () => {
     expect((await decompress(data, bomb.name, bomb.size)).length).toBe(bomb.size);
   });
 
-  test('a stopped stream leaves its decoder usable, also by several at once', async () => {
+  test('the decoder still works after a rejected stream, even with concurrent calls', async () => {
     const bomb = bombs.find(({ name }) => name === 'lzma') ?? bombs[0];
     const good = rows.find(({ label }) => label === 'lzma');
     if (bomb === undefined || good === undefined) throw new Error('no such rows');
@@ -74,7 +74,7 @@ describe('decompress', () => {
     await expect(async () => decompress(bytesOf(row ?? { data: '' }), 'zstd', LIMIT)).rejects.toThrow(/declare/);
   });
 
-  test('an unknown name is refused, with those that are known', () => {
+  test('rejects an unknown compression name and lists the valid names', () => {
     expect(() => decompress(Buffer.alloc(0), 'snappy', 1)).toThrow(
       /unknown compression "snappy" \(known: gzip, zlib, /,
     );
@@ -83,12 +83,12 @@ describe('decompress', () => {
 });
 
 describe('compress', () => {
-  test('what is no name at all, as a signature from the wire may have it, is refused', () => {
+  test('rejects a compression name that is not a string', () => {
     for (const name of [5, { name: 'gzip' }, ['gzip'], true])
       expect(() => compress('x', name as never)).toThrow(EncodeError);
   });
 
-  test('gzip is a zlib stream at once, with the header value kombu uses', () => {
+  test("produces gzip synchronously as a zlib stream, with kombu's content type", () => {
     for (const name of ['gzip', 'zlib', 'application/x-gzip']) {
       const result = compress('héllo', name);
       if (result instanceof Promise) throw new Error('it took its time');
@@ -98,14 +98,14 @@ describe('compress', () => {
     }
   });
 
-  test.each(['brotli', 'zstd', 'zstandard', 'application/zstd'])('%s comes back the same', async (name) => {
+  test.each(['brotli', 'zstd', 'zstandard', 'application/zstd'])('round-trips data with %s', async (name) => {
     const data = Buffer.from('abc'.repeat(10_000));
     const packed = await compress(data, name);
     expect(packed.data.length).toBeLessThan(1000);
     expect(await decompress(packed.data, packed.contentType, LIMIT)).toEqual(data);
   });
 
-  test('bzip2 and lzma can only be read, and say so', () => {
+  test('rejects the read-only formats bzip2 and lzma, and suggests alternatives', () => {
     for (const name of ['bzip2', 'bzip', 'lzma', 'xz', 'application/x-bz2']) {
       expect(() => compress('x', name)).toThrow(EncodeError);
       expect(() => compress('x', name)).toThrow(/use gzip, brotli or zstd/);

@@ -31,7 +31,7 @@ const typed = [
   new Map<unknown, unknown>([[1, Buffer.of(255)]]),
 ];
 
-test('what is written is read again', () => {
+test('values round-trip through dumpPickle and loadPickle', () => {
   const values = fc
     .anything({ withBigInt: false, stringUnit: 'binary' })
     .map((value): unknown => JSON.parse(JSON.stringify([value])));
@@ -46,7 +46,7 @@ test('what is written is read again', () => {
   expect(loadPickle(dumpPickle('a\ud800b\udfff😀'))).toBe('a\ud800b\udfff😀');
 });
 
-test('a damaged pickle gives a value or a DecodeError, and nothing else', () => {
+test('loading a corrupt pickle returns a value or throws DecodeError, never another error', () => {
   const whole = dumpPickle({ status: 'FAILURE', result: typed, more: [2n ** 70n, 1.5, null] });
   const damage = fc.array(fc.tuple(fc.nat(whole.length - 1), fc.nat(255)), { minLength: 1, maxLength: 4 });
   let refused = 0;
@@ -85,7 +85,7 @@ test.each([
   ['a persistent id', pickle('NQ'), /opcode 0x51 does not describe data/],
   ['protocol 0', Buffer.from('I1\n.'), /protocols 2 to 5/],
   ['an unknown zone', pickle(`czoneinfo\nZoneInfo\n${text('Mars/Olympus')}\x85R`), /not a time zone/],
-])('%s is refused', (_what, data, reason) => {
+])('loadPickle rejects %s', (_what, data, reason) => {
   expect(() => loadPickle(data)).toThrow(DecodeError);
   expect(() => loadPickle(data)).toThrow(reason);
 });
@@ -94,13 +94,13 @@ test('the number of opcodes is bounded', () => {
   expect(() => loadPickle(pickle('N0'.repeat(MAX_OPCODES / 2)))).toThrow(/more than 10000000 opcodes/);
 });
 
-test('the key __proto__ is data', () => {
+test('loadPickle treats __proto__ as an ordinary key', () => {
   const value = loadPickle(pickle(`}${text('__proto__')}}${text('polluted')}\x88ss`)) as object;
   expect(Object.getPrototypeOf(value)).toBe(Object.prototype);
   expect(Object.keys(value)).toEqual(['__proto__']);
 });
 
-test('an object is taken for an exception only where Celery stores one', () => {
+test('a pickled object is read as an exception only in positions where Celery stores one', () => {
   const error = `cshop\nSoldOut\n${text('no')}cshop\nOrder\n)\x81\x86R`;
   const stored = { exc_type: 'SoldOut', exc_message: ['no', '<shop.Order object>'], exc_module: 'shop' };
   const meta = (status: string): string => `}(${text('status')}${text(status)}${text('result')}${error}u`;
@@ -111,7 +111,7 @@ test('an object is taken for an exception only where Celery stores one', () => {
   expect(() => loadPickle(pickle(`${meta('FAILURE')}\x85`))).toThrow(/shop.SoldOut/);
 });
 
-test('the writer takes no class from a value', () => {
+test('dumpPickle writes class instances as plain data, and rejects unsupported values', () => {
   class Order {
     readonly id = 1;
   }

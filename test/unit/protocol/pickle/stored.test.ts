@@ -1,4 +1,4 @@
-/** The objects that are read by their form in stored results, and the reader's use of memory. */
+/** Objects that are recognized by their shape in stored results, and the reader's memory use. */
 import { expect, test } from '@jest/globals';
 import { DateTime, loadPickle } from '../../../../src/index.ts';
 import { loadStoredPickle } from '../../../../src/protocol/pickle/read.ts';
@@ -29,12 +29,12 @@ test.each([
   ['a named tuple with one field', newObject('shop.Id', 'K\x01')],
   ['an object with attributes', `${newObject('shop.Point', 'K\x01K\x02')}}${text('z')}K\x03sb`],
   ['a call with two arguments', reduce('shop.Money', `K\x01${text('EUR')}`)],
-])('%s is refused in a result, and a placeholder in a progress update', (_what, opcodes) => {
+])('%s is rejected in a result, but becomes a placeholder in a progress update', (_what, opcodes) => {
   expect(() => loadStoredPickle(pickle(opcodes), 'SUCCESS')).toThrow(/not plain data: return its fields/u);
   expect(loadStoredPickle(pickle(opcodes), 'PROGRESS')).toMatch(/^<[\w.]+ object>$/u);
 });
 
-test('the error for an enum that was pickled by its name says so', () => {
+test('an enum pickled by name is rejected with a hint to return its value', () => {
   const byName = pickle(reduce('builtins.getattr', name('shop.Status') + text('PAID')));
   expect(() => loadStoredPickle(byName, 'SUCCESS')).toThrow(/only the name "shop.Status.PAID".*return its value/u);
 });
@@ -56,7 +56,7 @@ test.each([
   expect(loadStoredPickle(pickle(opcodes), 'FAILURE')).toEqual(exception);
 });
 
-test('an endless class name is refused, because each object of that class would cost its length', () => {
+test('an overly long class name is rejected', () => {
   const opcodes = reduce(`shop.${'A'.repeat(2000)}`, 'K\x01');
   expect(() => loadStoredPickle(pickle(opcodes), 'SUCCESS')).toThrow(/the name of a class is too long/u);
 });

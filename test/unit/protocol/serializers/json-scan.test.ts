@@ -19,7 +19,7 @@ const accepts = (accept: () => unknown): boolean => {
   }
 };
 
-describe('the scanner', () => {
+describe('the JSON scanner', () => {
   test('accepts whatever JSON.stringify writes, indented or not', () => {
     fc.assert(
       fc.property(fc.jsonValue(), fc.constantFrom('', ' ', '\t'), (value, indent) => {
@@ -28,7 +28,7 @@ describe('the scanner', () => {
     );
   });
 
-  test('refuses what JSON.parse refuses and accepts what it accepts, on text broken at random', () => {
+  test('agrees with JSON.parse on randomly corrupted text', () => {
     const broken = fc
       .tuple(
         fc.jsonValue(),
@@ -79,7 +79,7 @@ describe('the scanner', () => {
     expect(() => scan(text)).toThrow(DecodeError);
   });
 
-  test('needs no stack for nesting and escapes by the million', () => {
+  test('handles millions of nesting levels or escapes without a stack overflow', () => {
     expect(() => scan('['.repeat(1e6) + ']'.repeat(1e6))).not.toThrow();
     expect(() => scan('{"a":'.repeat(3e5) + '1' + '}'.repeat(3e5))).not.toThrow();
     expect(() => scan(`"${'\\\\'.repeat(2e6)}"`)).not.toThrow();
@@ -87,7 +87,7 @@ describe('the scanner', () => {
     expect(() => scan('['.repeat(1e6))).toThrow('JSON ends too early');
   });
 
-  test('keeps the limits it is given', () => {
+  test('enforces maxDepth and maxIntDigits', () => {
     expect(() => skipValue('[[1]]', 0, { maxDepth: 2 })).not.toThrow();
     expect(() => skipValue('[[[]]]', 0, { maxDepth: 2 })).toThrow('deeper than 2 levels');
     expect(() => skipValue('-123', 0, { maxIntDigits: 3 })).not.toThrow();

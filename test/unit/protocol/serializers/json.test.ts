@@ -25,7 +25,7 @@ describe('dumps', () => {
     expect(dumps(undefined)).toBe('null');
   });
 
-  test('keeps integers that are no safe number as floats, since Python reads them so', () => {
+  test('writes numbers beyond the safe integer range as floats', () => {
     expect(dumps([2 ** 53 - 1, 2 ** 53, -(2 ** 53), 1e16])).toBe(
       '[9007199254740991, 9007199254740992.0, -9007199254740992.0, 1e+16]',
     );
@@ -78,11 +78,11 @@ describe('dumps', () => {
     ['a typed array', [new Float64Array(2)], 'value[0]: an object of type Float64Array'],
     ['a value inside a Map', new Map([['m', new WeakMap()]]), 'value.m: an object of type WeakMap'],
     ['an integer beyond 4300 digits', { n: 10n ** 4300n }, 'value.n: the integer has too many digits'],
-  ])('refuses %s and names its place', (_label, value, message) => {
+  ])('rejects %s and gives its path', (_label, value, message) => {
     expect(failure(value)).toMatch(message);
   });
 
-  test('refuses cycles, also through toJSON and Maps, and names where they close', () => {
+  test('rejects cycles, also through toJSON and Maps, and gives their path', () => {
     const loop: Record<string, unknown> = { a: {} };
     (loop['a'] as Record<string, unknown>)['back'] = loop;
     expect(failure(loop)).toMatch('value.a.back: it contains itself');
@@ -95,7 +95,7 @@ describe('dumps', () => {
     expect(failure(endless())).toMatch('512 levels');
   });
 
-  test('writes a value twice that occurs twice without a cycle', () => {
+  test('allows a repeated reference that is not a cycle', () => {
     const shared = { a: 1 };
     expect(dumps([shared, shared])).toBe('[{"a": 1}, {"a": 1}]');
   });
@@ -106,7 +106,7 @@ describe('dumps', () => {
     expect(failure(deep)).toMatch('512 levels');
   });
 
-  test('wraps what a getter or toJSON throws', () => {
+  test('wraps an error thrown by a getter in an EncodeError', () => {
     const cause = new RangeError('boom');
     const value = {
       get a(): number {
@@ -141,7 +141,7 @@ describe('loads', () => {
     },
   );
 
-  test('gives numbers where they are exact and bigints beyond', () => {
+  test('returns safe integers as numbers and larger ones as bigints', () => {
     expect(loads('[9007199254740991, 9007199254740992, -9007199254740991, -9007199254740992]')).toEqual([
       9007199254740991,
       9007199254740992n,
@@ -155,7 +155,7 @@ describe('loads', () => {
     expect(loads('0.30000000000000004')).toBe(0.30000000000000004);
   });
 
-  test('finds an integer beyond 2^53 wherever it stands', () => {
+  test('detects an integer beyond 2^53 at any position', () => {
     for (const number of [9007199254740993n, 12345678901234567890123n]) {
       for (let shift = 0; shift < 40; shift += 1) {
         const spaces = ' '.repeat(shift);
@@ -168,12 +168,12 @@ describe('loads', () => {
     }
   });
 
-  test('tells where the text is wrong', () => {
+  test('reports the position of a syntax error', () => {
     expect(() => loads('{"a": [1, }')).toThrow('at character 10: expected a value, found "}"');
     expect(() => loads('{"a": "\u0001"}')).toThrow(/control character/);
   });
 
-  test('is linear on hostile text', () => {
+  test('runs in linear time on adversarial input', () => {
     const started = performance.now();
     for (const text of [`"${'\\u0041'.repeat(200_000)}"`, '1'.repeat(1_000_000), `[${'-0,'.repeat(200_000)}1]`]) {
       try {
@@ -220,8 +220,8 @@ const anything = fc.anything({
 /** Text for comparison that keeps types and -0 apart, as toEqual would not in every place. */
 const exact = (value: unknown): string => dumps(value);
 
-describe('properties', () => {
-  test('what dumps writes, loads reads back to the same', () => {
+describe('JSON property tests', () => {
+  test('values round-trip through dumps and loads', () => {
     fc.assert(
       fc.property(anything, (value) => {
         const text = dumps(value);
@@ -234,7 +234,7 @@ describe('properties', () => {
     );
   });
 
-  test('dumps writes ASCII that, but for spaces, is what JSON.stringify means', () => {
+  test('dumps writes ASCII that JSON.parse reads back to the same value', () => {
     fc.assert(
       fc.property(fc.jsonValue(), (value) => {
         const text = dumps(value);
@@ -304,7 +304,7 @@ describe('a registered type', () => {
       (amount: string) => new Money(amount),
     );
 
-  test('goes and comes as kombu writes it', () => {
+  test("round-trips in kombu's format", () => {
     expect(() => dumps(loads('{"__type__": "money", "__value__": "5"}'))).toThrow('unknown __type__ "money"');
     register('money');
     const text = '[{"__type__": "money", "__value__": "5"}]';
@@ -313,7 +313,7 @@ describe('a registered type', () => {
     expect(() => loads('{"__type__": "money", "__value__": ""}')).toThrow(DecodeError);
   });
 
-  test('takes no marker that celeriac has itself', () => {
+  test('cannot use a built-in marker', () => {
     expect(() => register('datetime')).toThrow('celeriac');
   });
 });

@@ -10,7 +10,7 @@ const own = (options: Partial<SerializerOptions> = {}): SerializerOptions => ({
   ...options,
 });
 
-test('a serializer is known by its name and its content type, wherever a serializer is named', () => {
+test('a custom serializer can be selected by name or by content type', () => {
   registerSerializer('lines', own());
   const accept = acceptSet(['lines']);
   expect(accept).toEqual(new Set(['application/x-lines']));
@@ -24,7 +24,7 @@ test('a serializer is known by its name and its content type, wherever a seriali
   );
 });
 
-test('a binary one is given bytes', () => {
+test('a binary custom serializer receives bytes', () => {
   const options = own({
     contentType: 'application/x-reversed',
     contentEncoding: 'binary',
@@ -37,7 +37,7 @@ test('a binary one is given bytes', () => {
   expect(decodePayload(data, 'application/x-reversed', 'binary', acceptSet(['reversed']))).toEqual([1, 2, 255]);
 });
 
-test('what it throws, or gives that is no text, costs one message and names the serializer', () => {
+test('a custom serializer that throws or returns an invalid value causes an error that names it', () => {
   const fail = (): never => {
     throw new Error('no such field');
   };
@@ -60,17 +60,17 @@ test.each([
   ['mine', own({ contentType: 'mine' }), 'needs a contentType'],
   ['application/mine', own(), 'has a name such as'],
   ['mine', own({ decode: undefined as never }), 'needs the functions encode and decode'],
-])('refused: %s %#', (name, options, words) => {
+])('registerSerializer rejects an invalid definition: %s %#', (name, options, words) => {
   expect(() => registerSerializer(name, options)).toThrow(ConfigError);
   expect(() => registerSerializer(name, options)).toThrow(words);
 });
 
-test('a name that nobody registered says how to', () => {
+test('the error for an unknown serializer suggests registerSerializer()', () => {
   expect(() => acceptSet(['orjson'])).toThrow('unknown serializer "orjson"');
   expect(() => acceptSet(['orjson'])).toThrow('registerSerializer()');
 });
 
-test('a serializer with the content type of JSON writes under its name, and reads all messages of that type', () => {
+test('a custom serializer for application/json encodes only when named, but decodes all JSON messages', () => {
   const options = { contentType: 'application/json', encode: () => '"own"', decode: (text: string) => ({ text }) };
   registerSerializer('own_json', options);
   expect(encodePayload(1, 'own_json')).toMatchObject({ contentType: 'application/json', data: '"own"' });

@@ -16,8 +16,8 @@ const pack = (value: unknown): Buffer => encodePayload(value, 'msgpack').data as
 const unpack = (hex: string | Buffer): unknown =>
   decodePayload(typeof hex === 'string' ? Buffer.from(hex, 'hex') : hex, 'application/x-msgpack', 'binary', msgpack);
 
-describe('what is accepted', () => {
-  test('names, their aliases and mime types mean content types', () => {
+describe('accepted content types', () => {
+  test('serializer names, aliases and MIME types resolve to content types', () => {
     expect([...acceptSet(['json', 'yaml', 'x-yaml', 'msgpack', 'text', 'application/x-own'])]).toEqual([
       'application/json',
       'application/x-yaml',
@@ -28,12 +28,12 @@ describe('what is accepted', () => {
     expect(contentTypeOf('nope')).toBeUndefined();
   });
 
-  test('an unknown name cannot be accepted', () => {
+  test('an unknown serializer name is rejected', () => {
     expect(() => acceptSet(['json', 'jsn'])).toThrow(ConfigError);
     expect(() => acceptSet(['jsn'])).toThrow(/unknown serializer "jsn"/);
   });
 
-  test('a content type that is not accepted is refused before its bytes are looked at', () => {
+  test('a disallowed content type is rejected before decoding', () => {
     expect(() => decodePayload(Buffer.from('{'), 'application/x-yaml', 'utf-8', json)).toThrow(ContentDisallowedError);
     expect(() => decodePayload(Buffer.from('x'), 'text/plain', 'utf-8', json)).toThrow(ContentDisallowedError);
     expect(() => decodePayload(Buffer.alloc(0), 'text/plain', 'utf-8', json)).toThrow(ContentDisallowedError);
@@ -56,12 +56,12 @@ describe('what is accepted', () => {
   });
 });
 
-describe('content that no decoder knows', () => {
+describe('content with no registered decoder', () => {
   const own = acceptSet(['application/x-own']);
   const decode = (data: Buffer | string, encoding: string | null): unknown =>
     decodePayload(data, 'application/x-own', encoding, own);
 
-  test('is text in its encoding, or bytes when that is binary', () => {
+  test('is returned as text in its encoding, or as bytes if that is binary', () => {
     expect(decode(Buffer.from('é'), null)).toBe('é');
     expect(decode(Buffer.from([0xe9]), 'latin-1')).toBe('é');
     expect(decode(Buffer.from([0x80]), 'iso-8859-1')).toBe('\u0080');
@@ -90,7 +90,7 @@ test('JSON bytes must be UTF-8 without a byte order mark', () => {
   expect(() => decodePayload(Buffer.from('\ufeff1'), 'application/json', 'utf-8', json)).toThrow(DecodeError);
 });
 
-test('text and raw take what they can carry', () => {
+test('the text and raw serializers accept strings and reject values that they cannot encode', () => {
   expect(encodePayload('é', 'text')).toEqual({ contentType: 'text/plain', contentEncoding: 'utf-8', data: 'é' });
   expect(encodePayload('é', 'raw')).toEqual({ contentType: 'application/data', contentEncoding: 'utf-8', data: 'é' });
   expect(encodePayload({ a: 1 }, null).contentType).toBe('application/json');
@@ -110,7 +110,7 @@ describe('msgpack', () => {
     for (const value of [2n ** 64n, -(2n ** 63n) - 1n]) expect(() => pack({ a: [value] })).toThrow(/value\.a\[0\]/);
   });
 
-  test('leaves out undefined, and takes Maps and toJSON', () => {
+  test('omits undefined, and supports Maps and toJSON', () => {
     expect(unpack(pack({ a: undefined, b: [undefined], m: new Map([['k', 1]]), u: new URL('http://x/') }))).toEqual({
       b: [null],
       m: { k: 1 },
@@ -127,12 +127,12 @@ describe('msgpack', () => {
     ['a Set', new Set()],
     ['a function', () => 1],
     ['a lone surrogate', '\ud800'],
-    ['a key that is no string', new Map([[1, 1]])],
+    ['a non-string key', new Map([[1, 1]])],
   ])('refuses %s, as Python does', (_label, value) => {
     expect(() => pack({ a: value })).toThrow(EncodeError);
   });
 
-  test('reads every form of Python, and the timestamp', () => {
+  test('reads every format that Python writes, and the timestamp extension', () => {
     expect(unpack('c0')).toBeNull();
     expect(unpack('96d0ffd1ff00d2ffff0000ca3fc00000c40161d9026869')).toEqual([
       -1,
@@ -156,21 +156,21 @@ describe('msgpack', () => {
   });
 
   test.each([
-    ['a promise of four billion items', 'ddffffffff'],
-    ['a promise of four billion pairs', 'dfffffffff'],
+    ['a declared length of four billion items', 'ddffffffff'],
+    ['a declared length of four billion pairs', 'dfffffffff'],
     ['nested promises', 'dd01000000'.repeat(8)],
-    ['bytes that are not there', 'c6ffffffff00'],
-    ['the end in the middle', '92'],
-    ['nothing but a size', 'd9'],
+    ['a byte string that is shorter than declared', 'c6ffffffff00'],
+    ['a truncated array', '92'],
+    ['a truncated string header', 'd9'],
     ['bytes after the value', '0101'],
     ['the unused code', 'c1'],
-    ['a string that is no UTF-8', 'a1ff'],
-    ['a key that is no string', '810101'],
+    ['a string with invalid UTF-8', 'a1ff'],
+    ['a non-string key', '810101'],
     ['an unknown extension', 'd40001'],
     ['an extension that msgpackr would make a regular expression', 'c7037892a161'],
     ['a timestamp of three bytes', 'c703ff000000'],
     ['a timestamp beyond all dates', 'c70cff000000007fffffffffffffff'],
-    ['nesting without end', '91'.repeat(100_000)],
+    ['excessive nesting', '91'.repeat(100_000)],
   ])('refuses %s', (_label, hex) => {
     expect(() => unpack(hex)).toThrow(DecodeError);
   });
@@ -179,7 +179,7 @@ describe('msgpack', () => {
     expect(() => decodePayload('abc', 'application/x-msgpack', 'binary', msgpack)).toThrow(DecodeError);
   });
 
-  test('what it writes it reads back, and no bytes crash it', () => {
+  test('round-trips values, and does not crash on random bytes', () => {
     const values = fc.anything({
       key: fc.string({ unit: 'grapheme' }),
       values: [

@@ -28,7 +28,7 @@ describe('loadYaml reads what PyYAML safe_load reads', () => {
     }
   });
 
-  test('nothing may alias without bounds', () => {
+  test('exponential alias expansion is rejected', () => {
     const laughs = ['a: &a [x, x, x, x, x, x, x, x, x, x]'];
     for (let level = 0; level < 8; level += 1) {
       const [from, to] = [String.fromCharCode(97 + level), String.fromCharCode(98 + level)];
@@ -53,7 +53,7 @@ describe('loadYaml reads what PyYAML safe_load reads', () => {
     ['flow mappings', '{a: '.repeat(20_000)],
     ['explicit keys', '? '.repeat(5_000)],
     ['closed sequences', '['.repeat(5_000) + ']'.repeat(5_000)],
-  ])('nesting without bounds is refused and does not end the process: %s', (_label, yaml) => {
+  ])('excessive nesting is rejected without a crash: %s', (_label, yaml) => {
     expect(() => loadYaml(yaml)).toThrow(DecodeError);
   });
 
@@ -140,7 +140,7 @@ describe('dumpYaml', () => {
     expect(() => dumpYaml(list)).toThrow(/contains itself/);
   });
 
-  test('what it writes, loadYaml reads back to the same', () => {
+  test('round-trips values through loadYaml', () => {
     const values = fc.anything({
       key: fc.oneof(
         fc.string(),

@@ -61,7 +61,7 @@ describe('parseIso8601', () => {
     expect(parseIso8601(text)).toBeNull();
   });
 
-  test('answers at once to long nonsense', () => {
+  test('rejects very long invalid input quickly', () => {
     const started = performance.now();
     expect(parseIso8601(`2026-01-02T03:04:05.${'1'.repeat(200_000)}x`)).toBeNull();
     expect(parseIso8601('2'.repeat(200_000))).toBeNull();
@@ -70,7 +70,7 @@ describe('parseIso8601', () => {
   });
 });
 
-test('every microsecond of the years 1830 to 2109, in any zone, is read as it was written', () => {
+test('timestamps from 1830 to 2109 round-trip to the microsecond with any offset', () => {
   const micros = fc.integer({ min: -(2 ** 42), max: 2 ** 42 });
   fc.assert(
     fc.property(micros, fc.integer({ min: 0, max: 999 }), fc.integer({ min: -1439, max: 1439 }), (ms, us, offset) => {
@@ -82,7 +82,7 @@ test('every microsecond of the years 1830 to 2109, in any zone, is read as it wa
   );
 });
 
-test('isoformat leaves zero microseconds out and refuses what is no instant', () => {
+test('isoformat omits zero microseconds and rejects invalid times', () => {
   expect(isoformat(0)).toBe('1970-01-01T00:00:00+00:00');
   expect(isoformat(-0.001)).toBe('1969-12-31T23:59:59.999999+00:00');
   expect(isoformat(1_000.5, -90)).toBe('1969-12-31T22:30:01.000500-01:30');
@@ -90,7 +90,7 @@ test('isoformat leaves zero microseconds out and refuses what is no instant', ()
   expect(() => isoformat(8.64e15)).toThrow(RangeError);
 });
 
-test('knows the offset of a zone in summer and winter', () => {
+test('zoneOffsetMinutes accounts for daylight saving time', () => {
   expect(zoneOffsetMinutes('Europe/Paris', Date.UTC(2026, 0, 1))).toBe(60);
   expect(zoneOffsetMinutes('Europe/Paris', Date.UTC(2026, 6, 1))).toBe(120);
   const change = Date.UTC(2026, 9, 25, 1);

@@ -52,7 +52,7 @@ describe('pyRepr', () => {
     expect(pyRepr(value)).toBe(expected);
   });
 
-  test('ends for values that never do', () => {
+  test('terminates on circular, very deep and endless values', () => {
     const cycle: Record<string, unknown> = {};
     cycle['self'] = cycle;
     expect(pyRepr(cycle)).toBe("{'self': {...}}");
@@ -94,7 +94,7 @@ describe('saferepr', () => {
     fc.assert(fc.property(flat, (value) => saferepr(value, null) === pyRepr(value)));
   });
 
-  test('never grows far beyond its length, whatever it prints', () => {
+  test('keeps its output within about twice the length limit', () => {
     fc.assert(
       fc.property(fc.jsonValue(), fc.integer({ min: 1, max: 200 }), (value, maxLength) => {
         const text = saferepr(value, maxLength);
@@ -104,7 +104,7 @@ describe('saferepr', () => {
     );
   });
 
-  test('does not read on in values of any size', () => {
+  test('stops reading a huge value at the length limit', () => {
     let reads = 0;
     const long = new Proxy(
       Array.from({ length: 1e6 }, () => 'x'.repeat(10)),

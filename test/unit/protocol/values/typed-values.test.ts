@@ -11,7 +11,7 @@ import {
 } from '../../../../src/protocol/values/typed-values.ts';
 
 describe('DateTime', () => {
-  test('is the instant of its text, and a Date', () => {
+  test('is a Date that keeps the offset and microseconds of its text', () => {
     const date = new DateTime('2026-01-02T03:04:05.120006+05:30');
     expect(date).toBeInstanceOf(Date);
     expect(date.toISOString()).toBe('2026-01-01T21:34:05.120Z');
@@ -26,7 +26,7 @@ describe('DateTime', () => {
     expect(date.isoformat()).toBe('2026-01-02T03:04:05');
   });
 
-  test('gives its new time after a setter, on the same clock, without the old microseconds', () => {
+  test('keeps its offset but drops its microseconds after a setter is called', () => {
     const date = new DateTime('2026-01-02T03:04:05.120006+05:30');
     date.setUTCHours(date.getUTCHours() + 1);
     expect(date.isoformat()).toBe('2026-01-02T04:04:05.120000+05:30');
@@ -34,13 +34,13 @@ describe('DateTime', () => {
     expect(date.isoformat()).toBeNull();
   });
 
-  test('keeps instants that only exist on their own clock', () => {
+  test('handles very early years and times just before the epoch', () => {
     expect(new DateTime('0001-01-01T00:00:00+05:00').isoformat()).toBe('0001-01-01T00:00:00+05:00');
     expect(new DateTime('0099-03-01').toISOString()).toBe('0099-03-01T00:00:00.000Z');
     expect(new DateTime('1969-12-31T23:59:59.999999').getTime()).toBe(-1);
   });
 
-  test('refuses other text', () => {
+  test('rejects text that is not ISO 8601', () => {
     expect(() => new DateTime('tomorrow')).toThrow(DecodeError);
   });
 });
@@ -68,14 +68,14 @@ test('PlainDate refuses days that the calendar does not have', () => {
 });
 
 test.each(['urn:uuid:{12345678-1234-5678-1234-567812345678}', '12345678123456781234567812345678'])(
-  'Uuid takes %s as Python does, and no braces within',
+  'Uuid accepts %s as Python does, but rejects braces in the middle',
   (text) => {
     expect(new Uuid(text).hex).toBe('12345678123456781234567812345678');
     expect(() => new Uuid(text.replace('5678', '5{678'))).toThrow(DecodeError);
   },
 );
 
-test('all are text in JSON.stringify and in strings', () => {
+test('typed values become strings in JSON.stringify and toString', () => {
   const values = {
     date: new PlainDate(2026, 1, 2),
     time: new PlainTime('03:04'),
@@ -88,7 +88,7 @@ test('all are text in JSON.stringify and in strings', () => {
   expect(`${values.uuid.toString()} ${values.decimal.toString()}`).toBe('12345678-1234-5678-1234-567812345678 1.10');
 });
 
-test('Decimal takes numbers exactly', () => {
+test('Decimal converts numbers without rounding', () => {
   expect(new Decimal(5).toString()).toBe('5');
   expect(new Decimal(10n ** 30n).toString()).toBe('1000000000000000000000000000000');
   expect(new Decimal(5e-324).toString()).toMatch(/^4\.9406564584\d+E-324$/);
@@ -105,7 +105,7 @@ describe('a Decimal in an expression', () => {
   const [small, large] = [new Decimal('9'), new Decimal('10')];
   const anything = (value: unknown): never => value as never;
 
-  test('compares and calculates as a number where JavaScript asks for one', () => {
+  test('converts to a number for comparisons and arithmetic', () => {
     expect(small < large).toBe(true);
     expect(new Decimal('1.10') <= new Decimal('1.1')).toBe(true);
     expect(anything(large) - anything(small)).toBe(1);
@@ -114,18 +114,18 @@ describe('a Decimal in an expression', () => {
     expect(Number(new Decimal('NaN'))).toBeNaN();
   });
 
-  test('is its text in a template, as a key and in a join', () => {
+  test('converts to its string in a template, a key or a join', () => {
     const price = new Decimal('1.10');
     expect(`${String(price)} ${[price, price].join()}`).toBe('1.10 1.10,1.10');
     expect({ [anything(price)]: 1 }).toEqual({ '1.10': 1 });
   });
 
-  // As JavaScript without types does it.
+  // Simulates untyped JavaScript callers.
   test.each<[string, (price: number) => unknown]>([
     ['another Decimal', (price) => price + (new Decimal('2.20') as unknown as number)],
     ['a number', (price) => price + 1],
     ['a text', (price) => 'Total: ' + (price as unknown as string)],
-  ])('is not joined with %s by +', (_what, add) => {
+  ])('throws if + combines it with %s', (_what, add) => {
     expect(() => add(anything(new Decimal('1.10')))).toThrow(/Decimal does not support \+/);
   });
 });

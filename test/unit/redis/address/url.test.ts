@@ -28,7 +28,7 @@ describe('plain URLs', () => {
     ['redis://u:p@[::1]:7/1', '::1', 7, 'u', 'p', 1],
     ['REDIS://H/1', 'H', 6379, null, null, 1],
     ['redis://h/0?db=5', 'h', 6379, null, null, 5],
-  ])('%s', (url, host, port, username, password, db) => {
+  ])('%s is parsed', (url, host, port, username, password, db) => {
     const target = parseRedisTarget(url);
     expect(target.servers[0]).toMatchObject({
       address: { host, port },
@@ -41,7 +41,7 @@ describe('plain URLs', () => {
     expect(target.db).toBe(db);
   });
 
-  test('what settings give stands in where the URL says nothing', () => {
+  test('settings supply the user, password and database that the URL omits', () => {
     const defaults = { username: 'u', password: 'p', db: 3 };
     expect(parseRedisTarget('redis://h', { defaults })).toMatchObject({
       db: 3,
@@ -53,7 +53,7 @@ describe('plain URLs', () => {
     });
   });
 
-  test('connection options in the query are read, those without meaning are ignored', () => {
+  test('connection options in the query are read, and unsupported ones are ignored', () => {
     const url =
       'redis://h?socket_timeout=5&health_check_interval=1.5&client_name=me&socket_connect_timeout=2&max_connections=3';
     expect(parseRedisTarget(url).query).toEqual({
@@ -81,7 +81,7 @@ describe('TLS', () => {
     expect(insecure.warnings).toEqual([expect.stringContaining('identity is not checked')]);
   });
 
-  test('files are taken from query and dict, the query first', () => {
+  test('certificate files in the URL query override those in the SSL settings', () => {
     const useSsl = { ssl_ca_certs: '/dict', ssl_keyfile: '/key', ssl_certfile: '/cert', ssl_check_hostname: false };
     const { tls } = parseRedisTarget('rediss://h?ssl_ca_certs=%2Fquery%2Fca', { useSsl }).servers[0];
     expect(tls).toMatchObject({ caFile: '/query/ca', keyFile: '/key', certFile: '/cert', checkHostname: false });
@@ -95,7 +95,7 @@ describe('TLS', () => {
     expect(refusal('redis://h?ssl_ca_certs=x')).toContain('need a rediss:// URL');
   });
 
-  test('an unknown option or value is named', () => {
+  test('an invalid SSL option or value is rejected with a specific error', () => {
     expect(refusal('rediss://h', { useSsl: { ssl_ca_cert: 'x' } })).toContain('did you mean "ssl_ca_certs"?');
     expect(refusal('rediss://h?ssl_cert_reqs=maybe')).toContain('CERT_REQUIRED, CERT_OPTIONAL or CERT_NONE');
     expect(refusal('rediss://h?ssl_min_version=SSLv3')).toContain('TLSv1.2 or TLSv1.3');
@@ -105,7 +105,7 @@ describe('TLS', () => {
 
 describe('sockets', () => {
   test.each(['redis+socket:///run/redis.sock?virtual_host=2', 'socket:///run/redis.sock?virtual_host=2'])(
-    '%s',
+    '%s is parsed',
     (url) => {
       const target = parseRedisTarget(url);
       expect(target.servers[0].socketPath).toBe('/run/redis.sock');
@@ -113,7 +113,7 @@ describe('sockets', () => {
     },
   );
 
-  test('user and password stand before the path', () => {
+  test('the user and password are read from before the path', () => {
     expect(first('redis+socket://u:p@/run/r.sock')).toMatchObject({
       username: 'u',
       password: 'p',
@@ -149,7 +149,7 @@ describe('Sentinel', () => {
     expect(target.warnings).toEqual([expect.stringContaining('using 3, not 5')]);
   });
 
-  test('the master must be named, and the options be what they claim', () => {
+  test('a missing master_name, invalid sentinel_kwargs and mixed schemes are rejected', () => {
     expect(refusal('sentinel://a')).toContain('broker_transport_options must name the master');
     expect(refusal('sentinel://a', { setting: 'result_backend' })).toContain(
       'result_backend_transport_options must name',
@@ -162,7 +162,7 @@ describe('Sentinel', () => {
 });
 
 describe('failover', () => {
-  test('URLs joined by ; and lists of them are servers in their order', () => {
+  test('a list of URLs, or URLs joined by semicolons, gives the servers in that order', () => {
     for (const urls of ['redis://a/1; redis://b/1', ['redis://a/1', 'redis://b']]) {
       const target = parseRedisTarget(urls);
       expect(target.servers.map((server) => server.address.host)).toEqual(['a', 'b']);
@@ -174,7 +174,7 @@ describe('failover', () => {
     expect(refusal('redis://a/1;redis://b/2')).toContain('different databases (1 and 2)'));
 });
 
-describe('what is no Redis', () => {
+describe('non-Redis and invalid URLs', () => {
   test.each([
     'amqp://guest:secret@h//',
     'pyamqp://h',
@@ -202,12 +202,12 @@ describe('what is no Redis', () => {
     'redis://h?socket_timeut=1',
   ])('"%s" is refused', (url) => expect(refusal(url)).toMatch(/^broker_url/));
 
-  test('a value that is no string is refused', () => {
+  test('a non-string value is rejected', () => {
     expect(refusal([7] as unknown as string[])).toContain('must be a URL, not number');
   });
 });
 
-describe('what is typed otherwise', () => {
+describe('loosely written URLs', () => {
   test.each([
     ['"redis://h/1"', 'redis://h:6379/1'],
     [' redis://h:6379/1 ', 'redis://h:6379/1'],
@@ -217,7 +217,7 @@ describe('what is typed otherwise', () => {
     ['redis+tls://h', 'rediss://h:6379/0'],
     ['unix:///run/r.sock', 'redis+socket:///run/r.sock?virtual_host=0'],
     ['redis://a:6379/0, redis://:hunter2@b:6379/0', 'redis://a:6379/0;redis://:**@b:6379/0'],
-  ])('%s is read', (url, shown) => expect(parseRedisTarget(url).displayUrl).toBe(shown));
+  ])('%s is accepted', (url, shown) => expect(parseRedisTarget(url).displayUrl).toBe(shown));
 
   test.each([
     ['h:6379', 'write redis://h:6379'],
@@ -226,12 +226,12 @@ describe('what is typed otherwise', () => {
     ['redis://::1:6379/0', 'needs brackets'],
     ['redis://${REDIS_HOST}:6379/0', '${REDIS_HOST} was not replaced by its value'],
     ['redis://h :6379/0', 'an invalid character'],
-  ])('%s is refused, with what to write: %s', (url, advice) => {
+  ])('%s is rejected with the hint: %s', (url, advice) => {
     expect(refusal(url)).toContain(advice);
     expect(refusal(url)).not.toContain('hunter2');
   });
 
-  test('a password in the place of the user is warned of', () => {
+  test('a password in the user position causes a warning', () => {
     expect(parseRedisTarget('redis://hunter2@h').warnings).toEqual([expect.stringContaining('redis://:password@host')]);
   });
 });
@@ -257,13 +257,13 @@ describe('passwords', () => {
     'redis:/:hunter2@h',
     'redis://:12;hunter2@h',
     'redis://hunter2$1',
-  ])('no error shows the one in %s', (url) =>
+  ])('the error for %s does not show the password', (url) =>
     expect(refusal(url).replaceAll('hunter://', '')).not.toMatch(/hunter2|ter2/),
   );
 
   // The part of a password before the first /, ? or # could be mistaken for a host, a port or a database.
   test.each(['/', '?', '#', '@/', '/@', '@?', '@#'].flatMap((cut) => ['hun', '123', ''].map((head) => [head, cut])))(
-    'with an unencoded part, as in %s%ster2, is told as that, and nothing of it is shown',
+    'the unencoded password %s%ster2 is reported as unencoded, without being shown',
     (head, cut) => {
       for (const [scheme, host] of [
         ['redis://:', 'h/0'],
@@ -280,7 +280,7 @@ describe('passwords', () => {
     },
   );
 
-  test('an @ that is not cut off is part of it, as Python reads it', () => {
+  test('an unencoded @ is kept as part of the password, as in Python', () => {
     expect(parseRedisTarget('redis://me:p@ss@h/1?client_name=a@b').servers[0]).toMatchObject({ password: 'p@ss' });
     expect(parseRedisTarget('redis+socket:///run/a@b.sock').servers[0].socketPath).toBe('/run/a@b.sock');
   });

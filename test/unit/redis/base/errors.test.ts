@@ -23,15 +23,18 @@ const wrappings: [who: string, wrap: (text: string) => string][] = [
 ];
 const reply = (text: string): Error => Object.assign(new Error(text), { name: 'ReplyError' });
 
-describe.each(wrappings)('an error as %s tells it', (_, wrap) => {
-  test.each(Object.entries(TEXTS))('%s is known, and told without the script', (word, text) => {
-    const error = replyError(reply(wrap(text)));
-    expect(error.reply).toBe(word);
-    expect(error.message).toContain(text);
-    expect(error.message).not.toMatch(/script/);
-    expect([isTransientReply(wrap(text)), isRetryable(error)]).toEqual([word !== 'WRONGTYPE', word !== 'WRONGTYPE']);
-    expect(isStaleServer(reply(wrap(text)))).toBe(word === 'READONLY');
-  });
+describe.each(wrappings)('an error reply in the format of %s', (_, wrap) => {
+  test.each(Object.entries(TEXTS))(
+    '%s is classified, and the script details are stripped from its message',
+    (word, text) => {
+      const error = replyError(reply(wrap(text)));
+      expect(error.reply).toBe(word);
+      expect(error.message).toContain(text);
+      expect(error.message).not.toMatch(/script/);
+      expect([isTransientReply(wrap(text)), isRetryable(error)]).toEqual([word !== 'WRONGTYPE', word !== 'WRONGTYPE']);
+      expect(isStaleServer(reply(wrap(text)))).toBe(word === 'READONLY');
+    },
+  );
 });
 
 test.each([
@@ -39,13 +42,13 @@ test.each([
   `ERR The user executing the script can't access at least one of the keys mentioned in the command arguments script: ${DIGEST}, on @user_script:1.`,
   `ERR ACL failure in script: No permissions to access a key script: ${DIGEST}, on @user_script:1.`,
   'ERR ACL failure in script: No permissions to access a key script: on @user_script:1.',
-])('a right that is missing in a script is known as that: %s', (text) => {
+])('an ACL error inside a script is classified as NOPERM: %s', (text) => {
   expect(replyError(reply(text)).reply).toBe('NOPERM');
 });
 
 test.each([
   'ERR Unknown Redis command called from script script: 88c9, on @user_script:1.',
   'ERR Error running script (call to f_88c9): @user_script:1: @user_script: 1: Unknown Redis command called from Lua script',
-])('a command that a script misses is told as one that the server hides: %s', (text) => {
+])('an unknown command inside a script gets a hint about rename-command: %s', (text) => {
   expect(replyError(reply(text)).message).toContain('remove rename-command');
 });

@@ -5,7 +5,7 @@ const info = (version: string, mode = 'standalone', cluster = 0): string =>
   `# Server\r\nredis_version:${version}\r\nredis_mode:${mode}\r\n# Replication\r\nrole:master\r\n# Cluster\r\ncluster_enabled:${cluster}\r\n`;
 const check = (text: string) => () => checkServer(readInfo(text), 'redis://h:6379/0');
 
-test('INFO is read', () => {
+test('readInfo parses the INFO reply', () => {
   expect(readInfo(`${info('7.0.15')}\r\nrun_id:f00\r\n`)).toEqual({
     version: '7.0.15',
     mode: 'standalone',
@@ -29,7 +29,7 @@ test.each([
   ['volatile-ttl', 1000, /results and unfinished chords/],
   ['allkeys-lru', 0, undefined],
   ['noeviction', 1000, undefined],
-])('maxmemory-policy %s with a limit of %i', (policy, limit, expected) => {
+])('evictionWarning checks maxmemory-policy %s with maxmemory %i', (policy, limit, expected) => {
   const warning = evictionWarning(readInfo(`maxmemory:${limit}\r\nmaxmemory_policy:${policy}\r\n`));
   if (expected === undefined) expect(warning).toBeUndefined();
   else expect(warning).toMatch(expected);
@@ -43,18 +43,18 @@ test.each(['6.0.16', '5.0.7', '3.2'])('Redis %s is refused', (version) => {
   expect(check(info(version))).toThrow(`redis://h:6379/0 is Redis ${version}; celeriac needs Redis 6.2 or newer`);
 });
 
-test('a server that does not tell its version is accepted', () => expect(check('')).not.toThrow());
+test('a server that does not report its version is accepted', () => expect(check('')).not.toThrow());
 
-test('a Cluster is accepted: the connection refuses one without a hash tag', () => {
+test('the server check accepts a Redis Cluster', () => {
   expect(check(info('7.0.0', 'cluster', 1))).not.toThrow();
 });
 
-test('Valkey 9 names its mode otherwise', () => {
+test('the mode of Valkey 9 is read from server_mode', () => {
   const sentinel = info('7.2.4', 'sentinel').replace('redis_mode', 'server_mode');
   expect(readInfo(sentinel).mode).toBe('sentinel');
   expect(check(sentinel)).toThrow(/is a Sentinel/);
 });
 
-test('a Sentinel is refused with how to write its URL', () => {
+test('a direct connection to a Sentinel is rejected with a hint to use sentinel://', () => {
   expect(check(info('7.0.0', 'sentinel'))).toThrow(/is a Sentinel.*sentinel:\/\/host:26379.*master_name/);
 });

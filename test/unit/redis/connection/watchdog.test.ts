@@ -33,7 +33,7 @@ function watch(healthCheckMs: number | null, limitMs: number | null, probeAfterM
   return seen;
 }
 
-test('a command without a byte in reply for the limit drops the connection once', () => {
+test('the watchdog drops a connection once if no reply arrives within the timeout', () => {
   const seen = watch(null, 1_000);
   dog.check(0);
   seen.pending = 1;
@@ -43,7 +43,7 @@ test('a command without a byte in reply for the limit drops the connection once'
   expect(seen.drops).toEqual(['no reply for 1 s, the connection is considered dead']);
 });
 
-test('a reply that came while this process itself stood still is read before the connection is judged', () => {
+test('the watchdog keeps a connection whose reply arrived while the process was blocked', () => {
   const seen = watch(null, 1_000);
   seen.pending = 1;
   dog.check(0);
@@ -57,7 +57,7 @@ test('a reply that came while this process itself stood still is read before the
   expect(seen.drops).toEqual([]);
 });
 
-test('bytes that trickle in keep a slow reply alive', () => {
+test('the watchdog keeps a connection while a slow reply is still arriving', () => {
   const seen = watch(null, 1_000);
   seen.pending = 1;
   for (let now = 0; now <= 10_000; now += 500) {
@@ -67,7 +67,7 @@ test('bytes that trickle in keep a slow reply alive', () => {
   expect(seen.drops).toEqual([]);
 });
 
-test('idle connections are pinged once per interval, busy and absent ones never', () => {
+test('the watchdog pings idle connections once per interval, but not busy or closed ones', () => {
   const seen = watch(1_000, null);
   dog.check(0);
   dog.check(900);
@@ -103,7 +103,7 @@ test('a silent connection is dropped as soon as the server responds on a new one
   ]);
 });
 
-test('a server that stood still, and answers on both connections, keeps the old one', async () => {
+test('the watchdog keeps the connection if a stalled server replies on both it and the probe', async () => {
   const seen = watch(null, 60_000, 5_000);
   seen.pending = 1;
   for (const now of [0, 5_000, 20_000]) dog.check(now);
@@ -113,12 +113,12 @@ test('a server that stood still, and answers on both connections, keeps the old 
   seen.bytes = 5;
   for (const now of [22_000, 23_000, 26_000]) dog.check(now);
   expect(seen.drops).toEqual([]);
-  // Another silence asks anew.
+  // The next silence starts a new probe.
   dog.check(27_000);
   expect(seen.probes).toHaveLength(2);
 });
 
-test('a server that answers nowhere is asked again, and has the whole time', async () => {
+test('the watchdog repeats a failed probe and waits for the full timeout', async () => {
   const seen = watch(null, 60_000, 5_000);
   seen.pending = 1;
   for (const now of [0, 5_000]) dog.check(now);
@@ -131,10 +131,10 @@ test('a server that answers nowhere is asked again, and has the whole time', asy
   expect(seen.drops).toEqual(['no reply for 60 s, the connection is considered dead']);
 });
 
-test('a large command may take as long as a slow line needs for it', () => {
+test('the watchdog gives a large command enough time to cross a slow link', () => {
   const seen = watch(null, 60_000, 5_000);
   seen.pending = 1;
-  // Ten times a minute's worth of 1 Mbit/s leaves the process bit by bit, and then what the system has taken.
+  // Ten minutes of data at 1 Mbit/s drains slowly from the process, and then from the kernel's buffer.
   seen.pendingBytes = 75_000_000;
   for (let now = 0; now <= 600_000; now += 1_000) {
     seen.unsent = Math.max(0, 75_000_000 - 4_000_000 - 125 * now);
@@ -146,7 +146,7 @@ test('a large command may take as long as a slow line needs for it', () => {
   expect(seen.drops).toEqual(['no reply for 60 s, the connection is considered dead']);
 });
 
-test('while there is a doubt the server is asked at once, and not any more when something has arrived', async () => {
+test('markSuspect() triggers an immediate probe, and received data clears the suspicion', async () => {
   const seen = watch(null, 60_000, 5_000);
   dog.check(0);
   dog.markSuspect();

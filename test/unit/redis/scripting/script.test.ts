@@ -3,14 +3,14 @@ import { withIncludes } from '../../../../src/redis/scripting/lua-includes.ts';
 import * as reply from '../../../../src/redis/scripting/reply.ts';
 import { defineScript } from '../../../../src/redis/scripting/script.ts';
 
-test('an included file comes before the file that includes it, and only once', () => {
+test('an included Lua file comes before the file that includes it, and only once', () => {
   const seen = new Set<string>();
   const files = (file: string): string[] => withIncludes(file, seen).map((part) => part.file);
   expect(files('broker/lua/scores.lua')).toEqual(['redis/lua/clock.lua', 'broker/lua/scores.lua']);
   expect(files('broker/leases/lua/expire.lua')).toEqual(['broker/leases/lua/expire.lua']);
 });
 
-test('readers name the positions of a reply', () => {
+test("reply readers map the positions of a script's reply to named fields", () => {
   const read = reply.record({
     isDone: reply.flag,
     found: reply.rows({ name: reply.text, seconds: reply.decimal }),
@@ -27,7 +27,7 @@ test('readers name the positions of a reply', () => {
   expect(() => read([1, ['a']])).toThrow('expected a string');
 });
 
-test('a reply of another shape is an error that names the script', async () => {
+test('an unexpected reply shape causes an error that names the script', async () => {
   const script = defineScript({
     file: 'broker/leases/lua/expire.lua',
     call: (key: string) => ({ keys: [key] }),

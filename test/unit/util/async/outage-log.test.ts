@@ -2,7 +2,7 @@ import { expect, test } from '@jest/globals';
 import { OutageLog } from '../../../../src/util/async/outage-log.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
 
-test('is told aloud once for each reason, quietly for each further time, and aloud when it is over', () => {
+test('OutageLog logs each cause once as an error, repeats at debug level, and logs the recovery', () => {
   const lines: string[] = [];
   const trouble = new OutageLog(keepingLogger(lines));
   trouble.recovered(() => 'there was none');
@@ -26,7 +26,7 @@ test('is told aloud once for each reason, quietly for each further time, and alo
   ]);
 });
 
-test('reasons that are new each time do not fill the log', () => {
+test('OutageLog logs at most ten distinct causes as errors', () => {
   const lines: string[] = [];
   const trouble = new OutageLog(keepingLogger(lines));
   for (let port = 0; port < 1000; port += 1) trouble.failed(`port ${port}`, 'lost');

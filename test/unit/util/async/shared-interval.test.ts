@@ -4,7 +4,7 @@ import { sharedInterval } from '../../../../src/util/async/shared-interval.ts';
 beforeEach(() => void jest.useFakeTimers());
 afterEach(() => void jest.useRealTimers());
 
-test('all of one length share a timer, and each stops alone', () => {
+test('intervals with the same period share a timer, and can be stopped separately', () => {
   const calls: string[] = [];
   const stops = ['a', 'b'].map((name) => sharedInterval(() => calls.push(name), 1000));
   const stopOther = sharedInterval(() => calls.push('c'), 700);

@@ -2,7 +2,7 @@ import { expect, test } from '@jest/globals';
 import { getMaxListeners } from 'node:events';
 import { sleep } from '../../../../src/util/async/sleep.ts';
 
-test('many that wait for one end are no leak of which Node warns', async () => {
+test('many sleeps on one abort signal cause no listener leak warning', async () => {
   const ending = new AbortController();
   const waiting = Array.from({ length: 20 }, () => sleep(60_000, ending.signal));
   expect(getMaxListeners(ending.signal)).toBe(Infinity);

@@ -11,7 +11,7 @@ test.each([
   [24 * DAY, 24 * DAY],
   [30 * DAY, 30 * DAY],
   [365 * DAY, 365 * DAY],
-])('a timer of %d ms fires then, and once', (ms, after) => {
+])('a timer of %d ms fires once, on time', (ms, after) => {
   const run = jest.fn();
   setTimeout(run, ms);
   jest.advanceTimersByTime(after - 1);
@@ -22,7 +22,7 @@ test.each([
   expect(run).toHaveBeenCalledTimes(1);
 });
 
-test('an endless one never fires, and any can be called off', () => {
+test('an infinite timer never fires, and long timers can be cleared', () => {
   const run = jest.fn();
   const endless = setTimeout(run, Infinity);
   const long = setTimeout(run, 60 * DAY);

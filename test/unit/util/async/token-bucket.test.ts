@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { TokenBucket } from '../../../../src/util/async/token-bucket.ts';
 
-test('the first token is there at once, the next ones come evenly', () => {
+test('a token bucket grants the first token immediately, and later ones at even intervals', () => {
   const bucket = new TokenBucket(2, 0);
   expect([
     bucket.take(0),
@@ -13,14 +13,14 @@ test('the first token is there at once, the next ones come evenly', () => {
   ]).toEqual([true, false, false, true, false, true]);
 });
 
-test('idle time fills no more than its capacity', () => {
+test('an idle token bucket does not fill beyond its capacity', () => {
   const bucket = new TokenBucket(10, 0);
   expect([bucket.take(60_000), bucket.take(60_000)]).toEqual([true, false]);
   const wide = new TokenBucket(10, 0, 3);
   expect([1, 2, 3, 4].map(() => wide.take(60_000))).toEqual([true, true, true, false]);
 });
 
-test('tells how long until the next, so that a timer is never early', () => {
+test('wait() returns the time until the next token, rounded up', () => {
   const bucket = new TokenBucket(3, 0);
   expect(bucket.wait(0)).toBe(0);
   bucket.take(0);

@@ -12,9 +12,9 @@ const V2 = '/sys/fs/cgroup';
 describe('the CPU quota', () => {
   test.each<[string, Record<string, string>, number | null]>([
     ['a container', { '/proc/self/cgroup': '0::/\n', [`${V2}/cpu.max`]: '150000 100000\n' }, 1.5],
-    ['one without a quota', { '/proc/self/cgroup': '0::/\n', [`${V2}/cpu.max`]: 'max 100000\n' }, null],
+    ['a container without a quota', { '/proc/self/cgroup': '0::/\n', [`${V2}/cpu.max`]: 'max 100000\n' }, null],
     [
-      'a service whose slice has less',
+      'a service whose slice has a lower quota',
       {
         '/proc/self/cgroup': '0::/shop.slice/worker.service\n',
         [`${V2}/shop.slice/worker.service/cpu.max`]: '400000 100000\n',
@@ -46,9 +46,9 @@ describe('the CPU quota', () => {
       null,
     ],
     ['another system than Linux', {}, null],
-  ])('of %s', (_name, files, expected) => expect(cpuQuota(reader(files))).toBe(expected));
+  ])('is determined for %s', (_name, files, expected) => expect(cpuQuota(reader(files))).toBe(expected));
 
-  test('bounds how many CPUs count, rounded up, and at least one does', () => {
+  test('caps the usable CPU count, rounded up to at least one', () => {
     const all = availableParallelism();
     const withQuota = (quota: string): number => usableCpus(reader({ [`${V2}/cpu.max`]: `${quota} 100000` }));
     expect(withQuota('max')).toBe(all);

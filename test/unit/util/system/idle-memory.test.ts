@@ -7,7 +7,7 @@ afterEach(() => {
   jest.restoreAllMocks();
 });
 
-test('there is one collection after the start and one after each burst, and none during work', async () => {
+test('garbage is collected once after startup and after each burst, but never during work', async () => {
   jest.useFakeTimers();
   let cpuMs = 0;
   jest
@@ -25,7 +25,7 @@ test('there is one collection after the start and one after each burst, and none
   expect(collections).toEqual([1, 1, 1, 1, 1, 2, 2]);
 });
 
-test('a collection frees garbage', async () => {
+test('collectGarbage frees unreachable objects', async () => {
   const garbage = new WeakRef({ of: 'a task' });
   // The target of a WeakRef lives until the end of the turn.
   await new Promise(setImmediate);

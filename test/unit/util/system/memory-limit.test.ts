@@ -13,9 +13,9 @@ const NO_LIMIT = '9223372036854771712\n';
 describe('the memory limit', () => {
   test.each<[string, Record<string, string>, number | null]>([
     ['a container', { '/proc/self/cgroup': '0::/\n', [`${CGROUPS}/memory.max`]: `${256 * MIB}\n` }, 256],
-    ['one without a limit', { '/proc/self/cgroup': '0::/\n', [`${CGROUPS}/memory.max`]: 'max\n' }, null],
+    ['a container without a limit', { '/proc/self/cgroup': '0::/\n', [`${CGROUPS}/memory.max`]: 'max\n' }, null],
     [
-      'a container whose pod has less',
+      'a container whose pod has a lower limit',
       {
         '/proc/self/cgroup': '0::/kubepods/pod7/c1\n',
         [`${CGROUPS}/kubepods/pod7/c1/memory.max`]: 'max\n',
@@ -25,7 +25,7 @@ describe('the memory limit', () => {
       512,
     ],
     [
-      "version 1, where the path is the host's",
+      "cgroup v1 with the host's path",
       {
         '/proc/self/cgroup': '5:cpu:/docker/7\n4:memory:/docker/7\n0::/\n',
         [`${CGROUPS}/memory/memory.limit_in_bytes`]: `${192 * MIB}\n`,
@@ -33,7 +33,7 @@ describe('the memory limit', () => {
       192,
     ],
     [
-      'version 1 with the limit on a group around it',
+      'cgroup v1 with the limit on a parent group',
       {
         '/proc/self/cgroup': '4:memory:/shop/worker\n',
         [`${CGROUPS}/memory/shop/worker/memory.limit_in_bytes`]: NO_LIMIT,
@@ -43,7 +43,7 @@ describe('the memory limit', () => {
       128,
     ],
     ['another system than Linux', {}, null],
-  ])('of %s', (_name, files, mebibytes) => {
+  ])('is determined for %s', (_name, files, mebibytes) => {
     expect(memoryLimit(reader(files))).toBe(mebibytes === null ? null : mebibytes * MIB);
   });
 });
@@ -67,6 +67,6 @@ test.each<[string, Record<string, string>, number | null]>([
     5,
   ],
   ['another system than Linux', {}, null],
-])('kills of the kernel for memory are counted: %s', (_name, files, count) => {
+])("oomKillCount reads the cgroup's OOM kills: %s", (_name, files, count) => {
   expect(oomKillCount(reader(files))).toBe(count);
 });

@@ -22,8 +22,8 @@ beforeAll(() => {
 });
 afterAll(() => rmSync(folder, { recursive: true }));
 
-test('a device is written to, and stays one', () => {
-  // Through a link, which is all that could get lost here.
+test('replaceFile writes to a device instead of replacing it', () => {
+  // Use a symlink, so that a bug cannot replace /dev/null itself.
   const path = join(folder, 'null');
   symlinkSync('/dev/null', path);
   replaceFile(path, 'text');
@@ -31,7 +31,7 @@ test('a device is written to, and stays one', () => {
   expect(readFileSync(path, 'utf8')).toBe('');
 });
 
-test('a link stays one, and what it names has the new text', () => {
+test('replaceFile keeps a symlink and updates its target', () => {
   const [file, link] = [join(folder, 'file'), join(folder, 'link')];
   writeFileSync(file, 'old');
   symlinkSync(file, link);
@@ -45,7 +45,7 @@ test('a link stays one, and what it names has the new text', () => {
   expect(readdirSync(folder).filter((name) => name.endsWith('.tmp'))).toEqual([]);
 });
 
-test('a file keeps its owner and its rights, and a new one is for its owner alone', () => {
+test('replaceFile keeps the owner and mode, and creates new files with mode 600', () => {
   const file = join(folder, 'shared');
   replaceFile(file, 'old');
   expect(statSync(file).mode & 0o777).toBe(0o600);

@@ -29,14 +29,14 @@ addAppModule(app);
 symlinkSync(write('library/tasks.js', ''), join(folder, 'app', 'linked.js'));
 addAppModule(join(folder, 'app', 'linked.js'));
 
-test("the app's copy comes before celeriac's, which is the fallback", () => {
+test("requireShared prefers the app's copy of a package and falls back to celeriac's", () => {
   install('app', 'yaml');
   expect(requireShared('yaml')).toEqual({ from: 'app' });
   expect(requireShared('acorn')).toHaveProperty('parse');
   expect(requireShared('not-installed')).toBeUndefined();
 });
 
-test('of several copies, the first that is in use is taken, and the bundled one last', async () => {
+test('the first active copy of a package is chosen, and the bundled copy is tried last', async () => {
   install('app', 'twice');
   expect(await find('twice')).toBe('app');
   expect(await find('twice', ({ from }) => from !== 'app')).toBe('library');
@@ -44,14 +44,14 @@ test('of several copies, the first that is in use is taken, and the bundled one 
   expect(await find('twice', () => false)).toBeUndefined();
 });
 
-test('a copy that fails to load is not in use, but a required one reports its error', async () => {
+test('a package copy that fails to load is skipped in a search, but requireShared throws its error', async () => {
   install('app', 'broken', `throw new Error('no native code');`);
   expect(await find('broken')).toBe('library');
   install('app', 'broken-driver', `throw new Error('no native code');`);
   expect(() => requireShared('broken-driver')).toThrow('no native code');
 });
 
-test('a package with two builds is imported, unless the app has required it', async () => {
+test('a dual package is loaded as ESM unless the app has required it', async () => {
   const exports = { '.': { import: './index.mjs', require: './index.js' }, './package.json': './package.json' };
   for (const name of ['imported', 'required']) {
     write(`app/node_modules/${name}/package.json`, JSON.stringify({ name, exports }));

@@ -17,7 +17,7 @@ test.each([
   ['postgres://h/db?user=ann@h&password=x', 'postgres://**@h&password=**'],
   ['mysql://u@h/db?passwd=x', 'mysql://u@h/db?passwd=**'],
   ['no url: at all@', 'no url: at all@'],
-])('%s becomes %s', (url, masked) => expect(maskUrl(url)).toBe(masked));
+])('maskUrl turns %s into %s', (url, masked) => expect(maskUrl(url)).toBe(masked));
 
 test.each([
   'redis_password',
@@ -27,7 +27,7 @@ test.each([
   'AUTH_TOKEN',
   'credential_provider',
   'stripe.api',
-])('%s is a secret', (name) => {
+])('%s is a secret name', (name) => {
   expect(isSecretName(name)).toBe(true);
 });
 
@@ -39,11 +39,11 @@ test.each([
   'socket_keepalive',
   'broker_url',
   'rapid_refresh',
-])('%s is none', (name) => {
+])('%s is not a secret name', (name) => {
   expect(isSecretName(name)).toBe(false);
 });
 
-test('secrets are hidden at every depth, and the value itself is left alone', () => {
+test('maskSecrets masks nested secrets without changing its input', () => {
   const value = {
     broker_url: ['redis://:a@h'],
     broker_transport_options: { sentinel_kwargs: { password: 'b', socket_timeout: 1 } },
@@ -57,7 +57,7 @@ test('secrets are hidden at every depth, and the value itself is left alone', ()
   expect(value.broker_url[0]).toBe('redis://:a@h');
 });
 
-test('a value that contains itself is cut off, not followed for ever', () => {
+test('maskSecrets handles circular values', () => {
   const loop: Record<string, unknown> = {};
   loop.self = loop;
   expect(() => maskSecrets(loop)).not.toThrow();
