@@ -39,7 +39,7 @@ const PARTS = {
   start: /\/src\/cli\/process\/(?:early-stop|closed-pipes)\.ts$/u,
   client: /\/src\/index\.ts$/u,
   'pool-child': /\/src\/worker\/pool\/child\/child-(?:runner|runtime|logger|port)\.ts$/u,
-  worker: /\/src\/worker\/(?:worker|pool\/create)\.ts$/u,
+  worker: /\/src\/(?:app\/worker|worker\/pool\/create)\.ts$/u,
   cli: /\/src\/cli\/command-line\.ts$/u,
   tools: /\/src\/cli\/commands\/others\.ts$/u,
 };

@@ -74,7 +74,7 @@ export async function startWorker(app: Celeriac, options: StartWorkerOptions = {
   checkArguments(app, options);
   // Import lazily, so that programs that only send tasks do not load the worker code.
   const [{ Worker }, { defaultConcurrency, poolNamed }, { settingsWarnings }] = await Promise.all([
-    import('../worker/worker.ts'),
+    import('./worker.ts'),
     import('../worker/pool/create.ts'),
     import('../worker/settings-warnings.ts'),
   ]);

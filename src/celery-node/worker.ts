@@ -9,7 +9,7 @@ import type { Settings } from '../config/config.ts';
 import { IllegalStateError } from '../errors.ts';
 import { anonNodename } from '../protocol/nodename.ts';
 import { sleep } from '../util/async/sleep.ts';
-import { Worker as Engine } from '../worker/worker.ts';
+import { Worker as Engine } from '../app/worker.ts';
 import { Base } from './base.ts';
 
 /** The function that runs a task. Its return value, or the value of its promise, is the task's result. */

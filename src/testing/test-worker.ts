@@ -12,7 +12,7 @@ import { workerNodename } from '../protocol/nodename.ts';
 import { openRedis } from '../redis/connection/connection.ts';
 import { sleep } from '../util/async/sleep.ts';
 import type { PoolName } from '../worker/pool/create.ts';
-import { Worker } from '../worker/worker.ts';
+import { Worker } from '../app/worker.ts';
 
 /** The Redis, pool and queues of a test worker. */
 export interface TestWorkerOptions {

@@ -4,7 +4,7 @@ import type { Config } from '../config/config.ts';
 import type { Logger } from '../log.ts';
 import { TaskCounters } from './metrics/task-counters.ts';
 import type { Probes } from './probes/probes.ts';
-import type { Worker } from './worker.ts';
+import type { CoreWorker } from './worker.ts';
 
 /** Creates the task counters to pass to the worker. Returns undefined if metrics are disabled. */
 export function createTaskCounters(config: Config): TaskCounters | undefined {
@@ -18,7 +18,7 @@ export function createTaskCounters(config: Config): TaskCounters | undefined {
  * @throws ConfigError if the server cannot listen on a port.
  */
 export async function startProbes(
-  worker: Worker,
+  worker: CoreWorker,
   counters: TaskCounters | undefined,
   { config, registry }: Pick<Celeriac, 'config' | 'registry'>,
   logger: Logger,

@@ -14,15 +14,13 @@ import type { Logger } from '../log.ts';
 import { sleep } from '../util/async/sleep.ts';
 import type { Request } from './request/request.ts';
 import type { WorkerState } from './request/state.ts';
+import type { UnfinishedTasks } from './unfinished-tasks.ts';
 
 export interface QueuePausesPorts {
   readonly channel: Channel;
   readonly broker: PlaceSettings;
   readonly state: WorkerState;
-  /** Requeues the matching requests that are waiting for a slot or a `rate_limit` token. */
-  readonly requeue: (matches: (request: Request) => boolean) => Promise<void>;
-  /** Called when a queue is resumed, so that its messages that wait for a limit can be checked again. */
-  readonly resumed: () => void;
+  readonly unfinished: UnfinishedTasks;
   readonly isStopping: () => boolean;
   readonly logger: Logger;
 }
@@ -61,7 +59,7 @@ export class QueuePauses {
   }
 
   async #read(): Promise<void> {
-    const { channel, broker, resumed, isStopping, logger } = this.#ports;
+    const { channel, broker, isStopping, logger } = this.#ports;
     const pauses = await new PausedQueues(channel.redis, broker.keys).all();
     const ids = [...pauses.values()].map(({ id }) => id).sort();
     if (ids.join() === this.#confirmed || isStopping()) return;
@@ -73,7 +71,7 @@ export class QueuePauses {
     this.#paused = paused;
     this.#confirmed = null;
     await channel.setPaused(paused);
-    if ([...before].some((queue) => !paused.has(queue))) resumed();
+    if ([...before].some((queue) => !paused.has(queue))) channel.waiting?.poll();
     if (!(await this.#drain(channel.queues.filter((queue) => paused.has(queue))))) return;
     await channel.confirmPauses(ids);
     this.#confirmed = ids.join();
@@ -84,14 +82,14 @@ export class QueuePauses {
    * stopping.
    */
   async #drain(queues: readonly string[]): Promise<boolean> {
-    const { channel, state, requeue, isStopping } = this.#ports;
+    const { channel, state, unfinished, isStopping } = this.#ports;
     const matches = ({ delivery }: Request): boolean =>
       queues.includes(delivery.queue) && !channel.isBroadcast(delivery);
     const isAboutToStart = (request: Request): boolean => matches(request) && !request.isRunning;
     const deadline = performance.now() + STRAY_HOLD_MS;
     while (queues.length > 0 && !isStopping()) {
       const hasHolds = await this.#hasIdleHolds(queues);
-      await requeue(matches);
+      await unfinished.requeueMatching(matches);
       const isStarting = [...state.starting, ...state.active].some(isAboutToStart);
       if (!isStarting && (!hasHolds || performance.now() > deadline)) break;
       await sleep(POLL_MS);

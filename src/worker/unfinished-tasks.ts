@@ -7,23 +7,22 @@ import type { Pool } from './pool/base/pool.ts';
 import type { Request } from './request/request.ts';
 import type { WorkerState } from './request/state.ts';
 import type { Dispatcher } from './consumer/dispatcher.ts';
-import type { OptionalGates } from '../features/admission/worker/admission.ts';
-import type { Consumer } from './consumer/consumer.ts';
 import type { RateLimits } from './gates/rate-limits.ts';
 import type { TaskEvents } from './reporting/task-events.ts';
+import type { Gates } from './consumer/gates.ts';
+import type { Features } from './settling/features.ts';
+import type { Settlement } from './settling/settle.ts';
 
 export interface UnfinishedTasksOptions {
   readonly state: WorkerState;
   readonly channel: Channel;
   readonly dispatcher: Dispatcher;
-  readonly gates: OptionalGates;
-  /** Returns the message consumer, or undefined until the worker has opened its result backend. */
-  readonly consumer: () => Consumer | undefined;
+  readonly gates: Gates;
+  readonly settlement: Settlement;
+  readonly features: Features;
   readonly rateLimits: RateLimits;
   readonly pool: Pool;
-  readonly events: TaskEvents;
-  /** Undoes the "running" mark in Redis of a job that was about to start here but is being requeued. */
-  readonly withdraw: (request: Request) => void;
+  readonly taskEvents: TaskEvents;
   readonly logger: Logger;
 }
 
@@ -36,19 +35,19 @@ export class UnfinishedTasks {
 
   /** Requeues the requests that are waiting for a slot or a `rate_limit` token. Called during shutdown. */
   async requeueOnShutdown(): Promise<void> {
-    const { gates, consumer, rateLimits, state } = this.#options;
-    await consumer()?.gates.idle();
+    const { gates, channel, settlement, features, rateLimits, state } = this.#options;
     await gates.idle();
+    await channel.waiting?.idle();
     const waiting = [...rateLimits.remove(() => true), ...state.unreserveAll()];
     // A waiting task may have been revoked so long ago that its ID has dropped out of the set of revoked IDs, which is
     // limited in age and size. Only this request's `isRevoked` flag still shows the revoke, so the task would run if it
     // were requeued. Discard it instead.
     const isForgotten = ({ isRevoked, headers }: Request): boolean => isRevoked && !state.isRevoked(headers);
     const ending = waiting.filter(isForgotten).map(async (request) => {
-      await consumer()?.settlement.settle(request, { kind: 'discarded', reason: 'revoked' });
-      consumer()?.cleanupHooks.left(request);
+      await settlement.settle(request, { kind: 'discarded', reason: 'revoked' });
+      features.left(request);
     });
-    await Promise.all([this.#requeue(waiting.filter((request) => !isForgotten(request))), ...ending]);
+    await Promise.all([this.requeue(waiting.filter((request) => !isForgotten(request))), ...ending]);
   }
 
   /**
@@ -56,22 +55,17 @@ export class UnfinishedTasks {
    * yet.
    */
   async abortRunning(): Promise<void> {
-    const { dispatcher, events, pool, state } = this.#options;
+    const { dispatcher, taskEvents, pool, state } = this.#options;
     dispatcher.abandon();
     const active = [...state.active, ...state.starting];
     // Send `task-cancelled` before the messages are requeued. Monitors show the state from the last event, so if it
     // came after the events of the next worker that runs the task, they would show that run as cancelled.
-    for (const request of active) if (request.isRunning) events.cancelled(request);
+    for (const request of active) if (request.isRunning) taskEvents.cancelled(request);
     for (const request of active) pool.abort(request, new WorkerShutdownError());
     await Promise.all([
-      this.#requeue(active.filter(({ isAcknowledged }) => !isAcknowledged)),
+      this.requeue(active.filter(({ isAcknowledged }) => !isAcknowledged)),
       this.#undoEarlyAcks(active),
     ]);
-  }
-
-  /** Requeues a request whose checks before the start were still in progress when the worker began to stop. */
-  async requeueStarting(request: Request): Promise<void> {
-    await this.#requeue([request]);
   }
 
   /** Requeues all requests that are waiting for a slot, except `except`. They are not marked as redelivered. */
@@ -89,15 +83,20 @@ export class UnfinishedTasks {
    * redelivered.
    */
   async requeueMatching(matches: (request: Request) => boolean): Promise<void> {
-    const { rateLimits, state } = this.#options;
-    const leaving = [...state.unreserveAll((request) => !matches(request)), ...rateLimits.remove(matches)];
+    const leaving = this.removeWaiting(matches);
     if (leaving.length > 0) await this.#requeueUnmarked(leaving);
   }
 
+  /** Removes and returns the matching requests that are waiting for a slot or a `rate_limit` token. */
+  removeWaiting(matches: (request: Request) => boolean): Request[] {
+    const { rateLimits, state } = this.#options;
+    return [...state.unreserveAll((request) => !matches(request)), ...rateLimits.remove(matches)];
+  }
+
   async #requeueUnmarked(leaving: readonly Request[]): Promise<void> {
-    const { channel, consumer } = this.#options;
+    const { channel, features } = this.#options;
     await channel.requeueUnmarked(leaving.map(({ delivery }) => delivery));
-    for (const request of leaving) consumer()?.cleanupHooks.left(request);
+    for (const request of leaving) features.left(request);
   }
 
   /**
@@ -117,45 +116,24 @@ export class UnfinishedTasks {
     }
   }
 
-  /**
-   * Handles permits (tasks' shares of a concurrency limit) that other workers released because they considered this
-   * worker dead. Other tasks may already be using that capacity, so running handlers are aborted and waiting requests
-   * are requeued.
-   */
-  async abortLostPermits(permits: ReadonlySet<string>): Promise<void> {
-    const { gates, logger, pool, rateLimits, state } = this.#options;
-    const isLost = (request: Request): boolean =>
-      permits.has(request.delivery.permit ?? '') && gates.limits?.limitsConcurrencyOf(request) === true;
-    for (const request of [...state.active].filter((each) => each.isRunning && isLost(each))) {
-      const { name, id, logFields } = request;
-      logger.warn(
-        `Task ${name}[${id}] is asked to stop: the worker lost its lease, and with it the task's limit permit`,
-        logFields,
-      );
-      request.hasLostPermit = true;
-      pool.abort(request, new WorkerShutdownError('the worker lost its lease'));
-    }
-    const waiting = [...state.unreserveAll((request) => !isLost(request)), ...rateLimits.remove(isLost)];
-    await this.#requeue(waiting);
-  }
-
-  async #requeue(candidates: readonly Request[]): Promise<void> {
-    const { channel, consumer, logger } = this.#options;
+  /** Requeues these requests, marked as redelivered. */
+  async requeue(candidates: readonly Request[]): Promise<void> {
+    const { channel, features, logger } = this.#options;
     const requests = candidates.filter(({ delivery }) => !delivery.isSettled);
     if (requests.length === 0) return;
     const restored = await channel.requeue(requests.map((request) => request.delivery));
-    for (const request of requests) consumer()?.cleanupHooks.left(request);
+    for (const request of requests) features.left(request);
     if (restored > 0) logger.info(sentences.restoring(restored));
   }
 
   /** Restores the messages of requests whose early ack is already in flight but that will not start here. */
   async #undoEarlyAcks(requests: readonly Request[]): Promise<void> {
-    const { channel, logger, withdraw } = this.#options;
+    const { channel, logger, features } = this.#options;
     const acks = requests.flatMap((request) => {
       const { ack, delivery, envelope } = request;
       if (ack.state !== 'undoable') return [];
       const answer = ack.reply.then((isOurs) => {
-        if (isOurs) withdraw(request);
+        if (isOurs) features.left(request);
         return isOurs;
       });
       return [{ delivery, priority: envelope.properties['priority'], answer }];

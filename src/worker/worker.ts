@@ -36,9 +36,7 @@ import { workerSnapshot, type WorkerSnapshot } from './metrics/snapshot.ts';
 import { QueueWatch, type QueueStats } from './metrics/queue-watch.ts';
 import { type WorkerState } from './request/state.ts';
 import type { WorkerOptions } from './options.ts';
-import { Parts } from './parts.ts';
-
-export type { WorkerOptions };
+import { loopBlockLimitSeconds, Parts, type Composition } from './parts.ts';
 
 /** How long a shutdown waits for an unreachable Redis. Only the wait for storing task results is unlimited. */
 const SHUTDOWN_REDIS_TIMEOUT_MS = 5000;
@@ -51,7 +49,7 @@ const QUEUE_STATS_TIMEOUT_MS = 1000;
  */
 export type StopMode = 'warm' | 'soft' | 'cold';
 
-export class Worker {
+export abstract class CoreWorker {
   readonly nodename: string;
   readonly state: WorkerState;
   /** The per-task `rate_limit` state, which remote control can change at run time. */
@@ -84,6 +82,7 @@ export class Worker {
     this.#logger = app.logger;
     this.nodename = options.nodename;
     this.#parts = new Parts(app, options, {
+      signal: this.#stopController.signal,
       isStopping: () => this.isStopping,
       prepare: () => this.#prepare(),
       beforeHeartbeat: () => emitHeartbeat(this, this.#logger),
@@ -93,6 +92,9 @@ export class Worker {
     ({ state: this.state, rateLimits: this.rateLimits, autoscaler: this.autoscaler } = this.#parts);
     this.#exitReport = new ExitReport(this.state.active, this.#logger);
   }
+
+  /** Creates the features and lists the gates. Called once, when the tasks are loaded and the result backend is open. */
+  protected abstract compose(parts: Parts): Composition;
 
   /** Resolves with the error if the worker gives up reconnecting to the broker. The process should then exit. */
   get failure(): Promise<Error> {
@@ -115,7 +117,7 @@ export class Worker {
 
   /** The worker kills itself if its event loop is blocked for longer than this. */
   get loopBlockLimitSeconds(): number {
-    return this.#parts.loopBlockLimitSeconds;
+    return loopBlockLimitSeconds(this.#parts);
   }
 
   /** Returns the worker's current statistics, for metrics and probes. */
@@ -188,10 +190,10 @@ export class Worker {
     this.#releasers.add(onBackgroundError((text) => this.#logger.warn(text)));
     await this.#unlessStopped(emitLifecycle('workerInit', this, this.#logger));
     const backend = await this.#openOwnBackend();
-    const peers = this.#parts.open(backend, this.#stopController.signal);
+    this.#parts.open(backend, (parts) => this.compose(parts));
     await this.#unlessStopped(this.#parts.pool.start(() => this.#parts.dispatcher.poolChanged()));
     await this.#unlessStopped(emitSetup(this, this.#config, this.#logger));
-    this.#joining = this.#join(peers);
+    this.#joining = this.#join(this.#parts.peers);
     await this.#unlessStopped(this.#joining);
     this.autoscaler?.start();
     await this.#unlessStopped(emitLifecycle('workerReady', this, this.#logger));
@@ -224,7 +226,7 @@ export class Worker {
   }
 
   async #stop(mode: StopMode, sig: NodeJS.Signals | null): Promise<void> {
-    const { background, broker, channel, dispatcher, gates, pool, unfinished } = this.#parts;
+    const { background, broker, channel, dispatcher, pool, unfinished } = this.#parts;
     // Record in Redis that this worker is shutting down. If it is killed before it finishes, other workers then do not
     // count that as a crash caused by its running tasks. This is not awaited, because Redis may be unreachable.
     channel.recordStop().catch(() => undefined);
@@ -254,7 +256,7 @@ export class Worker {
     await guard.run(unfinished.requeueOnShutdown());
     await pool.stop(sig ?? undefined);
     await guard.run(this.#parts.peers?.stopListening());
-    await guard.run(gates.close());
+    for (const feature of this.#parts.features.all) await guard.run(feature.close?.());
     await guard.run(this.#parts.peers?.leave());
     await guard.run(channel.leave());
     const end = guard.end();
@@ -294,7 +296,7 @@ export class Worker {
    */
   #abandon(): void {
     this.#parts.channel.destroy();
-    this.#parts.gates.destroy();
+    for (const feature of this.#parts.features.all) feature.destroy?.();
     this.#parts.peers?.destroy();
     this.#parts.peers = undefined;
   }
@@ -315,8 +317,7 @@ export class Worker {
     // then Redis may be refusing new connections, and a finished task could not send them.
     if (!this.isStopping) this.#app.broker.connect().catch(() => undefined);
     if (!this.isStopping) await this.#parts.peers?.prepare();
-    if (!this.isStopping)
-      await this.#parts.channel.runWithRetry('Declaring limits', () => this.#parts.gates.openIfNeeded());
+    for (const feature of this.#parts.features.all) if (!this.isStopping) await feature.start?.();
     if (!this.isStopping)
       await this.#parts.channel.runWithRetry('Reading the paused queues', () => this.#parts.pauses.read());
     if (this.isStopping) throw new WorkerShutdownError();

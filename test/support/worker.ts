@@ -1,6 +1,6 @@
 /** Creates a small in-process worker for an app's tasks. The caller starts it, and the fixture stops it. */
 import type { Celeriac } from '../../src/index.ts';
-import { Worker, type WorkerOptions } from '../../src/worker/worker.ts';
+import { Worker, type WorkerOptions } from '../../src/app/worker.ts';
 import { onCleanup } from './cleanup.ts';
 
 /** After a failed assertion, a task may wait forever for the test to release it. */

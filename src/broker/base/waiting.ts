@@ -1,5 +1,5 @@
 /**
- * The fetcher's interface to the wait lists, which src/features/admission/limits implements. Wait lists contain messages that have left
+ * The interface to the wait lists, which admission implements. Wait lists contain messages that have left
  * their queue and wait for a concurrency or rate limit, or for fair scheduling. The fetcher requests them when the
  * worker has capacity. Their score in `unacked_index` does not say when they are due: they may start earlier.
  */
@@ -36,6 +36,16 @@ export interface WaitListSource {
    * served in the order of `queues`.
    */
   take(instance: string, queues: readonly string[], limit: number, maxBytes: number): Promise<readonly StartedEntry[]>;
+  /** Number of messages whose limit check in Redis is in progress. */
+  readonly admitting: number;
+  /** True if a message recently joined a wait list for lack of a free slot. Prefetching more is then pointless. */
+  readonly isFull: boolean;
+  /** Checks whether waiting messages can start now. */
+  poll(): void;
+  /** Resolves when Redis has answered all limit checks. */
+  idle(): Promise<void>;
+  /** Releases the permit of a message that has not run, and does not retain it under `keepOrder`. */
+  giveUpPermit(holder: { permit: string | null }): Promise<void>;
   /** Performs periodic maintenance of the limits. Called after each check for dead workers. */
   maintain(): Promise<void>;
 }

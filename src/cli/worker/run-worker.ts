@@ -18,7 +18,7 @@ import { startProbes, createTaskCounters } from '../../worker/observability.ts';
 import { currentLogFields } from '../../worker/request/log-fields.ts';
 import { StateDb } from '../../worker/state-db.ts';
 import { defaultConcurrency, type PoolName } from '../../worker/pool/create.ts';
-import { Worker } from '../../worker/worker.ts';
+import { Worker } from '../../app/worker.ts';
 import { loadCommandApp, type GlobalOptions } from '../base/app-option.ts';
 import { banner } from './banner.ts';
 import { withBroker } from '../base/broker.ts';

@@ -4,6 +4,7 @@
  * A slot is freed as soon as its handler finishes, before the result is stored. The number of unstored results is
  * capped, so an unreachable backend pauses the worker instead of exhausting its memory.
  */
+import type { Channel } from '../../broker/channel.ts';
 import type { Demand } from '../../broker/fetching/demand.ts';
 import { needsEndCallbacks } from '../../tasks/hooks.ts';
 import type { Outcome } from '../../tasks/outcome/outcome.ts';
@@ -11,11 +12,12 @@ import type { Pool } from '../pool/base/pool.ts';
 import type { Request } from '../request/request.ts';
 import type { WorkerState } from '../request/state.ts';
 import type { CrashIsolation } from '../gates/crash-isolation.ts';
-import type { CleanupHooks } from '../settling/features.ts';
+import type { Features } from '../settling/features.ts';
 import type { Settlement } from '../settling/settle.ts';
 import type { TaskObserver } from '../reporting/task-observer.ts';
 import type { Acceptance } from './acceptance.ts';
 import { finalOutcome } from './final-outcome.ts';
+import type { Gates } from './gates.ts';
 
 export interface DispatcherOptions {
   readonly state: WorkerState;
@@ -33,41 +35,22 @@ export interface DispatcherOptions {
    * @defaultValue 0
    */
   readonly limited?: () => number;
-  /**
-   * Returns the number of received requests that are waiting for a check in Redis, such as a limit check. Each may need
-   * a slot shortly.
-   * @defaultValue 0
-   */
-  readonly admitting?: () => number;
-  /**
-   * Returns true if prefetching is pointless, because messages of limited tasks would only be sent back to wait in
-   * Redis.
-   * @defaultValue false
-   */
-  readonly skipsPrefetch?: () => boolean;
-  /**
-   * Returns true if a message that waits in Redis for a limit may be ready to start. Such messages get every second
-   * free slot.
-   * @defaultValue false
-   */
-  readonly hasDueWaiters?: () => boolean;
+  /** `waiting` is set once messages may have to wait in Redis for a limit. They get every second free slot. */
+  readonly channel: Pick<Channel, 'waiting' | 'demandChanged'>;
   /** Keeps other tasks from starting alongside a task that is suspected of crashing a worker. */
   readonly crashIsolation: CrashIsolation;
-  /**
-   * Returns the stages that process a request once it has a slot. They exist only after the result backend is opened.
-   */
-  readonly consumer: () => {
+  /** The stages before and after a run. They are replaced when the worker opens its result backend. */
+  readonly stages: {
+    readonly gates: Pick<Gates, 'pending'>;
     readonly acceptance: Pick<Acceptance, 'accept'>;
     readonly settlement: Pick<Settlement, 'settle'>;
-    readonly cleanupHooks: Pick<CleanupHooks, 'left'>;
+    readonly features: Pick<Features, 'left'>;
   };
   readonly observer?: TaskObserver | undefined;
   /** Called just before the handler starts. */
   readonly started: (request: Request) => void;
   /** Called when an internal error occurs while a request is processed. */
   readonly failed: (request: Request, error: unknown) => void;
-  /** Called when the number of messages that the worker can take may have changed. */
-  readonly changed: () => void;
 }
 
 /** No new task starts while this many results are still being written to Redis. */
@@ -167,14 +150,15 @@ export class Dispatcher {
    * queue is long.
    */
   demand(): Demand {
-    const { pool, state, crashIsolation } = this.#options;
+    const { pool, state, crashIsolation, channel, stages } = this.#options;
     if (this.#stopped || this.#unsettled >= MAX_UNSETTLED || crashIsolation.isBlocking)
       return { free: 0, room: 0, ahead: 0 };
     const reserved = state.reserved.length;
     const limited = this.#options.limited?.() ?? 0;
-    const admitting = this.#options.admitting?.() ?? 0;
+    // Each request that waits for a check in Redis may need a slot shortly.
+    const admitting = stages.gates.pending + (channel.waiting?.admitting ?? 0);
     const busy = this.#running + reserved + admitting;
-    if (this.#isOverByteLimit || this.#options.skipsPrefetch?.() === true)
+    if (this.#isOverByteLimit || channel.waiting?.isFull === true)
       return { free: Math.max(0, pool.capacity - busy), room: 0, ahead: 0 };
     const prefetchSize = this.#prefetchSize;
     const free = Math.max(0, Math.min(pool.capacity - busy, pool.concurrency + prefetchSize - busy - limited));
@@ -204,7 +188,7 @@ export class Dispatcher {
    */
   poolChanged(): void {
     this.#fill();
-    this.#options.changed();
+    this.#options.channel.demandChanged();
   }
 
   /**
@@ -247,10 +231,16 @@ export class Dispatcher {
     this.#abandoned = true;
   }
 
+  /** True if a message that waits in Redis for a limit may be ready to start. */
+  get #hasDueWaiters(): boolean {
+    const { waiting } = this.#options.channel;
+    return waiting !== undefined && waiting.dueAt <= Date.now();
+  }
+
   #fill(): void {
-    const { pool, hasDueWaiters } = this.#options;
+    const { pool } = this.#options;
     while (!this.#stopped && this.#running < pool.capacity && this.#unsettled < MAX_UNSETTLED) {
-      if (this.#isWaitListTurn && this.#running + 1 >= pool.capacity && hasDueWaiters?.() === true) return;
+      if (this.#isWaitListTurn && this.#running + 1 >= pool.capacity && this.#hasDueWaiters) return;
       const request = this.#next();
       if (request === undefined) return;
       this.#isWaitListTurn = request.delivery.permit === null;
@@ -281,13 +271,13 @@ export class Dispatcher {
    * because the task's async context must be tracked across every await.
    */
   async #process(request: Request): Promise<void> {
-    const { state, consumer, started, pool, failed, crashIsolation } = this.#options;
+    const { state, stages, started, pool, failed, crashIsolation } = this.#options;
     let hasSlot = true;
     let isForceSettled = false;
     let isLateAck = false;
     try {
       if (request.crashes !== null) await crashIsolation.whenRecorded(request);
-      const accepted = consumer().acceptance.accept(request);
+      const accepted = stages.acceptance.accept(request);
       if (!(typeof accepted === 'boolean' ? accepted : await accepted)) return;
       const turn = pool.turn?.();
       if (turn !== undefined) await turn;
@@ -339,10 +329,10 @@ export class Dispatcher {
   }
 
   #settle(request: Request, rawOutcome: Outcome): Promise<void> {
-    const { observer, consumer, state } = this.#options;
+    const { observer, stages, state } = this.#options;
     const outcome = finalOutcome(request, rawOutcome, state);
     observer?.ended(request, outcome);
-    return consumer().settlement.settle(request, outcome);
+    return stages.settlement.settle(request, outcome);
   }
 
   /** Frees the slot, so that the next task can start while this one's outcome is being stored. */
@@ -358,15 +348,15 @@ export class Dispatcher {
   }
 
   #done(request: Request): void {
-    const { consumer, state, crashIsolation } = this.#options;
+    const { stages, state, crashIsolation } = this.#options;
     if (request.crashes !== null) crashIsolation.ended(request);
-    consumer().cleanupHooks.left(request);
+    stages.features.left(request);
     state.active.delete(request);
   }
 
   #onSlotFreed(): void {
     this.#fill();
-    this.#options.changed();
+    this.#options.channel.demandChanged();
     if (this.#running === 0 && this.#unsettled === 0) {
       const waiting = this.#idleWaiters;
       this.#idleWaiters = [];

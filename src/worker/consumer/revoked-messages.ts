@@ -16,27 +16,27 @@ import { sleep } from '../../util/async/sleep.ts';
 import type { RateLimits } from '../gates/rate-limits.ts';
 import type { Request } from '../request/request.ts';
 import type { WorkerState } from '../request/state.ts';
-import type { CleanupHook } from '../settling/features.ts';
-import type { Gates } from './gates.ts';
+import type { WorkerFeature } from '../settling/features.ts';
+import type { CoreGates } from '../gates/core-gates.ts';
 
 export interface RevokedMessagesPorts {
   readonly state: WorkerState;
   readonly rateLimits: RateLimits;
-  readonly gates: () => Gates;
+  readonly coreGates: CoreGates;
   readonly channel: Channel;
-  readonly settings: PlaceSettings;
+  readonly broker: PlaceSettings;
   readonly logger: Logger;
   /** Aborted when the worker stops. */
   readonly signal: AbortSignal;
 }
 
-export class RevokedMessages implements CleanupHook {
+export class RevokedMessages implements WorkerFeature {
   readonly #ports: RevokedMessagesPorts;
   readonly #search: RevokeSearch;
 
   constructor(ports: RevokedMessagesPorts) {
     this.#ports = ports;
-    const { channel, settings, logger, signal } = ports;
+    const { channel, broker: settings, logger, signal } = ports;
     this.#search = new RevokeSearch({
       redis: channel.redis,
       settings,
@@ -57,13 +57,13 @@ export class RevokedMessages implements CleanupHook {
    */
   end(names: readonly string[]): void {
     if (names.length === 0) return;
-    const { state, rateLimits, gates, channel } = this.#ports;
+    const { state, rateLimits, coreGates, channel } = this.#ports;
     const isRevoked = ({ headers }: Request): boolean => state.isRevoked(headers);
     for (const request of [...state.reserved, ...state.starting, ...state.active])
       request.isRevoked ||= isRevoked(request);
     const stays = (request: Request): boolean => !request.isRevoked || !blocksOthers(request);
     const waiting = [...state.unreserveAll(stays), ...rateLimits.remove(isRevoked)];
-    for (const request of waiting) gates().discard(request, 'revoked');
+    for (const request of waiting) coreGates.discard(request, 'revoked');
     channel.demandChanged();
     this.#search.searchFor(names);
   }

@@ -61,11 +61,15 @@ export function createStrategy(type: TaskType, ports: StrategyPorts): Strategy {
 }
 
 /** Gives a request and its delivery another message of protocol 2. Changes nothing if that message is invalid. */
-export async function replaceMessage(request: Request, raw: string, { readBody }: StrategyPorts): Promise<void> {
+export async function replaceMessage(
+  request: Request,
+  raw: string,
+  reader: Pick<StrategyPorts, 'readBody'>,
+): Promise<void> {
   const envelope = decodeEnvelope(raw);
   const headers = readHeaders(envelope);
   const expiresAtMs = parseTimeHeader('expires', headers.expires, null);
-  request.replaceMessage({ envelope, headers, expiresAtMs, body: await readBody(envelope) });
+  request.replaceMessage({ envelope, headers, expiresAtMs, body: await reader.readBody(envelope) });
   request.delivery.replaceMessage(raw, envelope);
 }
 

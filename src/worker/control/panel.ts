@@ -12,24 +12,22 @@ import { memoryCommands } from './memory.ts';
 import { poolCommands, type PoolCommandPorts } from './pool.ts';
 import { queueCommands, type QueueCommandPorts } from './queues.ts';
 import { revokeCommands, type RevokePorts } from './revoke.ts';
-import { sharedLimitCommands, type SharedLimitPorts } from '../../features/admission/worker/commands.ts';
 import { taskCommands, type TaskCommandPorts } from './tasks.ts';
 
 export type PanelPorts = TaskCommandPorts &
   RevokePorts &
   LimitPorts &
-  SharedLimitPorts &
   MembershipPorts &
   HostPorts &
   PoolCommandPorts &
-  QueueCommandPorts;
+  QueueCommandPorts & { readonly featureCommands: CommandTable };
 
 export function commandTable(ports: PanelPorts): CommandTable {
   return {
     ...taskCommands(ports),
     ...revokeCommands(ports),
     ...limitCommands(ports),
-    ...sharedLimitCommands(ports),
+    ...ports.featureCommands,
     ...membershipCommands(ports),
     ...hostCommands(ports),
     ...memoryCommands(ports.logger),

@@ -14,6 +14,7 @@ import type { EventDispatcher } from '../../events/dispatcher.ts';
 import { readBody, type Envelope } from '../../protocol/envelope.ts';
 import type { SubscriberPort } from '../../redis/base/port.ts';
 import type { Autoscaler } from '../pool/base/autoscale.ts';
+import type { CommandTable } from './command.ts';
 import { commandTable } from './panel.ts';
 import type { Dispatcher } from '../consumer/dispatcher.ts';
 import { LoopDelayMeter } from '../metrics/loop-delay.ts';
@@ -47,6 +48,7 @@ export interface RemoteControlOptions {
   readonly shutdown: (reason: string) => void;
   readonly accept: ReadonlySet<string>;
   readonly maxBodyBytes: number;
+  readonly featureCommands: CommandTable;
   readonly readPauses: () => void;
   readonly ticketPrefix: string;
   /** Returns true if another worker has the same node name, and therefore the same mailbox binding. */

@@ -33,8 +33,6 @@ export interface CrashIsolationOptions {
   readonly maxCrashes: number;
   /** True if each task runs in its own process or thread, so that a crash already identifies the task. */
   readonly isolates: boolean;
-  /** Returns true if the task uses late acknowledgement. Only such tasks are redelivered after a crash. */
-  readonly acksLate: (request: Request) => boolean;
   /** Returns the requests that are running or about to start. */
   readonly activeRequests: () => readonly Request[];
   /**
@@ -151,9 +149,9 @@ export class CrashIsolation {
    * not. The same duration also bounds the wait for running tasks to finish first.
    */
   #isolationMs(request: Request): number {
-    const { maxCrashes, isolates, acksLate } = this.#options;
+    const { maxCrashes, isolates } = this.#options;
     const { crashes } = request;
-    if (crashes === null || maxCrashes === 0 || exceedsCrashLimit(crashes, maxCrashes) || !acksLate(request)) return 0;
+    if (crashes === null || maxCrashes === 0 || exceedsCrashLimit(crashes, maxCrashes) || !request.acksLate) return 0;
     if (crashes.among === 0 && (isolates || crashes.alone.length === 0)) return 0;
     return Math.min(MAX_BUDGET_MS, INITIAL_BUDGET_MS * GROWTH ** Math.max(0, crashes.among - 1)) / crashes.suspects;
   }

@@ -9,7 +9,6 @@
  * (features/admission/limits/tokens.ts). It then waits here only for the last few milliseconds.
  */
 import type { ThrottledTasks } from '../../broker/fetching/throttled-tasks.ts';
-import type { TokenSource } from '../../features/admission/limits/tokens.ts';
 import { parseRate } from '../../tasks/context/rate.ts';
 import type { Clock } from '../../util/async/clock.ts';
 import { TokenBucket } from '../../util/async/token-bucket.ts';
@@ -36,7 +35,7 @@ const BUFFER_SIZE = { min: 4, max: 1000 };
 /** A token can be borrowed this long before it is due, so that one poll of the wait lists can start several tasks. */
 const LEAD_MS = 25;
 
-export class RateLimits implements TokenSource {
+export class RateLimits {
   readonly #options: RateLimitsOptions;
   /** Rate limiters by task name. Tasks without a rate limit have no entry. */
   readonly #limits = new Map<string, RateLimit>();

@@ -5,14 +5,7 @@
 import type { Delivery } from '../../broker/holding/delivery.ts';
 import type { LogFields } from '../../log.ts';
 import { readCrashes, type Crashes } from '../../protocol/crashes.ts';
-import type { MessageRecord } from '../../features/jobs/store/record.ts';
-import {
-  joinedHeaders,
-  type TaskBody,
-  type TaskEmbed,
-  type TaskHeaders,
-  type WireSignature,
-} from '../../protocol/task-message.ts';
+import { joinedHeaders, type TaskBody, type TaskHeaders } from '../../protocol/task-message.ts';
 import { taskLogFields } from '../../tasks/outcome/task-logger.ts';
 import type { DeliveryInfo, TaskRequest } from '../../tasks/outcome/request.ts';
 import type { RequestOutcome } from './end.ts';
@@ -73,10 +66,9 @@ export class Request {
   isResumed = false;
   /** The number of the process signal that terminated the task, or null if it was not terminated. */
   signum: number | null = null;
-  /**
-   * True if the message is acknowledged after the run. Taken from the task type's `acksLate`, or `jobsAckLate` for a
-   * job.
-   */
+  /** True if a feature keeps its own record of this run. STARTED is then stored, and each outcome passes `storing`. */
+  isTracked = false;
+  /** True if the message is acknowledged after the run. A gate may override the task type's value. */
   acksLate: boolean;
   /** The time in Unix milliseconds at which the request began to wait for a slot. 0 if metrics are disabled. */
   receivedAtMs = 0;
@@ -182,22 +174,9 @@ export class Request {
     return deliveryInfoOf(this.envelope, this.delivery.queue);
   }
 
-  /**
-   * Inherits the callbacks, errbacks, chain, chord and group membership of the task whose work this request resumes.
-   */
-  adopt({ callbacks, errbacks, chain, chord, groupId, groupIndex, rootId, parentId }: MessageRecord): void {
-    const { embed } = this.body;
-    this.body = {
-      ...this.body,
-      embed: {
-        callbacks: concatSignatures(embed.callbacks, callbacks),
-        errbacks: concatSignatures(embed.errbacks, errbacks),
-        chain: embed.chain ?? (chain as TaskEmbed['chain']),
-        chord: embed.chord ?? (chord as TaskEmbed['chord']),
-      },
-    };
-    this.isAdopted = true;
-    this.headers = { ...this.headers, group: groupId, groupIndex, rootId: rootId ?? this.headers.rootId, parentId };
+  get hasRetriesLeft(): boolean {
+    const { maxRetries } = this.type.definition.options;
+    return maxRetries === null || this.headers.retries < maxRetries;
   }
 
   /** Carries on with the message of a later debounced call, which has taken over this request's turn. */
@@ -230,8 +209,4 @@ export class Request {
   toTaskRequest(): TaskRequest {
     return taskRequestOf(this, this.hostname, this.delivery.queue);
   }
-}
-
-function concatSignatures(own: WireSignature[] | null, adopted: readonly unknown[] | null): WireSignature[] | null {
-  return adopted === null ? own : [...(own ?? []), ...(adopted as WireSignature[])];
 }

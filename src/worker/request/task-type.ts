@@ -15,13 +15,6 @@ import type { TaskDefinition } from '../../tasks/task.ts';
 export interface TaskType {
   readonly definition: TaskDefinition;
   readonly acksLate: boolean;
-  /**
-   * The value of `acksLate` when the task runs as a job (a run that can be paused and resumed). Jobs use late
-   * acknowledgement unless the task's own option disables it.
-   */
-  readonly jobsAckLate: boolean;
-  /** True if every run of this task is a job, which can be paused and resumed (the `job` option). */
-  readonly isJob: boolean;
   readonly acksOnFailure: boolean;
   readonly acksOnTimeout: boolean;
   /** If true, a late-ack task is requeued when its process dies. */
@@ -73,15 +66,11 @@ export function compileTaskTypes(
 export function compileTaskType(registered: TaskDefinition, config: Config): TaskType {
   const definition = annotated(registered, config.taskAnnotations);
   const { options } = definition;
-  const isJob = options.job === true;
-  const jobsAckLate = options.acksLate ?? true;
-  const acksLate = isJob ? jobsAckLate : (options.acksLate ?? config.taskAcksLate);
+  const acksLate = options.acksLate ?? (options.job === true || config.taskAcksLate);
   const { taskAcksOnFailureOrTimeout: acksDefault } = config;
   return {
     definition,
     acksLate,
-    jobsAckLate,
-    isJob,
     acksOnFailure: options.acksOnFailureOrTimeout ?? config.taskAcksOnFailure ?? acksDefault,
     acksOnTimeout: options.acksOnFailureOrTimeout ?? config.taskAcksOnTimeout ?? acksDefault,
     rejectOnWorkerLost: options.rejectOnWorkerLost ?? config.taskRejectOnWorkerLost ?? false,

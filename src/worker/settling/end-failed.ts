@@ -13,24 +13,19 @@ import { storeFailure } from './store.ts';
 /** Maximum length of the error stored with a dead letter. The task result contains the full error. */
 const MAX_REASON_LENGTH = 1000;
 
-/** Stores a failure after which the task is neither retried nor redelivered, and adds it to the failure history. */
-export function storeFinalFailure(request: Request, failure: Failure, ports: SettlementPorts): Promise<void> {
-  return keepForRerun(request, failure, ports, () => storeFailure(request, failure, ports));
-}
-
-/** Calls `store`, which makes a failure visible, and adds the failure to the history. A rerun waits for both. */
-export async function keepForRerun(
+/**
+ * Stores a failure after which the task is neither retried nor redelivered.
+ * @param store - the write that makes the failure visible
+ */
+export async function storeFinalFailure(
   request: Request,
-  { exception, traceback }: Failure,
-  { rerunDelay, recordFailure }: SettlementPorts,
-  store: () => Promise<void>,
+  failure: Failure,
+  ports: SettlementPorts,
+  store = (): Promise<void> => storeFailure(request, failure, ports),
 ): Promise<void> {
-  await rerunDelay?.begin(request.delivery, request.id);
+  for (const feature of ports.features.all) await feature.failing?.(request.delivery, request.id);
   await store();
-  const message = isDeadLetter(request) ? null : firstAttemptOf(request);
-  // The write is not awaited: it uses the same connection as the ack, so Redis stores it before the message is removed.
-  const recording = recordFailure?.(request, exceptionRepr(exception), message, traceback);
-  if (recording !== undefined) rerunDelay?.include(request.delivery, recording);
+  for (const feature of ports.features.all) feature.failed?.(request, failure);
 }
 
 /**
@@ -56,11 +51,12 @@ export async function endFailed(
 }
 
 /** A duplicate that shares another task's failure has not run, so only that task becomes a dead letter. */
-function isDeadLetter({ type, isPoison, end }: Request): boolean {
+export function isDeadLetter({ type, isPoison, end }: Request): boolean {
   return (type.deadLetterQueue !== null && end?.kind !== 'joined') || isPoison;
 }
 
-function firstAttemptOf({ crashes, isRevoked, delivery }: Request): string {
+/** Returns the request's raw message, reset so that it can be run again. */
+export function firstAttemptOf({ crashes, isRevoked, delivery }: Request): string {
   // A revoke sticks to a delivery tag (broker/control/queued-revokes.ts), and must not drop a later run of the message.
   const raw = isRevoked ? readdress(delivery.raw, newDeliveryTag(), new Map()) : delivery.raw;
   return asFirstAttempt(crashes === null ? raw : changeCrashes(raw, () => null));

@@ -1,23 +1,60 @@
 /**
- * Releases the resources that a task owns besides its message, such as a unique key, a share of a limit, or a job's
- * "running" mark. Each feature implements `CleanupHook` and gets the same two calls for every outcome, so no feature
- * has to detect on its own when a task is finished.
+ * The interface through which a feature attaches to a worker, and the calls of its hooks. Every outcome passes the same
+ * hooks, so no feature has to detect on its own when a task has finished. src/app/worker.ts lists the features and their
+ * gates.
  */
+import type { Delivery } from '../../broker/holding/delivery.ts';
+import type { ResultRecord } from '../../protocol/result-meta.ts';
+import type { SuccessOutcome } from '../../tasks/outcome/outcome.ts';
 import { setTimeout } from '../../util/async/timers.ts';
 import type { RequestOutcome } from '../request/end.ts';
+import type { GateResult } from '../request/gate-result.ts';
 import type { Request } from '../request/request.ts';
+import type { Failure } from './failure-value.ts';
 
-export interface CleanupHook {
+/** A hook returns undefined instead of a promise if it has nothing to do, so that a plain task awaits nothing. */
+export interface WorkerFeature {
+  // The end of a request, in the order of the calls.
+
+  /** Called for a request that has not started. Returns false if it must not get an outcome. */
+  mayEnd?(request: Request): GateResult;
   /**
    * Called before the outcome is stored, a chord is updated or a retry is sent. Resources must be released by then,
    * because clients may react to the outcome immediately.
    */
-  ending?(request: Request, end: RequestOutcome): Promise<void> | undefined;
+  ending?(request: Request, end: RequestOutcome): Promise<unknown> | undefined;
+  /** May take over an outcome other than success. Resolves to true if it has, and has ended the hold. */
+  settle?(request: Request, end: RequestOutcome): Promise<boolean> | undefined;
+  /** Called before a final failure is stored, also that of an unregistered task. Must not reject. */
+  failing?(delivery: Delivery, taskId: string): Promise<void>;
+  /** Wraps the write of an outcome if `request.isTracked`. `store` is null if the task ignores this result. */
+  storing?(request: Request, record: ResultRecord, store: (() => Promise<void>) | null): Promise<void> | undefined;
+  /** Called after SUCCESS is stored, and before the task's hooks and a late ack. Must not reject. */
+  succeeded?(request: Request, outcome: SuccessOutcome): Promise<void> | undefined;
+  /** Called after a final failure is stored, and before the task's hooks and a late ack. */
+  failed?(request: Request, failure: Failure): void;
+  /** Called when settling is over, also after an error. */
+  settled?(delivery: Delivery): void;
   /**
    * Called once, when this worker is done with the request. If the task has finished, `request.end` contains the
    * outcome. Otherwise its message was requeued, or waits in Redis for its ETA, a limit or a unique key.
    */
   left?(request: Request): void;
+
+  // The life of the worker.
+
+  /** Called before the first message is fetched. */
+  start?(): Promise<void>;
+  /** Called if a queue has wait lists although `channel.waiting` is not set. */
+  foundWaitLists?(): Promise<void>;
+  /** Called when these ids have been revoked. Must not reject. */
+  revoked?(ids: readonly string[]): Promise<void>;
+  /** Called when the worker has lost its lease, and has joined again as a new instance. */
+  rejoined?(): void;
+  /** Called during a shutdown, after all tasks have stopped. */
+  close?(): Promise<void>;
+  /** Like `close`, but immediate: nothing is sent to Redis. */
+  destroy?(): void;
 }
 
 /**
@@ -26,25 +63,47 @@ export interface CleanupHook {
  */
 export const MAX_OVERRUN_MS = 600_000;
 
-export class CleanupHooks {
-  readonly #hooks: readonly CleanupHook[];
+/** A worker's features. Hooks whose results need not be combined are called by a loop over `all`. */
+export class Features {
+  readonly all: readonly WorkerFeature[];
 
-  constructor(hooks: readonly CleanupHook[]) {
-    this.#hooks = hooks;
+  constructor(all: readonly WorkerFeature[]) {
+    this.all = all;
   }
 
-  /** Calls every hook's `ending`. Returns a promise only if a hook is asynchronous. */
+  mayEnd(request: Request): GateResult {
+    const results = this.all.map((feature) => feature.mayEnd?.(request) ?? true).filter((result) => result !== true);
+    return results.length === 0 || Promise.all(results.map(async (result) => result)).then((all) => all.every(Boolean));
+  }
+
   ending(request: Request, end: RequestOutcome): Promise<unknown> | undefined {
     let all: Promise<unknown> | undefined;
-    for (const hook of this.#hooks) {
-      const own = hook.ending?.(request, end);
-      if (own !== undefined) all = all === undefined ? own : Promise.all([all, own]);
-    }
+    for (const feature of this.all) all = both(all, feature.ending?.(request, end));
+    return all;
+  }
+
+  /** The first feature that returns a promise decides. */
+  settle(request: Request, end: RequestOutcome): Promise<boolean> | undefined {
+    let settling: Promise<boolean> | undefined;
+    for (const feature of this.all) settling ??= feature.settle?.(request, end);
+    return settling;
+  }
+
+  /** Calls `store`, through the feature that tracks the request if there is one. */
+  storing(request: Request, record: ResultRecord, store: (() => Promise<void>) | null): Promise<void> | undefined {
+    let storing: Promise<void> | undefined;
+    if (request.isTracked) for (const feature of this.all) storing ??= feature.storing?.(request, record, store);
+    return storing ?? store?.();
+  }
+
+  succeeded(request: Request, outcome: SuccessOutcome): Promise<unknown> | undefined {
+    let all: Promise<unknown> | undefined;
+    for (const feature of this.all) all = both(all, feature.succeeded?.(request, outcome));
     return all;
   }
 
   /**
-   * Calls every hook's `left`, at most once per request. If the handler is still running, the calls are delayed until
+   * Calls every feature's `left`, at most once per request. If the handler is still running, the calls are delayed until
    * it returns.
    */
   left(request: Request): void {
@@ -65,6 +124,11 @@ export class CleanupHooks {
   }
 
   #notifyLeft(request: Request): void {
-    for (const hook of this.#hooks) hook.left?.(request);
+    for (const feature of this.all) feature.left?.(request);
   }
+}
+
+/** Waits for two optional steps, and creates a promise only if both exist. */
+export function both(a: Promise<unknown> | undefined, b: Promise<unknown> | undefined): Promise<unknown> | undefined {
+  return a === undefined || b === undefined ? (a ?? b) : Promise.all([a, b]);
 }

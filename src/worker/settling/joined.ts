@@ -6,14 +6,19 @@ import type { TaskMeta } from '../../protocol/result-meta.ts';
 import { REVOKED, SUCCESS } from '../../protocol/states.ts';
 import { mirrorOutcome } from '../canvas/mirror-outcome.ts';
 import type { Request } from '../request/request.ts';
-import { keepForRerun } from './end-failed.ts';
+import { storeFinalFailure } from './end-failed.ts';
 import { endHold } from './end-hold.ts';
 import type { SettlementPorts } from './ports.ts';
 import { reportFailure, reportSuccess } from './log-outcome.ts';
 
-export async function settleJoined(request: Request, outcome: TaskMeta, ports: SettlementPorts): Promise<void> {
+/** @param store - stores the outcome under the request's id, and continues its canvas */
+export async function settleJoined(
+  request: Request,
+  outcome: TaskMeta,
+  ports: SettlementPorts,
+  store = (): Promise<void> => storeCopy(request, outcome, ports),
+): Promise<void> {
   const { status, result, traceback } = outcome;
-  const store = (): Promise<void> => storeCopy(request, outcome, ports);
   if (status === SUCCESS || status === REVOKED) {
     await store();
     await endHold(request, 'ack', ports);
@@ -22,7 +27,7 @@ export async function settleJoined(request: Request, outcome: TaskMeta, ports: S
     return;
   }
   const exception = readWireException(result) ?? toWireException(new TaskRevokedError('duplicate'));
-  await keepForRerun(request, { exception, traceback }, ports, store);
+  await storeFinalFailure(request, { exception, traceback }, ports, store);
   await endHold(request, 'ack', ports);
   // The task whose failure this duplicate shares has already logged the error. `isExpected` logs the copy at info level
   // instead of as a second error.
@@ -30,7 +35,6 @@ export async function settleJoined(request: Request, outcome: TaskMeta, ports: S
 }
 
 function storeCopy(request: Request, outcome: TaskMeta, ports: SettlementPorts): Promise<void> {
-  if (ports.jobs?.isJob(request) === true) return ports.jobs.completeWithOutcome(request, outcome);
   const policy = {
     ignoreResult: request.ignoresResult,
     storeErrorsEvenIfIgnored: request.type.storeErrorsEvenIfIgnored,

@@ -1,6 +1,5 @@
 /**
- * The dependencies needed to finish a task: to store its outcome and acknowledge its message. consumer/consumer.ts
- * provides them.
+ * The dependencies needed to finish a task: to store its outcome and acknowledge its message. parts.ts provides them.
  */
 import type { Backend } from '../../backend/backend.ts';
 import type { Logger } from '../../log.ts';
@@ -8,15 +7,11 @@ import type { Ending, HookFailure } from '../../tasks/hooks.ts';
 import type { RetryOutcome } from '../../tasks/outcome/outcome.ts';
 import type { Settled } from '../../tasks/tracing/instrument.ts';
 import type { LimitedSet } from '../../util/values/limited-set.ts';
-import type { GateResult } from '../request/gate-result.ts';
 import type { Request } from '../request/request.ts';
 import type { TaskEvents, ReceivedEventHeaders } from '../reporting/task-events.ts';
 import type { FollowUps } from '../canvas/follow-ups.ts';
-import type { JobGate } from '../../features/jobs/worker/job-gate.ts';
 import type { TaskObserver } from '../reporting/task-observer.ts';
-import type { RecordFailure } from '../../features/history/worker/failure-history.ts';
-import type { RerunDelay } from '../../features/history/worker/rerun-delay.ts';
-import type { CleanupHooks } from './features.ts';
+import type { Features } from './features.ts';
 
 export interface SettlementPorts {
   readonly backend: Backend;
@@ -33,19 +28,7 @@ export interface SettlementPorts {
   readonly successful: LimitedSet;
   /** Publishes the message of the next attempt. */
   readonly sendRetry: (request: Request, outcome: RetryOutcome) => Promise<ReceivedEventHeaders>;
-  /** Updates job state for tasks that run as jobs. Undefined unless the result backend is Redis. */
-  readonly jobs?: JobGate | undefined;
-  /**
-   * Deletes a task's checkpoint after it has completed all checkpointed work and its success is stored. Never rejects.
-   */
-  readonly clearCheckpoint?: (id: string) => Promise<void>;
-  /** Adds a failed task to the failure history. Undefined if the history is disabled. */
-  readonly recordFailure?: RecordFailure | undefined;
-  /** Makes a rerun wait until the task's failure is settled. */
-  readonly rerunDelay?: RerunDelay;
-  /** Returns false if the request must not get an outcome, because a later debounced call has replaced it. */
-  readonly mayEnd?: (request: Request) => GateResult;
-  readonly cleanupHooks: CleanupHooks;
+  readonly features: Features;
   readonly observer?: TaskObserver | undefined;
   /** Handles callbacks, errbacks, chains and chords. */
   readonly followUps: FollowUps;

@@ -32,7 +32,6 @@ export async function sendNext(
   outcome: RetryOutcome,
   ports: SettlementPorts,
 ): Promise<PromiseRejectedResult | null> {
-  const { jobs, sendRetry } = ports;
   const state = {
     state: 'RETRY',
     result: outcome.cause === null ? null : toWire(outcome.cause),
@@ -40,14 +39,13 @@ export async function sendNext(
     children: [...(outcome.children ?? []), resultTuple(request.id)],
   };
   const storing = storeState(request, state, ports);
-  // For a job (a task that can be paused and resumed), finish storing RETRY before sending the retry. Storing it clears
-  // the record of which worker runs the job, and must not erase what the next attempt writes there. The retry is sent
-  // even if the write fails.
-  if (jobs?.isRunning(request.delivery) === true) await Promise.allSettled([storing]);
+  // What a feature records at the end of this attempt must not erase what it records at the start of the next. The
+  // retry is sent even if the write fails.
+  if (request.isTracked) await Promise.allSettled([storing]);
   // Send the retry while RETRY is still being stored. That write was started first, so it cannot overwrite the next
   // attempt's result. Waiting for it would be risky: during an outage of the result backend, the retry would exist only
   // in this process, and be lost if it died.
-  const [sent, stored] = await Promise.allSettled([sendRetry(request, outcome), storing]);
+  const [sent, stored] = await Promise.allSettled([ports.sendRetry(request, outcome), storing]);
   if (sent.status === 'rejected') return sent;
   // For a retry with an ETA, send its `task-received` event from here, before `task-retried`. Monitors show the state
   // from the last event, and should show RETRY while the task waits. The worker that later receives the message skips

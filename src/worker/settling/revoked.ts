@@ -14,7 +14,6 @@ import { storeRecord } from './store.ts';
 
 /** Finishes a revoked, expired or duplicate task that has not started. */
 export async function discard(request: Request, reason: DiscardReason, ports: SettlementPorts): Promise<void> {
-  if (ports.jobs?.isJob(request) === true && !(await ports.jobs.mayDiscard(request, reason))) return;
   await revoke(request, reason, null, ports);
   ports.observer?.revoked(request.headers.task);
 }
@@ -26,8 +25,8 @@ export async function revoke(
   signum: number | null,
   ports: SettlementPorts,
 ): Promise<void> {
-  const { delivery, headers, type, body } = request;
-  const { logger, events, followUps, jobs } = ports;
+  const { headers, type, body } = request;
+  const { logger, events, followUps, features } = ports;
   logger.info(sentences.taskRevoked(request.name, request.id), request.logFields);
   events.revoked(type, headers.id, reason, signum);
   const ignoreResult = request.ignoresResult;
@@ -42,13 +41,14 @@ export async function revoke(
     traceback: null,
     children: [],
   };
-  if (shouldStore('REVOKED', { ignoreResult, storeErrorsEvenIfIgnored: type.storeErrorsEvenIfIgnored })) {
-    await storeRecord(request, record, ports);
-  }
-  // Fail the chord or the rest of the chain, which would otherwise keep waiting for this task.
-  const { chord, chain } = body.embed;
-  await followUps.followCancelled({ id, groupId, groupIndex, chord, chain }, exception);
-  await jobs?.ended(delivery, record);
+  await features.storing(request, record, async () => {
+    if (shouldStore('REVOKED', { ignoreResult, storeErrorsEvenIfIgnored: type.storeErrorsEvenIfIgnored })) {
+      await storeRecord(request, record, ports);
+    }
+    // Fail the chord or the rest of the chain, which would otherwise keep waiting for this task.
+    const { chord, chain } = body.embed;
+    await followUps.followCancelled({ id, groupId, groupIndex, chord, chain }, exception);
+  });
   await endHold(request, 'ack', ports);
   await emitRevoked(headers, reason, signum, logger);
 }

@@ -1,5 +1,5 @@
 /**
- * Finishes a task. Every outcome goes through `settle`, which runs the cleanup hooks (cleanup-hooks.ts), stores the
+ * Finishes a task. Every outcome goes through `settle`, which calls the features' hooks (features.ts), stores the
  * state, continues the canvas, acknowledges the message and logs the outcome. The order is Celery's (app/trace.py,
  * worker/request.py, 5.6.3): a late-ack message is acknowledged only after its result is stored.
  *
@@ -8,9 +8,7 @@
  *   failure     FAILURE        ack, or drop *      failure.ts; includes results that are not serializable
  *   retry       RETRY          ack                 retry.ts; after the new message is in Redis
  *   ignored     none           ack                 this file
- *   paused      PAUSED         ack                 this file; after the message is saved with the job
- *   paused      none           requeue             this file; if the pause was undone meanwhile
- *   paused      REVOKED        ack                 this file; if the job was cancelled meanwhile
+ *   paused      none           ack                 this file; only without jobs, which otherwise take this outcome over
  *   rejected    FAILURE        drop                rejected.ts
  *   rejected    none           requeue             rejected.ts; if the handler set `requeue`
  *   revoked     REVOKED        ack                 revoked.ts
@@ -40,7 +38,6 @@ import type { SuccessOutcome } from '../../tasks/outcome/outcome.ts';
 import type { RequestOutcome } from '../request/end.ts';
 import { isInstrumented } from '../../tasks/tracing/instruments.ts';
 import type { Request } from '../request/request.ts';
-import { jobStopMessage } from '../../features/jobs/worker/job-log-messages.ts';
 import { emitInternalError } from '../reporting/worker-signals.ts';
 import { hasNoFollowUps } from '../canvas/follow-ups.ts';
 import { settleLost, settleTimeout } from './terminated.ts';
@@ -74,10 +71,10 @@ const POSTRUN_STATE: Readonly<Partial<Record<RequestOutcome['kind'], string>>> =
 };
 
 export class Settlement {
-  readonly #ports: SettlementPorts;
+  readonly ports: SettlementPorts;
 
   constructor(ports: SettlementPorts) {
-    this.#ports = ports;
+    this.ports = ports;
   }
 
   /**
@@ -86,13 +83,13 @@ export class Settlement {
    * message also fails.
    */
   async settle(request: Request, outcome: RequestOutcome): Promise<void> {
-    const ports = this.#ports;
-    const mayEnd = request.startedAt !== null || (ports.mayEnd?.(request) ?? true);
+    const { ports } = this;
+    const mayEnd = request.startedAt !== null || ports.features.mayEnd(request);
     if (mayEnd !== true && !(await mayEnd)) return;
     request.advance('settle');
     request.end = outcome;
     try {
-      const releasing = ports.cleanupHooks.ending(request, outcome);
+      const releasing = ports.features.ending(request, outcome);
       if (releasing !== undefined) await releasing;
       // Success, the most common outcome, is handled below in this function, because calling another async function
       // would cost an extra promise per task.
@@ -108,7 +105,8 @@ export class Settlement {
         await this.#failUnstorable(request, error);
         return;
       }
-      if (outcome.clearsCheckpoint === true) await ports.clearCheckpoint?.(request.id);
+      const cleaning = ports.features.succeeded(request, outcome);
+      if (cleaning !== undefined) await cleaning;
       const { definition, deduplicates } = request.type;
       if (needsEndCallbacks(definition) && (await runHooksOrFail(request, outcome, ports))) return;
       if (!request.isAcknowledged) await endHold(request, 'ack', ports);
@@ -121,8 +119,7 @@ export class Settlement {
       emitInternalError(request, error, ports.logger);
       await endHold(request, 'drop', ports);
     } finally {
-      ports.jobs?.forget(request.delivery);
-      ports.rerunDelay?.end(request.delivery);
+      for (const feature of ports.features.all) feature.settled?.(request.delivery);
       if (isInstrumented()) await ports.report?.(request, settledOf(request, outcome, ports.maxCrashes));
       // This is in `finally` so that `taskPostrun` is sent even if storing the outcome threw. Receivers that got
       // `taskPrerun` for this run rely on it to see the run finish.
@@ -137,13 +134,15 @@ export class Settlement {
    * it.
    */
   async storeStarted(request: Request): Promise<void> {
-    const { hostname } = this.#ports;
+    const { hostname } = this.ports;
     const result = { pid: request.workerPid ?? process.pid, hostname };
-    await storeState(request, { state: 'STARTED', result }, this.#ports);
+    await storeState(request, { state: 'STARTED', result }, this.ports);
   }
 
   async #settleOther(request: Request, outcome: Exclude<RequestOutcome, SuccessOutcome>): Promise<void> {
-    const ports = this.#ports;
+    const { ports } = this;
+    const takingOver = ports.features.settle(request, outcome);
+    if (takingOver !== undefined && (await takingOver)) return;
     switch (outcome.kind) {
       case 'failure':
         return fail(request, { ...outcome, exception: toWire(outcome.exception) }, ports);
@@ -154,7 +153,9 @@ export class Settlement {
         ports.logger.info(sentences.taskIgnored(request.name, request.id), request.logFields);
         return;
       case 'paused':
-        return this.#pause(request, outcome.progress);
+        await endHold(request, 'ack', ports);
+        ports.logger.info(sentences.taskPaused(request.name, request.id), request.logFields);
+        return;
       case 'rejected':
         return reject(request, outcome, ports);
       case 'revoked':
@@ -174,22 +175,12 @@ export class Settlement {
     }
   }
 
-  /** Pauses a job, unless it was cancelled or resumed while its handler was stopping. */
-  async #pause(request: Request, progress: unknown): Promise<void> {
-    const { jobs, events, logger } = this.#ports;
-    const shelving = (await jobs?.shelve(request, progress)) ?? 'shelved';
-    if (shelving === 'runs on') return endHold(request, 'requeue', this.#ports);
-    await endHold(request, 'ack', this.#ports);
-    if (shelving === 'cancelled') events.revoked(request.type, request.id, 'revoked', null);
-    logger.info(jobStopMessage(shelving, request), request.logFields);
-  }
-
   /**
    * Fails a task whose result is not serializable or is permanently rejected by Redis. Other errors are internal and
    * are rethrown.
    */
   async #failUnstorable(request: Request, error: unknown): Promise<void> {
     if (!(error instanceof EncodeError) && !(error instanceof BackendError)) throw error;
-    await fail(request, failureOf(error), this.#ports, { kind: 'failure', error });
+    await fail(request, failureOf(error), this.ports, { kind: 'failure', error });
   }
 }

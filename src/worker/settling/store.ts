@@ -1,4 +1,4 @@
-/** Stores a task's state in the result backend, and updates its job and canvas accordingly. */
+/** Stores a task's state in the result backend, and updates its canvas accordingly. */
 import { shouldStore } from '../../backend/should-store.ts';
 import { BackendError, EncodeError } from '../../errors.ts';
 import type { ExtendedMeta, ResultRecord } from '../../protocol/result-meta.ts';
@@ -17,10 +17,10 @@ type StateToStore = Pick<ResultRecord, 'state' | 'result' | 'traceback'> & {
 /** Stores the task's state. Returns undefined if nothing needs to be stored, which saves a promise. */
 export function storeState(request: Request, outcome: StateToStore, ports: SettlementPorts): Promise<void> | undefined {
   const { type, headers } = request;
-  const { jobs } = ports;
   const policy = { ignoreResult: request.ignoresResult, storeErrorsEvenIfIgnored: type.storeErrorsEvenIfIgnored };
-  const isJob = jobs?.isRunning(request.delivery) === true && outcome.state !== 'STARTED';
-  if (!isJob && !shouldStore(outcome.state, policy)) return undefined;
+  const isStored = shouldStore(outcome.state, policy);
+  const isTracked = request.isTracked && outcome.state !== 'STARTED';
+  if (!isStored && !isTracked) return undefined;
   const record: ResultRecord = {
     taskId: headers.id,
     state: outcome.state,
@@ -30,7 +30,8 @@ export function storeState(request: Request, outcome: StateToStore, ports: Settl
   };
   if (outcome.traceback !== undefined) record.traceback = outcome.traceback;
   if (outcome.children !== undefined) record.children = outcome.children;
-  if (isJob) return storeJob(request, record, shouldStore(outcome.state, policy), ports);
+  if (isTracked)
+    return ports.features.storing(request, record, isStored ? () => storeRecord(request, record, ports) : null);
   return storeRecord(request, record, ports);
 }
 
@@ -66,21 +67,6 @@ async function propagateFailure(
     storeErrorsEvenIfIgnored: type.storeErrorsEvenIfIgnored,
   });
   await ports.followUps.fail(request, { exception, traceback }, stores, children);
-}
-
-/**
- * Stores the task's state before updating the job, so that a client that sees the job as finished can also read its
- * result.
- */
-async function storeJob(
-  request: Request,
-  record: ResultRecord,
-  isStored: boolean,
-  ports: SettlementPorts,
-): Promise<void> {
-  if (isStored && record.state === 'SUCCESS') await ports.jobs?.succeeding(request.id);
-  if (isStored) await storeRecord(request, record, ports);
-  await ports.jobs?.ended(request.delivery, record);
 }
 
 /**

@@ -5,7 +5,6 @@ import { exceptionRepr, PythonError, toWireException, type WireException } from 
 import type { LostOutcome, RetryOutcome, TimeoutOutcome } from '../../tasks/outcome/outcome.ts';
 import { Retry } from '../../tasks/outcome/predicates.ts';
 import { exitStatus } from '../../util/system/process-signals.ts';
-import { hasRetriesLeft } from '../../features/admission/worker/continuation.ts';
 import type { Request } from '../request/request.ts';
 import { emitFailure } from '../reporting/worker-signals.ts';
 import { endFailed, storeFinalFailure } from './end-failed.ts';
@@ -42,7 +41,7 @@ export async function settleTimeout(
 export async function settleLost(request: Request, outcome: LostOutcome, ports: SettlementPorts): Promise<void> {
   const { events, logger, maxCrashes } = ports;
   const { acksOnFailure, rejectOnWorkerLost, retryOnWorkerLost } = request.type;
-  const isLastAttempt = retryOnWorkerLost && !hasRetriesLeft(request);
+  const isLastAttempt = retryOnWorkerLost && !request.hasRetriesLeft;
   if (retryOnWorkerLost && !isLastAttempt && (await retryLost(request, toWireException(workerLost(outcome)), ports)))
     return;
   const isRequeued = rejectOnWorkerLost && !isLastAttempt && !request.isAcknowledged;

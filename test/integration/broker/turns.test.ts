@@ -127,7 +127,7 @@ test.each([
         asked += 1;
         return Promise.resolve([]);
       },
-    } satisfies WaitListSource;
+    } as Partial<WaitListSource> as WaitListSource;
     await channel.start();
     await until('some turns', () => asked > 4);
     expect([...first].sort()).toEqual(expected);

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { Celeriac } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { deferred, type Deferred } from '../../../src/util/async/deferred.ts';
-import type { Worker } from '../../../src/worker/worker.ts';
+import type { Worker } from '../../../src/app/worker.ts';
 import { testPort } from '../../support/channel.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';

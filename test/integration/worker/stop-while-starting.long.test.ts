@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Celeriac, signals } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
-import type { Worker, WorkerOptions } from '../../../src/worker/worker.ts';
+import type { Worker, WorkerOptions } from '../../../src/app/worker.ts';
 import { testPort } from '../../support/channel.ts';
 import { Proxy } from '../../support/proxy.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';

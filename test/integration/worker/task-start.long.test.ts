@@ -4,7 +4,7 @@ import { ACK, REQUEUE_INBOXES } from '../../../src/broker/holding/scripts.ts';
 import { Celeriac } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { Dispatcher } from '../../../src/worker/consumer/dispatcher.ts';
-import type { Worker, WorkerOptions } from '../../../src/worker/worker.ts';
+import type { Worker, WorkerOptions } from '../../../src/app/worker.ts';
 import { deferred, type Deferred } from '../../../src/util/async/deferred.ts';
 import { testPort } from '../../support/channel.ts';
 import { calls, Proxy, type Held } from '../../support/proxy.ts';

@@ -32,7 +32,16 @@ export const NOTHING_DUE = [[], null];
 function limits(limited: string, dueAt: number, take: WaitListSource['take']): WaitListSource {
   const mayDelay = (task: string): boolean => task === limited;
   const maintain = (): Promise<void> => Promise.resolve();
-  return { dueAt, capacity: 1, fairQueues: new Set(), fairPending: 0, limited: '', mayDelay, take, maintain };
+  return {
+    dueAt,
+    capacity: 1,
+    fairQueues: new Set(),
+    fairPending: 0,
+    limited: '',
+    mayDelay,
+    take,
+    maintain,
+  } as Partial<WaitListSource> as WaitListSource;
 }
 
 export class FetcherRig {

@@ -7,7 +7,6 @@ export function quietTrials(given: Partial<CrashIsolationOptions> = {}): CrashIs
   return new CrashIsolation({
     maxCrashes: 3,
     isolates: false,
-    acksLate: (request) => request.acksLate,
     activeRequests: () => [],
     recordRun: async () => undefined,
     requeueWaiting: () => undefined,

@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { brokerSettings } from '../../../src/broker/base/settings.ts';
 import { Celeriac } from '../../../src/client/app.ts';
-import { loopBlockLimitSeconds } from '../../../src/worker/wiring/broker.ts';
+import { loopBlockLimitSeconds } from '../../../src/worker/parts.ts';
 
 test.each([
   [{}, 3600],

@@ -16,7 +16,7 @@ import { FAILURE, SUCCESS } from '../../../protocol/states.ts';
 import { openRedis } from '../../../redis/connection/connection.ts';
 import { deferred } from '../../../util/async/deferred.ts';
 import { withTimeout } from '../../../util/async/with-timeout.ts';
-import { Worker } from '../../../worker/worker.ts';
+import { Worker } from '../../../app/worker.ts';
 import { otherBackendFindings } from '../../doctor/other-backend.ts';
 import { PROBE_TASK, type Call, type Probe, type Side, type Stored } from './probes.ts';
 

@@ -193,6 +193,12 @@ export class WaitLists implements WaitListSource {
     return this.#admissions.idle();
   }
 
+  async giveUpPermit(holder: { permit: string | null }): Promise<void> {
+    const { permit } = holder;
+    holder.permit = null;
+    if (permit) await this.permits.releaseAndWait(permit, { hasRun: false, comesAgain: false });
+  }
+
   async take(instance: string, queues: readonly string[], maxCount: number, maxBytes: number): Promise<StartedEntry[]> {
     const { redis, settings, free, isUnknownEverywhere, ended, shownQueues, declined, tasks, tokens } = this.#options;
     const hadUnannouncedOpening = this.#hasUnannouncedOpening;

@@ -1,25 +1,13 @@
 /** Remote control commands that inspect and change the limits shared by all workers. Celery has no equivalent. */
-import type { Channel } from '../../../broker/channel.ts';
-import type { BrokerSettings } from '../../../broker/base/settings.ts';
 import { ConfigError } from '../../../errors.ts';
 import type { LimitConfig } from '../limits/limit-config.ts';
-import type { Logger } from '../../../log.ts';
-import type { Config } from '../../../config/config.ts';
 import { pyRepr } from '../../../protocol/values/python-repr.ts';
 import { nearestName } from '../../../util/values/nearest.ts';
 import { parseLimitConfig, limitName } from '../limits/options.ts';
-import type { TaskType } from '../../../worker/request/task-type.ts';
 import { command, nok, ok, ANY_KWARGS, valueError, type CommandTable } from '../../../worker/control/command.ts';
+import type { Parts } from '../../../worker/parts.ts';
 
-export interface SharedLimitPorts {
-  readonly channel: Pick<Channel, 'redis' | 'queues'>;
-  readonly broker: Pick<BrokerSettings, 'keys'>;
-  readonly logger: Logger;
-  readonly app: { readonly config: Pick<Config, 'celeriacQueueLimits'> };
-  readonly types: ReadonlyMap<string, TaskType>;
-}
-
-export function sharedLimitCommands({ channel, broker, logger, app, types }: SharedLimitPorts): CommandTable {
+export function sharedLimitCommands({ channel, broker, logger, app, types }: Parts): CommandTable {
   const { keys } = broker;
   return {
     limits: command('limits', [ANY_KWARGS], async () => {

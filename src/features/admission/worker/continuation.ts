@@ -1,6 +1,6 @@
 /**
  * Defines when a task *continues*: one of its messages ends, and another carries on the same work. Limits, `keepOrder`
- * and unique keys all use this definition, in their gates (`originOf`) and cleanup hooks (`continuationOf`).
+ * and unique keys all use this definition, in their gates (`originOf`) and hooks (`continuationOf`).
  *
  *   event                 continues  next message's id           what it inherits
  *   retry                 yes        the same                    position and unique key, if its key is the same
@@ -47,7 +47,7 @@ export function continuationOf(request: Request): Continuation | null {
       return { kind: 'retry', next: { ...same, ...changed, queue: end.plan.options.queue ?? same.queue } };
     }
     case 'lost':
-      return type.retryOnWorkerLost && hasRetriesLeft(request) ? { kind: 'retry', next: same } : null;
+      return type.retryOnWorkerLost && request.hasRetriesLeft ? { kind: 'retry', next: same } : null;
     case 'ignored':
       return end.replacement === undefined ? null : { kind: 'replace', next: end.replacement.call };
     default:
@@ -73,9 +73,4 @@ export function continuedIds(request: Request): readonly string[] {
     default:
       return [];
   }
-}
-
-export function hasRetriesLeft({ headers, type }: Request): boolean {
-  const { maxRetries } = type.definition.options;
-  return maxRetries === null || headers.retries < maxRetries;
 }

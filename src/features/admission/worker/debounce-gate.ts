@@ -1,65 +1,45 @@
 /**
- * The worker's part of the `debounce` option (features/admission/debounce/debounced.ts). A later call can replace one that this
+ * The worker's part of the `debounce` option (../debounce/debounced.ts). A later call can replace one that this
  * worker has received, by deleting its message in Redis. So a debounced call asks Redis before it starts, and is dropped
  * without an outcome if it was replaced: its task id now belongs to the later call. If the later call has taken over
  * its turn, the request carries on with that call's message. It keeps its slot while it acquires the permit and unique key
  * for the new arguments. If they are not free, it waits for them, and can still be replaced.
  */
-import type { BrokerKeys } from '../../../broker/base/keys.ts';
-import type { Channel } from '../../../broker/channel.ts';
 import { CLOSE_DEBOUNCED, debounceNameOf, TURN_PROPERTY, type OnNewer } from '../debounce/debounced.ts';
-import type { Delivery } from '../../../broker/holding/delivery.ts';
 import { splitPosition } from '../../../broker/holding/position.ts';
-import type { Logger } from '../../../log.ts';
-import { unwrapEntry } from '../../../protocol/redelivery.ts';
 import { sleep } from '../../../util/async/sleep.ts';
 import { textOrNull } from '../../../util/values/text-or-null.ts';
 import type { GateResult } from '../../../worker/request/gate-result.ts';
 import type { Request } from '../../../worker/request/request.ts';
-import type { WorkerState } from '../../../worker/request/state.ts';
-import type { CleanupHook } from '../../../worker/settling/features.ts';
+import type { Parts } from '../../../worker/parts.ts';
+import { replaceMessage } from '../../../worker/consumer/strategy.ts';
+import { unwrapEntry } from '../../../protocol/redelivery.ts';
 
 /** The permit and the unique key of a request, which depend on its arguments. */
 export interface Resources {
-  /** Returns true if a limit or the `unique` option applies to the request. */
-  readonly areNeeded: (request: Request) => boolean;
+  isLimited(request: Request): boolean;
+  isUnique(request: Request): boolean;
   /**
    * Gives a request that has a slot the permit and key for its present arguments. Returns false if it must wait for
    * them in Redis, or has ended.
    */
-  readonly exchange: (request: Request) => Promise<boolean>;
-  readonly giveUpPermit: (request: Request) => Promise<void>;
-}
-
-export interface DebounceGatePorts {
-  readonly channel: Pick<Channel, 'redis' | 'forget' | 'runWithRetry' | 'demandChanged'>;
-  readonly keys: BrokerKeys;
-  readonly logger: Logger;
-  /** Aborted when the worker stops. */
-  readonly signal: AbortSignal;
-  /** Removes and returns the matching requests that wait in this worker for a slot or a `rate_limit` token. */
-  readonly removeWaiting: (matches: (request: Request) => boolean) => readonly Request[];
-  /** Runs the cleanup hooks of a request that `removeWaiting` returned. */
-  readonly left: (request: Request) => void;
-  /** Gives the request another message of its task. Rejects if the message is invalid. */
-  readonly replaceMessage: (request: Request, raw: string) => Promise<void>;
-  readonly resources: Resources;
-  readonly state: Pick<WorkerState, 'revoked' | 'isRevoked'>;
-  readonly park: (delivery: Delivery, etaSeconds: number) => Promise<void>;
+  exchange(request: Request): Promise<boolean>;
 }
 
 type Closed = Awaited<ReturnType<typeof CLOSE_DEBOUNCED.run>>;
 
 const CHECK_MS = 500;
 
-export class DebounceGate implements CleanupHook {
-  readonly #ports: DebounceGatePorts;
+export class DebounceGate {
+  readonly #parts: Parts;
+  readonly #resources: Resources;
   /** The debounced calls in this worker that can still be replaced. */
   readonly #open = new Set<Request>();
   #isWatching = false;
 
-  constructor(ports: DebounceGatePorts) {
-    this.#ports = ports;
+  constructor(parts: Parts, resources: Resources) {
+    this.#resources = resources;
+    this.#parts = parts;
   }
 
   received(request: Request): true {
@@ -88,8 +68,8 @@ export class DebounceGate implements CleanupHook {
 
   /** Closes the record once the request has the latest call's message, and the permit and unique key for that. */
   async #start(request: Request): Promise<boolean> {
-    const { resources } = this.#ports;
-    const onNewer = resources.areNeeded(request) ? 'pin' : 'close';
+    const resources = this.#resources;
+    const onNewer = resources.isUnique(request) || resources.isLimited(request) ? 'pin' : 'close';
     // A permit from a wait list was granted to the call that joined that list, even if a later one was delivered with it.
     for (let version = versionOf(request); ;) {
       const isChecked = version === '' || onNewer === 'close' || this.#isDiscarded(request);
@@ -104,7 +84,7 @@ export class DebounceGate implements CleanupHook {
 
   async #end(request: Request): Promise<boolean> {
     // A revoke by id applies to all calls of the series.
-    const isRevoked = this.#ports.state.revoked.has(request.id);
+    const isRevoked = this.#parts.state.revoked.has(request.id);
     const closed = await this.#close(request, versionOf(request), isRevoked ? 'close' : 'leave');
     if (closed === null || closed.newer === null) return closed !== null;
     // The gates have decided on an earlier call, so the later one passes them again.
@@ -113,13 +93,13 @@ export class DebounceGate implements CleanupHook {
 
   /** Returns null if the request no longer has its message. */
   async #close(request: Request, version: string, onNewer: OnNewer): Promise<Closed | null> {
-    const { channel, keys } = this.#ports;
+    const { channel, broker } = this.#parts;
     const { delivery, envelope } = request;
     let closed: Closed = { exists: false, newer: null, version };
     if (await delivery.whenHeld()) {
       await channel.runWithRetry('Closing a debounced call', async () => {
         const name = String(debounceNameOf(envelope));
-        closed = await CLOSE_DEBOUNCED.run(channel.redis, keys, name, delivery.field, version, onNewer);
+        closed = await CLOSE_DEBOUNCED.run(channel.redis, broker.keys, name, delivery.field, version, onNewer);
       });
     }
     // A shutdown can requeue the message during each await.
@@ -131,31 +111,34 @@ export class DebounceGate implements CleanupHook {
 
   /** Parks the message, due at once, so that a worker receives it as it is stored now. */
   async #redeliver(request: Request): Promise<false> {
-    const { resources, park } = this.#ports;
-    await resources.giveUpPermit(request);
+    const { channel, park } = this.#parts;
+    await channel.waiting?.giveUpPermit(request.delivery);
     if (!request.delivery.isSettled) await park(request.delivery, Date.now() / 1000);
     return false;
   }
 
   /** Returns true if the next gate will discard the request, which then needs no permit or key. */
   #isDiscarded({ isRevoked, headers, isExpired }: Request): boolean {
-    return isRevoked || isExpired || this.#ports.state.isRevoked(headers);
+    return isRevoked || isExpired || this.#parts.state.isRevoked(headers);
   }
 
   /** Returns false if the message is invalid here. It then becomes a dead letter when it is received again. */
-  #read(request: Request, entry: string): Promise<boolean> {
-    const { state, replaceMessage } = this.#ports;
+  async #read(request: Request, entry: string): Promise<boolean> {
+    const { state, receiver, taskEvents } = this.#parts;
     // A revoke by stamp applies to the new message only if that has the stamp too.
     if (state.isRevoked(request.headers)) request.isRevoked = state.revoked.has(request.id);
     const { message } = splitPosition(unwrapEntry(entry).raw);
-    return replaceMessage(request, String(message)).then(
-      () => true,
-      () => false,
-    );
+    try {
+      await replaceMessage(request, String(message), receiver);
+    } catch {
+      return false;
+    }
+    taskEvents.received(request.type, request.headers, request);
+    return true;
   }
 
   #drop({ delivery, name, id, logFields }: Request): void {
-    const { channel, logger } = this.#ports;
+    const { channel, logger } = this.#parts;
     logger.debug(`Task ${name}[${id}] does not start here: a later debounced call has replaced it`, logFields);
     channel.forget(delivery);
     delivery.markDeleted();
@@ -163,7 +146,7 @@ export class DebounceGate implements CleanupHook {
 
   /** Drops replaced calls while they wait, so that they neither keep a permit or key nor use up a token. */
   async #watch(): Promise<void> {
-    const { signal } = this.#ports;
+    const { signal } = this.#parts;
     this.#isWatching = true;
     while (this.#open.size > 0 && !signal.aborted) {
       await sleep(CHECK_MS, signal);
@@ -174,16 +157,16 @@ export class DebounceGate implements CleanupHook {
   }
 
   async #dropReplaced(): Promise<void> {
-    const { channel, keys, signal, removeWaiting, left } = this.#ports;
+    const { channel, broker, signal, unfinished, features } = this.#parts;
     const held = [...this.#open].filter(({ delivery }) => !delivery.isArriving);
     if (held.length === 0 || signal.aborted) return;
     const fields = held.map(({ delivery }) => delivery.field);
-    const scores = (await channel.redis.command('ZMSCORE', keys.unackedIndex, ...fields)) as unknown[];
+    const scores = (await channel.redis.command('ZMSCORE', broker.keys.unackedIndex, ...fields)) as unknown[];
     const deleted = new Set(held.filter((_, i) => scores[i] === null));
     if (deleted.size === 0) return;
-    for (const request of removeWaiting((each) => deleted.has(each))) {
+    for (const request of unfinished.removeWaiting((each) => deleted.has(each))) {
       this.#drop(request);
-      left(request);
+      features.left(request);
     }
     channel.demandChanged();
   }

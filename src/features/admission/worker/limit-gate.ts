@@ -5,11 +5,9 @@
  *
  * When the task leaves the worker, this class releases the permit. If the task did not run, its share of the rate limit
  * is refunded too. With `keepOrder`, the task retains its permit as long as it will be delivered again or continues
- * (request/continuation.ts). limits/README.md has the table of states.
+ * (continuation.ts). limits/README.md has the table of states.
  */
-import type { Delivery } from '../../../broker/holding/delivery.ts';
 import type { WaitLists } from '../limits/wait-lists.ts';
-import type { Logger } from '../../../log.ts';
 import { PythonError } from '../../../protocol/exceptions.ts';
 import { BadKey, keyReader, type KeyNames, type KeyReader } from '../../../tasks/arguments/argument-key.ts';
 import { readMapCall } from '../../../tasks/map-steps.ts';
@@ -17,29 +15,10 @@ import { limitName, type LimitOptions, type QueueLimitOptions } from '../limits/
 import type { NextCall } from '../../../tasks/outcome/predicates.ts';
 import type { TaskDefinition } from '../../../tasks/task.ts';
 import { continuationOf, continuedIds, originOf } from './continuation.ts';
-import { LATER, type GateResult, type Resume } from '../../../worker/request/gate-result.ts';
+import { LATER, type GateResult } from '../../../worker/request/gate-result.ts';
 import type { Request } from '../../../worker/request/request.ts';
-import type { TaskType } from '../../../worker/request/task-type.ts';
-import type { CleanupHook } from '../../../worker/settling/features.ts';
-
-export interface LimitGatePorts {
-  readonly waitLists: WaitLists;
-  /** The registered tasks, by name. */
-  readonly types: ReadonlyMap<string, TaskType>;
-  /** The `celeriac_queue_limits` setting. */
-  readonly queueLimits: ReadonlyMap<string, QueueLimitOptions>;
-  readonly resume: Resume<Request>;
-  readonly logger: Logger;
-  /** Fails a task without running it. */
-  readonly fail: (request: Request, error: Error) => Promise<void>;
-  /**
-   * Returns true for a broadcast message. Broadcasts are not stored in Redis, so they cannot wait there and bypass all
-   * limits.
-   */
-  readonly isBroadcast: (delivery: Delivery) => boolean;
-  /** Called when the message now waits in Redis for a limit, or this worker no longer owns it. */
-  readonly forget: (delivery: Delivery) => void;
-}
+import type { Parts } from '../../../worker/parts.ts';
+import { WorkerShutdownError } from '../../../errors.ts';
 
 /** A limit or a `fairBy` rule, as it applies to one task type in one queue. */
 interface Rule {
@@ -57,41 +36,27 @@ interface Rule {
 
 type LimitedCall = Pick<Request, 'args' | 'kwargs'> & { readonly definition: TaskDefinition };
 
-export class LimitGate implements CleanupHook {
-  readonly #ports: LimitGatePorts;
+export class LimitGate {
+  readonly waitLists: WaitLists;
+  readonly #parts: Parts;
+  readonly #queueLimits: ReadonlyMap<string, QueueLimitOptions>;
   readonly #rules = new Map<TaskDefinition, Map<string, readonly Rule[]>>();
   /** Names of the tasks for which a missing or invalid `by` argument has already been logged. */
   readonly #warned = new Set<string>();
 
-  constructor(ports: LimitGatePorts) {
-    this.#ports = ports;
+  constructor(parts: Parts, waitLists: WaitLists, queueLimits: ReadonlyMap<string, QueueLimitOptions>) {
+    this.#parts = parts;
+    this.waitLists = waitLists;
+    this.#queueLimits = queueLimits;
   }
 
-  /** The number of messages whose limit check in Redis is in progress. */
-  get admitting(): number {
-    return this.#ports.waitLists.admitting;
-  }
-
-  /**
-   * True if a limited message recently had to wait in Redis because the worker had no free slot. Prefetching more is
-   * then pointless.
-   */
-  get isFull(): boolean {
-    return this.#ports.waitLists.isFull;
-  }
-
-  /** True if a message that waits in Redis for a limit may be ready to start. */
-  get hasDueWaiters(): boolean {
-    return this.#ports.waitLists.dueAt <= Date.now();
-  }
-
-  /** Returns true if a limit or fair scheduling applies to the request. */
+  /** Returns true if a limit or fair scheduling applies. A broadcast is not stored in Redis, so it cannot wait there. */
   appliesTo(request: Request): boolean {
-    return this.#rulesOf(request).length > 0 && !this.#ports.isBroadcast(request.delivery);
+    return this.#rulesOf(request).length > 0 && !this.#parts.channel.isBroadcast(request.delivery);
   }
 
   admit(request: Request): GateResult | typeof LATER {
-    const { waitLists, fail, forget, resume } = this.#ports;
+    const { waitLists } = this;
     const { delivery, type, id, expiresAtMs } = request;
     if (delivery.permit !== null) {
       waitLists.permits.add(delivery.permit);
@@ -99,7 +64,7 @@ export class LimitGate implements CleanupHook {
     }
     if (!this.appliesTo(request)) return true;
     const keys = this.#readKeys(request, this.#rulesOf(request));
-    if (keys instanceof Error) return fail(request, keys).then(() => false);
+    if (keys instanceof Error) return this.#refuse(request, keys);
     if (keys.limitKeys.length === 0) return true;
     // A restart is a new call, so the job that it ends gives up its position.
     if (keys.ordered !== null && originOf(request) === 'rerun') this.#releaseRetained(request.continues ?? []);
@@ -112,8 +77,8 @@ export class LimitGate implements CleanupHook {
       task: type.definition.name,
       isFirst: request.deliveryInfo.redelivered || delivery.hadTurn,
       onResult: (starts) => {
-        if (!starts) forget(delivery);
-        resume(request, starts);
+        if (!starts) this.#parts.channel.forget(delivery);
+        this.#parts.gates.resume(request, starts);
       },
     });
     return LATER;
@@ -124,13 +89,13 @@ export class LimitGate implements CleanupHook {
    * cover them. Returns false if it has joined a wait list or failed instead.
    */
   async exchangePermit(request: Request): Promise<boolean> {
-    const { waitLists, fail, forget } = this.#ports;
+    const { waitLists } = this;
     const { delivery, type, id, expiresAtMs } = request;
     if (!this.appliesTo(request)) return true;
     const keys = this.#readKeys(request, this.#rulesOf(request));
     if (keys instanceof Error) {
-      await this.giveUpPermit(request);
-      return fail(request, keys).then(() => false);
+      await waitLists.giveUpPermit(delivery);
+      return this.#refuse(request, keys);
     }
     const formerPermit = delivery.permit ?? '';
     if (await waitLists.permits.covers(formerPermit, keys.limitKeys)) return true;
@@ -140,16 +105,9 @@ export class LimitGate implements CleanupHook {
     const starts = await new Promise<boolean>((onResult) =>
       waitLists.admit({ ...admission, continuedIds: [], isFirst: false, onResult }),
     );
-    if (!starts && !delivery.isSettled) forget(delivery);
-    await this.#releaseUnused(formerPermit);
+    if (!starts && !delivery.isSettled) this.#parts.channel.forget(delivery);
+    await waitLists.giveUpPermit({ permit: formerPermit });
     return starts;
-  }
-
-  /** Releases the permit of a request that has not run, and does not retain it under `keepOrder`. */
-  giveUpPermit({ delivery }: Pick<Request, 'delivery'>): Promise<void> {
-    const { permit } = delivery;
-    delivery.permit = null;
-    return this.#releaseUnused(permit ?? '');
   }
 
   /**
@@ -165,7 +123,7 @@ export class LimitGate implements CleanupHook {
     if (this.#orderedKeyOf(next) !== this.#orderedKeyOf({ task: type.definition.name, args, kwargs, queue }))
       return undefined;
     delivery.permit = null;
-    return this.#ports.waitLists.permits.releaseAndWait(permit, { hasRun: true, comesAgain: true, queue: next.queue });
+    return this.waitLists.permits.releaseAndWait(permit, { hasRun: true, comesAgain: true, queue: next.queue });
   }
 
   left(request: Request): void {
@@ -174,51 +132,46 @@ export class LimitGate implements CleanupHook {
     const comesAgain = !delivery.isGone || request.isShelved || request.isResumed;
     delivery.permit = null;
     if (permit !== null && permit !== '')
-      this.#ports.waitLists.permits.release(permit, { hasRun: startedAt !== null, comesAgain });
+      this.waitLists.permits.release(permit, { hasRun: startedAt !== null, comesAgain });
     // A task that was discarded without running, for example because it was revoked, may still have the permit that an
     // earlier attempt retained.
     else if (!comesAgain && startedAt === null && end !== null && end.kind !== 'ignored' && this.#keepsOrder(request))
       this.#releaseRetained([request.id, ...(request.continues ?? [])]);
   }
 
-  limitsConcurrencyOf(request: Request): boolean {
-    return this.#rulesOf(request).some(({ limitsConcurrency }) => limitsConcurrency);
-  }
-
-  /** Checks whether messages that wait in Redis for a limit can start now. */
-  poll(): void {
-    this.#ports.waitLists.poll();
-  }
-
-  /** Resolves when Redis has answered all pending limit checks. */
-  idle(): Promise<void> {
-    return this.#ports.waitLists.idle();
-  }
-
   /**
-   * Called during shutdown, after all tasks have stopped. Messages that wait for a limit stay in Redis for other
-   * workers.
+   * Handles permits that other workers released because they considered this
+   * worker dead. Other tasks may already be using that capacity, so running handlers are aborted and waiting requests
+   * are requeued.
    */
-  async close(): Promise<void> {
-    await this.#ports.waitLists.close();
-  }
-
-  /** Like `close`, but immediate. Other workers free this worker's shares of the limits once they consider it dead. */
-  destroy(): void {
-    this.#ports.waitLists.destroy();
+  async abortLostPermits(permits: ReadonlySet<string>): Promise<void> {
+    const { logger, pool, state, unfinished } = this.#parts;
+    const isLost = (request: Request): boolean =>
+      permits.has(request.delivery.permit ?? '') && this.#rulesOf(request).some((rule) => rule.limitsConcurrency);
+    for (const request of [...state.active].filter((each) => each.isRunning && isLost(each))) {
+      const { name, id, logFields } = request;
+      logger.warn(
+        `Task ${name}[${id}] is asked to stop: the worker lost its lease, and with it the task's limit permit`,
+        logFields,
+      );
+      request.hasLostPermit = true;
+      pool.abort(request, new WorkerShutdownError('the worker lost its lease'));
+    }
+    await unfinished.requeue(unfinished.removeWaiting(isLost));
   }
 
   #keepsOrder(request: Request): boolean {
     return this.#rulesOf(request).some(({ keepsOrder }) => keepsOrder);
   }
 
-  async #releaseUnused(permit: string): Promise<void> {
-    if (permit !== '') await this.#ports.waitLists.permits.releaseAndWait(permit, { hasRun: false, comesAgain: false });
+  async #refuse(request: Request, error: Error): Promise<false> {
+    await this.#parts.settlement.settle(request, { kind: 'refused', error });
+    return false;
   }
 
   #releaseRetained(ids: readonly string[]): void {
     // Errors can be ignored, because a periodic check also releases these permits.
-    for (const id of ids) this.#ports.waitLists.permits.releaseRetained(id).catch(() => undefined);
+    for (const id of ids) this.waitLists.permits.releaseRetained(id).catch(() => undefined);
   }
 
   /** Returns the limit key under which a call keeps its order, or null if there is none. */
@@ -226,7 +179,7 @@ export class LimitGate implements CleanupHook {
     const { queue } = call;
     const { definition, args, kwargs } = this.#nextItemOf(call.task, call.kwargs) ?? {
       ...call,
-      definition: this.#ports.types.get(call.task)?.definition,
+      definition: this.#parts.types.get(call.task)?.definition,
     };
     let ordered: string | null = null;
     for (const { name, read, keepsOrder } of definition === undefined ? [] : this.#rulesIn(queue, definition)) {
@@ -239,7 +192,7 @@ export class LimitGate implements CleanupHook {
   /** A `map` or `starmap` of a task with limits counts as a call with its next item. Returns null for all other calls. */
   #nextItemOf(task: string, kwargs: Request['kwargs']): LimitedCall | null {
     const map = readMapCall(task, kwargs);
-    const definition = map === null ? undefined : this.#ports.types.get(map.task)?.definition;
+    const definition = map === null ? undefined : this.#parts.types.get(map.task)?.definition;
     const args = definition?.options.limits === undefined ? null : (map?.argsAt(map.done.length) ?? null);
     return definition === undefined || args === null ? null : { definition, args, kwargs: {} };
   }
@@ -252,8 +205,7 @@ export class LimitGate implements CleanupHook {
     let byQueue = this.#rules.get(definition);
     if (byQueue === undefined) this.#rules.set(definition, (byQueue = new Map<string, readonly Rule[]>()));
     let rules = byQueue.get(queue);
-    if (rules === undefined)
-      byQueue.set(queue, (rules = rulesOf(definition, queue, this.#ports.queueLimits.get(queue))));
+    if (rules === undefined) byQueue.set(queue, (rules = rulesOf(definition, queue, this.#queueLimits.get(queue))));
     return rules;
   }
 
@@ -291,7 +243,7 @@ export class LimitGate implements CleanupHook {
   #warn({ name, id }: Request, consequence: string, { reason }: BadKey): void {
     if (this.#warned.has(name)) return;
     this.#warned.add(name);
-    this.#ports.logger.warn(
+    this.#parts.logger.warn(
       `Task ${name}[${id}] ${consequence}: the message ${reason}. Further occurrences are not logged`,
     );
   }

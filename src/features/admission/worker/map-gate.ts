@@ -1,24 +1,19 @@
 /** Decides how many items of a `map` or `starmap` may run under the permit that its message has (tasks/map-steps.ts). */
-import type { Logger } from '../../../log.ts';
 import { keyReader, type KeyReader } from '../../../tasks/arguments/argument-key.ts';
 import { readMapCall, withProgress, type MapCall } from '../../../tasks/map-steps.ts';
 import type { TaskDefinition } from '../../../tasks/task.ts';
 import type { GateResult } from '../../../worker/request/gate-result.ts';
 import type { Request } from '../../../worker/request/request.ts';
-
-export interface MapGatePorts {
-  readonly definitionOf: (task: string) => TaskDefinition | undefined;
-  readonly hasPythonConsumer: (queue: string) => Promise<boolean>;
-  readonly logger: Logger;
-}
+import type { Parts } from '../../../worker/parts.ts';
+import { pythonConsumers } from '../../../broker/places/python-consumers.ts';
 
 /** The `keepOrder` tasks for which a map with several keys has been logged. */
 const warned = new WeakSet<TaskDefinition>();
 
 /** Always lets the request pass, after it has set the end of its step. */
-export function planMapStep(request: Request, ports: MapGatePorts): GateResult {
+export function planMapStep(request: Request, { types, channel, broker, config, logger }: Parts): GateResult {
   const map = readMapCall(request.headers.task, request.kwargs);
-  const definition = map === null ? undefined : ports.definitionOf(map.task);
+  const definition = map === null ? undefined : types.get(map.task)?.definition;
   if (map === null || definition === undefined) return true;
   const { rate, by, keepOrder } = definition.options.limits ?? {};
   const read = by === undefined ? null : keyReader(by, definition);
@@ -28,14 +23,14 @@ export function planMapStep(request: Request, ports: MapGatePorts): GateResult {
   if (end >= map.count) return true;
   if (keepOrder === true && !warned.has(definition) && endOfKey(map, read, end + 1) === end) {
     warned.add(definition);
-    ports.logger.warn(
+    logger.warn(
       `Task ${request.name}[${request.id}] calls ${definition.name}, which has keepOrder, with several keys. Only the items before the first change of key keep their position, so later calls can overtake the others. Send one map per key. Further occurrences are not logged`,
     );
   }
   const { args, kwargs, delivery } = request;
   // A Python worker would run the finished items again. It ignores limits anyway, so the map stays in one piece.
-  return ports.hasPythonConsumer(delivery.queue).then((isShared) => {
-    const task = withProgress(kwargs['task'], map.done, isShared ? null : { end, queue: delivery.queue });
+  return pythonConsumers(channel.redis, broker.keys, delivery.queue, config.celeriacNeighbourMemory).then((python) => {
+    const task = withProgress(kwargs['task'], map.done, python.length > 0 ? null : { end, queue: delivery.queue });
     request.replaceArguments({ args: [...args], kwargs: { ...kwargs, task } });
     return true;
   });

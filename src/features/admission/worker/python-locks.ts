@@ -19,7 +19,6 @@ import { snakeCase } from '../../../util/values/snake-case.ts';
 import type { RequestOutcome } from '../../../worker/request/end.ts';
 import type { GateResult } from '../../../worker/request/gate-result.ts';
 import type { Request } from '../../../worker/request/request.ts';
-import type { CleanupHook } from '../../../worker/settling/features.ts';
 
 export interface PythonLocksApp {
   readonly config: Config;
@@ -35,7 +34,7 @@ export interface PythonLocksApp {
  */
 const MAX_WAIT_MS = 5_000;
 
-export class PythonLocks implements CleanupHook {
+export class PythonLocks {
   readonly #app: PythonLocksApp;
   readonly #adopted: ReadonlyMap<string, PythonTask>;
   /** The Redis server that stores each library's locks. Null means the broker. */

@@ -2,53 +2,24 @@
  * Sets up the enforcement of the limits shared by all workers. This module is loaded only if a task or queue has such
  * limits, or if messages of this worker's queues are waiting for one.
  */
-import type { Channel } from '../../../broker/channel.ts';
-import type { BrokerSettings } from '../../../broker/base/settings.ts';
 import { ConfigError } from '../../../errors.ts';
 import { declareLimits, limitNames, reopenWaitLists, type LimitConfig } from '../limits/limit-config.ts';
-import { WaitLists, type WaitListsOptions } from '../limits/wait-lists.ts';
-import type { Logger } from '../../../log.ts';
+import { WaitLists } from '../limits/wait-lists.ts';
 import { withUnlimitedRetries } from '../../../redis/base/options.ts';
 import { openSubscriber } from '../../../redis/connection/subscriber.ts';
 import { MAP_TASKS } from '../../../tasks/map-steps.ts';
-import { parseLimitConfig, limitName, type QueueLimitOptions } from '../limits/options.ts';
+import { parseLimitConfig, limitName, readQueueLimits, type QueueLimitOptions } from '../limits/options.ts';
 import { nearestName } from '../../../util/values/nearest.ts';
 import type { TaskType } from '../../../worker/request/task-type.ts';
 import { isStaleLimit } from './stale-limits.ts';
-import { LimitGate, queueLimitName, type LimitGatePorts } from './limit-gate.ts';
-import type { RateLimits } from '../../../worker/gates/rate-limits.ts';
-
-export interface SetupLimitsOptions
-  extends
-    Pick<LimitGatePorts, 'resume' | 'fail' | 'queueLimits'>,
-    Pick<
-      WaitListsOptions,
-      'free' | 'ahead' | 'declined' | 'isUnknownEverywhere' | 'lost' | 'currentJob' | 'memorySeconds'
-    > {
-  readonly channel: Channel;
-  readonly broker: BrokerSettings;
-  readonly types: ReadonlyMap<string, TaskType>;
-  readonly logger: Logger;
-  readonly rateLimits: RateLimits;
-}
+import { LimitGate, queueLimitName } from './limit-gate.ts';
+import type { Parts } from '../../../worker/parts.ts';
+import type { Jobs } from '../../jobs/worker/jobs.ts';
 
 /** @throws ConfigError if two tasks share a limit but configure it differently. */
-export async function setupLimits(options: SetupLimitsOptions): Promise<LimitGate> {
-  const {
-    channel,
-    broker,
-    types,
-    queueLimits,
-    logger,
-    rateLimits,
-    free,
-    ahead,
-    declined,
-    isUnknownEverywhere,
-    lost,
-    resume,
-    fail,
-  } = options;
+export async function setupLimits(parts: Parts, jobs: Jobs): Promise<LimitGate> {
+  const { config, channel, broker, types, logger, rateLimits, dispatcher, background } = parts;
+  const queueLimits = readQueueLimits(config.celeriacQueueLimits);
   const { keys, target, connection } = broker;
   const { redis } = channel;
   const limitConfigs = limitConfigsOf(types, queueLimits);
@@ -61,8 +32,8 @@ export async function setupLimits(options: SetupLimitsOptions): Promise<LimitGat
     subscriber: openSubscriber(target, withUnlimitedRetries(connection)),
     instance: () => channel.instance,
     queues: () => channel.queues,
-    free,
-    ahead,
+    free: () => dispatcher.spareSlots,
+    ahead: () => dispatcher.prefetchRoom,
     limitConfigs,
     ended: stale,
     fairQueues: [...queueLimits].filter(([, { fairBy }]) => fairBy !== undefined).map(([queue]) => queue),
@@ -72,14 +43,15 @@ export async function setupLimits(options: SetupLimitsOptions): Promise<LimitGat
       queueLimits.has(queue) || MAP_TASKS.has(task) || types.get(task)?.definition.options.limits !== undefined,
     tasks: [...types.keys()],
     tokens: rateLimits,
-    memorySeconds: options.memorySeconds,
-    currentJob: options.currentJob,
-    isUnknownEverywhere,
-    lost,
-    declined,
+    memorySeconds: config.celeriacNeighbourMemory,
+    currentJob: async (id) => (await jobs.gate?.current(id)) ?? null,
+    isUnknownEverywhere: (queue, task) => parts.peers?.otherTasks.isUnregistered(queue, task) === true,
+    lost: (permits) => background.run('aborting tasks that lost their permits', gate.abortLostPermits(permits)),
+    declined: () => dispatcher.poolChanged(),
     poll: () => channel.poll(),
     stalled: (queue) => channel.checkUnsorted(queue),
   });
+  const gate: LimitGate = new LimitGate(parts, waitLists, queueLimits);
   for (const queue of queueLimits.keys()) {
     const nearest = channel.queues.includes(queue) ? null : nearestName(queue, channel.queues);
     if (nearest === null) continue;
@@ -100,16 +72,7 @@ export async function setupLimits(options: SetupLimitsOptions): Promise<LimitGat
     const names = [...limitConfigs.keys()].map(decodeURIComponent).join(', ');
     logger.info(`Limits over all celeriac workers: ${names}. Python workers on the same queues do not enforce them`);
   }
-  return new LimitGate({
-    waitLists,
-    types,
-    queueLimits,
-    resume,
-    logger,
-    fail,
-    isBroadcast: (delivery) => channel.isBroadcast(delivery),
-    forget: (delivery) => channel.forget(delivery),
-  });
+  return gate;
 }
 
 function limitConfigsOf(

@@ -1,5 +1,5 @@
 /**
- * Enforces the `unique` task option in the worker. Scripts in Redis make the decisions (limits/unique), and this class
+ * Enforces the `unique` task option in the worker. Scripts in Redis make the decisions (../unique), and this class
  * applies them.
  *
  * - `enter`: the request acquires its key, waits for it in Redis, or is discarded as a duplicate.
@@ -11,17 +11,12 @@
  * A retry or a replacement with the same key needs no step here, because sending it transfers the key to the new message
  * (features/admission/unique/sending.ts).
  */
-import type { Backend } from '../../../backend/backend.ts';
 import { shouldStore } from '../../../backend/should-store.ts';
 import { IdempotentCalls } from '../../../broker/holding/idempotent-calls.ts';
-import type { Channel } from '../../../broker/channel.ts';
 import { debounceNameOf, NOTE_UNIQUE_KEY, turnTimeOf } from '../debounce/debounced.ts';
 import { isDueBy } from '../../../broker/holding/position.ts';
-import type { Delivery } from '../../../broker/holding/delivery.ts';
-import type { PlaceSettings } from '../../../broker/places/place.ts';
 import type { EnteringCall, EnterResult, ParkDelay, ReleasingCall, UniqueCall } from '../unique/scripts.ts';
 import { Uniques } from '../unique/uniques.ts';
-import type { Logger } from '../../../log.ts';
 import { PythonError } from '../../../protocol/exceptions.ts';
 import { SAME_KEY_HEADER } from '../../../protocol/origin.ts';
 import { isIntermediateStep, replacesKey } from '../../../protocol/replaced-keys.ts';
@@ -30,23 +25,12 @@ import { READY_STATES } from '../../../protocol/states.ts';
 import type { BadKey, KeyReader } from '../../../tasks/arguments/argument-key.ts';
 import type { TaskDefinition } from '../../../tasks/task.ts';
 import { uniqueReader } from '../unique/key.ts';
-import type { Background } from '../../../util/async/background.ts';
 import { periodic } from '../../../util/async/periodic.ts';
 import { continuationOf, originOf } from './continuation.ts';
 import type { RequestOutcome } from '../../../worker/request/end.ts';
 import type { GateResult } from '../../../worker/request/gate-result.ts';
 import type { Request } from '../../../worker/request/request.ts';
-import type { CleanupHook } from '../../../worker/settling/features.ts';
-
-export interface UniqueGatePorts {
-  readonly channel: Pick<Channel, 'redis' | 'instance' | 'isBroadcast' | 'canTrustLeases' | 'wakeAt' | 'forget'>;
-  readonly broker: PlaceSettings;
-  readonly backend: Backend;
-  readonly background: Background;
-  readonly logger: Logger;
-  readonly settle: (request: Request, end: RequestOutcome) => Promise<void>;
-  readonly park: (delivery: Delivery, etaSeconds: number) => Promise<void>;
-}
+import type { Parts } from '../../../worker/parts.ts';
 
 const SWEEP_SECONDS = 5;
 /**
@@ -55,8 +39,8 @@ const SWEEP_SECONDS = 5;
  */
 const REPEATABLE_OUTCOMES: ReadonlySet<RequestOutcome['kind']> = new Set(['retry', 'rejected', 'timeout', 'lost']);
 
-export class UniqueGate implements CleanupHook {
-  readonly #ports: UniqueGatePorts;
+export class UniqueGate {
+  readonly #parts: Parts;
   readonly #uniques: Uniques;
   readonly #calls: IdempotentCalls;
   readonly #closed = new AbortController();
@@ -68,9 +52,9 @@ export class UniqueGate implements CleanupHook {
   /** Names of the tasks for which a missing key has already been logged. */
   readonly #warned = new Set<string>();
 
-  constructor(ports: UniqueGatePorts) {
-    this.#ports = ports;
-    const { channel, broker, logger } = ports;
+  constructor(parts: Parts) {
+    this.#parts = parts;
+    const { channel, broker, logger } = parts;
     const { signal } = this.#closed;
     const { redis, instance } = channel;
     this.#uniques = new Uniques(redis, broker);
@@ -92,7 +76,7 @@ export class UniqueGate implements CleanupHook {
    * goes back to Redis until then, and keeps its key while it waits.
    */
   async enter(request: Request): Promise<boolean> {
-    const { channel } = this.#ports;
+    const { channel } = this.#parts;
     const { delivery } = request;
     const key = this.#keyOf(request);
     const debounceName = debounceNameOf(request.envelope);
@@ -155,15 +139,15 @@ export class UniqueGate implements CleanupHook {
   left(request: Request): void {
     if (request.type.definition.options.unique === undefined) return;
     if (request.delivery.isGone || this.#released.has(request))
-      this.#ports.background.run('releasing the key of a task', this.#releaseAndWake(request));
+      this.#parts.background.run('releasing the key of a task', this.#releaseAndWake(request));
   }
 
   async #enterWithoutKey(request: Request, key: BadKey | null): Promise<boolean> {
-    const { settle, park, logger } = this.#ports;
+    const { settlement, park, logger } = this.#parts;
     const { name, id } = request;
     if (key !== null && failsWithoutKey(request)) {
       const error = new PythonError('ValueError', [`the message ${key.reason}, by which it is unique`]);
-      await settle(request, { kind: 'refused', error });
+      await settlement.settle(request, { kind: 'refused', error });
       return false;
     }
     if (key !== null && !this.#warned.has(name)) {
@@ -178,7 +162,7 @@ export class UniqueGate implements CleanupHook {
   }
 
   async #enter(request: Request, call: UniqueCall, hasNoOutcome: boolean): Promise<boolean> {
-    const { channel, park } = this.#ports;
+    const { channel, park } = this.#parts;
     const { delivery, etaMs } = request;
     const decision = await this.#calls.retry('take a key', () =>
       this.#uniques.enter({ ...enteringCallOf(request, call), hasNoOutcome, isUnsure: !channel.canTrustLeases }),
@@ -205,12 +189,12 @@ export class UniqueGate implements CleanupHook {
 
   async #discardDuplicate(request: Request, of: string): Promise<false> {
     this.#log(request, `${of} has the same key`);
-    await this.#ports.settle(request, { kind: 'discarded', reason: 'duplicate' });
+    await this.#parts.settlement.settle(request, { kind: 'discarded', reason: 'duplicate' });
     return false;
   }
 
   async #wait(request: Request, call: UniqueCall, pause: ParkDelay & { readonly hasWoken?: boolean }): Promise<false> {
-    const { channel, park } = this.#ports;
+    const { channel, park } = this.#parts;
     await park(request.delivery, pause.dueAt);
     // The message now waits in Redis until `pause.dueAt`. If the unique key was released while the message was being
     // stored, this call makes it due at once. Errors can be ignored, because the message is then still checked again at
@@ -223,13 +207,13 @@ export class UniqueGate implements CleanupHook {
 
   /** Completes a duplicate with the outcome of the original task that had the same key. */
   async #join(request: Request, call: UniqueCall, ended: Extract<EnterResult, { kind: 'ended' }>): Promise<boolean> {
-    const { backend, settle } = this.#ports;
+    const { backend, settlement } = this.#parts;
     if (!ended.isStored) return this.#discardDuplicate(request, ended.of);
     const outcome = await backend.fetch(ended.of).catch(() => null);
     if (outcome === null || !READY_STATES.has(outcome.status))
       return ended.seconds > 0 ? this.#wait(request, call, ended) : this.#enter(request, call, true);
     this.#log(request, `it gets the outcome of ${ended.of}, which had the same key`);
-    await settle(request, { kind: 'joined', outcome });
+    await settlement.settle(request, { kind: 'joined', outcome });
     return false;
   }
 
@@ -238,7 +222,7 @@ export class UniqueGate implements CleanupHook {
     const { mayStart, isAwaited } = await this.#calls.retry('begin a unique task', () =>
       this.#uniques.begin(beginning),
     );
-    if (isAwaited) this.#ports.background.run('waking the waiters of a key', this.#wake(call.key));
+    if (isAwaited) this.#parts.background.run('waking the waiters of a key', this.#wake(call.key));
     return mayStart;
   }
 
@@ -263,7 +247,7 @@ export class UniqueGate implements CleanupHook {
 
   /** A debounced call may have overwritten a message that holds another key, or waits for it. Releases that key. */
   async #giveUpFormerKey(request: Request, name: string, key: string): Promise<void> {
-    const { channel, broker } = this.#ports;
+    const { channel, broker } = this.#parts;
     const note = (released: string): Promise<string | null> =>
       this.#calls.retry('note a key', () =>
         NOTE_UNIQUE_KEY.run(channel.redis, broker.keys, name, request.delivery.field, key, released),
@@ -282,7 +266,7 @@ export class UniqueGate implements CleanupHook {
     // Make the messages that wait in Redis for this unique key due now. Errors can be ignored: each of them has its own
     // recheck time, so it is only delayed.
     await this.#uniques.wake(key, joined).catch(() => undefined);
-    this.#ports.channel.wakeAt(Date.now() / 1000);
+    this.#parts.channel.wakeAt(Date.now() / 1000);
   }
 
   /**
@@ -298,7 +282,7 @@ export class UniqueGate implements CleanupHook {
 
   /** Computes the request's unique key. Returns null for a broadcast, which every worker runs. */
   #keyOf({ delivery, type: { definition }, args, kwargs }: Request): string | BadKey | null {
-    if (this.#ports.channel.isBroadcast(delivery)) return null;
+    if (this.#parts.channel.isBroadcast(delivery)) return null;
     const reader = this.#readers.get(definition) ?? uniqueReader(definition);
     this.#readers.set(definition, reader);
     return reader(args, kwargs);
@@ -306,14 +290,14 @@ export class UniqueGate implements CleanupHook {
 
   /** Returns true if an outcome will be stored under the request's id. A run that has not ended is assumed to succeed. */
   #stores({ ignoresResult, type, end }: Request): boolean {
-    if (!this.#ports.backend.isEnabled) return false;
+    if (!this.#parts.backend.isEnabled) return false;
     if (end?.kind === 'ignored') return end.replacement?.ignoresResult === false;
     const policy = { ignoreResult: ignoresResult, storeErrorsEvenIfIgnored: type.storeErrorsEvenIfIgnored };
     return shouldStore(end === null || end.kind === 'success' ? 'SUCCESS' : 'FAILURE', policy);
   }
 
   #log({ name, id, logFields }: Request, why: string): void {
-    this.#ports.logger.info(`Task ${name}[${id}] does not run: ${why}`, logFields);
+    this.#parts.logger.info(`Task ${name}[${id}] does not run: ${why}`, logFields);
   }
 }
 

@@ -1,68 +1,92 @@
-/** Records a failed task in the failure history. The write is not awaited, so it does not delay the ack. */
-import type { BrokerKeys } from '../../../broker/base/keys.ts';
+/**
+ * Keeps each failed task for the history. Reruns of the task wait until its failure is settled (../rerun-lock.ts), so a
+ * caller can ask for a rerun as soon as it sees FAILURE.
+ */
+import type { Delivery } from '../../../broker/holding/delivery.ts';
 import type { Config } from '../../../config/config.ts';
+import { exceptionRepr } from '../../../protocol/exceptions.ts';
+import { setTimeout } from '../../../util/async/timers.ts';
+import type { Parts } from '../../../worker/parts.ts';
+import type { Request } from '../../../worker/request/request.ts';
+import { firstAttemptOf, isDeadLetter } from '../../../worker/settling/end-failed.ts';
+import type { Failure } from '../../../worker/settling/failure-value.ts';
+import type { WorkerFeature } from '../../../worker/settling/features.ts';
+import { isJob } from '../../jobs/worker/jobs.ts';
 import { MAX_TEXT_LENGTH } from '../changes.ts';
 import { originOf } from '../error-origin.ts';
 import { failureBounds, storeFailure, type FailureFacts } from '../failures.ts';
 import { HistoryKeys } from '../keys.ts';
 import { maskedText } from '../masking.ts';
-import { isJobMessage } from '../../jobs/store/message.ts';
-import type { Logger } from '../../../log.ts';
-import type { RedisPort } from '../../../redis/base/port.ts';
-import type { Request } from '../../../worker/request/request.ts';
+import { RerunLock } from '../rerun-lock.ts';
 
-/**
- * @param message - the raw message, reset to its first attempt. Null if the message is kept as a dead letter instead.
- * @returns a promise that never rejects.
- */
-export type RecordFailure = (
-  request: Request,
-  exception: string,
-  message: string | null,
-  traceback: string | null,
-) => Promise<void>;
-
+/** An outage of the broker must not keep a failure out of the result backend. No rerun can be sent then anyway. */
+const MAX_LOCK_WAIT_MS = 2000;
 const WARN_EVERY_MS = 60_000;
 
-/** @returns undefined if the settings disable the failure history. */
-export function createFailureRecorder(
-  config: Config,
-  broker: { readonly redis: RedisPort; readonly keys: BrokerKeys },
-  logger: Logger,
-): RecordFailure | undefined {
-  const bounds = failureBounds(config);
-  if (bounds === null) return undefined;
-  const keys = new HistoryKeys(broker.keys);
-  let warnedAt = -Infinity;
-  return (request, exception, message, traceback) => {
-    const facts = factsOf(request, exception, message === null, config);
-    const origin = traceback === null ? undefined : originOf(traceback);
-    return storeFailure(broker.redis, keys, bounds, {
+export class FailureHistory implements WorkerFeature {
+  readonly #parts: Parts;
+  readonly #keys: HistoryKeys;
+  /** Null if the settings disable the history of failures. */
+  readonly #bounds: ReturnType<typeof failureBounds>;
+  readonly #settling = new WeakMap<Delivery, { readonly lock: RerunLock; write?: Promise<void> }>();
+  #warnedAt = -Infinity;
+
+  constructor(parts: Parts) {
+    this.#parts = parts;
+    this.#keys = new HistoryKeys(parts.broker.keys);
+    this.#bounds = failureBounds(parts.config);
+  }
+
+  failing(delivery: Delivery, taskId: string): Promise<void> {
+    const lock = new RerunLock(this.#parts.channel.redis, this.#keys, taskId);
+    this.#settling.set(delivery, { lock });
+    return new Promise((resolve) => {
+      const timer = setTimeout(resolve, MAX_LOCK_WAIT_MS);
+      const done = (): void => {
+        clearTimeout(timer);
+        resolve();
+      };
+      lock.seize().then(done, done);
+    });
+  }
+
+  /** The write is not awaited: it uses the same connection as the ack, so Redis stores it before the message is removed. */
+  failed(request: Request, failure: Failure): void {
+    const { channel, config, logger } = this.#parts;
+    const settling = this.#settling.get(request.delivery);
+    if (this.#bounds === null || settling === undefined) return;
+    settling.write = storeFailure(channel.redis, this.#keys, this.#bounds, {
       id: request.id,
-      facts: { ...facts, ...(origin && { origin }) },
-      message: message ?? '',
+      facts: factsOf(request, failure, config),
+      message: isDeadLetter(request) ? '' : firstAttemptOf(request),
     }).catch((error: unknown) => {
-      if (performance.now() - warnedAt < WARN_EVERY_MS) return;
-      warnedAt = performance.now();
+      if (performance.now() - this.#warnedAt < WARN_EVERY_MS) return;
+      this.#warnedAt = performance.now();
       logger.warn(`The message of a failed task was not kept, so the task cannot be run again: ${String(error)}`);
     });
-  };
+  }
+
+  settled(delivery: Delivery): void {
+    const settling = this.#settling.get(delivery);
+    if (settling !== undefined) void Promise.resolve(settling.write).then(() => settling.lock.release());
+  }
 }
 
-function factsOf(request: Request, exception: string, isDeadLetter: boolean, config: Config): FailureFacts {
+function factsOf(request: Request, { exception, traceback }: Failure, config: Config): FailureFacts {
   const masked = (text: string | null): string => maskedText(text ?? '', MAX_TEXT_LENGTH, config.celeriacSecretNames);
-  const { id, type, kwargs, delivery, hostname } = request;
+  const { id, delivery, hostname } = request;
   const { task, argsrepr, kwargsrepr, retries, rootId, parentId } = request.headers;
-  const isJob = type.isJob || isJobMessage(request.headers.custom, kwargs);
+  const origin = traceback === null ? undefined : originOf(traceback);
   return {
     name: task,
     queue: delivery.queue,
     worker: hostname,
-    exception: masked(exception),
+    exception: masked(exceptionRepr(exception)),
     ...(config.celeriacHideArguments ? {} : { args: masked(argsrepr), kwargs: masked(kwargsrepr) }),
     ...(retries > 0 && { retries }),
     ...(rootId !== null && rootId !== id && { rootId }),
     ...(parentId !== null && { parentId }),
-    ...(isJob ? { withoutMessage: 'job' } : isDeadLetter && { withoutMessage: 'dead-letter' }),
+    ...(isJob(request) ? { withoutMessage: 'job' } : isDeadLetter(request) && { withoutMessage: 'dead-letter' }),
+    ...(origin && { origin }),
   };
 }

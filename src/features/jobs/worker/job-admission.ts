@@ -1,5 +1,5 @@
 /**
- * The two checks that a job (a task that can be paused and resumed) passes before it runs; see consumer/gates.ts.
+ * The two checks that a job (a task that can be paused and resumed) passes before it runs; see app/worker.ts.
  *
  * - `complete` runs on arrival. It registers the job and drops obsolete messages. A job that resumes an old one
  *   inherits its arguments and follow-up tasks (job-succession.ts), or waits in Redis until the old job has stopped.

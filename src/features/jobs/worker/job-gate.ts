@@ -1,26 +1,20 @@
 /**
  * Handles jobs (tasks that can be paused and resumed) in the worker: checks them before they start (job-admission.ts),
- * stores the messages of paused jobs, and records each job's final status. A task that is not a job costs only one
- * check.
+ * stores the messages of paused jobs, and records each job's final status.
  *
  * If the process dies between two steps, the message is redelivered, and the job's state in Redis determines how to
  * continue.
  */
-import type { Backend } from '../../../backend/backend.ts';
-import { brokerSettings } from '../../../broker/base/settings.ts';
 import { TaskRevokedError } from '../../../errors.ts';
 import { toWireException } from '../../../protocol/exceptions.ts';
 import type { ResultRecord, TaskMeta } from '../../../protocol/result-meta.ts';
 import { CANCELLED, finishIdleJob, STATUS_OF_STATE, type IdleJobPorts } from '../store/ending.ts';
 import { currentJob, type CurrentJob } from '../store/current-job.ts';
-import { checkpointFromKwargs, isJobMessage } from '../store/message.ts';
-import { Members } from '../store/members.ts';
+import { checkpointFromKwargs } from '../store/message.ts';
 import { recordOf, type MessageRecord } from '../store/record.ts';
-import { JobStore, nowIso, type Shelving, type Start, type StoredJob } from '../store/store.ts';
+import { nowIso, type Shelving, type Start, type StoredJob } from '../store/store.ts';
 import { PAUSED } from '../store/status.ts';
 import type { Delivery } from '../../../broker/holding/delivery.ts';
-import type { Celeriac } from '../../../client/app.ts';
-import { jobKeys } from '../store/keys.ts';
 import { REVOKED } from '../../../protocol/states.ts';
 import { isOutage } from '../../../redis/base/classify-error.ts';
 import { JobAdmission, type JobAdmissionPorts } from './job-admission.ts';
@@ -29,10 +23,8 @@ import { closeIfFailed, closeStartedJob, type StartedJob } from './job-closing.t
 import { writeJobStatus } from '../store/status-writer.ts';
 import { jobStopMessage } from './job-log-messages.ts';
 import { decideRevoked } from './job-revoked.ts';
-import { JobSuccession } from './job-succession.ts';
 import { prunePeriodically } from './job-pruning.ts';
 import type { DiscardReason } from '../../../worker/request/end.ts';
-import type { GateResult } from '../../../worker/request/gate-result.ts';
 import type { Request } from '../../../worker/request/request.ts';
 
 export interface JobGatePorts extends Omit<JobAdmissionPorts, 'start' | 'shelve' | 'cancel' | 'forget'> {
@@ -45,31 +37,6 @@ export interface JobGatePorts extends Omit<JobAdmissionPorts, 'start' | 'shelve'
 
 interface RunningJob extends StartedJob {
   readonly acksLate: boolean;
-}
-
-/**
- * Creates the worker's handling of jobs. Returns undefined without a Redis result backend, where job state is stored.
- */
-export function openJobGate(
-  app: Celeriac,
-  backend: Backend,
-  ports: Pick<
-    JobGatePorts,
-    'nodename' | 'instance' | 'signal' | 'followUps' | 'successful' | 'park' | 'recall' | 'requeue'
-  >,
-): JobGate | undefined {
-  if (backend.redis === null) return undefined;
-  const { config, logger } = app;
-  const store = new JobStore(backend.redis, jobKeys(config, backend.redis.clusterPrefix ?? ''));
-  let members: Members | undefined;
-  const succession = new JobSuccession({
-    store,
-    backend,
-    logger,
-    members: () =>
-      (members ??= new Members(app.broker, brokerSettings(config, 'write').keys, config.celeriacLeaseSeconds)),
-  });
-  return new JobGate({ ...ports, store, backend, succession, logger });
 }
 
 export class JobGate {
@@ -95,20 +62,12 @@ export class JobGate {
     });
   }
 
-  isJob(request: Request): boolean {
-    return request.type.isJob || isJobMessage(request.headers.custom, request.kwargs);
-  }
-
   isRunning(delivery: Delivery): boolean {
     return this.#running.has(delivery);
   }
 
-  /**
-   * The first check for every received request. Registers a job and decides whether it may proceed. Tasks that are not
-   * jobs pass immediately.
-   */
-  complete(request: Request): GateResult {
-    if (!this.isJob(request)) return true;
+  /** Registers a received job, and decides whether it may proceed. */
+  complete(request: Request): Promise<boolean> {
     if (!this.#isPruning) void prunePeriodically(this.#ports);
     this.#isPruning = true;
     return this.#admission.complete(request);
@@ -155,11 +114,18 @@ export class JobGate {
     return 'shelved';
   }
 
+  /** Stores a run's state before it updates the job, so that a client that sees the job finished can read its result. */
+  async store({ id, delivery }: Request, record: ResultRecord, write: (() => Promise<void>) | null): Promise<void> {
+    if (write !== null && record.state === 'SUCCESS') await this.#succeeding(id);
+    await write?.();
+    await this.#ended(delivery, record);
+  }
+
   /**
    * Called before a run's SUCCESS is stored. If this process dies before the job has ended, the worker that receives
    * the message again ends it. Never rejects, because storing the result matters more.
    */
-  async succeeding(id: string): Promise<void> {
+  async #succeeding(id: string): Promise<void> {
     const { store, logger } = this.#ports;
     await store.setRecord(id, { isSucceeding: '1' }).catch((error: unknown) => {
       logger.debug(`Job ${id}: the end of its run could not be recorded`, { error });
@@ -170,7 +136,7 @@ export class JobGate {
    * Called after a run's outcome is stored. Records the final status under the job's ID and the IDs of all jobs that it
    * resumed.
    */
-  async ended(delivery: Delivery, record: ResultRecord): Promise<void> {
+  async #ended(delivery: Delivery, record: ResultRecord): Promise<void> {
     const { store } = this.#ports;
     const running = this.#running.get(delivery);
     if (running === undefined) return;
@@ -284,6 +250,8 @@ export class JobGate {
     const { store, nodename, instance, logger } = this.#ports;
     const { id, headers, body, deliveryInfo, acksLate } = request;
     const startedAt = stored.record?.startedAt ?? nowIso();
+    // This stores STARTED even without `trackStarted`. Python's job managers recognize a running job by that state.
+    request.isTracked = true;
     this.#running.set(request.delivery, { id, continues: request.continues ?? [], startedAt, acksLate });
     try {
       const fields = { instance: instance(), worker: nodename, acksLate: acksLate ? '1' : '0', startedAt };

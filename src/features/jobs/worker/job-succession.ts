@@ -33,6 +33,8 @@ import { readWireException } from '../../../protocol/exceptions.ts';
 import type { TaskMeta } from '../../../protocol/result-meta.ts';
 import { FAILURE, PENDING, REVOKED } from '../../../protocol/states.ts';
 import type { Request } from '../../../worker/request/request.ts';
+import type { TaskEmbed, WireSignature } from '../../../protocol/task-message.ts';
+import type { MessageRecord } from '../store/record.ts';
 
 export type Succession =
   /** The job starts. `continues` lists the earlier jobs that also receive its outcome. */
@@ -208,7 +210,7 @@ export class JobSuccession {
       request.replaceArguments({ args: [...args], kwargs: { ...kwargs } });
     }
     await this.#refreshCheckpoint(request);
-    if (first !== null && !hasEnded) request.adopt(first);
+    if (first !== null && !hasEnded) inherit(request, first);
     request.headers = { ...request.headers, custom: { ...request.headers.custom, [RESUMES_HEADER]: continues } };
     return { kind: 'starts', continues };
   }
@@ -280,4 +282,23 @@ function outcomeOf(task: TaskMeta | Error, status: 'completed' | 'cancelled'): T
 function hasFailedItself(task: TaskMeta | Error): boolean {
   if (task instanceof Error || task.status !== FAILURE) return false;
   return readWireException(task.result)?.exc_type !== 'WorkerLostError';
+}
+
+/** Gives a request the callbacks, errbacks, chain, chord and group membership of the job that it resumes. */
+function inherit(request: Request, old: MessageRecord): void {
+  const { callbacks, errbacks, chain, chord, groupId, groupIndex, rootId, parentId } = old;
+  const { body, headers } = request;
+  const embed = {
+    callbacks: concatSignatures(body.embed.callbacks, callbacks),
+    errbacks: concatSignatures(body.embed.errbacks, errbacks),
+    chain: body.embed.chain ?? (chain as TaskEmbed['chain']),
+    chord: body.embed.chord ?? (chord as TaskEmbed['chord']),
+  };
+  request.body = { ...body, embed };
+  request.headers = { ...headers, group: groupId, groupIndex, rootId: rootId ?? headers.rootId, parentId };
+  request.isAdopted = true;
+}
+
+function concatSignatures(own: WireSignature[] | null, adopted: readonly unknown[] | null): WireSignature[] | null {
+  return adopted === null ? own : [...(own ?? []), ...(adopted as WireSignature[])];
 }

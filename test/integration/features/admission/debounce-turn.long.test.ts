@@ -5,7 +5,7 @@ import { Celeriac, type AsyncResult, type SendOptions } from '../../../../src/in
 import { ADMIT } from '../../../../src/features/admission/limits/scripts.ts';
 import { ENTER_UNIQUE } from '../../../../src/features/admission/unique/scripts.ts';
 import { deferred, type Deferred } from '../../../../src/util/async/deferred.ts';
-import type { Worker } from '../../../../src/worker/worker.ts';
+import type { Worker } from '../../../../src/app/worker.ts';
 import { calls, Proxy } from '../../../support/proxy.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
 import { testRedis, type TestRedis } from '../../../support/redis.ts';

@@ -3,7 +3,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/
 import { Celeriac, type AsyncResult, type SendOptions } from '../../../../src/index.ts';
 import type { RedisPort } from '../../../../src/redis/base/port.ts';
 import { deferred, type Deferred } from '../../../../src/util/async/deferred.ts';
-import type { Worker } from '../../../../src/worker/worker.ts';
+import type { Worker } from '../../../../src/app/worker.ts';
 import { testPort } from '../../../support/channel.ts';
 import { Proxy, type Instant } from '../../../support/proxy.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';

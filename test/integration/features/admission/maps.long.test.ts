@@ -4,7 +4,7 @@ import { Redis } from 'ioredis';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Celeriac, chain } from '../../../../src/index.ts';
 import { deferred, type Deferred } from '../../../../src/util/async/deferred.ts';
-import type { Worker } from '../../../../src/worker/worker.ts';
+import type { Worker } from '../../../../src/app/worker.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
 import { ask, startServer, testRedis } from '../../../support/redis.ts';
 import { until } from '../../../support/until.ts';

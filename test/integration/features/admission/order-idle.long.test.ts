@@ -3,7 +3,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/
 import { TAKE } from '../../../../src/broker/fetching/scripts.ts';
 import { Celeriac } from '../../../../src/index.ts';
 import type { RedisPort } from '../../../../src/redis/base/port.ts';
-import type { Worker } from '../../../../src/worker/worker.ts';
+import type { Worker } from '../../../../src/app/worker.ts';
 import { envelope, testPort } from '../../../support/channel.ts';
 import { TestCluster, type ClusterNode } from '../../../support/cluster.ts';
 import { calls, popsFrom, Proxy } from '../../../support/proxy.ts';

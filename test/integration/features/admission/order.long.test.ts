@@ -10,7 +10,7 @@ import { Celeriac, JobManager, type AsyncResult } from '../../../../src/index.ts
 import { ADMIT, START_WAITING } from '../../../../src/features/admission/limits/scripts.ts';
 import type { RedisPort } from '../../../../src/redis/base/port.ts';
 import { deferred, type Deferred } from '../../../../src/util/async/deferred.ts';
-import type { Worker, WorkerOptions } from '../../../../src/worker/worker.ts';
+import type { Worker, WorkerOptions } from '../../../../src/app/worker.ts';
 import { testPort } from '../../../support/channel.ts';
 import { calls, popsFrom, Proxy } from '../../../support/proxy.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';

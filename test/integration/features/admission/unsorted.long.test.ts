@@ -2,7 +2,7 @@
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { Celeriac, type AsyncResult, type SendOptions } from '../../../../src/index.ts';
 import { ADMIT } from '../../../../src/features/admission/limits/scripts.ts';
-import type { Worker } from '../../../../src/worker/worker.ts';
+import type { Worker } from '../../../../src/app/worker.ts';
 import { calls, Proxy } from '../../../support/proxy.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
 import { testRedis, type TestRedis } from '../../../support/redis.ts';

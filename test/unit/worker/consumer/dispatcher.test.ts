@@ -11,6 +11,8 @@ import { quietTrials } from '../crash-isolation.ts';
 
 const DONE: Outcome = { kind: 'success', value: 1, runtimeSeconds: 0 };
 
+const channel = { waiting: undefined, demandChanged: () => undefined };
+
 interface Rig {
   readonly dispatcher: Dispatcher;
   readonly settled: Request[];
@@ -19,13 +21,13 @@ interface Rig {
   isAlone: boolean;
 }
 
-type Road = ReturnType<DispatcherOptions['consumer']>;
+type Stages = DispatcherOptions['stages'];
 
-function roadWith({
+function stagesWith({
   accept = () => true,
   settle = async () => undefined,
-}: Partial<Road['acceptance'] & Road['settlement']> = {}): () => Road {
-  return () => ({ acceptance: { accept }, settlement: { settle }, cleanupHooks: { left: () => undefined } });
+}: Partial<Stages['acceptance'] & Stages['settlement']> = {}): Stages {
+  return { gates: { pending: 0 }, acceptance: { accept }, settlement: { settle }, features: { left: () => undefined } };
 }
 
 function rig(concurrency: number, prefetchMultiplier: number, more: Partial<DispatcherOptions> = {}): Rig {
@@ -44,9 +46,9 @@ function rig(concurrency: number, prefetchMultiplier: number, more: Partial<Disp
     isAlone: () => state.isAlone,
     limited: () => state.limited,
     started: () => undefined,
-    consumer: roadWith({ settle: async (request) => void settled.push(request) }),
+    stages: stagesWith({ settle: async (request) => void settled.push(request) }),
     failed: () => undefined,
-    changed: () => undefined,
+    channel,
     ...more,
   });
   return Object.assign(state, { dispatcher });
@@ -133,7 +135,7 @@ test('an abandoned dispatcher neither settles nor starts tasks', async () => {
 test('a task does not start if its acknowledgement completes during a cold shutdown', async () => {
   const ran: Request[] = [];
   const pool = fakePool({ run: (request) => new Promise(() => void ran.push(request)) });
-  const { dispatcher } = rig(2, 4, { pool, consumer: roadWith({ accept: () => Promise.resolve(true) }) });
+  const { dispatcher } = rig(2, 4, { pool, stages: stagesWith({ accept: () => Promise.resolve(true) }) });
   dispatcher.reserve(makeRequest().request);
   expect(dispatcher.running).toBe(1);
   dispatcher.abandon();
@@ -144,7 +146,7 @@ test('a task does not start if its acknowledgement completes during a cold shutd
 test('the dispatcher asks for the next task while the result of an acksLate task is being stored', async () => {
   const subject = rig(2, 4, {
     isAlone: () => true,
-    consumer: roadWith({ settle: () => new Promise(() => undefined) }),
+    stages: stagesWith({ settle: () => new Promise(() => undefined) }),
   });
   subject.dispatcher.reserve(makeRequest({ options: { acksLate: true } }).request);
   expect(subject.dispatcher.demand().free).toBe(7);
@@ -176,12 +178,12 @@ test('a task that is terminated while it is being accepted does not run', async 
     prefetchMultiplier: 4,
     limited: () => 0,
     started: () => undefined,
-    consumer: roadWith({
+    stages: stagesWith({
       accept: () => new Promise((resolve) => (accept = resolve)),
       settle: async (_request, outcome) => void outcomes.push(outcome),
     }),
     failed: () => undefined,
-    changed: () => undefined,
+    channel,
   });
   const { request } = makeRequest();
   subject.reserve(request);
@@ -204,10 +206,10 @@ test("the dispatcher starts tasks up to the pool's current capacity, and more wh
     }),
     prefetchMultiplier: 4,
     limited: () => 0,
-    consumer: roadWith(),
+    stages: stagesWith(),
     started: () => undefined,
     failed: () => undefined,
-    changed: () => undefined,
+    channel,
   });
   expect(subject.demand()).toEqual({ free: 1, room: 6, ahead: 0 });
   for (let i = 0; i < 4; i += 1) subject.reserve(makeRequest().request);
@@ -223,24 +225,23 @@ test("the dispatcher starts tasks up to the pool's current capacity, and more wh
 });
 
 test('the last free slot alternates between prefetched tasks and tasks that wait in Redis', () => {
-  let hasDueWaiters = false;
+  const waiting = { dueAt: Infinity };
   const state = new WorkerState(resolveConfig({}));
   const dispatcher = new Dispatcher({
     crashIsolation: quietTrials(),
     state,
     pool: fakePool({ concurrency: 2, run: () => new Promise(() => undefined) }),
     prefetchMultiplier: 4,
-    hasDueWaiters: () => hasDueWaiters,
-    consumer: roadWith(),
+    stages: stagesWith(),
     started: () => undefined,
     failed: () => undefined,
-    changed: () => undefined,
+    channel: { ...channel, waiting: waiting as never },
   });
   dispatcher.reserve(makeRequest().request);
-  hasDueWaiters = true;
+  waiting.dueAt = 0;
   dispatcher.reserve(makeRequest().request);
   expect([dispatcher.running, state.reserved.length]).toEqual([1, 1]);
-  hasDueWaiters = false;
+  waiting.dueAt = Infinity;
   dispatcher.poolChanged();
   expect([dispatcher.running, state.reserved.length]).toEqual([2, 0]);
 });

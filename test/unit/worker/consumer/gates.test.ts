@@ -4,38 +4,53 @@ import { resolveConfig } from '../../../../src/config/config.ts';
 import { Background } from '../../../../src/util/async/background.ts';
 import type { Request } from '../../../../src/worker/request/request.ts';
 import { WorkerState } from '../../../../src/worker/request/state.ts';
-import { Gates, type GatesPorts } from '../../../../src/worker/consumer/gates.ts';
-import { CleanupHooks } from '../../../../src/worker/settling/features.ts';
-import { ReceivedReporter } from '../../../../src/worker/reporting/task-received.ts';
+import { Gates } from '../../../../src/worker/consumer/gates.ts';
+import { Features } from '../../../../src/worker/settling/features.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
 import { makeRequest } from '../requests.ts';
+import { composeWorker } from '../../../../src/app/worker.ts';
+import { CoreGates } from '../../../../src/worker/gates/core-gates.ts';
+import type { Parts } from '../../../../src/worker/parts.ts';
+import { Admission } from '../../../../src/features/admission/worker/admission.ts';
+import { brokerSettings } from '../../../../src/broker/base/settings.ts';
 
-function rig(more: Partial<GatesPorts> = {}, steps: string[] = []) {
+interface Given {
+  readonly admit?: () => Promise<boolean>;
+  readonly maxCrashes?: number;
+  readonly outlived?: (instances: readonly string[]) => Promise<string[]>;
+}
+
+function rig(given: Given = {}, steps: string[] = []) {
   const lines: string[] = [];
-  const state = new WorkerState(resolveConfig({}));
+  const config = resolveConfig({
+    explicit: { brokerUrl: 'redis://localhost', celeriacMaxCrashes: given.maxCrashes ?? 3 },
+  });
+  const state = new WorkerState(config);
   const background = new Background((_what, error) => steps.push(String(error)));
   const passes = (step: string) => () => steps.push(step) > 0;
-  const gates = new Gates({
+  const parts = {
+    app: { config },
+    config,
+    broker: brokerSettings(config, 'read'),
+    backend: { redis: null },
+    logger: keepingLogger(lines),
     state,
     background,
-    settlement: { settle: async (_request, end) => void steps.push('reason' in end ? String(end.reason) : end.kind) },
-    cleanupHooks: new CleanupHooks([{ left: passes('left') }]),
-    arrivals: new ReceivedReporter({ received: () => undefined } as never, keepingLogger(lines)),
-    observer: undefined,
-    jobs: undefined,
-    unique: () => undefined,
-    limits: () => ({ appliesTo: () => false, admit: passes('limits') }) as never,
-    rateLimits: { admit: passes('rate limit'), requeueIfFull: () => undefined } as never,
-    pythonLocks: { starting: () => true },
-    debounce: { received: () => true, begin: () => true },
-    planMapStep: () => true,
-    maxCrashes: 3,
-    outlived: async () => [],
+    settlement: {
+      settle: async (_request: Request, end: NonNullable<Request['end']>) =>
+        void steps.push('reason' in end ? String(end.reason) : end.kind),
+    },
+    features: new Features([{ left: passes('left') }]),
+    taskEvents: { received: () => undefined },
+    rateLimits: { admit: passes('rate limit'), requeueIfFull: () => undefined },
+    channel: { falselyDeclaredDead: given.outlived },
     park: async () => void steps.push('parked'),
-    reserve: passes('slot'),
-    onDecided: () => undefined,
-    ...more,
-  });
+    dispatcher: { reserve: passes('slot'), poolChanged: () => undefined },
+  } as unknown as Parts;
+  const composition = composeWorker(Object.assign(parts, { coreGates: new CoreGates(parts) }));
+  const limits = { appliesTo: () => false, admit: given.admit ?? passes('limits') };
+  for (const feature of composition.features) if (feature instanceof Admission) feature.limits = limits as never;
+  const gates = new Gates(parts, composition);
   const admit = async (request: Request): Promise<string[]> => {
     await gates.admit(request);
     await background.idle();
@@ -71,9 +86,7 @@ test('a task that is revoked while it waits for a slot does not start', async ()
 });
 
 test('a request counts as pending while a gate waits for Redis, and is released if the gate throws', async () => {
-  const { gates, steps } = rig({
-    limits: () => ({ appliesTo: () => false, admit: () => Promise.reject(new Error('refused')) }) as never,
-  });
+  const { gates, steps } = rig({ admit: () => Promise.reject(new Error('refused')) });
   const admitted = gates.admit(makeRequest().request);
   expect(gates.pending).toBe(1);
   await expect(admitted).rejects.toThrow('refused');

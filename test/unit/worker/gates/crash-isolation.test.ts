@@ -49,25 +49,26 @@ function start(given: Partial<CrashIsolationOptions> = {}): void {
       run: (request) => new Promise((resolve) => running.set(request.name, () => resolve(DONE))),
     }),
     prefetchMultiplier: 4,
-    consumer: () => ({
+    stages: {
+      gates: { pending: 0 },
       acceptance: { accept: (request) => active.add(request).has(request) },
       settlement: { settle: async (request) => void running.delete(request.name) },
-      cleanupHooks: { left: (request) => active.delete(request) },
-    }),
+      features: { left: (request) => active.delete(request) },
+    },
     started: () => undefined,
     failed: (_request, error) => {
       throw error;
     },
-    changed: () => undefined,
+    channel: { waiting: undefined, demandChanged: () => undefined },
   });
 }
 beforeEach(() => start());
 
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-async function reserve(name: string, crashes?: Crashes): Promise<Request> {
+async function reserve(name: string, crashes?: Crashes, acksLate = true): Promise<Request> {
   const { request } = makeRequest({
-    options: { acksLate: true },
+    options: { acksLate },
     message: { shadow: name },
     ...(crashes === undefined ? {} : { crashes }),
   });
@@ -168,17 +169,22 @@ test('the isolation time of a task grows with its crash count', async () => {
 });
 
 const killer: Crashes = { among: 0, suspects: 1, alone: ['1234'] };
-type Case = [what: string, isIsolated: boolean, crashes: Crashes, given?: Partial<CrashIsolationOptions>];
+type Case = [
+  what: string,
+  isIsolated: boolean,
+  crashes: Crashes,
+  given?: Partial<CrashIsolationOptions & { acksLate: boolean }>,
+];
 test.each<Case>([
   ['that crashed a pool process', true, killer],
   ['that crashed its own dedicated process', false, killer, { isolates: true }],
   ['that was running when a whole worker died', true, ONCE, { isolates: true }],
-  ['that acknowledges early', false, ONCE, { acksLate: () => false }],
+  ['that acknowledges early', false, ONCE, { acksLate: false }],
   ['under maxCrashes: 0', false, ONCE, { maxCrashes: 0 }],
   ['that has exceeded maxCrashes', false, { ...ONCE, alone: ['1', '2', '3', '4'] }],
 ])('a task %s is isolated: %s', async (...[, isIsolated, crashes, given]) => {
   start(given);
-  await reserve('s', crashes);
+  await reserve('s', crashes, given?.acksLate);
   await reserve('other');
   expect(names()).toEqual(isIsolated ? ['s'] : ['s', 'other']);
 });

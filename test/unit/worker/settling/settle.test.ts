@@ -20,11 +20,12 @@ import { LimitedSet } from '../../../../src/util/values/limited-set.ts';
 import { LamportClock } from '../../../../src/util/values/lamport-clock.ts';
 import { followUps } from '../../../../src/worker/canvas/follow-ups.ts';
 import type { JobGate } from '../../../../src/features/jobs/worker/job-gate.ts';
-import { CleanupHooks } from '../../../../src/worker/settling/features.ts';
+import { Features } from '../../../../src/worker/settling/features.ts';
 import { Settlement } from '../../../../src/worker/settling/settle.ts';
 import { TaskEvents } from '../../../../src/worker/reporting/task-events.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
 import { makeRequest } from '../requests.ts';
+import { Jobs } from '../../../../src/features/jobs/worker/jobs.ts';
 
 const identity = { excType: 'ValueError', excModule: 'builtins', excArgs: ['x'] };
 const failure: Outcome = {
@@ -84,6 +85,7 @@ async function settle(
     },
   }) as Backend;
   const successful = new LimitedSet(10, 60, () => 0);
+  const features: Jobs[] = [];
   const settlement = new Settlement({
     backend,
     logger: keepingLogger(lines),
@@ -99,8 +101,7 @@ async function settle(
     maxCrashes: 3,
     stopSignal: new AbortController().signal,
     successful,
-    jobs: given.jobs,
-    cleanupHooks: new CleanupHooks([]),
+    features: new Features(features),
     followUps: followUps({
       app: new Celeriac('test'),
       backend,
@@ -114,6 +115,8 @@ async function settle(
       return { ...request.headers, retries: 1, eta: '2026-01-01T00:00:05+00:00' };
     },
   });
+  if (given.jobs !== undefined) features.push(new Jobs({ settlement } as never, given.jobs));
+  request.isTracked = given.jobs !== undefined;
   await settlement.settle(request, outcome);
   const events = told.map(({ hostname: _h, utcoffset: _u, pid: _p, clock: _c, timestamp: _t, uuid, ...own }) => {
     expect(uuid).toBe('id-1');
@@ -338,7 +341,11 @@ describe('a result that cannot be stored', () => {
 });
 
 test("a job's retry is sent even if its state cannot be stored, as in a long outage", async () => {
-  const jobs = { isRunning: () => true, forget: () => undefined } as unknown as JobGate;
+  const jobs = {
+    isRunning: () => true,
+    store: (...[, , write]: Parameters<JobGate['store']>) => write?.(),
+    forget: () => undefined,
+  } as unknown as JobGate;
   const store = (): never => {
     throw new BackendError('too much waits');
   };

@@ -1,0 +1,51 @@
+/** Composes a worker from the core and the features. ARCHITECTURE.md says what each gate does to a request that it stops. */
+import { Admission } from '../features/admission/worker/admission.ts';
+import { sharedLimitCommands } from '../features/admission/worker/commands.ts';
+import { planMapStep } from '../features/admission/worker/map-gate.ts';
+import { FailureHistory } from '../features/history/worker/failure-history.ts';
+import { Jobs } from '../features/jobs/worker/jobs.ts';
+import type { Composition, Parts } from '../worker/parts.ts';
+import { CoreWorker } from '../worker/worker.ts';
+
+export type { WorkerOptions } from '../worker/options.ts';
+
+export class Worker extends CoreWorker {
+  protected override compose(parts: Parts): Composition {
+    return composeWorker(parts);
+  }
+}
+
+export function composeWorker(parts: Parts): Composition {
+  const core = parts.coreGates;
+  const jobs = new Jobs(parts);
+  const admission = new Admission(parts, jobs);
+  return {
+    features: [admission, jobs, new FailureHistory(parts)],
+    commands: sharedLimitCommands(parts),
+    onArrival: [
+      (request) => jobs.received(request),
+      (request) => admission.debounce.received(request),
+      (request) => core.checkOnArrival(request),
+      // A task with a limit waits for its token in Redis instead, where it keeps its position.
+      (request) => request.hasFutureEta || admission.isLimited(request) || core.hasRoomUnderRateLimit(request),
+      (request) => core.reportReceived(request),
+      // A unique task needs its key while it waits, so that duplicates are recognized. The next gate parks it.
+      (request) => !request.hasFutureEta || admission.isUnique(request) || core.waitForEta(request),
+      (request) => !admission.isUnique(request) || (admission.unique?.enter(request) ?? true),
+      (request) => admission.limits?.admit(request) ?? true,
+      (request) => core.waitForRateLimit(request),
+    ],
+    withSlot: [
+      // This comes first, because the other gates must see the message of the latest debounced call.
+      (request) => admission.debounce.begin(request),
+      (request) => core.checkBeforeStart(request),
+      (request) => jobs.mayStart(request),
+      (request) => core.checkCrashLimit(request),
+      (request) => !admission.isLimited(request) || planMapStep(request, parts),
+      (request) => admission.unique?.begin(request) ?? true,
+      (request) => admission.pythonLocks.starting(request),
+      // A revoke or the expiry may have come while the gates above waited for Redis.
+      (request) => core.checkBeforeStart(request),
+    ],
+  };
+}

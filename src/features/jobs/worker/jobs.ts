@@ -1,0 +1,147 @@
+/** Attaches jobs to a worker. A task that is not a job costs one check in each gate and hook. */
+import { brokerSettings } from '../../../broker/base/settings.ts';
+import type { Delivery } from '../../../broker/holding/delivery.ts';
+import type { ResultRecord } from '../../../protocol/result-meta.ts';
+import type { SuccessOutcome } from '../../../tasks/outcome/outcome.ts';
+import type { Parts } from '../../../worker/parts.ts';
+import type { RequestOutcome } from '../../../worker/request/end.ts';
+import type { GateResult } from '../../../worker/request/gate-result.ts';
+import type { Request } from '../../../worker/request/request.ts';
+import { endHold } from '../../../worker/settling/end-hold.ts';
+import type { WorkerFeature } from '../../../worker/settling/features.ts';
+import { settleJoined } from '../../../worker/settling/joined.ts';
+import { Checkpoint } from '../run/checkpoint.ts';
+import { jobKeys } from '../store/keys.ts';
+import { Members } from '../store/members.ts';
+import { isJobMessage } from '../store/message.ts';
+import { JobStore } from '../store/store.ts';
+import { JobGate } from './job-gate.ts';
+import { jobStopMessage } from './job-log-messages.ts';
+import { JobSuccession } from './job-succession.ts';
+
+export function isJob({ type, headers, kwargs }: Request): boolean {
+  return type.definition.options.job === true || isJobMessage(headers.custom, kwargs);
+}
+
+export class Jobs implements WorkerFeature {
+  /** Undefined unless the result backend is Redis, where the state of jobs is stored. */
+  readonly gate: JobGate | undefined;
+  readonly #parts: Parts;
+
+  constructor(parts: Parts, gate = openJobGate(parts)) {
+    this.#parts = parts;
+    this.gate = gate;
+  }
+
+  received(request: Request): GateResult {
+    return this.#enter(request)?.complete(request) ?? true;
+  }
+
+  /** A job starts unless it is paused, cancelled, or continued under another id. */
+  mayStart(request: Request): GateResult {
+    return this.#enter(request)?.mayStart(request) ?? true;
+  }
+
+  ending(request: Request, { kind }: RequestOutcome): Promise<void> | undefined {
+    return kind === 'discarded' ? this.#gateIfRunning(request)?.withdraw(request) : undefined;
+  }
+
+  settle(request: Request, end: RequestOutcome): Promise<boolean> | undefined {
+    const { gate } = this;
+    if (gate === undefined) return undefined;
+    if (end.kind === 'paused') return this.#pause(gate, request, end.progress).then(() => true);
+    if (!isJob(request)) return undefined;
+    if (end.kind === 'discarded') return gate.mayDiscard(request, end.reason).then((mayDiscard) => !mayDiscard);
+    if (end.kind !== 'joined') return undefined;
+    const store = (): Promise<void> => gate.completeWithOutcome(request, end.outcome);
+    return settleJoined(request, end.outcome, this.#parts.settlement.ports, store).then(() => true);
+  }
+
+  storing(request: Request, record: ResultRecord, store: (() => Promise<void>) | null): Promise<void> | undefined {
+    return this.#gateIfRunning(request)?.store(request, record, store);
+  }
+
+  succeeded({ id }: Request, { clearsCheckpoint }: SuccessOutcome): Promise<void> | undefined {
+    if (clearsCheckpoint !== true) return undefined;
+    const { backend, config, logger } = this.#parts;
+    return new Checkpoint(id, '', () => backend.values, { keys: jobKeys(config) })
+      .clear()
+      .catch((error: unknown) => logger.warn(`the checkpoint of task ${id} was not deleted`, { error }));
+  }
+
+  settled(delivery: Delivery): void {
+    this.gate?.forget(delivery);
+  }
+
+  left(request: Request): void {
+    const { ack, delivery, end } = request;
+    const gate = end === null ? this.#gateIfRunning(request) : undefined;
+    if (gate === undefined) return;
+    gate.forget(delivery);
+    // A cold shutdown undoes the early ack of a job that is recorded as running, but has not started.
+    if (ack.state === 'undoable')
+      ack.reply.then((isOurs) => (isOurs ? gate.withdraw(request) : undefined)).catch(() => undefined);
+  }
+
+  async revoked(ids: readonly string[]): Promise<void> {
+    await this.gate?.cancelShelved(ids);
+  }
+
+  rejoined(): void {
+    if (this.gate !== undefined)
+      this.#parts.background.run('updating the records of running jobs', this.gate.rejoined());
+  }
+
+  /**
+   * Returns the gate if the request is a job, which is acknowledged late by default. Both gates decide this, because a
+   * debounced call can replace the message between them.
+   */
+  #enter(request: Request): JobGate | undefined {
+    const { type } = request;
+    const gate = isJob(request) ? this.gate : undefined;
+    request.acksLate = gate === undefined ? type.acksLate : (type.definition.options.acksLate ?? true);
+    return gate;
+  }
+
+  #gateIfRunning({ isTracked, delivery }: Request): JobGate | undefined {
+    return isTracked && this.gate?.isRunning(delivery) === true ? this.gate : undefined;
+  }
+
+  /** Shelves a job and stores PAUSED. If it was resumed or cancelled while its handler stopped, it is requeued or revoked. */
+  async #pause(gate: JobGate, request: Request, progress: unknown): Promise<void> {
+    const { ports } = this.#parts.settlement;
+    const shelving = await gate.shelve(request, progress);
+    if (shelving === 'runs on') return endHold(request, 'requeue', ports);
+    await endHold(request, 'ack', ports);
+    if (shelving === 'cancelled') ports.events.revoked(request.type, request.id, 'revoked', null);
+    ports.logger.info(jobStopMessage(shelving, request), request.logFields);
+  }
+}
+
+function openJobGate(parts: Parts): JobGate | undefined {
+  const { app, config, logger, backend, followUps, nodename, signal, park } = parts;
+  if (backend.redis === null) return undefined;
+  const store = new JobStore(backend.redis, jobKeys(config, backend.redis.clusterPrefix ?? ''));
+  let members: Members | undefined;
+  const succession = new JobSuccession({
+    store,
+    backend,
+    logger,
+    members: () =>
+      (members ??= new Members(app.broker, brokerSettings(config, 'write').keys, config.celeriacLeaseSeconds)),
+  });
+  return new JobGate({
+    store,
+    backend,
+    succession,
+    logger,
+    followUps,
+    nodename,
+    signal,
+    park,
+    successful: parts.state.successful,
+    instance: () => parts.channel.instance,
+    recall: (id, atMs) => void parts.revoked.endAt(id, atMs),
+    requeue: (request) => parts.unfinished.requeue([request]),
+  });
+}

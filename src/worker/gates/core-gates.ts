@@ -1,0 +1,134 @@
+/** The gates that every task has: revokes, expiry, ETA, `rate_limit` and the limit on crashes. */
+import type { Channel } from '../../broker/channel.ts';
+import type { Delivery } from '../../broker/holding/delivery.ts';
+import type { Config } from '../../config/config.ts';
+import type { Logger } from '../../log.ts';
+import type { Background } from '../../util/async/background.ts';
+import type { TaskEvents } from '../reporting/task-events.ts';
+import type { TaskObserver } from '../reporting/task-observer.ts';
+import { ReceivedReporter } from '../reporting/task-received.ts';
+import { LATER, type GateResult } from '../request/gate-result.ts';
+import type { Request } from '../request/request.ts';
+import type { WorkerState } from '../request/state.ts';
+import type { Features } from '../settling/features.ts';
+import { exceedsCrashLimit } from '../settling/poison.ts';
+import type { Settlement } from '../settling/settle.ts';
+import type { RateLimits } from './rate-limits.ts';
+
+export interface CoreGatesPorts {
+  readonly config: Config;
+  readonly logger: Logger;
+  readonly state: WorkerState;
+  readonly channel: Channel;
+  readonly settlement: Settlement;
+  readonly features: Features;
+  readonly taskEvents: TaskEvents;
+  readonly observer: TaskObserver | undefined;
+  readonly background: Background;
+  readonly rateLimits: RateLimits;
+  readonly park: (delivery: Delivery, etaSeconds: number) => Promise<void>;
+}
+
+export class CoreGates {
+  readonly #ports: CoreGatesPorts;
+  readonly #arrivals: ReceivedReporter;
+
+  constructor(ports: CoreGatesPorts) {
+    this.#ports = ports;
+    this.#arrivals = new ReceivedReporter(ports.taskEvents, ports.logger);
+  }
+
+  checkOnArrival(request: Request): true | typeof LATER {
+    const { id, delivery } = request;
+    request.isRevoked ||= this.#ports.state.queuedRevokes?.has(id, delivery.decode(), delivery.queue) === true;
+    const reason = this.#discardReason(request);
+    if (reason === null) return true;
+    this.#arrivals.discarded(request, reason);
+    this.discard(request, reason);
+    return LATER;
+  }
+
+  checkBeforeStart(request: Request): GateResult {
+    const reason = this.#discardReason(request);
+    return reason === null || this.#ports.settlement.settle(request, { kind: 'discarded', reason }).then(() => false);
+  }
+
+  /**
+   * Requeues the message if too many tasks of its type already wait for `rate_limit`. This must run before the task
+   * acquires a unique key or a share of a limit.
+   */
+  hasRoomUnderRateLimit(request: Request): GateResult {
+    return this.#ports.rateLimits.requeueIfFull(request)?.then(() => false) ?? true;
+  }
+
+  reportReceived(request: Request): true {
+    this.#arrivals.received(request);
+    return true;
+  }
+
+  /**
+   * Leaves a message in Redis until its ETA. Differs from Celery, where it waits in memory: here it does not count
+   * against the prefetch and survives this worker.
+   */
+  waitForEta(request: Request): typeof LATER {
+    const parked = this.#ports.park(request.delivery, Number(request.etaMs) / 1000);
+    return this.#finishInBackground(request, 'parking a message', parked);
+  }
+
+  waitForRateLimit(request: Request): true | typeof LATER {
+    const { observer, rateLimits } = this.#ports;
+    request.delivery.markSorted();
+    observer?.reserved(request);
+    return rateLimits.admit(request);
+  }
+
+  checkCrashLimit(request: Request): GateResult {
+    const { crashes } = request;
+    if (crashes === null || !exceedsCrashLimit(crashes, this.#ports.config.celeriacMaxCrashes)) return true;
+    return this.#ports.channel.falselyDeclaredDead(crashes.alone).then(async (alive) => {
+      if (alive.length === 0) await this.#ports.settlement.settle(request, { kind: 'poison', crashes });
+      else {
+        // The task seemed to have crashed too many workers, but some of those (`alive`) were only wrongly considered
+        // dead. Remove them from the message's crash history, and requeue the message instead of failing the task.
+        request.takeAck();
+        await request.delivery.requeue({ ...crashes, alone: crashes.alone.filter((each) => !alive.includes(each)) });
+      }
+      return false;
+    });
+  }
+
+  /**
+   * Ends a revoked or expired request in the background, without running it. The request must neither have a slot nor
+   * be queued for one.
+   */
+  discard(request: Request, reason: 'revoked' | 'expired'): void {
+    this.#finishInBackground(
+      request,
+      'ending a task',
+      this.#ports.settlement.settle(request, { kind: 'discarded', reason }),
+    );
+  }
+
+  isRevokedOrExpired(request: Request): boolean {
+    return this.#discardReason(request) !== null;
+  }
+
+  /**
+   * Finishes `step` in the background, then calls the hook `left`. The request no longer needs a slot, so the worker
+   * can fetch other messages meanwhile.
+   */
+  #finishInBackground(request: Request, what: string, step: Promise<void>): typeof LATER {
+    const { background, features } = this.#ports;
+    background.run(
+      what,
+      step.finally(() => features.left(request)),
+    );
+    return LATER;
+  }
+
+  /** Returns the reason why a task must be discarded (revoked or expired), or null if it may run. */
+  #discardReason(request: Request): 'revoked' | 'expired' | null {
+    if (request.isRevoked || this.#ports.state.isRevoked(request.headers)) return 'revoked';
+    return request.isExpired ? 'expired' : null;
+  }
+}
