@@ -254,8 +254,12 @@ withHistory('the wait lists of limits, shared with an older release', () => {
   afterEach(() => deployment.close());
 
   const start = (version: Version, env: Record<string, string>): Promise<RunningWorker> =>
-    startWorker({ broker: deployment.url }, { ...versions.get(version), env, args: ['-n', `${version}@%h`, '-c', '2'] });
-  const waiting = async (): Promise<number> => Number(await deployment.redis.command('ZCARD', 'celeriac:waiting:celery'));
+    startWorker(
+      { broker: deployment.url },
+      { ...versions.get(version), env, args: ['-n', `${version}@%h`, '-c', '2'] },
+    );
+  const waiting = async (): Promise<number> =>
+    Number(await deployment.redis.command('ZCARD', 'celeriac:waiting:celery'));
 
   test.each(RELEASES.slice(1))(
     'a worker of %s and a current one share a concurrency limit, and the current one finishes the backlog',
@@ -263,9 +267,12 @@ withHistory('the wait lists of limits, shared with an older release', () => {
       const env = { CELERIAC_QUEUE_LIMITS: JSON.stringify({ celery: { fairBy: 'customer', concurrency: 3 } }) };
       const [old] = await Promise.all([start(commit, env), start('current', env)]);
       const sent = await Promise.all(
-        Array.from({ length: 200 }, (_, i) => deployment.app.sendTask('counted', { args: [deployment.marks, `c${i % 3}`] })),
+        Array.from({ length: 200 }, (_, i) =>
+          deployment.app.sendTask('counted', { args: [deployment.marks, `c${i % 3}`] }),
+        ),
       );
-      const lines = (): string[] => (existsSync(deployment.marks) ? readFileSync(deployment.marks, 'utf8').split('\n') : []);
+      const lines = (): string[] =>
+        existsSync(deployment.marks) ? readFileSync(deployment.marks, 'utf8').split('\n') : [];
       await until('half of them to have run', () => lines().length > 200);
       await old.stop();
       const by = await Promise.all(sent.map((one) => one.get({ timeout: 120 })));
