@@ -91,7 +91,9 @@ export class Fetcher {
       intake: this.#intake,
       mayStartAtOnce: ({ headers: { task } }, queue) => this.#mayStartAtOnce(task, queue),
     });
-    this.#lists = new FromLists(options, this.#intake, this.#inboxes);
+    this.#lists = new FromLists(options, this.#intake, this.#inboxes, (batch) =>
+      this.#mustReconcile ? this.#intake.reconcile(this.#isTurnLost, batch) : undefined,
+    );
     this.#parked = new FromParked(options, this.#intake);
     this.#waitLists = new FromWaitLists(options, this.#intake);
     redis.on('ready', () => this.recheck());

@@ -6,7 +6,7 @@ import type { SourceLists, Sources } from '../base/sources.ts';
 import type { WaitListSource } from '../base/waiting.ts';
 import { MAX_BATCH, MAX_BATCH_BYTES, type Demand } from './demand.ts';
 import type { Inbox, Inboxes } from './inboxes.ts';
-import type { Intake, IntakeOptions } from './intake.ts';
+import type { Fetched, Intake, IntakeOptions } from './intake.ts';
 import type { SkippedTasks } from './skipped-tasks.ts';
 import { TAKE } from './scripts.ts';
 import type { Refill, ThrottledTasks } from './throttled-tasks.ts';
@@ -42,10 +42,14 @@ export interface IdlePlan {
   readonly takeInMs: number;
 }
 
+/** Delivers the messages of lost replies, which are older than `batch`. Returns undefined if none can have been lost. */
+type AdoptLost = (batch: readonly Fetched[]) => Promise<void> | undefined;
+
 export class FromLists {
   readonly #options: FromListsOptions;
   readonly #intake: Intake;
   readonly #inboxes: Inboxes;
+  readonly #adoptLost: AdoptLost;
   #wrongType = new Set<string>();
   /**
    * Lists in which the last fetch left messages that this worker does not want (tasks that only other workers run, or
@@ -55,10 +59,11 @@ export class FromLists {
   #isCutShort = false;
   #served = 1;
 
-  constructor(options: FromListsOptions, intake: Intake, inboxes: Inboxes) {
+  constructor(options: FromListsOptions, intake: Intake, inboxes: Inboxes, adoptLost: AdoptLost) {
     this.#options = options;
     this.#intake = intake;
     this.#inboxes = inboxes;
+    this.#adoptLost = adoptLost;
   }
 
   /** Takes and delivers a batch. @param isWanted - filters the queues. @returns the number of messages taken */
@@ -110,6 +115,9 @@ export class FromLists {
       sources.markSeen(lists.keys[list] as string);
       return { field, queue: lists.queues[list] as string, message, leftAt: leftAt.get(field) };
     });
+    // A call that is resent after a reconnect takes a second batch, which must not overtake the first.
+    const adopting = this.#adoptLost(batch);
+    if (adopting !== undefined) await adopting;
     await this.#intake.accept(unacked, batch, 'hidden');
     const hasSkipInInbox = this.#recordSkips(reply.crowded, lists, new Map(inboxes), refill);
     // Blocking pops have moved messages into this worker's private lists (`inboxes`). The script may have left some

@@ -120,8 +120,9 @@ export class Intake {
    * with the connection. Those messages would otherwise stay in `unacked` until the process exits.
    *
    * @param hadTurn - true if the lost reply came from the wait lists
+   * @param received - messages that the caller has received and will deliver itself
    */
-  async reconcile(hadTurn: boolean): Promise<void> {
+  async reconcile(hadTurn: boolean, received: readonly Fetched[] = []): Promise<void> {
     const { redis, keys, logger, onLost } = this.#options;
     const { unacked } = this;
     // Preload REVEAL, the script that lets Python workers restore our messages, by running it with no messages. It is
@@ -129,7 +130,9 @@ export class Intake {
     // not be resent, and the messages would stay hidden from Python for that time.
     await REVEAL.run(redis, repeatable(keys), keys, unacked.instance, []);
     const fields = (await redis.command('ZRANGE', keys.held(unacked.instance), 0, -1)) as string[];
-    const { lost, unknown } = this.inFlight.compare(unacked.instance, fields);
+    const { lost, unknown: untracked } = this.inFlight.compare(unacked.instance, fields);
+    const receivedFields = new Set(received.map(({ field }) => field));
+    const unknown = untracked.filter((field) => !receivedFields.has(field));
     if (lost.length > 0) onLost(lost);
     while (unknown.length > 0) {
       const entries = await READ_ENTRIES.run(redis, keys, MAX_BATCH_BYTES, unknown.slice(0, MAX_BATCH));

@@ -152,6 +152,21 @@ describe.each(instants)('with the connection lost at the %s of', (instant) => {
     await expectNothingLeft();
   });
 
+  test('take: the messages are delivered in the order of their queue', async () => {
+    const { channel, deliveries, demand } = open();
+    Object.assign(demand, { free: 2 });
+    await push('a', 'b', 'c', 'd');
+    const lost = proxy.lose(instant, calls(TAKE));
+    await channel.start();
+    await lost;
+    for (let i = 0; i < 4; i += 1) {
+      await until('the next delivery', () => deliveries.length > i);
+      expect(await deliveries[i]?.ack()).toBe(true);
+    }
+    expect(deliveries.map((delivery) => delivery.field)).toEqual(['a', 'b', 'c', 'd']);
+    await expectNothingLeft();
+  });
+
   test('claim: what a blocking pop brought is handed out once, and held once', async () => {
     const { channel, deliveries, log } = open();
     await channel.start();

@@ -30,9 +30,7 @@ export function apply(model: Model, action: Action): void {
   }
   // Two workers that take from one list at once may exchange its calls.
   const listed = callsIn(model, 'queued').filter((call) => isServed(model, call));
-  // So do two takes of one worker if the reply to the first is lost. Only `keepOrder` promises more.
-  const isRaced = model.workers.length > 1 || model.setup.replies === 'dropped';
-  if (isRaced && listed.length > 1) for (const call of listed) call.isInOrder = false;
+  if (model.workers.length > 1 && listed.length > 1) for (const call of listed) call.isInOrder = false;
 }
 
 function act(model: Model, action: Action): void {
