@@ -1,6 +1,6 @@
 /** Compares what a user can see of the calls with one state of the model. */
 import { lacksToken } from './gates.ts';
-import { isOpen, isOutOfTokens, overtakes } from './limits.ts';
+import { isOpen, isOutOfTokens, possibleReservers } from './limits.ts';
 import {
   callsIn,
   hasFreeSlot,
@@ -9,7 +9,6 @@ import {
   isInWorker,
   isServed,
   isThrottled,
-  kindOf,
   siblings,
   type Call,
   type Model,
@@ -41,11 +40,13 @@ function differencesOf(model: Model, call: Call, sight: Sight, sights: Sights): 
     return found;
   }
   check('the place', why.place, ...placesOf(model, call));
-  const reasons = isBehindNext(model, call, why, sights) ? [] : reasonsOf(model, call);
-  if (reasons.length > 0) check('the reason', why.waitsFor?.kind, ...reasons);
+  const reasons = reasonsOf(model, call);
+  const reservations = possibleReservers(model, call).map(({ label }) => `limit (reserved: ${sights.get(label)?.id})`);
+  if (reasons.includes('limit')) check('the reason', why.waitsFor?.kind, ...reasons);
+  else if (reasons.length > 0) check('the reason', reasonWithHolders(why), ...reasons, ...reservations);
   if (why.waitsFor?.kind === 'unique' && reasons.includes('unique')) {
     const holders = siblings(model, call).filter(({ hasKey, needsNoKey }) => hasKey || needsNoKey);
-    check('the holder of the key', why.waitsFor.holder, ...holders.map(({ label }) => sights.get(label)?.why.taskId));
+    check('the holder of the key', why.waitsFor.holder, ...holders.map(({ label }) => sights.get(label)?.id));
   }
   if (isInWorker(call)) {
     check('the worker', worker, ...(call.worker === null ? model.workers : [call.worker]));
@@ -76,19 +77,12 @@ function placesOf(model: Model, call: Call): string[] {
   return [call.place];
 }
 
-/**
- * With `keepOrder`, the first call in the line has the permit reserved if it was once held up by anything else, such as
- * a token or a slot. The model does not track that, so it accepts the limit as the reason if `why` names that call.
- */
-function isBehindNext(model: Model, call: Call, { waitsFor }: Sight['why'], sights: Sights): boolean {
-  if (call.place !== 'limited' || kindOf(model, call).limit !== 'ordered' || waitsFor?.kind !== 'limit') return false;
-  const [holder, ...more] = waitsFor.holders;
-  const next = siblings(model, call).find(({ label }) => sights.get(label)?.why.taskId === holder?.taskId);
-  if (next === undefined || next === call || more.length > 0 || holder?.state !== 'reserved') return false;
-  return next.place === 'limited' && isServed(model, call) && isOpen(model, next) && !overtakes(model, next);
+function reasonWithHolders({ waitsFor }: Sight['why']): string | undefined {
+  if (waitsFor?.kind !== 'limit') return waitsFor?.kind;
+  return `limit (${waitsFor.holders.map(({ state, taskId }) => `${state}: ${taskId}`).join(', ')})`;
 }
 
-/** Empty: any. */
+/** Returns the reasons that `why` may give for a wait. Empty if the model predicts none. */
 function reasonsOf(model: Model, call: Call): string[] {
   if (call.place === 'paused') return ['job-resume'];
   if (call.place === 'reserved') return [lacksToken(model, call) ? 'limit' : 'slot'];
@@ -99,11 +93,11 @@ function reasonsOf(model: Model, call: Call): string[] {
   if (!isServed(model, call)) return ['consumer'];
   if (call.place === 'queued') return [isOutOfTokens(model, call) ? 'limit' : 'slot'];
   if (call.place === 'parked') return ['time'];
-  // A call stays in the line of its turn, or of a limit that has opened, until a slot is free.
+  // A call stays in the wait list of its turn, or of a limit that has opened, until a slot is free.
   const turn = isFair(model, call) ? ['turn'] : [];
   if (isOutOfTokens(model, call)) return ['limit', ...turn];
   if (isOpen(model, call)) return ['slot', ...turn];
-  // The call that keeps the place of this key may lack only a slot itself.
+  // The call that retains this key's permit may lack only a slot itself.
   if (siblings(model, call).some(({ place, keepsPlace }) => place === 'limited' && keepsPlace))
     return ['limit', 'slot', ...turn];
   return isFair(model, call) && (!hasFreeSlot(model) || isThrottled(model, call))

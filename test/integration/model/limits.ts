@@ -40,6 +40,20 @@ export function nextInWaitLists(model: Model): Call[] {
   return fair.length > 0 ? fair : ready;
 }
 
+/**
+ * Returns the calls for which the free `keepOrder` permit of this call's key may be reserved. The first call of a key
+ * reserves it on joining another wait list: that of its queue's turns, or of its `rate_limit`. Whether it has joined one
+ * yet depends on when a worker last polled.
+ */
+export function possibleReservers(model: Model, call: Call): Call[] {
+  const { limit, rateLimit } = kindOf(model, call);
+  if (call.place !== 'limited' || limit !== 'ordered' || !isServed(model, call)) return [];
+  const isFirst = (other: Call): boolean =>
+    other.place === 'limited' && isOpen(model, other) && !overtakes(model, other);
+  const hasOtherWaitList = (other: Call): boolean => rateLimit !== 'none' || isFair(model, other);
+  return siblings(model, call).filter((other) => other !== call && isFirst(other) && hasOtherWaitList(other));
+}
+
 /** No key has two turns while another key waits for nothing but its turn. */
 export function noteTurn(model: Model, { key, queue }: Call): void {
   if (!isFair(model, { queue })) return;
@@ -66,7 +80,7 @@ function isOpenForTask(model: Model, call: Call): boolean {
   return !isUsed && !others.some(isInWorker);
 }
 
-export function overtakes(model: Model, call: Call): boolean {
+function overtakes(model: Model, call: Call): boolean {
   const { limit, hasRate, unique } = kindOf(model, call);
   const others = siblings(model, call).filter(({ queue }) => queue === call.queue);
   // With `keepOrder`, nothing but the position counts: not the worker, and not the way that a message has taken.

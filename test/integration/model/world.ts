@@ -21,7 +21,9 @@ import {
 } from './model.ts';
 import { Relay } from './relay.ts';
 
+/** The observable state of a call. */
 export interface Sight {
+  readonly id: string;
   readonly why: Whereabouts;
   /** The living worker that `why` names. */
   readonly worker: number | null;
@@ -173,6 +175,7 @@ export class World {
     const { status: state, result: value } = await this.#app.asyncResult(first).meta();
     const runs = this.#runsOf(label);
     return {
+      id: current,
       why,
       worker: why.worker?.isAlive === true ? Number(why.worker.name.split('@')[1]) : null,
       runs: runs.length,
