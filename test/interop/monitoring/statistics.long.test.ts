@@ -209,6 +209,8 @@ const isReleased = (await whyNotReleased('a1af68a')) === undefined;
     );
     const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('CELERIAC_TEST_')));
     const main = [join(checkout, 'dist', 'cli', 'main.js'), '-A', join(folder, 'app.mjs')];
+    // A burst of MAX_TASKS successes can trim the events that name those tasks. A single task keeps its name.
+    await run(client, 'mails.send', 'mails', [['ann']]);
     await api.stop();
     const old = spawn(process.execPath, [...main, 'manager', '--open-access', '--port', '0'], { env, stdio: 'ignore' });
     const ended = once(old, 'exit');
@@ -223,6 +225,7 @@ const isReleased = (await whyNotReleased('a1af68a')) === undefined;
       ({ id } = await client.sendTask('tasks.add', { args: [{ Cookie: 'hunter2' }, 1], queue: 'legacy' }));
       await until('the failure', async () => (await client.history.get(id))?.state === 'FAILURE');
       const { stdout } = await promisify(execFile)(process.execPath, [...main, 'tasks', 'list', '--json'], { env });
+      expect(stdout).toMatch(/hunter2.*mails\.send/su);
       expect(stdout).toMatch(/hunter2.*sent to ann/su);
     } finally {
       old.kill();
