@@ -65,8 +65,6 @@ class Broker {
   /** The ids of each key in the order in which they ended or, with `until: 'started'`, in which they started. */
   readonly ran = new Map<string, string[]>();
   readonly faults: string[] = [];
-  /** Ids of the calls that a stalled worker ran to the end, although their message had been requeued. */
-  readonly endedLate = new Set<string>();
   workers: string[] = [];
   readonly #redis: RedisPort;
   readonly #uniques: Uniques;
@@ -154,7 +152,6 @@ class Broker {
     await this.#uniques.sweep(false);
     for (const call of this.#ghosts.splice(0)) {
       this.#ended.add(call.id);
-      this.endedLate.add(call.id);
       await this.#uniques.release({ ...call, run: 'ended', storesOutcome: true });
     }
   }
@@ -313,10 +310,7 @@ test.each([3, 10])(
       expect(sent.filter(({ after }) => after >= ran.length)).toEqual([]);
       // The last write wins, in whichever order they come.
       if (mode !== 'after' || !isStamped) continue;
-      // A retry is never a duplicate, so its second run can come last (docs/write/unique.md lists this case).
-      const repeated = sent.slice(0, -1).filter(({ id, isRetry }) => isRetry && broker.endedLate.has(id));
-      const lastRun = ran.findLast((id) => !repeated.some((message) => message.id === id));
-      if (kind.until === 'done') expect([k, lastRun]).toEqual([k, sent.at(-1)?.id]);
+      if (kind.until === 'done') expect([k, ran.at(-1)]).toEqual([k, sent.at(-1)?.id]);
       else expect(ran).toContain(sent.at(-1)?.id);
     }
     // Lost messages hold no key.
@@ -455,5 +449,26 @@ test("with until 'started', a joined call waits for the run that it joined, and 
   await uniques.sweep(false);
   expect(await redis.command('KEYS', `${keys.own}*-unique:*`)).toEqual([]);
   expect(await redis.command('HLEN', keys.uniques)).toBe(0);
+  await redis.close();
+});
+
+test.each([
+  ['keeps the key for its message if that was requeued', true],
+  ['releases the key if it still holds the message', false],
+])("with onDuplicate 'after', a stalled worker that finishes a retry %s", async (_, isRequeued) => {
+  const redis = testPort(server.freshDb());
+  const { uniques, call, enter } = callsOn(redis, 'after');
+  expect([await enter('old', { origin: 'retry' }), await enter('new')]).toEqual(['run', 'wait']);
+  await redis.command('ZADD', keys.members, 1, 'wold');
+  if (isRequeued) {
+    await redis.command('HDEL', keys.unacked, 'old');
+    await redis.command('RPUSH', 'celery', envelopeOf('old', 'old').join(''));
+  } else await redis.command('ZADD', keys.held('wold'), 1, 'old');
+  await uniques.release({ ...call('old'), run: 'ended', storesOutcome: true });
+  if (isRequeued) {
+    expect([await enter('new'), await enter('old', { origin: 'retry', isRedelivered: true })]).toEqual(['wait', 'run']);
+    await uniques.release({ ...call('old'), run: 'ended', storesOutcome: true });
+  }
+  expect(await enter('new')).toBe('run');
   await redis.close();
 });

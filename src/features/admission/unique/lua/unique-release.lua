@@ -3,6 +3,7 @@
 --
 -- KEYS, ARGV  as in records.lua and batch.lua. RELEASE_UNIQUE in ../scripts.ts names the fields of a call.
 -- Reply       for each call, { isAwaited: true if the calls that wait for the key should be woken }
+--- @include "broker/lua/membership.lua"
 --- @include "redis/lua/full-memory.lua"
 --- @include "features/admission/unique/lua/batch.lua"
 --- @include "features/admission/unique/lua/waiters.lua"
@@ -37,13 +38,21 @@ local function withdraw_as_successor(call)
   end
 end
 
+-- Returns true if the worker stalled during the run, and its peers have requeued the message. With 'after', the key
+-- stays with that message, because its second run would otherwise overwrite the work of a newer call.
+local function stays_for_redelivery(call, holder)
+  if call.mode ~= 'after' or not call.run or not call.instance or holder.early then return false end
+  if has_lease(members_key, call.instance, call.now) then return false end
+  return not redis.call('ZSCORE', key_held(prefix, call.instance), call.tag)
+end
+
 local function release(call)
   local waiter, field = load_waiter(call)
   if waiter then delete_waiter(call, field) end
   local name, holder = held_by(call)
   if holder then
     if call.run and is_remembered(call, holder) then remember_run(call, name, holder) end
-    hand_over(name, holder)
+    if not stays_for_redelivery(call, holder) then hand_over(name, holder) end
   elseif waiter then
     withdraw_as_successor(call)
   end
