@@ -1,4 +1,4 @@
-# Redis, two celeriac workers, each for its queues, a beat, Flower, and a Python producer that has never heard of celeriac.
+# Redis, two celeriac workers with separate queues, a beat, Flower, and a Python producer that uses plain Celery.
 #
 #   cp .env.example .env                         # and fill in its three secrets
 #   docker compose up -d --build
@@ -6,9 +6,9 @@
 #   open http://localhost:5555                   # Flower
 #   docker compose --profile insight up -d       # adds Redis Insight at http://localhost:5540
 #
-# CELERIAC_MODULE is the module with your tasks, in JavaScript or TypeScript: a volume brings it into any folder, or an image
-# of your own (docs/run/deploying.md). Flower's buttons for tasks need their names: celeriac -A MODULE python-stub -o
-# tasks/celeriac_tasks.py, and mount that folder.
+# CELERIAC_MODULE is your task module, in JavaScript or TypeScript. Mount it as a volume in any folder, or build your
+# own image (docs/run/deploying.md). Flower's task buttons need the task names. To provide them, run
+# `celeriac -A MODULE python-stub -o tasks/celeriac_tasks.py` and mount that folder.
 
 name: celeriac
 
@@ -26,7 +26,7 @@ x-logging: &logging
 services:
   redis:
     image: redis:7-alpine
-    # noeviction: a broker must refuse what does not fit, not throw away what it has.
+    # noeviction: a full broker must reject new writes instead of evicting messages.
     command:
       - redis-server
       - --requirepass
@@ -42,7 +42,7 @@ services:
     environment:
       REDISCLI_AUTH: ${REDIS_PASSWORD:?set REDIS_PASSWORD, letters and digits}
     healthcheck:
-      # An error reply, of a server that still loads or wants a password, is no health; and redis-cli exits with 0 on it.
+      # Check for PONG, because redis-cli exits with 0 on an error reply, as when Redis is loading or needs a password.
       test: ['CMD-SHELL', 'redis-cli ping | grep -q PONG']
       interval: 5s
       timeout: 3s
@@ -66,7 +66,7 @@ services:
       redis:
         condition: service_healthy
     healthcheck:
-      # Whether it lives. Where traffic waits for it, /readyz says whether it consumes.
+      # Checks liveness. Use /readyz if something must wait until the worker is consuming.
       test:
         - CMD
         - node
@@ -77,17 +77,17 @@ services:
       start_period: 20s
       retries: 3
     init: true
-    # Running tasks may end; what has not started goes back to the queue at once.
+    # Time for running tasks to finish. Tasks that have not started are requeued immediately.
     stop_grace_period: 60s
     restart: unless-stopped
     logging: *logging
 
-  # One service for each set of queues: what is slow or heavy keeps nobody else waiting.
+  # One service per set of queues, so that slow or heavy tasks do not delay the others.
   worker-slow:
     <<: *worker
     command: celeriac worker -l info -E -Q slow,reports -c 10 -n slow@%h
 
-  # Sends the periodic tasks of CELERIAC_MODULE; one only. To keep its file, mount a volume and name it here.
+  # Sends the periodic tasks of CELERIAC_MODULE. Run only one. To keep its schedule file, point -s at a mounted volume.
   beat:
     <<: *worker
     command: celeriac beat -l info -s /tmp/beat-schedule

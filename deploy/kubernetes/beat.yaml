@@ -1,5 +1,5 @@
-# Sends the periodic tasks. One is enough: what it knows is in Redis, so a new one goes on where it was. If there are two for
-# a moment, or on purpose, one sends and the other waits for the lock.
+# Sends the periodic tasks. One replica is enough: its state is in Redis, so a replacement continues where it stopped.
+# If two run, briefly or on purpose, one sends and the other waits for the lock.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

@@ -13,7 +13,7 @@ spec:
       labels: { app: flower, redis: client }
     spec:
       automountServiceAccountToken: false
-      # A service named flower would set FLOWER_PORT, which Flower takes for its own.
+      # A Service named flower would set FLOWER_PORT, which Flower would read as its own option.
       enableServiceLinks: false
       securityContext:
         runAsNonRoot: true
@@ -23,7 +23,7 @@ spec:
         - name: flower
           image: celeriac-flower
           args: [celery, flower, --address=0.0.0.0, --port=5555]
-          # Only what it needs: CELERY_APP names a module that its Python does not have.
+          # Pass only the variables that Flower needs. The shared CELERY_APP names a module that Python cannot import.
           env:
             - name: CELERY_BROKER_URL
               valueFrom: { secretKeyRef: { name: celeriac, key: CELERY_BROKER_URL } }

@@ -1,5 +1,6 @@
-# Anyone who can reach Redis can run and stop tasks, so only what is labelled `redis: client` gets there; your Python
-# producers and workers need the label too. KEDA's operator may ask for the lengths of queues (docs/run/deploying.md).
+# Anyone who can reach Redis can run and stop tasks, so only pods labelled `redis: client` may connect. Your Python
+# producers and workers need the label too. KEDA's operator may also connect, to read queue lengths
+# (docs/run/deploying.md).
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -14,7 +15,7 @@ spec:
           podSelector: { matchLabels: { app: keda-operator } }
       ports: [{ port: 6379 }]
 ---
-# Probes and metrics ask for no password. The kubelet's probes always pass; of the others only Prometheus does.
+# Probes and metrics have no authentication, so only Prometheus may connect. The kubelet's probes are always allowed.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

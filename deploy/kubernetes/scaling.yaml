@@ -12,12 +12,12 @@ spec:
   advanced:
     horizontalPodAutoscalerConfig:
       behavior:
-        # A worker that is ended puts back what it held. Few ends cost less than many.
+        # A stopping worker requeues its messages, so frequent scale-downs are costly.
         scaleDown: { stabilizationWindowSeconds: 300 }
   triggers:
     - type: prometheus
       metadata:
         serverAddress: http://prometheus.monitoring:9090
         query: max(celery_queue_length{queue="celery"})
-        # Messages for each worker: about what one finishes in ten seconds.
+        # Queued messages per worker: about as many as one worker finishes in ten seconds.
         threshold: '1000'

@@ -5,9 +5,9 @@ metadata:
 stringData:
   # The password of redis.yaml. The two URLs must have the same one.
   REDIS_PASSWORD: password
-  # In a password / is written %2F, @ %40 and : %3A.
+  # In a URL's password, write / as %2F, @ as %40 and : as %3A.
   CELERY_BROKER_URL: redis://:password@redis:6379/0
   CELERY_RESULT_BACKEND: redis://:password@redis:6379/1
-  # Who may use the job manager: docs/run/job-manager.md.
+  # The job manager's API keys. See docs/run/job-manager.md.
   CELERIAC_MANAGER_API_KEYS: '{"admin": {"key": "16 characters or more", "role": "admin"}}'
   FLOWER_BASIC_AUTH: user:password

@@ -1,11 +1,11 @@
-# What all processes share and nobody need hide.
+# Non-secret settings that all processes share.
 apiVersion: v1
 kind: ConfigMap
 metadata:
   name: celeriac
 data:
   CELERY_APP: ./tasks.ts
-  # TERM ends a worker at once, but for what runs: that has 60 seconds, and then goes back to its queue if it acknowledges
-  # late. The worker's terminationGracePeriodSeconds must be longer.
+  # SIGTERM stops a worker immediately, except that running tasks get 60 seconds to finish. After that, tasks that
+  # acknowledge late are requeued. The worker's terminationGracePeriodSeconds must be longer.
   REMAP_SIGTERM: SIGQUIT
   CELERY_WORKER_SOFT_SHUTDOWN_TIMEOUT: '60'

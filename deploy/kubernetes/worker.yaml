@@ -35,7 +35,7 @@ spec:
             httpGet: { path: /livez, port: probes }
             periodSeconds: 1
             failureThreshold: 60
-          # It fails where the event loop is dead, not where Redis is away: a new start brings no Redis back.
+          # Fails if the event loop is stuck, but not during a Redis outage, which a restart cannot fix.
           livenessProbe:
             httpGet: { path: /livez, port: probes }
             periodSeconds: 10
@@ -44,14 +44,14 @@ spec:
             httpGet: { path: /readyz, port: probes }
             periodSeconds: 5
           resources:
-            # Pool async uses one core. With -P prefork count one for each process.
+            # The async pool uses one core. With -P prefork, allow one core per process.
             requests: { cpu: 250m, memory: 256Mi }
             limits: { memory: 512Mi }
           securityContext:
             allowPrivilegeEscalation: false
             capabilities: { drop: [ALL] }
 ---
-# While nodes are drained, one worker at most is away.
+# At most one worker is unavailable while nodes are drained.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

@@ -1,4 +1,4 @@
-/** The app of the workers, with the settings that the Python side reads too. */
+/** The workers' app. It shares its settings with the Python side. */
 import { mkdirSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

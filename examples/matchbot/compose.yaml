@@ -66,7 +66,7 @@ services:
     volumes:
       - redis:/data
 
-  # For more of them: docker compose up -d --scale worker=3
+  # To run more workers: docker compose up -d --scale worker=3
   worker:
     <<: *node
     command: celeriac -A app.ts worker -l info -E -Q default,file_processing,ai_matching,reports,cleanup

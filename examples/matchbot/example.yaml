@@ -1,6 +1,6 @@
 about: orders as customers save them, matched to articles by a model, reported as a spreadsheet, by e-mail and by webhook
 env:
-  SCHEDULE: ../../.cache/example/matchbot/schedule.json # when the beat sent what
+  SCHEDULE: ../../.cache/example/matchbot/schedule.json # the last run times
   OPENAI_BASE_URL: $MODEL_URL
   OPENAI_API_KEY: ${OPENAI_API_KEY:-none}
   SMTP_URL: $MAIL_URL

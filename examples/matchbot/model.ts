@@ -5,7 +5,7 @@ import { loadModel } from './embeddings/embed.ts';
 import { HOST, PORT } from './listen.ts';
 
 let loading: ReturnType<typeof loadModel> | undefined;
-/** What fails is tried again with the next request. */
+/** Loads the model once. If that fails, the next request tries again. */
 const model = (): ReturnType<typeof loadModel> =>
   (loading ??= loadModel().catch((error: unknown) => {
     loading = undefined;
@@ -33,5 +33,5 @@ api.post('/embeddings', async (request, response) => {
 const server = api.listen(PORT, HOST, () => {
   console.log(`The model is ready at http://${HOST}:${(server.address() as AddressInfo).port}`);
 });
-// Requests wait for it. The first one says what is wrong.
+// Preload the model. Requests wait for it, and the first one reports any error.
 model().catch(() => undefined);

@@ -1,6 +1,6 @@
 /*
- * The same calls as scripts/python/producer.py, from JavaScript: what the quickstart runs where there is no Python.
- * Exit code 0 only when every result was right.
+ * Makes the same calls as scripts/python/producer.py from JavaScript. The quickstart runs it if Python is missing.
+ * Exits with 0 only if every result is correct.
  */
 import { add, app, shout } from './tasks.mjs';
 

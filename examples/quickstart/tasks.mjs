@@ -1,5 +1,5 @@
 /*
- * The quickstart's task module: what a worker runs when anybody, in Python or in TypeScript, sends these names.
+ * The quickstart's task module. Python and TypeScript clients call these tasks by name.
  * Start a worker on it with `npm run worker -- -A examples/quickstart/tasks.mjs -l info`.
  */
 import { Celeriac } from 'celeriac';
@@ -9,10 +9,10 @@ export const app = new Celeriac('quickstart');
 
 export const add = app.task('tasks.add', (x, y) => x + y);
 
-// A string it can shout. Anything else fails the task, with an exception that Python raises again as its own.
+// Converts a string to uppercase. Any other value fails the task with an exception that Python re-raises.
 export const shout = app.task('tasks.shout', (text) => text.toUpperCase());
 
-// A job: it may be paused between any two steps, and goes on there when it is resumed, on whatever worker.
+// A job. It can be paused between any two steps, and resumed from there on any worker.
 export const count = app.task('jobs.count', { bind: true, job: true }, async (task, steps) => {
   task.log.info(`counts to ${steps}`);
   const items = Array.from({ length: steps }, (_, step) => step);

@@ -1,4 +1,4 @@
-/** Where the athlete is: in the middle of all that moves. */
+/** Locates the athlete at the center of all moving pixels. */
 import { HEIGHT, WIDTH, type Frame } from './frames.ts';
 
 /** From 0 to 1, from the left and from the top; null where nothing moves. */

@@ -1,4 +1,4 @@
-/** A video as small grey frames, in which only what has moved since the frame before is bright. */
+/** Decodes a video into small grey frames, in which only pixels that changed since the previous frame are bright. */
 import { execa } from 'execa';
 
 export const FRAMES_PER_SECOND = 25;

@@ -1,4 +1,4 @@
-/** The video again, with a mark that follows the athlete. */
+/** Renders the video with a marker that follows the athlete. */
 import { randomUUID } from 'node:crypto';
 import { rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -30,7 +30,7 @@ export async function* render(
   }
 }
 
-/** For ffmpeg's filter sendcmd. */
+/** Returns the command that moves the marker, for ffmpeg's sendcmd filter. */
 function moveMark(place: Place, frame: number): string {
   const seconds = frame / FRAMES_PER_SECOND;
   return place === null ? '' : `${seconds} drawbox x iw*${place.x}-w/2, drawbox y ih*${place.y}-h/2;`;

@@ -1,4 +1,4 @@
-/** What the video workers do: find the athlete in each frame, and render the video with a mark that follows them. */
+/** The video task: finds the athlete in each frame, and renders the video with a marker that follows them. */
 import { rm } from 'node:fs/promises';
 import { Celeriac } from 'celeriac';
 import { distanceOf, findAthlete } from './athlete.ts';
@@ -10,7 +10,7 @@ export const app = new Celeriac('shadow_trainer', {
   taskTimeLimit: 30 * 60,
 });
 
-/** What Python sends. */
+/** The argument that Python sends. */
 interface VideoJob {
   input_path: string;
   output_path: string;
@@ -20,7 +20,7 @@ export const processVideo = app.task(
   'tasks.video_processing.process_video_task',
   {
     bind: true,
-    job: true, // can be paused, and goes on at the frame where it stopped
+    job: true, // can be paused, and resumes at the frame where it stopped
     onSuccess: (task, result) => task.log.info('rendered', { result }),
     onFailure: (task) => rm((task.request.args[0] as VideoJob).output_path, { force: true }),
   },

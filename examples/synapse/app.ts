@@ -1,4 +1,4 @@
-/** The app of the workers, with the settings that the Python side reads too. */
+/** The workers' app. It shares its settings with the Python side. */
 import { Celeriac } from 'celeriac';
 
 export const app = new Celeriac('synapse');

@@ -15,6 +15,6 @@ export type Rule = z.infer<typeof Rule>;
 export interface Finding {
   attribute: string;
   rule: Rule;
-  /** Rows that break it. */
+  /** The number of rows that violate the rule. */
   broken: number;
 }

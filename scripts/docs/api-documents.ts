@@ -74,7 +74,7 @@ const OPTIONS: TypeDocOptions & PluginOptions = {
 export interface ApiDocuments {
   /** The text of each page by its file name. */
   readonly pages: ReadonlyMap<string, string>;
-  /** False if a public name has no doc comment, or a link in one leads nowhere. TypeDoc has printed which. */
+  /** False if a public name has no doc comment, or a doc link is broken. TypeDoc prints the details. */
   readonly isValid: boolean;
 }
 

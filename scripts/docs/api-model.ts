@@ -10,7 +10,7 @@ import {
   type Reflection,
 } from 'typedoc';
 
-/** Removes what programs should not use or can read elsewhere. */
+/** Removes the members that programs should not use or that are documented elsewhere. */
 export function prune(project: ProjectReflection): void {
   const rules = [isDeprecated, isInnerConstructor, isRepeated, isSymbolHook, isPythonName, isErrorOverload];
   for (const reflection of Object.values(project.reflections).filter((each) => rules.some((rule) => rule(each))))

@@ -92,6 +92,6 @@ function parentOf(pid) {
   try {
     return Number(/^PPid:\s+(\d+)/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]);
   } catch {
-    return undefined; // ended meanwhile
+    return undefined; // the process has exited
   }
 }

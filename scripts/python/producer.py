@@ -1,8 +1,8 @@
-"""The quickstart's producer: an ordinary Celery program that has never heard of celeriac.
+"""The quickstart's producer: an ordinary Celery program that uses nothing from celeriac.
 
 The functions are empty because a producer needs only their names. examples/quickstart/tasks.mjs implements them.
-Broker and result backend come from CELERY_BROKER_URL and CELERY_RESULT_BACKEND, which Celery reads by itself.
-Exit code 0 only when every result was right.
+Broker and result backend come from CELERY_BROKER_URL and CELERY_RESULT_BACKEND, which Celery reads by itself. Exit
+code 0 only when every result was right.
 """
 
 import sys

@@ -1,4 +1,4 @@
-/** How long `app.why` takes for the oldest of many waiting tasks, which its search reaches last. No worker runs. */
+/** Measures `app.why` for the oldest of many waiting tasks, which its search reaches last. No worker runs. */
 import { Celeriac } from 'celeriac';
 
 const TRIES = 9;

@@ -1,9 +1,9 @@
-/** What a text means, as a vector of length 1: by a sentence transformer in the format ONNX. */
+/** Embeds a text as a unit vector, with a sentence transformer in ONNX format. */
 import { Tokenizer } from '@huggingface/tokenizers';
 import { env, InferenceSession, Tensor } from 'onnxruntime-web';
 import { modelFile } from './files.ts';
 
-// More threads take longer to start than the texts to embed.
+// Starting more threads would take longer than embedding the texts.
 env.wasm.numThreads = 1;
 
 export async function loadModel(): Promise<(text: string) => Promise<number[]>> {
@@ -28,7 +28,7 @@ export async function loadModel(): Promise<(text: string) => Promise<number[]>> 
   };
 }
 
-/** Of the vectors of all tokens. */
+/** Returns the mean of all token vectors, normalized to length 1. */
 function meanDirection({ data, dims }: Tensor): number[] {
   const size = dims.at(-1) ?? 0;
   const sum = new Float64Array(size);

@@ -1,10 +1,10 @@
-/** The files of the model: in a folder, or from Hugging Face, from where each is downloaded once. */
+/** Reads the model's files from a folder, or downloads each once from Hugging Face. */
 import { randomUUID } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { mkdir, readFile, rename, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 
-/** Its name there, or the folder. */
+/** A model name on Hugging Face, or a local folder. */
 const MODEL = process.env['MATCHBOT_MODEL'] ?? 'Xenova/all-MiniLM-L6-v2';
 const HUB = process.env['HF_ENDPOINT'] ?? 'https://huggingface.co';
 const CACHE = join(import.meta.dirname, '../../../.cache/models');
@@ -15,7 +15,7 @@ export async function modelFile(name: string): Promise<Buffer> {
   if (!existsSync(path)) {
     const bytes = await download(`${HUB}/${MODEL}/resolve/main/${name}`);
     await mkdir(dirname(path), { recursive: true });
-    // Whole or not at all, whoever else downloads it.
+    // Write atomically, because another process may be downloading the same file.
     const draft = `${path}.${randomUUID()}`;
     await writeFile(draft, bytes);
     await rename(draft, path);

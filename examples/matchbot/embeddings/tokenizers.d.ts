@@ -1,4 +1,4 @@
-/** The package's own declarations are for bundlers only: Node.js finds no file by half its name. */
+/** The package's own declarations work only with bundlers, because their imports omit the file extensions. */
 declare module '@huggingface/tokenizers' {
   export class Tokenizer {
     constructor(rules: object, config: object);

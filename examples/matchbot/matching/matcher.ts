@@ -3,7 +3,7 @@ export type Matcher = (texts: string[]) => Promise<Found[]>;
 
 export interface Found {
   name: string | null;
-  /** From 0 to 1, which is the same. */
+  /** From 0 to 1, where 1 is an exact match. */
   score: number;
   by: 'meaning' | 'spelling';
 }

@@ -3,10 +3,10 @@ import { circuitBreaker, inBatches } from 'celeriac';
 import OpenAI from 'openai';
 import { closest, type Matcher } from './matcher.ts';
 
-/** In one request. */
+/** The maximum number of texts per request. */
 const MOST_TEXTS = 2048;
 
-/** Leaves a service alone that is down, for half a minute. */
+/** Stops calling the service for 30 seconds when it is down. */
 const service = circuitBreaker('embeddings', { failures: 2, resetAfter: 30 });
 
 export function byMeaning(names: string[], signal: AbortSignal): Matcher {
@@ -31,6 +31,6 @@ export function byMeaning(names: string[], signal: AbortSignal): Matcher {
   };
 }
 
-/** How alike two texts are, as the vectors have length 1. */
+/** The cosine similarity of two texts, since their vectors have length 1. */
 const dotProduct = (one: number[], other: number[]): number =>
   one.reduce((sum, value, place) => sum + value * (other[place] ?? 0), 0);

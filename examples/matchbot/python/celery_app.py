@@ -1,4 +1,4 @@
-"""Celery, as the backend uses it: the names of its tasks, which run in TypeScript."""
+"""The backend's Celery app. It declares only the names of the tasks, which run in TypeScript."""
 
 import json
 from pathlib import Path

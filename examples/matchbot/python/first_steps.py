@@ -1,4 +1,4 @@
-"""Whether a new installation works: its health, a sum, progress, a task that needs another try, and one that fails."""
+"""Checks a new installation: its health, a sum, progress, a task that retries, and a task that fails."""
 
 import json
 import os

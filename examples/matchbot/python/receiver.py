@@ -1,4 +1,4 @@
-"""Another system, which is told of reports. It takes only what was signed just now (standardwebhooks.com)."""
+"""Receives the report webhooks. Accepts only requests with a valid, recent signature (standardwebhooks.com)."""
 
 import base64
 import hashlib

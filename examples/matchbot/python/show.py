@@ -1,4 +1,4 @@
-"""What the backend does with files that customers upload."""
+"""Shows how the backend processes the files that customers upload."""
 
 import os
 from pathlib import Path
@@ -12,7 +12,7 @@ MAIL_TO = os.environ.get("MAIL_TO", "sales@example.com")
 
 
 def process(file):
-    """Reads the orders and the articles side by side, matches them, writes a report and tells of it."""
+    """Reads the orders and the articles in parallel, matches them, writes a report and sends notifications."""
     tables = group(
         read_table.s(str(file), ["item", "quantity", "date"]),
         read_table.s(str(HERE / "articles.csv"), ["item"]),

@@ -1,4 +1,4 @@
-/** The sheets of a file, whether it was saved as XLSX, as PDF or as any kind of CSV. */
+/** Reads the sheets of an XLSX, PDF or CSV file. */
 import { readFile } from 'node:fs/promises';
 import Papa from 'papaparse';
 import readExcelFile from 'read-excel-file/node';
@@ -10,7 +10,7 @@ import { decodeText } from './text.ts';
 /** @param columns - the titles by which the table is found in a PDF */
 export async function readSheets(path: string, columns: readonly string[], codePage: string | null): Promise<Sheet[]> {
   const bytes = await readFile(path);
-  // The first bytes tell the format; the name may say anything.
+  // Detect the format from the first bytes, because the file name may be wrong.
   const start = bytes.toString('latin1', 0, 5);
   if (start === '%PDF-') return [await readPdf(bytes, columns)];
   if (start.startsWith('PK\x03\x04')) return readXlsx(bytes);
@@ -30,7 +30,7 @@ async function readXlsx(bytes: Buffer): Promise<Sheet[]> {
 }
 
 function readCsv(text: string): Sheet {
-  // Empty lines spoil the guess of the separator, but they count in the numbers of the rows.
+  // Skip empty lines only to detect the delimiter. They still count for the row numbers.
   const { delimiter } = Papa.parse(text, { skipEmptyLines: 'greedy', preview: 1 }).meta;
   const { data, errors } = Papa.parse<string[]>(text, { delimiter });
   const quotes = errors.find(({ type }) => type === 'Quotes');

@@ -1,4 +1,4 @@
-/** Dates as people and spreadsheets write them, in ISO 8601. */
+/** Converts dates, as people and spreadsheets write them, to ISO 8601. */
 import { FileError } from './file-error.ts';
 
 const DAY_MS = 24 * 60 * 60 * 1000;
@@ -22,7 +22,7 @@ type DateOrder = 'day first' | 'month first';
 export const looksLikeDate = (text: string): boolean =>
   SERIAL.test(text) || NUMERIC.test(text) || namedPartsOf(text) !== undefined;
 
-/** The order of day and month in a column: one 25/11/2026 settles it, unless another date contradicts. */
+/** Infers the order of day and month in a column. One date such as 25/11/2026 decides it, unless another conflicts. */
 export function dateOrderOf(column: readonly string[]): DateOrder | undefined {
   const orders = new Set(column.flatMap((text) => evidentOrderOf(text) ?? []));
   return orders.size === 1 ? [...orders][0] : undefined;

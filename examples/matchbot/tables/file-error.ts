@@ -1,2 +1,2 @@
-/** Something that the owner of a file can mend. */
+/** An error that the file's owner can fix. */
 export class FileError extends Error {}

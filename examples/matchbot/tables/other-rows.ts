@@ -1,7 +1,7 @@
-/** Tells totals and notes from the entries of a table. */
+/** Distinguishes totals and notes from the entries of a table. */
 import { looksLikeDate } from './dates.ts';
 
-/** The texts of a row, by the titles of the columns that were asked for. */
+/** The text of a row's cells, by the titles of the requested columns. */
 export type Texts = Record<string, string>;
 
 const TOTAL = '(?:(?:grand|sub)[- ]?)?(?:totals?|sum)|(?:zwischen|gesamt)?summe|gesamt';
@@ -22,7 +22,7 @@ export function reasonToLeaveOut(row: Texts, name: string, above: readonly Texts
   // "Total November" is a total and "Total care toothpaste" is not: the numbers decide.
   const isLabelled = Object.values(row).some((text) => WITH_TOTAL.test(text));
   if (isLabelled && sumsFromBelow(above).includes(numberOf(quantity))) return 'a total';
-  // A label in any language: the first row without a date, with the sum of all rows above it.
+  // Detect a total in any language: the first row without a date, if it has the sum of all rows above it.
   const isFirstUndated = above.length > 1 && above.every((entry) => (entry['date'] ?? '') !== '');
   return isFirstUndated && sumsFromBelow(above).at(-1) === numberOf(quantity) ? 'a total' : undefined;
 }

@@ -8,7 +8,7 @@ interface Span {
   right: number;
 }
 
-/** Words that stand together on one baseline. */
+/** Adjacent words on one baseline. */
 interface Phrase extends Span {
   text: string;
 }
@@ -42,7 +42,7 @@ export async function readPdf(bytes: Buffer, columns: readonly string[]): Promis
   let titles: TextLine | undefined;
   for (const [index, lines] of pages.entries()) {
     const place = `page ${index + 1}`;
-    // What stands above the titles is the head of the page. A page without titles continues the table.
+    // Text above the titles is the page header. A page without titles continues the table.
     const head = lines.findIndex(hasTitles);
     titles = lines[head] ?? titles;
     if (titles === undefined) continue;
@@ -60,7 +60,7 @@ export async function readPdf(bytes: Buffer, columns: readonly string[]): Promis
 
 const textsOf = ({ phrases }: TextLine): string[] => phrases.map(({ text }) => text);
 
-/** From the top of the page to its bottom. */
+/** Groups the text into lines, from the top of the page to the bottom. */
 function linesOf(items: readonly StructuredTextItem[]): TextLine[] {
   const lines: { y: number; fontSize: number; items: StructuredTextItem[] }[] = [];
   for (const item of items.filter(({ str }) => str.trim() !== '').sort((one, other) => other.y - one.y)) {
@@ -85,7 +85,10 @@ function phrasesOf(items: readonly StructuredTextItem[]): Phrase[] {
   return phrases;
 }
 
-/** Where the columns are. A title may be aligned left and its numbers right, so the complete lines count too. */
+/**
+ * Returns the horizontal extent of each column. A title may be aligned left and its numbers right, so the complete
+ * lines count too.
+ */
 function spansOf(titles: TextLine, body: readonly TextLine[]): Span[] {
   const complete = body.filter(({ phrases }) => phrases.length === titles.phrases.length);
   return titles.phrases.map((title, column) => {

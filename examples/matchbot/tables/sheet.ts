@@ -1,4 +1,4 @@
-/** What the readers of all formats return. */
+/** The types that the readers of all file formats return. */
 import type { CellValue } from 'read-excel-file/node';
 
 export type Cell = CellValue | null;

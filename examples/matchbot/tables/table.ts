@@ -1,4 +1,4 @@
-/** The columns that somebody needs of a file, found by their titles. */
+/** Extracts the requested columns from a file by their titles. */
 import { dateOrderOf, isoDate } from './dates.ts';
 import { FileError } from './file-error.ts';
 import { reasonToLeaveOut, type Texts } from './other-rows.ts';

@@ -1,7 +1,7 @@
-/** The text of a file, in whatever encoding Excel, Windows or Numbers saved it. */
+/** Decodes a text file in any encoding that Excel, Windows or Numbers uses. */
 import { FileError } from './file-error.ts';
 
-/** @param codePage - of files from before Unicode, such as `windows-1252`; their bytes don't tell it */
+/** @param codePage - the encoding of non-Unicode files, such as `windows-1252`, which cannot be detected */
 export function decodeText(bytes: Uint8Array, codePage: string | null = null): string {
   const [first, second] = bytes;
   // UTF-16 begins with a byte order mark, or with a letter and a zero.

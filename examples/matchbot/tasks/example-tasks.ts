@@ -1,4 +1,4 @@
-/** To try a new installation with: a sum, progress, and a task that needs another try. */
+/** Tasks for checking a new installation: a sum, progress, and a retry. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { app } from '../app.ts';
 

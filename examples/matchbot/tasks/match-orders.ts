@@ -1,4 +1,4 @@
-/** Finds the article that a customer means: by meaning or, while the model is away, by spelling. */
+/** Matches each order to an article by meaning, or by spelling while the model is unavailable. */
 import { inBatches } from 'celeriac';
 import { app } from '../app.ts';
 import type { Found } from '../matching/matcher.ts';
@@ -17,7 +17,7 @@ export const matchOrders = app.task(
     const names = articles.rows.map(({ item }) => item ?? '');
     const model = byMeaning(names, task.signal);
     const fallback = bySpelling(names);
-    // After a crash or a pause no batch is paid for again.
+    // Checkpoints avoid paying for finished batches again after a crash or a pause.
     const { results } = await task.processWithCheckpoints(
       inBatches(orders.rows, 4),
       async (batch) => {

@@ -1,4 +1,4 @@
-/** Reads columns of a file, as somebody has saved it. */
+/** Reads the given columns from an uploaded file. */
 import { basename } from 'node:path';
 import { app } from '../app.ts';
 import { readSheets } from '../tables/cells.ts';
@@ -7,7 +7,7 @@ import { tableOf, type Table } from '../tables/table.ts';
 
 export const readTable = app.task(
   'app.tasks.files.read_table',
-  { throws: [FileError] }, // part of a day's work: no alarm in the log
+  { throws: [FileError] }, // an expected failure, so it is not logged as an error
   async (path: string, columns: string[], codePage: string | null = null): Promise<Table> => {
     try {
       return tableOf(await readSheets(path, columns, codePage), columns);

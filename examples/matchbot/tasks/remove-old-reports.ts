@@ -1,4 +1,4 @@
-/** Removes reports that nobody needs any more. The beat sends it each day. */
+/** Removes old reports. The beat sends this task daily. */
 import { readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { app, REPORTS } from '../app.ts';

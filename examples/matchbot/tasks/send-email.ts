@@ -1,9 +1,9 @@
-/** Tells a person of a report, with the spreadsheet attached. */
+/** Emails a report, with the spreadsheet attached. */
 import { createTransport } from 'nodemailer';
 import { app } from '../app.ts';
 import type { Report } from './write-report.ts';
 
-/** SMTP's codes from here on mean that another try would fail too. */
+/** SMTP codes from this value up are permanent errors, so a retry would fail too. */
 const PERMANENT_FROM = 500;
 
 export const sendEmail = app.task(
@@ -16,7 +16,7 @@ export const sendEmail = app.task(
       await createTransport(url).sendMail({
         from,
         to,
-        messageId: `<${task.request.id}@matchbot>`, // the same in each try, so that a mailbox can drop a duplicate
+        messageId: `<${task.request.id}@matchbot>`, // constant across retries, so that a mailbox can drop a duplicate
         subject: `Orders matched: ${report.orders}, to check: ${report.doubtful}`,
         text: `The report is attached. Rows that were left out: ${report.leftOut}.`,
         attachments: [{ filename: 'report.xlsx', path: report.path }],

@@ -1,4 +1,4 @@
-/** Tells another system of a report, signed as standardwebhooks.com says, so that it knows who speaks. */
+/** Sends a report to a webhook. The signature (standardwebhooks.com) lets the receiver verify the sender. */
 import { Webhook } from 'standardwebhooks';
 import { app } from '../app.ts';
 import type { Report } from './write-report.ts';
@@ -9,7 +9,7 @@ export const sendWebhook = app.task(
   async (task, report: Report): Promise<Report> => {
     const { WEBHOOK_URL: url = '', WEBHOOK_SECRET: secret = '' } = process.env;
     const body = JSON.stringify({ type: 'report.ready', data: report });
-    const id = task.request.id; // the same in each try, so nobody is told twice
+    const id = task.request.id; // constant across retries, so that the receiver can drop duplicates
     const now = new Date();
     const response = await fetch(url, {
       method: 'POST',

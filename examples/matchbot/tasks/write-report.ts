@@ -5,10 +5,10 @@ import { app, REPORTS } from '../app.ts';
 import type { LeftOut, Table } from '../tables/table.ts';
 import type { Match } from './match-orders.ts';
 
-/** Below this score somebody had better look. */
+/** Matches below this score need a manual check. */
 const SURE_FROM = 0.55;
 
-/** Text, also where a customer wrote `=1+1`. */
+/** Writes a cell as text, so that input such as `=1+1` does not become a formula. */
 const text = (value: string | null | undefined): CellObject => ({ type: String, value: value ?? '' });
 
 const COLUMNS: Column<Match>[] = [

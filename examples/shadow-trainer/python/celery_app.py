@@ -1,4 +1,4 @@
-"""Celery, as the API uses it: the name of its task, which runs in TypeScript."""
+"""The API's Celery app. It declares only the name of the task, which runs in TypeScript."""
 
 from celery import Celery
 

@@ -1,4 +1,4 @@
-"""The new manager: the same methods, but the record is in Redis, and whatever worker is free does the work."""
+"""The new manager has the same methods, but stores jobs in Redis and runs them on any free worker."""
 
 import json
 from uuid import uuid4

@@ -1,4 +1,4 @@
-"""A video to work on: ten seconds of somebody who runs to and fro and jumps."""
+"""Generates a ten-second sample video of a figure that runs back and forth and jumps."""
 
 import subprocess
 

@@ -1,4 +1,4 @@
-"""The old manager: threads of the API's own process work, and a restart forgets every job."""
+"""The old manager runs jobs in threads of the API process, so a restart loses them all."""
 
 from concurrent.futures import ThreadPoolExecutor
 from uuid import uuid4

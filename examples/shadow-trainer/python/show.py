@@ -1,4 +1,4 @@
-"""The same video through the old manager and through the new one, and one that takes too long."""
+"""Processes the same video with the old and the new manager, and shows a job that takes too long."""
 
 import filecmp
 import os
@@ -11,7 +11,7 @@ from job_manager import JobManager
 
 
 def job_manager():
-    """The flag. Unset it, and everything is as it was."""
+    """The feature flag. Unset it to use the old manager."""
     return CeleryJobManager() if os.environ.get("USE_CELERY") else JobManager()
 
 

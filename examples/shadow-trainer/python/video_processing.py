@@ -1,4 +1,4 @@
-"""What the threads of the old manager do: the same steps as the worker in frames.ts, athlete.ts and render.ts."""
+"""The old manager's video processing: the same steps as the worker in frames.ts, athlete.ts and render.ts."""
 
 import math
 import subprocess

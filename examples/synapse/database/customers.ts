@@ -3,11 +3,11 @@ import postgres, { type Fragment } from 'postgres';
 import type { Rule } from '../rules.ts';
 
 export const sql = postgres(process.env['DATABASE_URL'] ?? 'postgres://localhost/synapse', {
-  max: 1, // as many as PGlite serves
+  max: 1, // PGlite's connection limit
   onnotice: () => undefined,
 });
 
-/** What the language model is told of an attribute: how its values look, and those that many customers share. */
+/** Describes an attribute to the language model: the shapes of its values, and its most frequent values. */
 export interface Profile {
   attribute: string;
   shapes: string[];

@@ -1,4 +1,4 @@
-/** Fills the database with customers as a bank's files have them: the same ones each time, faults included. */
+/** Fills the database with realistic bank customers, including data errors. Every run generates the same rows. */
 import { base, el, en, Faker, ja, uk } from '@faker-js/faker';
 import { sql } from './customers.ts';
 
@@ -8,7 +8,7 @@ const fakerOf = (...locale: (typeof en)[]): Faker => new Faker({ locale: [...loc
 const faker = fakerOf();
 const abroad = [fakerOf(el), fakerOf(ja), fakerOf(uk)];
 
-/** The value; now and then nothing, or one of its faults. */
+/** Usually returns the value, but occasionally an empty or a faulty one. */
 const mostly = (value: string, ...faults: string[]): string =>
   faker.number.float() < 0.97 ? value : faker.helpers.arrayElement(['', ...faults]);
 
@@ -36,7 +36,7 @@ const customers = Array.from({ length: ROWS }, (_, index) => {
   };
 });
 
-// A schema of the example's own: the database may be yours.
+// Use a separate schema, because this may be your own database.
 await sql`create schema if not exists celeriac_example`;
 await sql`drop table if exists celeriac_example.customers, celeriac_example.rules`;
 await sql`

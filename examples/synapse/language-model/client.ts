@@ -1,4 +1,4 @@
-/** What is asked of the language model: OpenAI's, or any that OPENAI_BASE_URL names. */
+/** The requests to the language model: OpenAI's, or the one at OPENAI_BASE_URL. */
 import OpenAI from 'openai';
 import { zodResponseFormat } from 'openai/helpers/zod';
 import type { Profile } from '../database/customers.ts';
@@ -6,7 +6,7 @@ import { Rules, type Finding, type Rule } from '../rules.ts';
 
 const MODEL = 'gpt-5-mini';
 
-// Retries are the tasks': while they wait, their slot is free.
+// The tasks retry instead of the client, because a task frees its slot while it waits for a retry.
 const openai = new OpenAI({ maxRetries: 0 });
 
 export async function suggestRules(profile: Profile, signal: AbortSignal): Promise<Rule[]> {

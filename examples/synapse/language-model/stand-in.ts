@@ -1,4 +1,4 @@
-/** Stands in for the language model: OpenAI's API, a few rules of thumb behind it, and an outage. */
+/** A stand-in for the language model. It serves OpenAI's API with simple heuristics, and simulates an outage. */
 import express from 'express';
 import type { AddressInfo } from 'node:net';
 import type { Profile } from '../database/customers.ts';

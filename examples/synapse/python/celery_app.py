@@ -1,4 +1,4 @@
-"""Celery, as the application has always had it. The names of its tasks stay; what they do is in TypeScript now."""
+"""The application's existing Celery app. The tasks keep their names, but are implemented in TypeScript."""
 
 import json
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""The application's own job manager: Celery, and a few keys in Redis. It has never heard of celeriac."""
+"""The application's own job manager. It uses only Celery and a few Redis keys, and nothing from celeriac."""
 
 import json
 
@@ -33,7 +33,7 @@ class JobManager:
         self.redis.set(f"job:pause:{job_id}", "1", ex=KEPT)
 
     def resume_job(self, job_id):
-        """Goes on from the checkpoint, as a new job."""
+        """Resumes from the checkpoint, as a new job."""
         meta = json.loads(self.redis.get(f"job:meta:{job_id}"))
         checkpoint = json.loads(self.redis.get(f"checkpoint:{job_id}"))
         metadata = {**meta["metadata"], "resumed_from": job_id}

@@ -1,4 +1,4 @@
-"""What people watch: a job that is paused and resumed, by Python and over HTTP, then a workflow with its result."""
+"""The demo: pauses and resumes a job from Python and over HTTP, then runs a workflow and prints its result."""
 
 import json
 import os

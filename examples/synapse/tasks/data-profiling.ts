@@ -1,11 +1,11 @@
-/** Rules for each attribute of the data, how many rows break them, and a report. */
+/** Generates rules for each attribute, counts the rows that violate them, and writes a report. */
 import { APIConnectionError, InternalServerError, RateLimitError } from 'openai';
 import { app } from '../app.ts';
 import { countBroken, profileOf, rulesOf, saveRules } from '../database/customers.ts';
 import { suggestRules } from '../language-model/client.ts';
 import type { Finding } from '../rules.ts';
 
-/** A job: paused, out of time or failed, it goes on with the first attribute that has no rules yet. */
+/** A job. After a pause, a timeout or a failure, it resumes at the first attribute that has no rules yet. */
 export const generateRules = app.task(
   'app.tasks.data_profiling.generate_rules',
   {
@@ -20,7 +20,7 @@ export const generateRules = app.task(
     task.processWithCheckpoints(
       attributes,
       async (attribute) => {
-        await task.throttle('language-model', '4/s'); // all workers together
+        await task.throttle('language-model', '4/s'); // shared by all workers
         const rules = await suggestRules(await profileOf(attribute), task.signal);
         await saveRules(versionId, attribute, rules);
         task.log.info(`${rules.length} rules for ${attribute}`);
@@ -37,7 +37,7 @@ export const executeRules = app.task(
   },
 );
 
-/** Gets what `execute_rules` found for each attribute. */
+/** Receives the findings of `execute_rules` for each attribute. */
 export const generateReport = app.task('app.tasks.data_profiling.generate_report', (findings: Finding[][]) =>
   findings.flat().sort((one, other) => other.broken - one.broken),
 );

@@ -1,4 +1,4 @@
-/** What the beat sends: tasks that celeriac brings along, under the application's names and in its list of jobs. */
+/** Periodic tasks. They run celeriac's built-in tasks under the application's names, and appear in its job list. */
 import { app } from '../app.ts';
 
 export const cleanupCompletedJobs = app.task(

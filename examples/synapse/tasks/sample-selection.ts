@@ -2,7 +2,7 @@ import { app } from '../app.ts';
 import { pickBroken } from '../database/customers.ts';
 import type { Finding } from '../rules.ts';
 
-/** Customers for people to look at: some for each rule that is broken. */
+/** Samples a few customers for each violated rule, for manual review. */
 export const intelligentSample = app.task(
   'app.tasks.sample_selection.intelligent_sample',
   async (report: Finding[], perRule: number) => {

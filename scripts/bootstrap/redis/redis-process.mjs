@@ -10,7 +10,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { hasEnded, startProgram, stopProgram } from '../processes.mjs';
 import { checkServer } from './redis-facts.mjs';
 
-/** So many that each test file can have one. */
+/** Enough databases for each test file to have its own. */
 const DATABASES = 64;
 const START_LIMIT_MS = 60_000;
 
