@@ -7,13 +7,15 @@ const layers = [
   ['^src/protocol/'],
   ['^src/redis/'],
   ['^src/broker/', '^src/backend/'],
-  ['^src/features/admission/limits/', '^src/features/jobs/store/'],
   ['^src/tasks/', '^src/events/', '^src/signals/'],
-  ['^src/features/history/'],
   ['^src/results/'],
   ['^src/canvas/'],
   ['^src/client/'],
   ['^src/worker/', '^src/beat/'],
+  // The core ends here.
+  ['^src/features/'],
+  ['^src/operations/'],
+  ['^src/app/'],
   ['^src/manager/'],
   ['^src/cli/', '^src/(index|types)\\.ts$', '^src/testing', '^src/celery-node', '^src/sentry/', '^src/express/'],
 ];
@@ -42,6 +44,8 @@ const rooms = {
   worker: [
     'request', 'reporting', 'pool', 'canvas', 'settling', 'gates', 'consumer', 'metrics', 'peers', 'control', 'probes',
   ],
+  features: ['jobs', 'admission', 'history'],
+  'features/jobs': ['store', 'run', 'worker'],
   'worker/pool': ['base', 'loop', 'wire', 'child', 'parent'],
   cli: ['base', 'process', 'worker', 'events', 'doctor', 'adopt', 'commands'],
 };
@@ -99,10 +103,10 @@ module.exports = {
       to: { path: '^src/console/' },
     },
     {
-      name: 'manager-never-knows-the-worker',
+      name: 'only-workers-load-the-worker',
       severity: 'error',
-      from: { path: '^src/manager/' },
-      to: { path: '^src/worker/' },
+      from: { path: '^src/(manager|operations|features)/', pathNot: '^src/features/[^/]+/worker/' },
+      to: { path: '^src/(worker/|app/worker\\.ts$)' },
     },
     onlyIn('ioredis-only-in-redis', 'ioredis', ['^src/redis/']),
     onlyIn('express-only-in-the-api', 'express', ['^src/manager/api/']),

@@ -1,7 +1,4 @@
-/**
- * Return types of the checks ("gates") that a request passes before it starts. consumer/gates.ts defines them and their
- * order.
- */
+/** Return types of the checks ("gates") that a request passes before it starts. src/app/worker.ts lists them. */
 
 /**
  * True if the request may proceed. False if the check has already dealt with its message: acknowledged, postponed or
@@ -10,13 +7,7 @@
 export type GateResult = boolean | Promise<boolean>;
 
 /**
- * Returned by a check that defers its decision about a request. The check must later call its `Resume` callback exactly
- * once.
+ * Returned by a gate that defers its decision, and later calls `Gates.resume` exactly once. Unlike a promise, that takes
+ * effect synchronously, so no other request can take the free slot between the decision and its effect.
  */
 export const LATER = Symbol('later');
-
-/**
- * Callback for the decision of a check that returned `LATER`. Unlike a promise, it takes effect synchronously, so no
- * other request can take the free slot between the decision and its effect.
- */
-export type Resume<Waiting> = (request: Waiting, passes: boolean) => void;

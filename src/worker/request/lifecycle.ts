@@ -16,7 +16,7 @@
  *                                                                    leave    abandoned   a cold shutdown
  *   settling    its outcome is being stored                          leave    left        the end of `settle`
  *   abandoned   its message is requeued, but its handler still runs  stop     left        the handler's end
- *   left        the cleanup hooks have been triggered
+ *   left        the features' hook `left` has been triggered
  */
 export type Phase = 'received' | 'accepted' | 'running' | 'settling' | 'abandoned' | 'left';
 
