@@ -39,7 +39,7 @@ export {
   type TaskSignature,
 } from './canvas/signature.ts';
 export type { StampOptions, Stamps } from './canvas/stamps.ts';
-export { Celeriac } from './client/app.ts';
+export { Celeriac } from './app/app.ts';
 export type { CommandHandler, CommandOptions, CommandWorker } from './client/control/registry.ts';
 export { EagerResult } from './client/eager-result.ts';
 export type { PauseOptions, PauseReport } from './operations/queues/pausing.ts';

@@ -7,7 +7,8 @@ export type { SearchProgress } from './broker/places/search.ts';
 export type { Chunks, ItemMap } from './canvas/maps.ts';
 export type { EndingAs, TakesResult } from './canvas/signature.ts';
 export type { ArgumentType, CommandInfo, CommandKind } from './client/control/commands.ts';
-export type { ConsumerOptions, Control, PoolRestartOptions, RemoteRevokeOptions } from './client/control/control.ts';
+export type { ConsumerOptions, PoolRestartOptions, RemoteRevokeOptions } from './client/control/control.ts';
+export type { Control } from './app/control.ts';
 export type { Inspect, InspectOptions } from './client/control/inspect.ts';
 export type { BroadcastOptions, NodeReply } from './client/control/mailbox.ts';
 export type {

@@ -7,7 +7,7 @@
  */
 import { hostname } from 'node:os';
 import { loadTaskModules, type AppSource } from '../client/app-source.ts';
-import type { Celeriac } from '../client/app.ts';
+import type { Celeriac } from '../app/app.ts';
 import { ConfigError } from '../errors.ts';
 import { workerNodename } from '../protocol/nodename.ts';
 import { nearestOption } from '../util/values/nearest.ts';

@@ -3,7 +3,7 @@
  * and ScheduleEntry of celery/beat.py, 5.6.3.
  */
 import { needsCleanup } from '../backend/choice.ts';
-import type { Celeriac } from '../client/app.ts';
+import type { CoreApp } from '../client/app.ts';
 import type { Config } from '../config/config.ts';
 import { parseNumber } from '../config/env-values.ts';
 import { ConfigError } from '../errors.ts';
@@ -24,7 +24,7 @@ const FIELDS: readonly string[] = ['task', 'schedule', 'args', 'kwargs', 'option
  *
  * @throws ConfigError that names the invalid entry and the problem.
  */
-export function readEntries(app: Celeriac): EntryDefinition[] {
+export function readEntries(app: CoreApp): EntryDefinition[] {
   const { entries, shadowed } = app.periodicTasks;
   for (const name of shadowed) {
     app.logger.warn(

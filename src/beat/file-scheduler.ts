@@ -6,7 +6,7 @@
  * retried. And the file is written as soon as no more entries are due, instead of every three minutes, so that a crash
  * does not repeat runs.
  */
-import type { Celeriac } from '../client/app.ts';
+import type { CoreApp } from '../client/app.ts';
 import { ClockSteps, scheduleBaseTime, SYSTEM_CLOCKS } from './clock-steps.ts';
 import { scheduleContext } from './context.ts';
 import { readEntries } from './entries.ts';
@@ -38,7 +38,7 @@ export class FileScheduler implements Scheduler {
   readonly displayName = 'celery.beat.PersistentScheduler';
   readonly info: string;
   readonly maxIntervalSeconds: number;
-  readonly #app: Celeriac;
+  readonly #app: CoreApp;
   readonly #now: () => number;
   readonly #steps: ClockSteps;
   readonly #context: ScheduleContext;
@@ -51,7 +51,7 @@ export class FileScheduler implements Scheduler {
   /** When the scheduler was opened. Entries that have never run use this as their last run time. */
   #openedAt = 0;
 
-  constructor(app: Celeriac, clocks = SYSTEM_CLOCKS) {
+  constructor(app: CoreApp, clocks = SYSTEM_CLOCKS) {
     const { beatScheduleFilename: filename, beatMaxLoopInterval: maxInterval } = app.config;
     this.info = `db -> ${filename}`;
     this.maxIntervalSeconds = maxInterval === 0 ? MAX_INTERVAL_SECONDS : maxInterval;

@@ -1,5 +1,5 @@
 /** Lets operators run, enable and disable periodic tasks from outside the beat process. */
-import type { Celeriac } from '../client/app.ts';
+import type { CoreApp } from '../client/app.ts';
 import { isGiven } from '../config/config.ts';
 import { InputError, RedisReplyError } from '../errors.ts';
 import { readEntries } from './entries.ts';
@@ -11,23 +11,23 @@ import { publishEntry } from './send.ts';
 type TaskCheck = (taskName: string) => void;
 
 /** True if the app defines periodic tasks, other than the built-in cleanup. */
-export function hasOwnEntries({ config, periodicTasks }: Celeriac): boolean {
+export function hasOwnEntries({ config, periodicTasks }: CoreApp): boolean {
   return Object.keys(config.beatSchedule).length + periodicTasks.entries.size > 0;
 }
 
 /** True if the app's own beat keeps its entries in redbeat. */
-export function runsRedBeat({ config }: Celeriac): boolean {
+export function runsRedBeat({ config }: CoreApp): boolean {
   return config.beatScheduler.startsWith('redbeat');
 }
 
 /** True if the settings say that redbeat is used. Then they also say which lock it uses. */
-export function namesRedBeat(app: Celeriac): boolean {
+export function namesRedBeat(app: CoreApp): boolean {
   // `celeriac adopt` writes the prefix instead of `beat_scheduler`, which would let our beat send Python's entries.
   return runsRedBeat(app) || isGiven(app.config, 'redbeat_key_prefix');
 }
 
 /** True if the app's beat or another one, such as that of a Python project on the same broker, uses redbeat. */
-export async function usesRedBeat(app: Celeriac): Promise<boolean> {
+export async function usesRedBeat(app: CoreApp): Promise<boolean> {
   if (runsRedBeat(app) || (namesRedBeat(app) && !hasOwnEntries(app))) return true;
   try {
     return (await withRedBeat(app, (redbeat) => redbeat.dueTimes(1))).length > 0;
@@ -39,7 +39,7 @@ export async function usesRedBeat(app: Celeriac): Promise<boolean> {
 }
 
 /** Sends the task of an entry immediately. @returns the task id, or null if there is no such entry. */
-export async function runEntryNow(app: Celeriac, name: string, check: TaskCheck): Promise<string | null> {
+export async function runEntryNow(app: CoreApp, name: string, check: TaskCheck): Promise<string | null> {
   const entry = await findEntry(app, name);
   if (entry === null && Object.hasOwn(app.config.celeriacPythonBeatSchedule, name))
     throw new InputError(`${name} is an entry of Python's beat, whose arguments are not known here: send its task`);
@@ -50,7 +50,7 @@ export async function runEntryNow(app: Celeriac, name: string, check: TaskCheck)
 
 /** Enables or disables a redbeat entry. @returns false if there is no such entry. */
 export async function setEntryEnabled(
-  app: Celeriac,
+  app: CoreApp,
   name: string,
   isEnabled: boolean,
   check: TaskCheck,
@@ -66,17 +66,17 @@ export async function setEntryEnabled(
   return isFound;
 }
 
-async function findEntry(app: Celeriac, name: string): Promise<EntryDefinition | null> {
+async function findEntry(app: CoreApp, name: string): Promise<EntryDefinition | null> {
   const own = entryInSettings(app, name);
   return own === null && (await usesRedBeat(app)) ? withRedBeat(app, (redbeat) => redbeat.load(name)) : own;
 }
 
 /** Returns null if the app's beat uses redbeat, where its entries may have been changed. */
-function entryInSettings(app: Celeriac, name: string): EntryDefinition | null {
+function entryInSettings(app: CoreApp, name: string): EntryDefinition | null {
   return runsRedBeat(app) ? null : (readEntries(app).find((entry) => entry.name === name) ?? null);
 }
 
-export async function withRedBeat<T>(app: Celeriac, use: (redbeat: RedBeat) => Promise<T>): Promise<T> {
+export async function withRedBeat<T>(app: CoreApp, use: (redbeat: RedBeat) => Promise<T>): Promise<T> {
   const redbeat = new RedBeat(app);
   try {
     return await use(redbeat);

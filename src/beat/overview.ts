@@ -2,7 +2,7 @@
  * Reports which periodic tasks exist, which are overdue, and whether a beat runs. Works outside the beat process. If
  * the state of a beat cannot be known, as with Python's default scheduler, it is reported as unknown.
  */
-import type { Celeriac } from '../client/app.ts';
+import type { CoreApp } from '../client/app.ts';
 import { ConfigError } from '../errors.ts';
 import { isPlainObject } from '../util/values/objects.ts';
 import { textOrNull } from '../util/values/text-or-null.ts';
@@ -50,14 +50,14 @@ const MAX_ENTRIES = 1000;
 const GRACE_MS = 60_000;
 
 /** Lists the periodic tasks. With redbeat, returns only the 1,000 entries that are due first. */
-export async function describeSchedule(app: Celeriac): Promise<ScheduleOverview> {
+export async function describeSchedule(app: CoreApp): Promise<ScheduleOverview> {
   const { entries, beat } = await fromSchedulers(app);
   const listed = new Set(entries.map(({ name }) => name));
   return { entries: [...entries, ...pythonEntries(app).filter(({ name }) => !listed.has(name))], beat };
 }
 
 /** During a migration, Python's beat may use redbeat while a celeriac beat sends the entries of its settings. */
-async function fromSchedulers(app: Celeriac): Promise<ScheduleOverview> {
+async function fromSchedulers(app: CoreApp): Promise<ScheduleOverview> {
   if (!(await usesRedBeat(app))) return fromSettings(app);
   const stored = await withRedBeat(app, (redbeat) => fromRedBeat(app, redbeat));
   if (runsRedBeat(app)) return stored;
@@ -80,7 +80,7 @@ function merge(sources: readonly [ScheduleOverview, ScheduleOverview]): Schedule
   return { entries: [...byName.values()], beat: { state, detail: beats.map(({ detail }) => detail).join(' ') } };
 }
 
-async function fromRedBeat(app: Celeriac, redbeat: RedBeat): Promise<ScheduleOverview> {
+async function fromRedBeat(app: CoreApp, redbeat: RedBeat): Promise<ScheduleOverview> {
   const overviews = (await redbeat.dueTimes(MAX_ENTRIES)).map(async ({ name, dueAt }): Promise<EntryOverview[]> => {
     const entry = await redbeat.load(name).catch(() => undefined);
     if (entry === null) return [];
@@ -94,7 +94,7 @@ async function fromRedBeat(app: Celeriac, redbeat: RedBeat): Promise<ScheduleOve
   return { entries, beat: statusOfLock(app, await redbeat.isLocked(), entries) };
 }
 
-function statusOfLock(app: Celeriac, isLocked: boolean | null, entries: readonly EntryOverview[]): BeatStatus {
+function statusOfLock(app: CoreApp, isLocked: boolean | null, entries: readonly EntryOverview[]): BeatStatus {
   if (isLocked === null) return unknown('With redbeat_lock_key turned off, a beat leaves no sign of life in Redis.');
   const isOverdue = entries.some(({ overdueSeconds }) => overdueSeconds !== null);
   if (!isLocked && !isOverdue && !namesRedBeat(app))
@@ -108,7 +108,7 @@ function statusOfLock(app: Celeriac, isLocked: boolean | null, entries: readonly
     : { state: 'running', detail: "A beat holds redbeat's lock." };
 }
 
-async function fromSettings(app: Celeriac): Promise<ScheduleOverview> {
+async function fromSettings(app: CoreApp): Promise<ScheduleOverview> {
   const all = await readReports(app);
   // A manager that was started without an app shows the beats of all apps.
   const reports = hasOwnEntries(app) ? all.filter(({ appName }) => appName === app.name) : all;
@@ -146,7 +146,7 @@ function statusOfReports(reports: readonly BeatReport[]): BeatStatus {
 const unknown = (detail: string): BeatStatus => ({ state: 'unknown', detail });
 
 /** Returns the entries of `celeriac_python_beat_schedule`. Only Python's beat knows when they last ran. */
-function pythonEntries(app: Celeriac): EntryOverview[] {
+function pythonEntries(app: CoreApp): EntryOverview[] {
   return Object.entries(app.config.celeriacPythonBeatSchedule).map(([name, given]) => {
     const fields = isPlainObject(given) ? given : {};
     const task = textOrNull(fields['task']);
@@ -165,7 +165,7 @@ function pythonEntries(app: Celeriac): EntryOverview[] {
 type Times = Pick<EntryStatus, 'lastRunAt' | 'dueAt'>;
 
 /** @param runs - the entry's record in beat's file, if there is one */
-function timesFromRuns({ config }: Celeriac, schedule: Schedule, runs: EntryRuns | undefined): Times {
+function timesFromRuns({ config }: CoreApp, schedule: Schedule, runs: EntryRuns | undefined): Times {
   // An interval counts from the last run, so its next run is unknown without the record. Crontab and solar schedules
   // run at fixed times.
   if (runs === undefined && schedule.toJSON()['__type__'] === 'interval') return { lastRunAt: null, dueAt: null };

@@ -7,7 +7,7 @@
 import { hostname } from 'node:os';
 import { sendReply } from '../broker/control/replies.ts';
 import { brokerSettings } from '../broker/base/settings.ts';
-import type { Celeriac } from '../client/app.ts';
+import type { CoreApp } from '../client/app.ts';
 import { NO_REPLY, Pidbox } from '../client/control/pidbox.ts';
 import { workerNodename } from '../protocol/nodename.ts';
 import { acceptSet } from '../protocol/serializers/serializers.ts';
@@ -39,7 +39,7 @@ export class BeatRemoteControl {
   readonly #subscriber: SubscriberPort;
   readonly #pidbox: Pidbox;
 
-  constructor(app: Celeriac, nodename: string, health: () => BeatHealth) {
+  constructor(app: CoreApp, nodename: string, health: () => BeatHealth) {
     const { config, logger, clock } = app;
     const { target, connection, keys, fanout } = brokerSettings(config, 'read');
     this.#redis = openRedis(target, withUnlimitedRetries(connection));

@@ -3,7 +3,7 @@
  * on another host cannot read. Celery has no counterpart.
  */
 import { brokerSettings } from '../broker/base/settings.ts';
-import type { Celeriac } from '../client/app.ts';
+import type { CoreApp } from '../client/app.ts';
 import { withUnlimitedRetries } from '../redis/base/options.ts';
 import { openRedis } from '../redis/connection/connection.ts';
 import { periodic } from '../util/async/periodic.ts';
@@ -29,7 +29,7 @@ const KEEP_SECONDS = 7 * 86_400;
 const STOP_MS = 500;
 
 /** Reports now and periodically. Returns a function that reports the stop. Errors never affect the sending of tasks. */
-export function startReporting(app: Celeriac, status: () => readonly EntryStatus[]): () => Promise<void> {
+export function startReporting(app: CoreApp, status: () => readonly EntryStatus[]): () => Promise<void> {
   const { target, connection, keys } = brokerSettings(app.config, 'write');
   const redis = openRedis(target, { ...withUnlimitedRetries(connection), holdsProcess: false });
   const aliveKey = keys.beatAlive(app.name);
@@ -53,7 +53,7 @@ export function startReporting(app: Celeriac, status: () => readonly EntryStatus
 }
 
 /** Returns the latest report of each app's beat. Unreadable reports are omitted. */
-export async function readReports(app: Celeriac): Promise<BeatReport[]> {
+export async function readReports(app: CoreApp): Promise<BeatReport[]> {
   const { keys } = brokerSettings(app.config, 'read');
   const pairs = (await app.broker.command('HGETALL', keys.beats)) as string[];
   const reports = pairs.map(async (appName, i) => {

@@ -1,12 +1,12 @@
 /**
  * Creates the scheduler that the `beat_scheduler` setting selects. Counterpart: get_scheduler of celery/beat.py, 5.6.3.
  */
-import type { Celeriac } from '../client/app.ts';
+import type { CoreApp } from '../client/app.ts';
 import { ConfigError } from '../errors.ts';
 import { nearestName } from '../util/values/nearest.ts';
 import type { Scheduler } from './scheduler.ts';
 
-type Factory = (app: Celeriac) => Promise<Scheduler>;
+type Factory = (app: CoreApp) => Promise<Scheduler>;
 
 const redbeat: Factory = async (app) => {
   const { RedBeatScheduler } = await import('./redbeat/scheduler.ts');
@@ -31,7 +31,7 @@ const SCHEDULERS: Readonly<Record<string, Factory>> = {
  * Creates the scheduler named by `beat_scheduler`. The scheduler reads its own settings.
  * @throws ConfigError if the name is unknown.
  */
-export async function createScheduler(app: Celeriac): Promise<Scheduler> {
+export async function createScheduler(app: CoreApp): Promise<Scheduler> {
   const given = app.config.beatScheduler;
   const name = given.replace(':', '.');
   const factory = Object.hasOwn(SCHEDULERS, name) ? SCHEDULERS[name] : undefined;

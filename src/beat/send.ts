@@ -1,5 +1,5 @@
 /** Sends the tasks of due entries. Counterpart: Scheduler.apply_entry and apply_async of celery/beat.py, 5.6.3. */
-import type { Celeriac } from '../client/app.ts';
+import type { CoreApp } from '../client/app.ts';
 import { zoneOf } from '../config/zone.ts';
 import { sentences } from '../log.ts';
 import { isOutage } from '../redis/base/classify-error.ts';
@@ -14,10 +14,10 @@ import type { EntryDefinition } from './entry.ts';
 export const RETRY_SECONDS = 1;
 
 export class EntrySender {
-  readonly #app: Celeriac;
+  readonly #app: CoreApp;
   readonly #outage: OutageLog;
 
-  constructor(app: Celeriac) {
+  constructor(app: CoreApp) {
     this.#app = app;
     this.#outage = new OutageLog(app.logger);
   }
@@ -56,7 +56,7 @@ export class EntrySender {
 
 /** Publishes the task of an entry. @returns the task id. */
 export async function publishEntry(
-  app: Celeriac,
+  app: CoreApp,
   { task, args, kwargs, options }: EntryDefinition,
   headers: Headers = {},
 ): Promise<string> {

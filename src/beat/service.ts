@@ -4,7 +4,7 @@
  *
  *   new -run()-> ticking -stop()-> stopped
  */
-import type { Celeriac } from '../client/app.ts';
+import type { CoreApp } from '../client/app.ts';
 import { sentences } from '../log.ts';
 import { signals } from '../signals/signals.ts';
 import { sleep } from '../util/async/sleep.ts';
@@ -25,7 +25,7 @@ export interface BeatOptions {
 export class Beat {
   /** The name of the scheduler, as accepted by the `-S` option. */
   readonly scheduler: string;
-  readonly #app: Celeriac;
+  readonly #app: CoreApp;
   readonly #scheduler: Scheduler;
   readonly #options: BeatOptions;
   readonly #stopping = new AbortController();
@@ -36,7 +36,7 @@ export class Beat {
   /** Time of the last tick, from the monotonic clock (`performance.now()`). */
   #tickedAt = 0;
 
-  constructor(app: Celeriac, scheduler: Scheduler, options: BeatOptions = {}) {
+  constructor(app: CoreApp, scheduler: Scheduler, options: BeatOptions = {}) {
     this.scheduler = scheduler.displayName;
     this.#app = app;
     this.#scheduler = scheduler;

@@ -4,7 +4,7 @@
  * Counterpart: app/base.js of celery-node 0.5.9.
  */
 import { brokerSettings } from '../broker/base/settings.ts';
-import { Celeriac } from '../client/app.ts';
+import { Celeriac } from '../app/app.ts';
 import type { Settings } from '../config/config.ts';
 import { createLogger, type LogLevel } from '../log.ts';
 import { openRedis } from '../redis/connection/connection.ts';

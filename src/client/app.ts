@@ -1,5 +1,5 @@
 /**
- * A Celery application. It holds the settings and the task definitions, and opens its broker and result backend
+ * The core of an application. It holds the settings and the task definitions, and opens its broker and result backend
  * connections on first use.
  * Counterpart: celery/app/base.py Celery, 5.6.3.
  */
@@ -22,18 +22,16 @@ import { ErrorRegistry, type ErrorClass } from '../protocol/exceptions.ts';
 import { openRedis } from '../redis/connection/connection.ts';
 import type { RedisPort } from '../redis/base/port.ts';
 import type { RedisTarget } from '../redis/address/url.ts';
-import type { TaskContext } from '../tasks/context/context.ts';
 import type { Middleware } from '../tasks/context/middleware.ts';
 import { appMark } from '../tasks/loader.ts';
 import { constructorParameters } from '../tasks/arguments/parameters.ts';
 import { TaskRegistry } from '../tasks/registry.ts';
-import { defineTask, type TaskDefinition } from '../tasks/task.ts';
-import type { AnyKwargs, DefineTask } from '../tasks/options/typing.ts';
+import type { TaskDefinition } from '../tasks/task.ts';
+import type { AnyKwargs } from '../tasks/options/typing.ts';
 import { definedOnly } from '../util/values/defined-only.ts';
 import { LamportClock } from '../util/values/lamport-clock.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
-import type { CommandKind } from './control/commands.ts';
-import { CommandRegistry, type CommandHandler, type CommandOptions } from './control/registry.ts';
+import { CommandRegistry } from './control/registry.ts';
 import type { CanvasPort } from '../canvas/canvas-app.ts';
 import { signature, type SignatureOptions } from '../canvas/canvas.ts';
 import type { Signature, SignatureLike, TaskSignature } from '../canvas/signature.ts';
@@ -41,13 +39,11 @@ import { AsyncResult } from '../results/async-result.ts';
 import { GroupResult } from '../results/group-result.ts';
 import { resultFromTuple } from '../results/read-tuple.ts';
 import type { ResultBase } from '../results/result-base.ts';
-import { Control } from './control/control.ts';
+import type { ControlPorts, CoreControl } from './control/control.ts';
 import { Revoked } from './control/revoked.ts';
 import { ConfiguredTasks } from './configured-tasks.ts';
 import { Connection } from './connection.ts';
 import { AppEvents } from './events.ts';
-import type { OperationsPorts } from '../operations/base/ports.ts';
-import type { Whereabouts, WhyOptions } from '../operations/state/task-location.ts';
 import { Routes } from './routes.ts';
 import { setupSecurity, type SecurityOptions } from './security.ts';
 import { Sender, type SendOptions } from './send.ts';
@@ -58,26 +54,23 @@ import { IgnoredResults } from './ignored-results.ts';
 import { localRuntime } from './local-runtime.ts';
 import { PeriodicTasks, type PeriodicCall, type PeriodicOptions } from './periodic.ts';
 import { RemoteTask } from './remote-task.ts';
-import { announceSend } from '../features/history/announced-sends.ts';
-import { TaskHistory } from '../operations/history/history.ts';
 import { TaskModules } from './task-modules.ts';
 import { uniqueSending } from '../features/admission/unique/sending.ts';
 import { UnservedQueues } from './unserved-queues.ts';
-import { Task, type ClientTask, type TaskPorts } from './task.ts';
+import { Task, type TaskPorts } from './task.ts';
 
-/**
- * An application: its settings, its tasks and its connections. Celery: `Celery`.
- * @example
- * ```ts
- * import { Celeriac } from 'celeriac';
- *
- * const app = new Celeriac('shop', { brokerUrl: 'redis://localhost:6379/0', resultBackend: 'redis://localhost:6379/1' });
- * const result = await app.sendTask('tasks.add', { args: [2, 2] });
- * console.log(await result.get({ timeout: 10 })); // 4
- * await app.close();
- * ```
- */
-export class Celeriac {
+/** The key of an app's inner parts. It is the same in every installed copy of this package. */
+export const appParts = Symbol.for('celeriac.appParts');
+
+/** The inner parts of an app, which the layers above the client build on. */
+export interface AppParts extends ControlPorts {
+  readonly broker: () => Connection;
+  readonly middleware: Middleware[];
+  readonly taskPorts: TaskPorts;
+}
+
+/** An app as the worker and beat know it. `Celeriac` in src/app adds the features and the operations. */
+export abstract class CoreApp {
   /**
    * Lets the CLI's `-A` option recognize this object as an app, even if another installed copy of this package created
    * it.
@@ -92,13 +85,12 @@ export class Celeriac {
   /** @internal */
   readonly errors = new ErrorRegistry(() => this.config.taskRemoteTracebacks);
   /** The remote control commands, both built-in and custom. @internal */
-  readonly commands = new CommandRegistry<Celeriac>();
+  readonly commands = new CommandRegistry<CoreApp>();
   /** The entries added with {@link addPeriodicTask}, which beat reads. @internal */
   readonly periodicTasks = new PeriodicTasks();
   /** Lamport clock for the events and remote control replies that this process sends. @internal */
   readonly clock = new LamportClock();
   readonly #settings: Settings;
-  readonly #middleware: Middleware[] = [];
   #moduleSettings: Readonly<Record<string, unknown>> | undefined;
   /** Functions that close the connections opened so far. */
   #closers: (() => Promise<void>)[] = [];
@@ -111,7 +103,6 @@ export class Celeriac {
   #broker: Connection | undefined;
   /** True if sends wait indefinitely for an unreachable broker. See {@link outlastOutages}. */
   #retriesForever = false;
-  #control: Control | undefined;
   /** Receives worker and task events. Celery: app.events. */
   readonly events = new AppEvents({
     config: () => this.config,
@@ -124,24 +115,6 @@ export class Celeriac {
   readonly deadLetters = new DeadLetters(() => {
     const { redis, bindings, settings } = this.#connection();
     return { redis, bindings, keys: settings.keys, prioritySteps: settings.prioritySteps, logger: this.logger };
-  });
-  /** Lists past tasks and reruns failed ones. Not in Celery. */
-  readonly history: TaskHistory = new TaskHistory(() => {
-    const { redis, settings, bindings, events } = this.#connection();
-    const { config, deadLetters } = this;
-    return {
-      config,
-      redis,
-      keys: settings.keys,
-      prioritySteps: settings.prioritySteps,
-      deadLetters,
-      bindings,
-      app: this,
-      announceSend: (taskId, queue) => announceSend(events, taskId, queue),
-      send: (name, options, push) => this.#sender.sendThrough(name, options, push),
-      backend: () => this.backend(),
-      operations: () => this.#operations(),
-    };
   });
   #backend: Promise<Backend> | undefined;
   readonly #sender: Sender;
@@ -195,7 +168,7 @@ export class Celeriac {
     },
     routed: (task, route) => this.#sender.routed(task, definedOnly(route) as SendOptions),
   });
-  readonly #localRuntime = localRuntime<Celeriac>(this);
+  readonly #localRuntime = localRuntime<CoreApp>(this);
   /** Dependencies shared by all `Task` objects of this app. */
   readonly #taskPorts: TaskPorts = {
     send: (definition, options) => this.#sendDefined(definition, options),
@@ -211,12 +184,17 @@ export class Celeriac {
         logger: () => this.logger,
       }),
   };
+  /** @internal */
+  readonly [appParts]: AppParts = {
+    config: () => this.config,
+    logger: () => this.logger,
+    broker: () => this.#connection(),
+    revoked: this.#revoked,
+    middleware: [],
+    taskPorts: this.#taskPorts,
+  };
 
-  /**
-   * @param settings - Celery settings, with names in snake_case or camelCase. An unknown name throws ConfigError when
-   * the settings are first used.
-   */
-  constructor(name: string, settings: Settings = {}) {
+  constructor(name: string, settings: Settings) {
     this.name = name;
     this.#settings = settings;
     this.#sender = new Sender({
@@ -271,33 +249,6 @@ export class Celeriac {
   get logger(): Logger {
     this.#logger ??= createLogger();
     return this.#logger;
-  }
-
-  /**
-   * Defines a task: `app.task('tasks.add', (x: number, y: number) => x + y)`. To set options, pass them before the
-   * handler.
-   *
-   * @throws ConfigError if the name, an option or the handler is invalid.
-   */
-  readonly task: DefineTask<TaskContext<Celeriac>, ClientTask> = (
-    name: string,
-    ...rest: [options: unknown, handler: unknown] | [handler: unknown]
-  ): Task<readonly unknown[]> => {
-    const [options, handler] = rest.length === 2 ? rest : [{}, rest[0]];
-    const definition = defineTask(name, options, handler, this.#middleware);
-    this.registry.register(definition);
-    return this.#taskOf(definition);
-  };
-
-  /**
-   * Adds middleware that wraps every run of the app's tasks, including tasks that are already defined. The first
-   * middleware added is the outermost. Example:
-   * `app.use((task, next) => tenants.run(task.request.headers['tenant'], next))`
-   */
-  use(middleware: Middleware<TaskContext<Celeriac>>): this {
-    if (typeof middleware !== 'function') throw new TypeError('app.use() needs a function (task, next) => ...');
-    this.#middleware.push(middleware as Middleware);
-    return this;
   }
 
   /**
@@ -356,15 +307,6 @@ export class Celeriac {
     return new AsyncResult<Result>(id, this.canvas.results);
   }
 
-  /**
-   * Reports where a task is, what it is waiting for, and what you can do about it. Also works for tasks of Python
-   * workers. Not in Celery.
-   */
-  async why(taskId: string, options: WhyOptions = {}): Promise<Whereabouts> {
-    const { why } = await import('../operations/history/on-demand.ts');
-    return why(this.#operations(), taskId, options);
-  }
-
   /** Creates a `GroupResult` from the given results. */
   groupResult(id: string, results: readonly ResultBase[] = []): GroupResult {
     return new GroupResult(id, results, this.canvas.results);
@@ -404,26 +346,6 @@ export class Celeriac {
       excModule: dot === -1 ? null : path.slice(0, dot),
       parameters: constructorParameters(errorClass),
     });
-  }
-
-  /**
-   * Adds a custom remote control command for `celery control <name>`. The handler receives the worker and the keyword
-   * arguments. Its return value is the reply, and an error that it throws is sent as an error reply.
-   *
-   * @throws ConfigError if the name is invalid or belongs to a built-in command.
-   */
-  controlCommand(name: string, ...rest: CommandDefinition): void {
-    this.#addCommand('control', name, rest);
-  }
-
-  /** Adds a custom read-only remote control command for `celery inspect <name>`. See {@link controlCommand}. */
-  inspectCommand(name: string, ...rest: CommandDefinition): void {
-    this.#addCommand('inspect', name, rest);
-  }
-
-  #addCommand(kind: CommandKind, name: string, rest: CommandDefinition): void {
-    const [options, handler] = rest.length === 2 ? rest : [{}, rest[0]];
-    this.commands.add(kind, name, options, handler);
   }
 
   /**
@@ -504,16 +426,7 @@ export class Celeriac {
   }
 
   /** Remote control of workers: inspect their tasks, change limits and revoke tasks. Celery: app.control. */
-  get control(): Control {
-    this.#control ??= new Control({
-      config: () => this.config,
-      logger: () => this.logger,
-      broker: () => this.#connection(),
-      operations: () => this.#operations(),
-      revoked: this.#revoked,
-    });
-    return this.#control;
-  }
+  abstract get control(): CoreControl;
 
   /**
    * Makes the app use the worker's result backend connection, which retries forever during an outage, so that backend
@@ -583,7 +496,7 @@ export class Celeriac {
   /** Flushes pending messages and closes all connections. Safe to call more than once. */
   async close(): Promise<void> {
     this.#unserved.stopWatching();
-    await this.#control?.close();
+    await this.control.close();
     await this.#broker?.idle();
     this.#broker = undefined;
     this.#backend = undefined;
@@ -602,28 +515,6 @@ export class Celeriac {
     return this.#send(definition.name, { ...this.sendOptionsOf(definition), ...options });
   }
 
-  #operations(): OperationsPorts {
-    const { redis, settings } = this.#connection();
-    return {
-      config: this.config,
-      redis,
-      settings,
-      tasks: this.registry,
-      queueNames: this.queues.select({ nodename: '' }).map(({ name }) => name),
-      logger: this.logger,
-      backend: () => this.backend(),
-      past: () => this.history.past(),
-      pastAbout: (id) => this.history.pastAbout(id),
-      followUps: async () => ({
-        app: this,
-        backend: await this.backend(),
-        runtime: this.#localRuntime,
-        logger: this.logger,
-      }),
-      broadcast: (method, args, options) => this.control.broadcast(method, args, options),
-    };
-  }
-
   #connection(): Connection {
     if (this.#broker === undefined) {
       const { config, clock, logger } = this;
@@ -640,9 +531,3 @@ export class Celeriac {
     return this.#broker;
   }
 }
-
-// Do not reformat the next declaration. A check for breaking API changes compares its text with that of the last
-// release, and would report a different line break as a change.
-// prettier-ignore
-type CommandDefinition =
-  [handler: CommandHandler<Celeriac>] | [options: CommandOptions, handler: CommandHandler<Celeriac>];

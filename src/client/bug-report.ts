@@ -4,7 +4,7 @@ import { brokerSettings } from '../broker/base/settings.ts';
 import { censor } from '../config/config.ts';
 import { maskUrl } from '../util/values/masked-url.ts';
 import { packageVersion } from '../util/system/package-version.ts';
-import type { Celeriac } from './app.ts';
+import type { CoreApp } from './app.ts';
 
 /**
  * The Celery version whose behavior celeriac matches. The report lists it first, for easy comparison with the reports
@@ -13,7 +13,7 @@ import type { Celeriac } from './app.ts';
 const CELERY_VERSION = '5.7';
 
 /** Returns the bug report as formatted text. */
-export function bugReport(app: Celeriac): string {
+export function bugReport(app: CoreApp): string {
   return asText(bugReportFacts(app));
 }
 
@@ -28,7 +28,7 @@ interface Facts {
   readonly warnings: readonly string[];
 }
 
-export function bugReportFacts(app: Celeriac): Facts {
+export function bugReportFacts(app: CoreApp): Facts {
   const { config } = app;
   return {
     software: {

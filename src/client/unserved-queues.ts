@@ -2,13 +2,13 @@
 import type { Queues } from '../broker/routing/queues.ts';
 import type { Logger } from '../log.ts';
 import { setTimeout } from '../util/async/timers.ts';
-import type { Control } from './control/control.ts';
+import type { CoreControl } from './control/control.ts';
 import type { QueueInfo } from './control/replies.ts';
 import { destinationOf, type Destination, type Route } from './destination.ts';
 
 export interface UnservedQueuesPorts {
   readonly queues: () => Queues;
-  readonly control: () => Control;
+  readonly control: () => CoreControl;
   /** Resolves to true if the queue contains messages. */
   readonly hasMessages: (queue: string) => Promise<boolean>;
   /** Applies the task's routes to its routing options. */

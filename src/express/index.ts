@@ -4,7 +4,7 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { examine } from '../cli/doctor/examine.ts';
-import type { Celeriac } from '../client/app.ts';
+import type { Celeriac } from '../app/app.ts';
 import { ConfigError } from '../errors.ts';
 import { createApi } from '../manager/api/app.ts';
 import { JobManager } from '../manager/manager.ts';

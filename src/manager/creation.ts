@@ -3,7 +3,7 @@
  * it.
  */
 import { randomUUID } from 'node:crypto';
-import type { Celeriac } from '../client/app.ts';
+import type { Celeriac } from '../app/app.ts';
 import type { SendOptions } from '../client/send.ts';
 import { InputError, JobConflictError } from '../errors.ts';
 import { indexEntry } from '../features/jobs/store/ending.ts';

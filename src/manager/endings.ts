@@ -4,7 +4,7 @@
  */
 import type { Backend } from '../backend/backend.ts';
 import { followCancelled } from '../canvas/follow-ups/cancelled.ts';
-import type { Celeriac } from '../client/app.ts';
+import type { Celeriac } from '../app/app.ts';
 import { localRuntime } from '../client/local-runtime.ts';
 import {
   CANCELLED,

@@ -2,7 +2,7 @@
  * Sends job messages and marks the jobs as sent. A failure to store that mark does not fail the job: at worst, its
  * message is sent a second time with the same id.
  */
-import type { Celeriac } from '../client/app.ts';
+import type { Celeriac } from '../app/app.ts';
 import { continuedJobs, ownerOf } from '../features/jobs/store/continuation.ts';
 import { parseTimestamp, type JobStore } from '../features/jobs/store/store.ts';
 import { sendAgain } from './sending.ts';

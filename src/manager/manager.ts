@@ -8,7 +8,7 @@
  */
 import type { Backend } from '../backend/backend.ts';
 import { brokerSettings } from '../broker/base/settings.ts';
-import type { Celeriac } from '../client/app.ts';
+import type { Celeriac } from '../app/app.ts';
 import { JobConflictError, JobNotFoundError } from '../errors.ts';
 import { readCheckpoint, savedAtOf } from '../features/jobs/store/checkpoint.ts';
 import { CANCELLED, closeJob } from '../features/jobs/store/ending.ts';

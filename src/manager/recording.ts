@@ -4,7 +4,7 @@
  */
 import { brokerSettings } from '../broker/base/settings.ts';
 import { readMembers } from '../broker/places/members.ts';
-import type { Celeriac } from '../client/app.ts';
+import type { Celeriac } from '../app/app.ts';
 import { HistoryKeys } from '../features/history/keys.ts';
 import { Recorder } from '../features/history/recorder.ts';
 import { periodic } from '../util/async/periodic.ts';

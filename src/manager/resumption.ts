@@ -6,7 +6,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import type { Backend } from '../backend/backend.ts';
-import type { Celeriac } from '../client/app.ts';
+import type { Celeriac } from '../app/app.ts';
 import { DecodeError, JobConflictError } from '../errors.ts';
 import { withoutOrigin } from '../features/jobs/store/continuation.ts';
 import { indexEntry } from '../features/jobs/store/ending.ts';

@@ -2,7 +2,7 @@
  * Sends a job's task. The first send goes by task name, like any other task. Later sends use the job's stored message.
  */
 import { hostname } from 'node:os';
-import type { Celeriac } from '../client/app.ts';
+import type { Celeriac } from '../app/app.ts';
 import type { SendOptions } from '../client/send.ts';
 import { InputError, ValidationError } from '../errors.ts';
 import type { MessageRecord } from '../features/jobs/store/record.ts';

@@ -5,7 +5,7 @@
 import { hostname } from 'node:os';
 import { brokerSettings } from '../broker/base/settings.ts';
 import { Places } from '../broker/places/places.ts';
-import type { Celeriac } from '../client/app.ts';
+import type { Celeriac } from '../app/app.ts';
 import { TimeoutError } from '../errors.ts';
 import { createLogger, type LogLevel } from '../log.ts';
 import { workerNodename } from '../protocol/nodename.ts';

@@ -1,5 +1,5 @@
 /** Starts a worker's metrics and health probes if they are configured. See docs/run/monitoring.md. */
-import type { Celeriac } from '../client/app.ts';
+import type { CoreApp } from '../client/app.ts';
 import type { Config } from '../config/config.ts';
 import type { Logger } from '../log.ts';
 import { TaskCounters } from './metrics/task-counters.ts';
@@ -20,7 +20,7 @@ export function createTaskCounters(config: Config): TaskCounters | undefined {
 export async function startProbes(
   worker: CoreWorker,
   counters: TaskCounters | undefined,
-  { config, registry }: Pick<Celeriac, 'config' | 'registry'>,
+  { config, registry }: Pick<CoreApp, 'config' | 'registry'>,
   logger: Logger,
 ): Promise<Probes | undefined> {
   const { celeriacHealthPort: healthPort, celeriacMetricsPort: metricsPort, celeriacProbeHost: host } = config;

@@ -8,7 +8,7 @@ import type { Backend } from '../backend/backend.ts';
 import { brokerSettings, type BrokerSettings } from '../broker/base/settings.ts';
 import { Channel } from '../broker/channel.ts';
 import type { Delivery } from '../broker/holding/delivery.ts';
-import type { Celeriac } from '../client/app.ts';
+import type { CoreApp } from '../client/app.ts';
 import type { Config } from '../config/config.ts';
 import { IllegalStateError } from '../errors.ts';
 import type { EventDispatcher } from '../events/dispatcher.ts';
@@ -74,7 +74,7 @@ interface Lifecycle {
 }
 
 export class Parts {
-  readonly app: Celeriac;
+  readonly app: CoreApp;
   readonly config: Config;
   readonly logger: Logger;
   readonly nodename: string;
@@ -119,10 +119,10 @@ export class Parts {
 
   readonly #options: WorkerOptions;
   readonly #lifecycle: Lifecycle;
-  readonly #runtime: TaskRuntime<Celeriac>;
+  readonly #runtime: TaskRuntime<CoreApp>;
   readonly #fallbackResponder: FallbackResponder | undefined;
 
-  constructor(app: Celeriac, options: WorkerOptions, lifecycle: Lifecycle) {
+  constructor(app: CoreApp, options: WorkerOptions, lifecycle: Lifecycle) {
     const { config, logger } = app;
     this.#options = options;
     this.#lifecycle = lifecycle;

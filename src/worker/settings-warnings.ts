@@ -4,7 +4,7 @@
  */
 import { totalmem } from 'node:os';
 import { ignoredQueueFields, readExchangeType } from '../broker/routing/read-queue.ts';
-import type { Celeriac } from '../client/app.ts';
+import type { CoreApp } from '../client/app.ts';
 import { Routes } from '../client/routes.ts';
 import { isGiven, settingWithOrigin } from '../config/config.ts';
 import { unloadedEnvFileWarnings } from '../config/env-file.ts';
@@ -21,7 +21,7 @@ import { parseRate } from '../tasks/context/rate.ts';
 interface Reader {
   readonly setting: SettingName;
   /** Throws if the setting is invalid. */
-  readonly read: (app: Celeriac) => unknown;
+  readonly read: (app: CoreApp) => unknown;
   /** The feature that does not work until the setting is corrected. */
   readonly impact: string;
 }
@@ -73,7 +73,7 @@ const READERS: readonly Reader[] = [
 ];
 
 /** Returns all warnings about the app's settings. Call it after the tasks are loaded. */
-export async function settingsWarnings(app: Celeriac): Promise<string[]> {
+export async function settingsWarnings(app: CoreApp): Promise<string[]> {
   const warnings = new Set(app.config.warnings);
   for (const variable of app.config.celeriacRequiredVariables.filter((name) => !process.env[name])) {
     warnings.add(
@@ -108,7 +108,7 @@ export async function settingsWarnings(app: Celeriac): Promise<string[]> {
 /**
  * Returns warnings for values that only apply to Python and are ignored here: unknown queue fields and Python modules.
  */
-async function ignoredParts({ config }: Celeriac): Promise<string[]> {
+async function ignoredParts({ config }: CoreApp): Promise<string[]> {
   const listed = (what: string, names: readonly string[]): string[] =>
     names.length === 0 ? [] : [`${what}: ${names.map((name) => JSON.stringify(name)).join(', ')}`];
   return [
@@ -124,7 +124,7 @@ async function ignoredParts({ config }: Celeriac): Promise<string[]> {
 }
 
 /** Throws if a route names an undeclared queue and `task_create_missing_queues` is off. */
-function findRoutedQueues({ config, queues }: Celeriac): void {
+function findRoutedQueues({ config, queues }: CoreApp): void {
   if (config.taskCreateMissingQueues) return;
   for (const table of [config.taskRoutes].flat()) {
     if (!isObjectNotArray(table)) continue;
@@ -135,6 +135,6 @@ function findRoutedQueues({ config, queues }: Celeriac): void {
   }
 }
 
-function readAnnotations(app: Celeriac): void {
+function readAnnotations(app: CoreApp): void {
   for (const definition of app.registry) app.sendOptionsOf(definition);
 }

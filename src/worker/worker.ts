@@ -17,7 +17,7 @@
 import type { Backend } from '../backend/backend.ts';
 import { openBackend } from '../backend/open.ts';
 import { explainError } from '../broker/base/error-hints.ts';
-import type { Celeriac } from '../client/app.ts';
+import type { CoreApp } from '../client/app.ts';
 import type { Config } from '../config/config.ts';
 import { WorkerShutdownError } from '../errors.ts';
 import type { Logger } from '../log.ts';
@@ -56,7 +56,7 @@ export abstract class CoreWorker {
   readonly rateLimits: RateLimits;
   /** Undefined if the pool has a fixed size. */
   readonly autoscaler: Autoscaler | undefined;
-  readonly #app: Celeriac;
+  readonly #app: CoreApp;
   readonly #options: WorkerOptions;
   readonly #config: Config;
   readonly #logger: Logger;
@@ -75,7 +75,7 @@ export abstract class CoreWorker {
   /** Resolves when a shutdown must stop waiting for running tasks: on a cold stop, or when a soft stop times out. */
   readonly #forceStop = deferred<unknown>();
 
-  constructor(app: Celeriac, options: WorkerOptions) {
+  constructor(app: CoreApp, options: WorkerOptions) {
     this.#app = app;
     this.#options = options;
     this.#config = app.config;

@@ -1,7 +1,7 @@
 /** celeriac's control client broadcasts the same message as Celery's for each recorded command. */
 import { describe, expect, test } from '@jest/globals';
-import { Celeriac } from '../../src/client/app.ts';
-import { Control } from '../../src/client/control/control.ts';
+import { Celeriac } from '../../src/app/app.ts';
+import { CoreControl } from '../../src/client/control/control.ts';
 import { Revoked } from '../../src/client/control/revoked.ts';
 import { brokerSettings } from '../../src/broker/base/settings.ts';
 import type { Envelope } from '../../src/protocol/envelope.ts';
@@ -26,13 +26,12 @@ function recorded(command: string): { body: Body; envelope: Record<string, unkno
 }
 
 /** Captures the message that `use` publishes, without a broker. */
-function sentBy(use: (control: Control) => Promise<unknown>): Promise<Envelope> {
+function sentBy(use: (control: CoreControl) => Promise<unknown>): Promise<Envelope> {
   const app = new Celeriac('golden', { brokerUrl: 'redis://localhost:6379/0' });
   return new Promise((resolve, reject) => {
-    const control = new Control({
+    const control = new CoreControl({
       config: () => app.config,
       logger: () => keepingLogger(),
-      operations: () => undefined as never,
       revoked: new Revoked({ store: () => undefined, logger: () => keepingLogger() }),
       broker: () => ({
         settings: brokerSettings(app.config, 'write'),
@@ -52,15 +51,15 @@ function sentBy(use: (control: Control) => Promise<unknown>): Promise<Envelope> 
 
 /** Inspect always asks for replies, which needs a queue; its commands are sent as casts here. */
 const asked =
-  (ask: (inspect: ReturnType<Control['inspect']>) => Promise<unknown>, options = {}) =>
-  (control: Control) => {
+  (ask: (inspect: ReturnType<CoreControl['inspect']>) => Promise<unknown>, options = {}) =>
+  (control: CoreControl) => {
     const broadcast = control.broadcast.bind(control);
     control.broadcast = (method, args, how) => broadcast(method, args, { ...how, reply: false });
     return ask(control.inspect(options));
   };
 
 const task = 't.add';
-const commands: readonly (readonly [string, (control: Control) => Promise<unknown>])[] = [
+const commands: readonly (readonly [string, (control: CoreControl) => Promise<unknown>])[] = [
   ['ping', asked((inspect) => inspect.ping())],
   ['ping destination', asked((inspect) => inspect.ping(), { destination: ['w1@w1-host'] })],
   ['ping pattern glob', asked((inspect) => inspect.ping(), { pattern: 'w*', matcher: 'glob' })],

@@ -9,7 +9,7 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { parse } from 'yaml';
-import { Celeriac } from '../../src/client/app.ts';
+import { Celeriac } from '../../src/app/app.ts';
 import { resolveConfig } from '../../src/config/config.ts';
 import type { RedisPort } from '../../src/redis/base/port.ts';
 import { testPort } from '../support/channel.ts';

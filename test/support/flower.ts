@@ -1,6 +1,6 @@
 /** Starts the real Flower with `npm run flower`, and a celeriac worker for it to monitor. */
 import { join } from 'node:path';
-import type { Celeriac } from '../../src/client/app.ts';
+import type { Celeriac } from '../../src/app/app.ts';
 import { autoClose } from './cleanup.ts';
 import { launch, SHORT_GRACE, startWorker, type RunningWorker } from './processes.ts';
 import { freePort } from './redis.ts';

@@ -2,7 +2,7 @@
  * Helpers that avoid races with broadcasts. A member misses any broadcast that is sent before it subscribes, and
  * senders wait only briefly for replies.
  */
-import type { Celeriac } from '../../src/client/app.ts';
+import type { Celeriac } from '../../src/app/app.ts';
 import type { RunningWorker } from './processes.ts';
 import { until } from './until.ts';
 

@@ -3,7 +3,7 @@
  * redbeat/schedulers.py, 2.4.2.
  */
 import { publishRetry } from '../../broker/routing/publish-retry.ts';
-import type { Celeriac } from '../../client/app.ts';
+import type { CoreApp } from '../../client/app.ts';
 import type { SendOptions } from '../../client/send.ts';
 import { expectEnd, lastMember, scanMembers } from '../../protocol/serializers/json-scan.ts';
 import { openRedis } from '../../redis/connection/connection.ts';
@@ -53,7 +53,7 @@ export class RedBeat {
    * The connection to Redis is opened on first use.
    * @throws ConfigError if the settings do not contain a valid Redis URL.
    */
-  constructor(app: Celeriac) {
+  constructor(app: CoreApp) {
     const { config } = app;
     const { target, connection, keys } = redbeatSettings(config);
     const redis = openRedis(target, { ...connection, ...publishRetry(config), holdsProcess: false });

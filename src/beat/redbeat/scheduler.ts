@@ -9,7 +9,7 @@
  * it polls every 5 seconds instead of every 300. Changes therefore apply quickly, and after a crash another beat takes
  * over within 30 seconds instead of 25 minutes.
  */
-import type { Celeriac } from '../../client/app.ts';
+import type { CoreApp } from '../../client/app.ts';
 import { humanDuration } from '../../log/celery-log-lines.ts';
 import { openRedis } from '../../redis/connection/connection.ts';
 import { withUnlimitedRetries } from '../../redis/base/options.ts';
@@ -47,7 +47,7 @@ export class RedBeatScheduler implements Scheduler {
   readonly displayName = 'redbeat.schedulers.RedBeatScheduler';
   readonly info: string;
   readonly maxIntervalSeconds: number;
-  readonly #app: Celeriac;
+  readonly #app: CoreApp;
   readonly #now: () => number;
   readonly #steps: ClockSteps;
   readonly #context: ScheduleContext;
@@ -84,7 +84,7 @@ export class RedBeatScheduler implements Scheduler {
   #closing: Promise<void> | undefined;
 
   /** @throws ConfigError if the redbeat settings are invalid. */
-  constructor(app: Celeriac, clocks = SYSTEM_CLOCKS) {
+  constructor(app: CoreApp, clocks = SYSTEM_CLOCKS) {
     const { config, logger } = app;
     const { target, connection, keys, lockSeconds } = redbeatSettings(config);
     this.#app = app;

@@ -2,8 +2,9 @@
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
-import { configureFrom, openApp, type AppSource, type SourcedApp } from '../../client/app-source.ts';
-import type { Celeriac } from '../../client/app.ts';
+import { configureFrom, type AppSource } from '../../client/app-source.ts';
+import { openApp, type SourcedApp } from '../../app/open-app.ts';
+import type { Celeriac } from '../../app/app.ts';
 import type { Settings } from '../../config/config.ts';
 import { DEFAULT_BROKER } from '../../config/fallbacks.ts';
 import { findApp } from '../../tasks/loader.ts';

@@ -1,6 +1,6 @@
 /** Opens a broker connection for the duration of one CLI command. */
 import { brokerSettings, type BrokerSettings } from '../../broker/base/settings.ts';
-import type { Celeriac } from '../../client/app.ts';
+import type { Celeriac } from '../../app/app.ts';
 import { openRedis } from '../../redis/connection/connection.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 

@@ -4,7 +4,8 @@
  */
 import { join, resolve } from 'node:path';
 import { Command, Option } from 'commander';
-import { configureFrom, openApp } from '../../client/app-source.ts';
+import { configureFrom } from '../../client/app-source.ts';
+import { openApp } from '../../app/open-app.ts';
 import { fileErrorReason } from '../../util/system/file-errors.ts';
 import { definedOnly } from '../../util/values/defined-only.ts';
 import { nearestName } from '../../util/values/nearest.ts';

@@ -6,7 +6,7 @@ import type { Scheduler } from '../../beat/scheduler.ts';
 import { Beat } from '../../beat/service.ts';
 import { brokerSettings } from '../../broker/base/settings.ts';
 import { loadTaskModules } from '../../client/app-source.ts';
-import type { Celeriac } from '../../client/app.ts';
+import type { Celeriac } from '../../app/app.ts';
 import { ConfigError } from '../../errors.ts';
 import type { RootLogger } from '../../log.ts';
 import { humanDuration } from '../../log/celery-log-lines.ts';

@@ -1,6 +1,6 @@
 /** `celeriac call`: sends a task by name and prints its id. Celery: celery/bin/call.py, 5.6.3. */
 import { Command } from 'commander';
-import type { Celeriac } from '../../client/app.ts';
+import type { Celeriac } from '../../app/app.ts';
 import type { AsyncResult } from '../../results/async-result.ts';
 import { nearestName } from '../../util/values/nearest.ts';
 import { sleep } from '../../util/async/sleep.ts';

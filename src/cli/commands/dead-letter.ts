@@ -4,7 +4,7 @@
  */
 import { Command } from 'commander';
 import type { DeadLetter, DeadLetterChoice } from '../../broker/admin/dead-letters.ts';
-import type { Celeriac } from '../../client/app.ts';
+import type { Celeriac } from '../../app/app.ts';
 import { printable } from '../../log/celery-log-lines.ts';
 import { bodyBytes, decodeEnvelope, type Envelope } from '../../protocol/envelope.ts';
 import { dumps } from '../../protocol/serializers/json.ts';

@@ -3,7 +3,7 @@
  * periodic state snapshots to a user function (`--camera`). Counterpart: celery/bin/events.py, 5.6.3.
  */
 import { Command, InvalidArgumentError, Option } from 'commander';
-import type { Celeriac } from '../../client/app.ts';
+import type { Celeriac } from '../../app/app.ts';
 import { readRate, invalidRateMessage } from '../../tasks/context/rate.ts';
 import type { ClusterState } from '../../events/state.ts';
 import { createLogger } from '../../log.ts';

@@ -3,7 +3,7 @@ import { hostname } from 'node:os';
 import { Command } from 'commander';
 import { migrate } from '../../broker/admin/migration.ts';
 import { brokerSettings, type BrokerSettings } from '../../broker/base/settings.ts';
-import type { Celeriac } from '../../client/app.ts';
+import type { Celeriac } from '../../app/app.ts';
 import { BrokerConnectionError } from '../../errors.ts';
 import { printable } from '../../log/celery-log-lines.ts';
 import type { Envelope } from '../../protocol/envelope.ts';

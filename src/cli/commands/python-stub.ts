@@ -6,7 +6,7 @@
 import { writeFileSync } from 'node:fs';
 import { Command } from 'commander';
 import { fileErrorReason } from '../../util/system/file-errors.ts';
-import type { Celeriac } from '../../client/app.ts';
+import type { Celeriac } from '../../app/app.ts';
 import { pyRepr } from '../../protocol/values/python-repr.ts';
 import { loadCommandApp } from '../base/app-option.ts';
 import { CommandError, EX_CANTCREAT } from '../base/exit-codes.ts';

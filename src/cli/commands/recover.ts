@@ -6,7 +6,7 @@ import { Command } from 'commander';
 import { requeueAbandoned } from '../../broker/places/abandoned.ts';
 import { readMembers, type Member } from '../../broker/places/members.ts';
 import { findOrphans, removeOrphans, type Orphan } from '../../broker/admin/orphans.ts';
-import type { Celeriac } from '../../client/app.ts';
+import type { Celeriac } from '../../app/app.ts';
 import { pause } from '../../util/async/sleep.ts';
 import { printable } from '../../log/celery-log-lines.ts';
 import { pluralize } from '../../util/values/pluralize.ts';

@@ -3,7 +3,7 @@
  * `celeriac status` uses the same helpers. Counterpart: celery/bin/control.py, 5.6.3.
  */
 import { Command, InvalidArgumentError } from 'commander';
-import type { Celeriac } from '../../client/app.ts';
+import type { Celeriac } from '../../app/app.ts';
 import type { CommandInfo, CommandKind } from '../../client/control/commands.ts';
 import type { BroadcastOptions } from '../../client/control/mailbox.ts';
 import { BrokerConnectionError } from '../../errors.ts';

@@ -4,7 +4,7 @@
  */
 import { Command } from 'commander';
 import { brokerSettings } from '../../broker/base/settings.ts';
-import type { Celeriac } from '../../client/app.ts';
+import type { Celeriac } from '../../app/app.ts';
 import { openRedis } from '../../redis/connection/connection.ts';
 import { evictionWarning, serverInfo } from '../../redis/connection/server-info.ts';
 import { bugReport, bugReportFacts } from '../../client/bug-report.ts';

@@ -1,6 +1,6 @@
 /** `celeriac result`: waits for a task and prints what it returned. Celery: celery/bin/result.py, 5.6.3. */
 import { Command } from 'commander';
-import type { Celeriac } from '../../client/app.ts';
+import type { Celeriac } from '../../app/app.ts';
 import { TimeoutError } from '../../errors.ts';
 import { TaskError } from '../../protocol/exceptions.ts';
 import type { TaskMeta } from '../../protocol/result-meta.ts';

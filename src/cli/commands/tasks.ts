@@ -1,6 +1,6 @@
 /** `celeriac tasks`: shows the task history and reruns failed tasks. Celery has no such command. */
 import { Command } from 'commander';
-import type { Celeriac } from '../../client/app.ts';
+import type { Celeriac } from '../../app/app.ts';
 import type { PastTask, RerunReport } from '../../operations/history/history.ts';
 import { taskDocument } from '../../operations/history/task-document.ts';
 import type { Workflow } from '../../operations/workflow/workflow-types.ts';

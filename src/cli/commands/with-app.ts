@@ -1,6 +1,6 @@
 /** Opens an app for the duration of one CLI command. A broker URL is enough: the app's module is optional. */
 import type { Command } from 'commander';
-import type { Celeriac } from '../../client/app.ts';
+import type { Celeriac } from '../../app/app.ts';
 import { BrokerConnectionError } from '../../errors.ts';
 import { loadCommandApp } from '../base/app-option.ts';
 import { NO_CONNECT_RETRY, unavailableError } from './remote.ts';

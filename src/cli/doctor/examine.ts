@@ -9,7 +9,7 @@ import { explainError } from '../../broker/base/error-hints.ts';
 import { brokerSettings, type BrokerSettings } from '../../broker/base/settings.ts';
 import { PausedQueues } from '../../broker/places/paused-queues.ts';
 import { Places } from '../../broker/places/places.ts';
-import type { Celeriac } from '../../client/app.ts';
+import type { Celeriac } from '../../app/app.ts';
 import type { NodeReply } from '../../client/control/mailbox.ts';
 import { mergeReplies } from '../../client/control/merge-replies.ts';
 import type { ByNode, QueueInfo, WorkerStats } from '../../client/control/replies.ts';

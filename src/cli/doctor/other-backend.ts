@@ -1,6 +1,6 @@
 /** Checks that results can be read from a non-Redis backend: a database or Django's cache. */
 import { openBackend } from '../../backend/open.ts';
-import type { Celeriac } from '../../client/app.ts';
+import type { Celeriac } from '../../app/app.ts';
 import { BackendError, ConfigError } from '../../errors.ts';
 import { loses, type Finding } from './finding.ts';
 

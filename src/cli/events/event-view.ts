@@ -4,7 +4,7 @@
  */
 import { emitKeypressEvents } from 'node:readline';
 import type { ReadStream, WriteStream } from 'node:tty';
-import type { Celeriac } from '../../client/app.ts';
+import type { Celeriac } from '../../app/app.ts';
 import type { NodeReply } from '../../client/control/mailbox.ts';
 import { EventRates } from '../../events/rates.ts';
 import { ClusterState } from '../../events/state.ts';

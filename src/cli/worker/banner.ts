@@ -4,7 +4,7 @@
 import { platform, release } from 'node:os';
 import type { QueueDeclaration } from '../../broker/routing/queue.ts';
 import { brokerSettings } from '../../broker/base/settings.ts';
-import type { Celeriac } from '../../client/app.ts';
+import type { Celeriac } from '../../app/app.ts';
 import { maskUrl } from '../../util/values/masked-url.ts';
 import { packageVersion } from '../../util/system/package-version.ts';
 import type { AutoscaleRange } from '../../worker/pool/base/autoscale.ts';

@@ -4,7 +4,7 @@
  */
 import { createScheduler } from '../../beat/schedulers.ts';
 import { Beat } from '../../beat/service.ts';
-import type { Celeriac } from '../../client/app.ts';
+import type { Celeriac } from '../../app/app.ts';
 
 export interface EmbeddedBeat {
   /** True if beat failed to start or stopped with an error. */

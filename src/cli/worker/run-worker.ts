@@ -6,7 +6,7 @@ import { resolve } from 'node:path';
 import type { Command } from 'commander';
 import type { QueueDeclaration } from '../../broker/routing/queue.ts';
 import { loadTaskModules, type AppSource } from '../../client/app-source.ts';
-import type { Celeriac } from '../../client/app.ts';
+import type { Celeriac } from '../../app/app.ts';
 import { isGiven } from '../../config/config.ts';
 import { sentences, type LogMethod, type Logger, type RootLogger } from '../../log.ts';
 import { nodeFormat, workerNodename } from '../../protocol/nodename.ts';

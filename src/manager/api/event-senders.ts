@@ -2,7 +2,7 @@
  * Finds out which workers send task events, and turns them on. A Python worker cannot be asked, because `-E` changes
  * none of its settings. So this class observes it: a worker that accepts tasks without sending an event has them off.
  */
-import type { Celeriac } from '../../client/app.ts';
+import type { Celeriac } from '../../app/app.ts';
 import type { ReceivedEvent } from '../../events/receiver.ts';
 import { periodic } from '../../util/async/periodic.ts';
 import { sleep } from '../../util/async/sleep.ts';

@@ -2,7 +2,7 @@
  * Finds the chords that cannot finish, because a part was lost with its worker. Such a chord fails once the part is
  * rerun or revoked. A chord whose part is merely slow or waiting may still finish, and is not reported.
  */
-import type { Celeriac } from '../../client/app.ts';
+import type { Celeriac } from '../../app/app.ts';
 import type { DepartedWorker } from '../../operations/history/departed-workers.ts';
 
 export interface HungChord {

@@ -4,7 +4,7 @@
  */
 import { brokerSettings } from '../../broker/base/settings.ts';
 import { Places } from '../../broker/places/places.ts';
-import type { Celeriac } from '../../client/app.ts';
+import type { Celeriac } from '../../app/app.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import { BoundQueues } from './bound-queues.ts';
 import { Workers } from './workers.ts';

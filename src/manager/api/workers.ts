@@ -5,7 +5,7 @@
  */
 import { backlogOwner } from '../../broker/base/keys.ts';
 import { brokerSettings } from '../../broker/base/settings.ts';
-import type { Celeriac } from '../../client/app.ts';
+import type { Celeriac } from '../../app/app.ts';
 import { registeredNames } from '../../client/control/registered-names.ts';
 import type { EventHandler, EventReceiver } from '../../events/receiver.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';

@@ -4,7 +4,7 @@
  */
 import { bugReport } from '../../client/bug-report.ts';
 import type { BrokerSettings } from '../../broker/base/settings.ts';
-import type { Celeriac } from '../../client/app.ts';
+import type { CoreApp } from '../../client/app.ts';
 import { censor } from '../../config/config.ts';
 import { PythonError } from '../../protocol/exceptions.ts';
 import { pyRepr } from '../../protocol/values/python-repr.ts';
@@ -15,7 +15,7 @@ import type { WorkerState } from '../request/state.ts';
 import { command, isTruthy, NO_REPLY, ok, ANY_KWARGS, type CommandTable } from './command.ts';
 
 export interface HostPorts {
-  readonly app: Celeriac;
+  readonly app: CoreApp;
   readonly broker: BrokerSettings;
   readonly state: WorkerState;
   readonly pool: Pool;
@@ -62,7 +62,7 @@ async function stats(ports: HostPorts): Promise<Record<string, unknown>> {
 }
 
 /** Returns the broker details in the format of kombu's Connection.info. */
-function brokerInfo({ config }: Celeriac, { target }: BrokerSettings): Record<string, unknown> {
+function brokerInfo({ config }: CoreApp, { target }: BrokerSettings): Record<string, unknown> {
   const [{ address, username, tls, socketPath }] = target.servers;
   return {
     hostname: socketPath ?? address.host,

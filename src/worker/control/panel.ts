@@ -3,7 +3,7 @@
  * followed by the app's custom commands. Counterpart: Panel of celery/worker/control.py, 5.6.3. Each command is
  * described in src/client/control/commands.ts.
  */
-import type { Celeriac } from '../../client/app.ts';
+import type { CoreApp } from '../../client/app.ts';
 import type { CommandTable } from './command.ts';
 import { hostCommands, type HostPorts } from './host.ts';
 import { limitCommands, type LimitPorts } from './limits.ts';
@@ -37,7 +37,7 @@ export function commandTable(ports: PanelPorts): CommandTable {
   };
 }
 
-function ownCommands(app: Celeriac, hostname: string): CommandTable {
+function ownCommands(app: CoreApp, hostname: string): CommandTable {
   const worker = { app, hostname };
   return Object.fromEntries(
     [...app.commands.own].map(([name, { handler }]) => [name, (args) => handler(worker, args)] as const),

@@ -9,7 +9,7 @@ import type { Channel } from '../../broker/channel.ts';
 import { sendReply } from '../../broker/control/replies.ts';
 import { Places } from '../../broker/places/places.ts';
 import type { BrokerSettings } from '../../broker/base/settings.ts';
-import type { Celeriac } from '../../client/app.ts';
+import type { CoreApp } from '../../client/app.ts';
 import type { EventDispatcher } from '../../events/dispatcher.ts';
 import { readBody, type Envelope } from '../../protocol/envelope.ts';
 import type { SubscriberPort } from '../../redis/base/port.ts';
@@ -29,7 +29,7 @@ import type { TaskType } from '../request/task-type.ts';
 import type { Terminator } from '../pool/base/terminate.ts';
 
 export interface RemoteControlOptions {
-  readonly app: Celeriac;
+  readonly app: CoreApp;
   readonly nodename: string;
   readonly broker: BrokerSettings;
   readonly subscriber: SubscriberPort;

@@ -2,7 +2,7 @@
  * Creates the worker's event dispatcher from its options and settings. Counterpart: worker/consumer/events.py, 5.6.3.
  */
 import type { BrokerSettings } from '../../broker/base/settings.ts';
-import type { Celeriac } from '../../client/app.ts';
+import type { CoreApp } from '../../client/app.ts';
 import { EventDispatcher } from '../../events/dispatcher.ts';
 import { EventPublisher } from '../../events/publisher.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
@@ -14,7 +14,7 @@ export interface EventOptions {
 }
 
 export interface EventPorts {
-  readonly app: Celeriac;
+  readonly app: CoreApp;
   readonly redis: RedisPort;
   readonly broker: BrokerSettings;
   readonly options: EventOptions;

@@ -7,7 +7,7 @@ import type { Clocks } from '../../../src/beat/clock-steps.ts';
 import { FileScheduler } from '../../../src/beat/file-scheduler.ts';
 import type { Schedule } from '../../../src/beat/schedules/schedule.ts';
 import { Beat } from '../../../src/beat/service.ts';
-import { Celeriac } from '../../../src/client/app.ts';
+import { Celeriac } from '../../../src/app/app.ts';
 import type { Settings } from '../../../src/config/config.ts';
 import { signals } from '../../../src/signals/signals.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';

@@ -11,7 +11,7 @@ import { createScheduler } from '../../../src/beat/schedulers.ts';
 import { crontab } from '../../../src/beat/schedules/crontab.ts';
 import { schedule } from '../../../src/beat/schedules/interval.ts';
 import { solar } from '../../../src/beat/schedules/solar.ts';
-import { Celeriac } from '../../../src/client/app.ts';
+import { Celeriac } from '../../../src/app/app.ts';
 import type { Settings } from '../../../src/config/config.ts';
 import { ConfigError } from '../../../src/errors.ts';
 import type { RedisCommand, RedisPort } from '../../../src/redis/base/port.ts';

@@ -2,7 +2,7 @@
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import type { Scheduler } from '../../../src/beat/scheduler.ts';
 import { Beat } from '../../../src/beat/service.ts';
-import { Celeriac } from '../../../src/client/app.ts';
+import { Celeriac } from '../../../src/app/app.ts';
 import { deferred, type Deferred } from '../../../src/util/async/deferred.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';

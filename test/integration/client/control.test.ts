@@ -3,7 +3,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, jest, tes
 import { sendReply } from '../../../src/broker/control/replies.ts';
 import { ReplyQueue, sweepReplyQueues } from '../../../src/broker/control/reply-queue.ts';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
-import { Celeriac } from '../../../src/client/app.ts';
+import { Celeriac } from '../../../src/app/app.ts';
 import { decodeEnvelope, type Envelope } from '../../../src/protocol/envelope.ts';
 import type { RedisPort, SubscriberPort } from '../../../src/redis/base/port.ts';
 import { openSubscriber } from '../../../src/redis/connection/subscriber.ts';

@@ -3,7 +3,7 @@
  * not sent later.
  */
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
-import { Celeriac } from '../../../src/client/app.ts';
+import { Celeriac } from '../../../src/app/app.ts';
 import type { Settings } from '../../../src/config/config.ts';
 import { BrokerConnectionError } from '../../../src/errors.ts';
 import { keepBusy } from '../../support/busy.ts';

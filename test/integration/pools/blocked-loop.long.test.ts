@@ -4,7 +4,7 @@
  */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { join } from 'node:path';
-import { Celeriac } from '../../../src/client/app.ts';
+import { Celeriac } from '../../../src/app/app.ts';
 import { testPort } from '../../support/channel.ts';
 import { closedGate } from '../../support/gate.ts';
 import { killLeftovers, startWorker } from '../../support/processes.ts';

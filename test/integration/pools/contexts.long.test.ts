@@ -1,7 +1,7 @@
 /** An async context that a task enters, directly or in a signal receiver, does not leak into other tasks. */
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import { join } from 'node:path';
-import { Celeriac } from '../../../src/client/app.ts';
+import { Celeriac } from '../../../src/app/app.ts';
 import { killLeftovers, startWorker } from '../../support/processes.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';
 

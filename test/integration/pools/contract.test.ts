@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { mkdtemp } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Celeriac } from '../../../src/client/app.ts';
+import { Celeriac } from '../../../src/app/app.ts';
 import type { AsyncResult } from '../../../src/results/async-result.ts';
 import { DateTime, Decimal } from '../../../src/protocol/values/typed-values.ts';
 import { killLeftovers, startWorker, type RunningWorker } from '../../support/processes.ts';

@@ -7,7 +7,7 @@ import { mkdtemp } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Celeriac } from '../../../src/client/app.ts';
+import { Celeriac } from '../../../src/app/app.ts';
 import type { AsyncResult } from '../../../src/results/async-result.ts';
 import { closedGate } from '../../support/gate.ts';
 import { killLeftovers, startWorker, type RunningWorker } from '../../support/processes.ts';

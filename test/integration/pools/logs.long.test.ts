@@ -1,7 +1,7 @@
 /** The log and console output of tasks reaches log collectors in the same form from every pool. */
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import { join } from 'node:path';
-import { Celeriac } from '../../../src/client/app.ts';
+import { Celeriac } from '../../../src/app/app.ts';
 import { killLeftovers, startWorker } from '../../support/processes.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';

@@ -4,7 +4,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { mkdtemp } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Celeriac } from '../../../src/client/app.ts';
+import { Celeriac } from '../../../src/app/app.ts';
 import type { AsyncResult } from '../../../src/results/async-result.ts';
 import { testPort } from '../../support/channel.ts';
 import { closedGate } from '../../support/gate.ts';

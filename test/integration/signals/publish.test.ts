@@ -1,6 +1,6 @@
 /** The publish signals on a real Redis. Changes that receivers make appear in the queued message. */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
-import { Celeriac } from '../../../src/client/app.ts';
+import { Celeriac } from '../../../src/app/app.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { signals } from '../../../src/signals/signals.ts';
 import { testPort } from '../../support/channel.ts';

@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { aclRule } from '../../../src/broker/base/error-hints.ts';
-import { Celeriac } from '../../../src/client/app.ts';
+import { Celeriac } from '../../../src/app/app.ts';
 import { JobManager } from '../../../src/index.ts';
 import { serve } from '../../../src/manager/api/server.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';

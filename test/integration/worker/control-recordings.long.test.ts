@@ -4,7 +4,7 @@
  */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
 import { join } from 'node:path';
-import { Celeriac } from '../../../src/client/app.ts';
+import { Celeriac } from '../../../src/app/app.ts';
 import { loads } from '../../../src/protocol/serializers/json.ts';
 import type { RedisPort, SubscriberPort } from '../../../src/redis/base/port.ts';
 import { openSubscriber } from '../../../src/redis/connection/subscriber.ts';

@@ -6,7 +6,7 @@
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
 import { CLAIM } from '../../../src/broker/holding/scripts.ts';
-import { Celeriac } from '../../../src/client/app.ts';
+import { Celeriac } from '../../../src/app/app.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { startTestWorker, type TestWorker } from '../../../src/testing/index.ts';
 import { deferred, type Deferred } from '../../../src/util/async/deferred.ts';

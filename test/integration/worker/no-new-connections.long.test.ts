@@ -1,7 +1,7 @@
 /** Redis refuses new connections and keeps the open ones, as after a change of the password or at `maxclients`. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { join } from 'node:path';
-import { Celeriac } from '../../../src/client/app.ts';
+import { Celeriac } from '../../../src/app/app.ts';
 import { testPort } from '../../support/channel.ts';
 import { killLeftovers, startWorker } from '../../support/processes.ts';
 import { startServer, type TestServer } from '../../support/redis.ts';

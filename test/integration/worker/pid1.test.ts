@@ -2,7 +2,7 @@
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
-import { Celeriac } from '../../../src/client/app.ts';
+import { Celeriac } from '../../../src/app/app.ts';
 import { closedGate } from '../../support/gate.ts';
 import { killLeftovers, launch } from '../../support/processes.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';

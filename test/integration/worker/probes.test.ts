@@ -4,7 +4,7 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { once } from 'node:events';
 import { getPriority, hostname, setPriority } from 'node:os';
-import { Celeriac } from '../../../src/client/app.ts';
+import { Celeriac } from '../../../src/app/app.ts';
 import { keepForFile } from '../../support/fixture.ts';
 import { closedGate } from '../../support/gate.ts';
 import { killLeftovers, SHORT_GRACE, startWorker, type RunningWorker } from '../../support/processes.ts';

@@ -5,7 +5,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/gl
 import { randomUUID } from 'node:crypto';
 import { Requesters } from '../../../src/broker/control/requesters.ts';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
-import { Celeriac } from '../../../src/client/app.ts';
+import { Celeriac } from '../../../src/app/app.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
 import { killLeftovers, startWorker, type RunningWorker } from '../../support/processes.ts';

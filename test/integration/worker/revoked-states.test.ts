@@ -1,6 +1,6 @@
 /** The states that the remote command `revoke` stores. A running or finished task keeps its state. */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
-import { Celeriac } from '../../../src/client/app.ts';
+import { Celeriac } from '../../../src/app/app.ts';
 import { startTestWorker, type TestWorker } from '../../../src/testing/index.ts';
 import { deferred } from '../../../src/util/async/deferred.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';

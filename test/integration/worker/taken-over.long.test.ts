@@ -3,7 +3,7 @@
  * tasks.
  */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
-import { Celeriac } from '../../../src/client/app.ts';
+import { Celeriac } from '../../../src/app/app.ts';
 import { testChannel, type TestChannel } from '../../support/channel.ts';
 import { killLeftovers, startWorker } from '../../support/processes.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';

@@ -7,7 +7,7 @@ import { RedBeatScheduler } from '../../../src/beat/redbeat/scheduler.ts';
 import { crontab } from '../../../src/beat/schedules/crontab.ts';
 import { schedule } from '../../../src/beat/schedules/interval.ts';
 import { Beat } from '../../../src/beat/service.ts';
-import { Celeriac } from '../../../src/client/app.ts';
+import { Celeriac } from '../../../src/app/app.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
 import { killLeftovers, python, startPythonBeat } from '../../support/processes.ts';

@@ -5,7 +5,7 @@
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
-import { Celeriac } from '../../../src/client/app.ts';
+import { Celeriac } from '../../../src/app/app.ts';
 import { findPython, python, startPythonWorker, type RunningWorker } from '../../support/processes.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';
 

@@ -4,7 +4,7 @@
  */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
-import { Celeriac } from '../../../src/client/app.ts';
+import { Celeriac } from '../../../src/app/app.ts';
 import { startMingled, untilHearing } from '../../support/hearing.ts';
 import { killLeftovers, findPython, launch, startWorker, type RunningWorker } from '../../support/processes.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';

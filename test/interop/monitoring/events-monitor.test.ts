@@ -7,7 +7,7 @@ import { execFileSync } from 'node:child_process';
 import { writeFileSync, mkdtempSync, readFileSync, existsSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Celeriac } from '../../../src/client/app.ts';
+import { Celeriac } from '../../../src/app/app.ts';
 import { findPython, killLeftovers, launch, startPythonWorker, type RunningWorker } from '../../support/processes.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';

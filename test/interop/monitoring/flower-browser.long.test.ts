@@ -4,7 +4,7 @@
  */
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { chromium, type Browser, type Page } from 'playwright-core';
-import { Celeriac } from '../../../src/client/app.ts';
+import { Celeriac } from '../../../src/app/app.ts';
 import { executablePath } from '../../support/chromium.ts';
 import { startWithFlower, type WatchedWorker } from '../../support/flower.ts';
 import { killLeftovers } from '../../support/processes.ts';

@@ -3,7 +3,7 @@
  * its API and its pages. docs/run/monitoring.md lists the requests that Flower makes.
  */
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
-import { Celeriac } from '../../../src/client/app.ts';
+import { Celeriac } from '../../../src/app/app.ts';
 import { closedGate } from '../../support/gate.ts';
 import { startWithFlower } from '../../support/flower.ts';
 import { killLeftovers, type RunningWorker } from '../../support/processes.ts';

@@ -2,7 +2,7 @@ import { expect, test } from '@jest/globals';
 import { readEntries, readEntry } from '../../../src/beat/entries.ts';
 import { crontab } from '../../../src/beat/schedules/crontab.ts';
 import { chain } from '../../../src/canvas/canvas.ts';
-import { Celeriac } from '../../../src/client/app.ts';
+import { Celeriac } from '../../../src/app/app.ts';
 import { ConfigError } from '../../../src/errors.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 

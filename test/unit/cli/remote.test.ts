@@ -1,6 +1,6 @@
 import { expect, jest, test } from '@jest/globals';
 import { broadcastAndPrint, timeoutOf, withRemoteOptions } from '../../../src/cli/commands/remote.ts';
-import type { Celeriac } from '../../../src/client/app.ts';
+import type { Celeriac } from '../../../src/app/app.ts';
 import type { BroadcastOptions } from '../../../src/client/control/mailbox.ts';
 import { Command } from 'commander';
 

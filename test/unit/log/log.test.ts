@@ -14,7 +14,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
 import { openProcessLog } from '../../../src/cli/process/process-log.ts';
-import { Celeriac } from '../../../src/client/app.ts';
+import { Celeriac } from '../../../src/app/app.ts';
 import { ConfigError } from '../../../src/errors.ts';
 import { createLogger, type LogOptions, type RootLogger } from '../../../src/log.ts';
 import { logLines } from '../../../src/log/celery-log-lines.ts';

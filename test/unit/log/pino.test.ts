@@ -1,7 +1,7 @@
 /** Logging through the user's pino logger. */
 import { expect, test } from '@jest/globals';
 import { pino, type Logger as Pino, type LoggerOptions } from 'pino';
-import { Celeriac } from '../../../src/client/app.ts';
+import { Celeriac } from '../../../src/app/app.ts';
 import { setUpLogging } from '../../../src/cli/process/logging-signals.ts';
 import { fromPino } from '../../../src/log/pino.ts';
 import { signals } from '../../../src/signals/signals.ts';

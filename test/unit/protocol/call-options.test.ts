@@ -2,7 +2,7 @@
 import { afterAll, expect, test } from '@jest/globals';
 import { readEntry } from '../../../src/beat/entries.ts';
 import { chain } from '../../../src/canvas/canvas.ts';
-import { Celeriac } from '../../../src/client/app.ts';
+import { Celeriac } from '../../../src/app/app.ts';
 
 // No broker listens here: invalid options must be rejected before anything is sent.
 const app = new Celeriac('options', { brokerUrl: 'redis://127.0.0.1:1/0' });

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
-import { Celeriac } from '../../../src/client/app.ts';
+import { Celeriac } from '../../../src/app/app.ts';
 import type { Signal, SignalPayload } from '../../../src/signals/signal.ts';
 import { signals } from '../../../src/signals/signals.ts';
 import { currentTask, type TaskContext } from '../../../src/tasks/context/context.ts';

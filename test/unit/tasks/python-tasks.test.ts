@@ -1,6 +1,6 @@
 /** The settings that `adopt` writes, as people may edit them. The keys of locks are compared with Python's in test/interop. */
 import { expect, test } from '@jest/globals';
-import { Celeriac } from '../../../src/client/app.ts';
+import { Celeriac } from '../../../src/app/app.ts';
 import { pythonTasks } from '../../../src/tasks/python-tasks.ts';
 import { settingsWarnings } from '../../../src/worker/settings-warnings.ts';
 

@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { brokerSettings } from '../../../src/broker/base/settings.ts';
-import { Celeriac } from '../../../src/client/app.ts';
+import { Celeriac } from '../../../src/app/app.ts';
 import { loopBlockLimitSeconds } from '../../../src/worker/parts.ts';
 
 test.each([

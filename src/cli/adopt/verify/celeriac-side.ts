@@ -5,7 +5,7 @@ import { chooseBackend } from '../../../backend/choice.ts';
 import { brokerSettings } from '../../../broker/base/settings.ts';
 import { Places } from '../../../broker/places/places.ts';
 import { Bindings } from '../../../broker/routing/bindings.ts';
-import { Celeriac } from '../../../client/app.ts';
+import { Celeriac } from '../../../app/app.ts';
 import { isGiven, type Config, type Settings } from '../../../config/config.ts';
 import { camelCase, SETTING_NAMES, SETTINGS } from '../../../config/table.ts';
 import type { Logger } from '../../../log.ts';

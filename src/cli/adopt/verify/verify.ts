@@ -3,7 +3,7 @@
  * celeriac worker, on two temporary queues. Prints one line for each check, and removes what the probes wrote.
  */
 import { randomBytes } from 'node:crypto';
-import type { Celeriac } from '../../../client/app.ts';
+import type { Celeriac } from '../../../app/app.ts';
 import { censor } from '../../../config/config.ts';
 import { disconnectAllReceivers } from '../../../signals/signal.ts';
 import { maskSecrets } from '../../../util/values/masked-url.ts';

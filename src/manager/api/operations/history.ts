@@ -1,6 +1,6 @@
 /** The `/history` routes, which query the recorded tasks of all workers and let admins rerun or revoke them. */
 import { z } from 'zod';
-import type { Celeriac } from '../../../client/app.ts';
+import type { Celeriac } from '../../../app/app.ts';
 import { taskDocument } from '../../../operations/history/task-document.ts';
 import { ForbiddenError, InputError } from '../../../errors.ts';
 import { parseStates } from '../../../features/history/query.ts';

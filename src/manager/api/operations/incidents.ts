@@ -1,6 +1,6 @@
 /** The routes that explain a workflow that hangs, and a worker that has died. */
 import type { z } from 'zod';
-import type { Celeriac } from '../../../client/app.ts';
+import type { Celeriac } from '../../../app/app.ts';
 import type { DepartedWorker } from '../../../operations/history/departed-workers.ts';
 import { snakeCaseKeys } from '../../../util/values/snake-case.ts';
 import * as documents from '../documents.ts';

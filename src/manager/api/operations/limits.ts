@@ -2,7 +2,7 @@
 import { z } from 'zod';
 import { brokerSettings } from '../../../broker/base/settings.ts';
 import { readMembers } from '../../../broker/places/members.ts';
-import type { Celeriac } from '../../../client/app.ts';
+import type { Celeriac } from '../../../app/app.ts';
 import { keyMaskOf } from '../../../operations/base/secret-keys.ts';
 import { InputError } from '../../../errors.ts';
 import { permitHolders } from '../../../features/admission/limits/holders.ts';

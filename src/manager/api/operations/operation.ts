@@ -4,7 +4,7 @@
  */
 import type { Request } from 'express';
 import { z } from 'zod';
-import type { Celeriac } from '../../../client/app.ts';
+import type { Celeriac } from '../../../app/app.ts';
 import type { Job } from '../../job.ts';
 import type { ApiContext } from '../context.ts';
 import type { Reply, Stream } from './reply.ts';

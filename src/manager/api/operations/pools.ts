@@ -1,6 +1,6 @@
 /** Reads a worker's pool from its `stats` reply, and resizes it. */
 import { z } from 'zod';
-import type { Celeriac } from '../../../client/app.ts';
+import type { Celeriac } from '../../../app/app.ts';
 import { InputError } from '../../../errors.ts';
 import { pause } from '../../../util/async/sleep.ts';
 import { textOrNull } from '../../../util/values/text-or-null.ts';

@@ -1,5 +1,5 @@
 /** Helpers for routes that send remote control commands. Any program can reply, so every field must be validated. */
-import type { Celeriac } from '../../../client/app.ts';
+import type { Celeriac } from '../../../app/app.ts';
 import type { BroadcastOptions } from '../../../client/control/mailbox.ts';
 import { mergeReplies } from '../../../client/control/merge-replies.ts';
 import { isObjectNotArray } from '../../../util/values/objects.ts';

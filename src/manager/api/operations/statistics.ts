@@ -1,6 +1,6 @@
 /** The routes that summarize past tasks: by error, by minute, by task name and by queue. */
 import { z } from 'zod';
-import type { Celeriac } from '../../../client/app.ts';
+import type { Celeriac } from '../../../app/app.ts';
 import type { TaskFilter } from '../../../features/history/query.ts';
 import { PERIODS, QUEUE_PERIODS } from '../../../features/history/statistics/periods.ts';
 import { SORT_KEYS, type Figures } from '../../../features/history/statistics/task-statistics.ts';

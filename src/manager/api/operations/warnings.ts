@@ -1,7 +1,7 @@
 /** The route for the warnings of the console's overview: the checks of `celeriac doctor`, schedules and events. */
 import type { z } from 'zod';
 import { describeSchedule } from '../../../beat/overview.ts';
-import type { Celeriac } from '../../../client/app.ts';
+import type { Celeriac } from '../../../app/app.ts';
 import type { DepartedWorker } from '../../../operations/history/departed-workers.ts';
 import { withoutCommands } from '../../../util/values/command-advice.ts';
 import type { Warning } from '../context.ts';

@@ -4,7 +4,7 @@
  */
 import type { Backend } from '../../../backend/backend.ts';
 import { taskCanvas } from '../../../canvas/running-task.ts';
-import type { Celeriac } from '../../../client/app.ts';
+import type { CoreApp } from '../../../client/app.ts';
 import { assertStorable } from '../../../client/local-runtime.ts';
 import type { EventDispatcher } from '../../../events/dispatcher.ts';
 import { EncodeError } from '../../../errors.ts';
@@ -16,13 +16,13 @@ import type { TaskRequest } from '../../../tasks/outcome/request.ts';
 import { textOrNull } from '../../../util/values/text-or-null.ts';
 
 export interface RuntimePorts {
-  readonly app: Celeriac;
+  readonly app: CoreApp;
   /** Returns the result backend. @throws IllegalStateError if the worker has not been started. */
   readonly backend: () => Backend;
   readonly events: () => EventDispatcher;
 }
 
-export function workerRuntime({ app, backend, events }: RuntimePorts): TaskRuntime<Celeriac> {
+export function workerRuntime({ app, backend, events }: RuntimePorts): TaskRuntime<CoreApp> {
   return {
     app,
     canvas: taskCanvas({ app, backend }),

@@ -8,8 +8,9 @@
  * current task continues. A child with a single slot is replaced afterwards.
  */
 import { deserialize } from 'node:v8';
-import { configureFrom, loadTaskModules, openApp } from '../../../client/app-source.ts';
-import type { Celeriac } from '../../../client/app.ts';
+import { configureFrom, loadTaskModules } from '../../../client/app-source.ts';
+import { openApp } from '../../../app/open-app.ts';
+import type { CoreApp } from '../../../client/app.ts';
 import { flushCustomLogger } from '../../../log/flush.ts';
 import { redirectToLog } from '../../../log/redirect.ts';
 import { isCustomLogger, type CustomLogger } from '../../../log/custom-logger.ts';
@@ -47,7 +48,7 @@ const send = (frame: Frame): void => {
 let init: ChildInit | undefined;
 let logger: ChildLogger | undefined;
 let customLogger: CustomLogger | undefined;
-let app: Celeriac | undefined;
+let app: CoreApp | undefined;
 let runner: ChildRunner | undefined;
 /** The signal whose handlers are waiting for this child to exit. */
 let deferredSignal: NodeJS.Signals | undefined;
@@ -137,7 +138,7 @@ async function start(given: ChildInit): Promise<void> {
  * but tasks may write to this logger directly, so the child must flush it before exiting.
  */
 async function findCustomLogger(
-  { config }: Celeriac,
+  { config }: CoreApp,
   levels: ChildInit['levels'],
   log: ChildLogger,
 ): Promise<CustomLogger | undefined> {

@@ -5,7 +5,7 @@
  *   run frame -> running -> outcome sent -> removed, or kept for its hooks until the pool releases it
  */
 import type { AsyncResource } from 'node:async_hooks';
-import type { Celeriac } from '../../../client/app.ts';
+import type { CoreApp } from '../../../client/app.ts';
 import {
   NotRegisteredError,
   SoftTimeLimitExceeded,
@@ -61,7 +61,7 @@ interface Message {
 }
 
 export interface ChildRunnerOptions {
-  readonly app: Celeriac;
+  readonly app: CoreApp;
   readonly nodename: string;
   readonly send: (frame: Frame) => void;
   readonly runtime: (runOf: (request: TaskRequest) => number) => TaskRuntime;

@@ -5,7 +5,7 @@
  */
 import type { KeyValue } from '../../../backend/key-value.ts';
 import { taskCanvas } from '../../../canvas/running-task.ts';
-import type { Celeriac } from '../../../client/app.ts';
+import type { CoreApp } from '../../../client/app.ts';
 import { assertStorable } from '../../../client/local-runtime.ts';
 import { BackendError, CeleriacError, EncodeError } from '../../../errors.ts';
 import { jobKeys } from '../../../features/jobs/store/keys.ts';
@@ -45,14 +45,14 @@ export class Calls {
 }
 
 export interface ChildRuntimePorts {
-  readonly app: Celeriac;
+  readonly app: CoreApp;
   readonly logger: Logger;
   readonly calls: Calls;
   /** Returns the number that identifies this task's run in messages between the child and the worker. */
   readonly runOf: (request: TaskRequest) => number;
 }
 
-export function childRuntime({ app, logger, calls, runOf }: ChildRuntimePorts): TaskRuntime<Celeriac> {
+export function childRuntime({ app, logger, calls, runOf }: ChildRuntimePorts): TaskRuntime<CoreApp> {
   const callValues = (method: keyof KeyValue, ...args: readonly unknown[]): Promise<unknown> =>
     calls.make({ verb: 'value', method, args });
   const values: KeyValue = {

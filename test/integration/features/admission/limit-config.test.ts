@@ -1,7 +1,7 @@
 /** The limit configuration that workers write to Redis at startup. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
-import { Celeriac } from '../../../../src/client/app.ts';
+import { Celeriac } from '../../../../src/app/app.ts';
 import { inspectLimits } from '../../../../src/features/admission/limits/inspect-limits.ts';
 import {
   declareLimits,

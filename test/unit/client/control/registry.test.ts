@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { Celeriac } from '../../../../src/client/app.ts';
+import { Celeriac } from '../../../../src/app/app.ts';
 import { COMMANDS } from '../../../../src/client/control/commands.ts';
 import { ConfigError } from '../../../../src/errors.ts';
 

@@ -11,7 +11,7 @@ import {
   EncodeError,
   RedisReplyError,
 } from '../../../../src/errors.ts';
-import { Celeriac } from '../../../../src/client/app.ts';
+import { Celeriac } from '../../../../src/app/app.ts';
 import { EventDispatcher } from '../../../../src/events/dispatcher.ts';
 import type { Event } from '../../../../src/events/event.ts';
 import { encodeMeta, type ResultRecord } from '../../../../src/protocol/result-meta.ts';

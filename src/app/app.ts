@@ -1,0 +1,148 @@
+/**
+ * The public app: the core, composed with the features and the operations. The members that pass the app to user code
+ * are here too, because their types name it.
+ */
+import { appParts, CoreApp } from '../client/app.ts';
+import type { CommandKind } from '../client/control/commands.ts';
+import type { CommandHandler, CommandOptions } from '../client/control/registry.ts';
+import { Task, type ClientTask } from '../client/task.ts';
+import type { Settings } from '../config/config.ts';
+import { announceSend } from '../features/history/announced-sends.ts';
+import { TaskHistory } from '../operations/history/history.ts';
+import type { OperationsPorts } from '../operations/base/ports.ts';
+import type { Whereabouts, WhyOptions } from '../operations/state/task-location.ts';
+import type { TaskContext } from '../tasks/context/context.ts';
+import type { Middleware } from '../tasks/context/middleware.ts';
+import type { DefineTask } from '../tasks/options/typing.ts';
+import { defineTask } from '../tasks/task.ts';
+import { Control } from './control.ts';
+
+/**
+ * An application: its settings, its tasks and its connections. Celery: `Celery`.
+ * @example
+ * ```ts
+ * import { Celeriac } from 'celeriac';
+ *
+ * const app = new Celeriac('shop', { brokerUrl: 'redis://localhost:6379/0', resultBackend: 'redis://localhost:6379/1' });
+ * const result = await app.sendTask('tasks.add', { args: [2, 2] });
+ * console.log(await result.get({ timeout: 10 })); // 4
+ * await app.close();
+ * ```
+ */
+export class Celeriac extends CoreApp {
+  #control: Control | undefined;
+  /** Lists past tasks and reruns failed ones. Not in Celery. */
+  readonly history: TaskHistory = new TaskHistory(() => {
+    const { redis, settings, bindings, events } = this[appParts].broker();
+    const { config, deadLetters } = this;
+    return {
+      config,
+      redis,
+      keys: settings.keys,
+      prioritySteps: settings.prioritySteps,
+      deadLetters,
+      bindings,
+      app: this,
+      announceSend: (taskId, queue) => announceSend(events, taskId, queue),
+      send: (name, options, push) => this.sender.sendThrough(name, options, push),
+      backend: () => this.backend(),
+      operations: () => this.#operations(),
+    };
+  });
+
+  /**
+   * @param settings - Celery settings, with names in snake_case or camelCase. An unknown name throws ConfigError when
+   * the settings are first used.
+   */
+  constructor(name: string, settings: Settings = {}) {
+    super(name, settings);
+  }
+
+  /**
+   * Defines a task: `app.task('tasks.add', (x: number, y: number) => x + y)`. To set options, pass them before the
+   * handler.
+   *
+   * @throws ConfigError if the name, an option or the handler is invalid.
+   */
+  readonly task: DefineTask<TaskContext<Celeriac>, ClientTask> = (
+    name: string,
+    ...rest: [options: unknown, handler: unknown] | [handler: unknown]
+  ): Task<readonly unknown[]> => {
+    const [options, handler] = rest.length === 2 ? rest : [{}, rest[0]];
+    const definition = defineTask(name, options, handler, this[appParts].middleware);
+    this.registry.register(definition);
+    return new Task(definition, this[appParts].taskPorts);
+  };
+
+  /**
+   * Adds middleware that wraps every run of the app's tasks, including tasks that are already defined. The first
+   * middleware added is the outermost. Example:
+   * `app.use((task, next) => tenants.run(task.request.headers['tenant'], next))`
+   */
+  use(middleware: Middleware<TaskContext<Celeriac>>): this {
+    if (typeof middleware !== 'function') throw new TypeError('app.use() needs a function (task, next) => ...');
+    this[appParts].middleware.push(middleware as Middleware);
+    return this;
+  }
+
+  /** Remote control of workers: inspect their tasks, change limits and revoke tasks. Celery: app.control. */
+  get control(): Control {
+    this.#control ??= new Control(this[appParts], () => this.#operations());
+    return this.#control;
+  }
+
+  /**
+   * Reports where a task is, what it is waiting for, and what you can do about it. Also works for tasks of Python
+   * workers. Not in Celery.
+   */
+  async why(taskId: string, options: WhyOptions = {}): Promise<Whereabouts> {
+    const { why } = await import('../operations/history/on-demand.ts');
+    return why(this.#operations(), taskId, options);
+  }
+
+  /**
+   * Adds a custom remote control command for `celery control <name>`. The handler receives the worker and the keyword
+   * arguments. Its return value is the reply, and an error that it throws is sent as an error reply.
+   *
+   * @throws ConfigError if the name is invalid or belongs to a built-in command.
+   */
+  controlCommand(name: string, ...rest: CommandDefinition): void {
+    this.#addCommand('control', name, rest);
+  }
+
+  /** Adds a custom read-only remote control command for `celery inspect <name>`. See {@link controlCommand}. */
+  inspectCommand(name: string, ...rest: CommandDefinition): void {
+    this.#addCommand('inspect', name, rest);
+  }
+
+  #addCommand(kind: CommandKind, name: string, rest: CommandDefinition): void {
+    const [options, handler] = rest.length === 2 ? rest : [{}, rest[0]];
+    this.commands.add(kind, name, options, handler as CommandHandler<CoreApp>);
+  }
+
+  #operations(): OperationsPorts {
+    const { redis, settings } = this[appParts].broker();
+    return {
+      config: this.config,
+      redis,
+      settings,
+      tasks: this.registry,
+      queueNames: this.queues.select({ nodename: '' }).map(({ name }) => name),
+      logger: this.logger,
+      backend: () => this.backend(),
+      past: () => this.history.past(),
+      pastAbout: (id) => this.history.pastAbout(id),
+      followUps: async () => ({
+        app: this,
+        backend: await this.backend(),
+        runtime: this[appParts].taskPorts.runtime,
+        logger: this.logger,
+      }),
+      broadcast: (method, args, options) => this.control.broadcast(method, args, options),
+    };
+  }
+}
+
+type CommandDefinition =
+  | [handler: CommandHandler<Celeriac>]
+  | [options: CommandOptions, handler: CommandHandler<Celeriac>];
