@@ -32,8 +32,8 @@ const part = (index: number | null, result: unknown, fields: Partial<ChordPart> 
 });
 const failed = { state: 'FAILURE', result: { exc_type: 'ValueError', exc_message: ['no'], exc_module: 'builtins' } };
 
-describe('parts of a chord', () => {
-  test('are kept as Celery keeps them, in the order of the header, for as long as results are', async () => {
+describe("a chord's header results (parts)", () => {
+  test("parts are stored in Celery's format and in header order, with the TTL of results", async () => {
     const { chords } = harness.backend(url, { settings: { resultExpires: 6000 } }).backend;
     await chords.setSize('g', 3);
     expect(await chords.add(part(1, { a: 'é' }), 'one')).toBe('counted');
@@ -54,14 +54,14 @@ describe('parts of a chord', () => {
     expect([await redis.command('GET', key('.c')), await lifetime(redis, key('.c'))]).toEqual(['done', 300]);
   });
 
-  test('wait for a size that is not there yet', async () => {
+  test("a part that arrives before the chord's size is set still counts", async () => {
     const { chords } = harness.backend(url).backend;
     expect(await chords.add(part(0, 1), 'one')).toBe('counted');
     await chords.setSize('g', 2);
     expect(await chords.add(part(1, 1), 'two')).toBe('complete');
   });
 
-  test('are as many as were added to the header besides', async () => {
+  test('addToSize makes the chord wait for one more part', async () => {
     const { chords } = harness.backend(url).backend;
     await chords.setSize('g', 1);
     await chords.addToSize('g');
@@ -70,7 +70,7 @@ describe('parts of a chord', () => {
     expect(await chords.add(part(0, 1, { taskId: 'added' }), 'two')).toBe('complete');
   });
 
-  test('count once when they come again, with another result too', async () => {
+  test('a redelivered part counts once and keeps its first result', async () => {
     const { chords } = harness.backend(url).backend;
     await chords.setSize('g', 2);
     await chords.add(part(0, 'first'), 'one');
@@ -81,7 +81,7 @@ describe('parts of a chord', () => {
     expect((await chords.read('g')).map(({ result }) => result)).toEqual(['first', 1]);
   });
 
-  test('that failed give way to a success, never the other way round', async () => {
+  test('a success replaces a failed part, but a failure does not replace a success', async () => {
     const { chords } = harness.backend(url).backend;
     await chords.setSize('g', 2);
     await chords.add(part(0, null, failed), 'one');
@@ -90,7 +90,7 @@ describe('parts of a chord', () => {
     expect((await chords.read('g')).map(({ state, result }) => [state, result])).toEqual([['SUCCESS', 'now']]);
   });
 
-  test('without a place count once too', async () => {
+  test('a redelivered part without a group index counts once', async () => {
     const { chords } = harness.backend(url).backend;
     await chords.setSize('g', 2);
     await chords.add(part(null, 1, { taskId: 'a' }), 'one');
@@ -99,7 +99,7 @@ describe('parts of a chord', () => {
     expect(await chords.add(part(null, 1, { taskId: 'b' }), 'three')).toBe('complete');
   });
 
-  test('are a list in the order of their ends where chords are not ordered', async () => {
+  test('an unordered chord stores its parts in a list, in completion order', async () => {
     const { chords } = harness.backend(url, { chordOrdered: false }).backend;
     await chords.setSize('g', 2);
     await chords.add(part(1, 'late'), 'one');
@@ -112,7 +112,7 @@ describe('parts of a chord', () => {
     expect((await chords.read('g')).map(({ result }) => result)).toEqual(['late', 'early']);
   });
 
-  test.each(['msgpack', 'yaml'])('are kept in %s where results are, and found again there', async (serializer) => {
+  test.each(['msgpack', 'yaml'])('parts are written and read with the result serializer %s', async (serializer) => {
     const { chords } = harness.backend(url, { meta: { serializer } }).backend;
     await chords.setSize('g', 2);
     await chords.add(part(0, null, failed), 'one');
@@ -121,14 +121,14 @@ describe('parts of a chord', () => {
     expect((await chords.read('g')).map(({ result }) => result)).toEqual([{ a: [1, 'x'] }, 'y']);
   });
 
-  test('counted twice by others are read once', async () => {
+  test('a task that another worker recorded twice is read once, as its success', async () => {
     const { chords } = harness.backend(url).backend;
     await redis.command('ZADD', key('.j'), 0, '[1, "t0", "FAILURE", null]');
     await redis.command('ZADD', key('.j'), 0, '[1, "t0", "SUCCESS", 1]');
     expect((await chords.read('g')).map(({ taskId, state }) => [taskId, state])).toEqual([['t0', 'SUCCESS']]);
   });
 
-  test('are many thousands', async () => {
+  test('a chord with 2,500 concurrent parts completes once, with its results in order', async () => {
     const { chords } = harness.backend(url).backend;
     await chords.setSize('g', 2500);
     const answers = await Promise.all(Array.from({ length: 2500 }, (_, i) => chords.add(part(i, i), `token${i}`)));
@@ -136,7 +136,7 @@ describe('parts of a chord', () => {
     expect((await chords.read('g')).map(({ result }) => result)).toEqual(Array.from({ length: 2500 }, (_, i) => i));
   });
 
-  test('that cannot be serialised are refused before anything is written', async () => {
+  test('an unserializable part is rejected and not stored', async () => {
     const { chords } = harness.backend(url).backend;
     await expect(chords.add(part(0, 1n), 'one')).resolves.toBe('counted');
     await expect(chords.add(part(1, Symbol('x')), 'two')).rejects.toThrow(EncodeError);
@@ -144,26 +144,26 @@ describe('parts of a chord', () => {
   });
 });
 
-describe('the claim on a complete chord', () => {
-  test('is one caller’s, and the same caller gets the same answer again', async () => {
+describe("the lock for sending a complete chord's body", () => {
+  test('only one caller gets the lock, and gets it again when it repeats the call', async () => {
     const { chords } = harness.backend(url, { settings: { celeriacLeaseSeconds: 600 } }).backend;
     await chords.setSize('g', 1);
     expect(await chords.add(part(0, 1), 'mine')).toBe('complete');
     expect(await chords.add(part(0, 1), 'mine')).toBe('complete');
     const other = chords.add(part(0, 1), 'theirs');
     await chords.end('g', 'mine', 'sent');
-    // It waited for the end; the body is sent, so a part that comes late completes nothing.
+    // The other caller waited for the lock. The body has been sent, so its part does not complete the chord again.
     expect(await other).toBe('counted');
   });
 
   test.each(['celeriac:chord:g', key('.c')])(
-    'passes to another delivery of the part when its owner, told of in %s, has died',
+    "a redelivered part takes over the lock when a dead owner's key %s expires",
     async (claim) => {
       const { chords } = harness.backend(url, { settings: { celeriacLeaseSeconds: 600 } }).backend;
       await chords.setSize('g', 1);
       await chords.add(part(0, 1), 'dead');
       expect([await lifetime(redis, 'celeriac:chord:g'), await lifetime(redis, key('.c'))]).toEqual([600, 600]);
-      // Of members that know only one of the two.
+      // Simulate a worker that writes only one of the two lock keys.
       await redis.command('DEL', claim === key('.c') ? 'celeriac:chord:g' : key('.c'));
       const heir = chords.add(part(0, 1), 'heir');
       await redis.command('PEXPIRE', claim, 1);
@@ -175,7 +175,7 @@ describe('the claim on a complete chord', () => {
     },
   );
 
-  test('that ran out is held again where nobody took it, and not where the chord is over', async () => {
+  test('the owner can regain an expired lock, unless the chord has ended', async () => {
     const { chords } = harness.backend(url).backend;
     await chords.setSize('g', 1);
     await chords.add(part(0, 1), 'slow');
@@ -187,7 +187,7 @@ describe('the claim on a complete chord', () => {
     expect(await chords.hold('g', 'slow')).toBe(false);
   });
 
-  test('can be given back', async () => {
+  test('another caller can take a released lock', async () => {
     const { chords } = harness.backend(url).backend;
     await chords.setSize('g', 1);
     await chords.add(part(0, 1), 'one');
@@ -195,7 +195,7 @@ describe('the claim on a complete chord', () => {
     expect(await chords.add(part(0, 1), 'two')).toBe('complete');
   });
 
-  test('of a chord that failed lets it fail once', async () => {
+  test('a redelivered part does not complete a failed chord again', async () => {
     const { chords } = harness.backend(url, { settings: { resultExpires: 5000 } }).backend;
     await chords.setSize('g', 1);
     await chords.add(part(0, null, failed), 'one');
@@ -208,7 +208,7 @@ describe('the claim on a complete chord', () => {
 });
 
 describe('a chord that is sent again under the same id', () => {
-  test.each(['sent', 'failed'] as const)('after it was %s counts anew', async (how) => {
+  test.each(['sent', 'failed'] as const)('counting restarts after the first run ended as "%s"', async (how) => {
     const { chords } = harness.backend(url).backend;
     for (const run of ['first', 'second']) {
       await chords.setSize('g', 2);
@@ -219,9 +219,9 @@ describe('a chord that is sent again under the same id', () => {
     }
   });
 
-  test('counts anew after a Python worker has failed it, and after parts of the last run that came late', async () => {
+  test('counting restarts after a Python worker failed the chord and left its parts behind', async () => {
     const { chords } = harness.backend(url).backend;
-    // Celery 5.7 leaves all but the size, and its claim for some seconds.
+    // Celery 5.7 deletes only the size. Its lock remains for a few seconds.
     await redis.command('SET', key('.c'), 'token');
     await redis.command('SADD', key('.d'), 't0:0', 't1:1');
     await redis.command('ZADD', key('.j'), 0, '[1, "t0", "FAILURE", null]', 1, '[1, "t1", "SUCCESS", 1]');
@@ -232,7 +232,7 @@ describe('a chord that is sent again under the same id', () => {
   });
 
   test.each(['sent', 'failed'] as const)(
-    'by a Python client, who says its size with its last task, counts anew after it was %s',
+    'counting restarts after the outcome "%s" when a Python client sets the size late',
     async (how) => {
       const { chords } = harness.backend(url).backend;
       for (const run of ['first', 'second']) {
@@ -247,7 +247,7 @@ describe('a chord that is sent again under the same id', () => {
     },
   );
 
-  test('by a member that leaves the mark of the last run counts anew', async () => {
+  test('counting restarts even if the sender leaves the previous run\'s "done" marker', async () => {
     const { chords } = harness.backend(url).backend;
     await redis.command('SET', key('.c'), 'done');
     await redis.command('SET', key('.s'), 1);
@@ -255,8 +255,8 @@ describe('a chord that is sent again under the same id', () => {
   });
 });
 
-describe('one task in two places of the header', () => {
-  test.each([true, false])('counts twice, however often each comes; ordered: %s', async (chordOrdered) => {
+describe("a task id that appears twice in a chord's header", () => {
+  test.each([true, false])('each index counts once, even when redelivered (ordered: %s)', async (chordOrdered) => {
     const { chords } = harness.backend(url, { chordOrdered }).backend;
     await chords.setSize('g', 3);
     const twin = { taskId: 'twin' };
@@ -272,22 +272,19 @@ describe('one task in two places of the header', () => {
   });
 });
 
-describe('counters that are none', () => {
+describe('corrupt chord keys', () => {
   test.each([
-    ['a size that is no number', ['SET', key('.s'), 'many']],
-    ['parts of another type', ['SET', key('.j'), 'x']],
-    ['a size of another type', ['RPUSH', key('.s'), '1']],
-  ] as const)(
-    '%s: the part is refused, its neighbours are counted, the chord fails once',
-    async (_, [name, ...args]) => {
-      const { chords } = harness.backend(url).backend;
-      await redis.command(name, ...args);
-      const good = chords.add(part(0, 1, { groupId: 'sound' }), 'one');
-      await expect(chords.add(part(0, 1), 'two')).rejects.toThrow(BackendError);
-      expect(await good).toBe('counted');
-      const other = chords.add(part(1, 1), 'three');
-      await chords.end('g', 'two', 'failed');
-      expect(await other).toBe('counted');
-    },
-  );
+    ['a size that is not a number', ['SET', key('.s'), 'many']],
+    ['a parts key of the wrong type', ['SET', key('.j'), 'x']],
+    ['a size key of the wrong type', ['RPUSH', key('.s'), '1']],
+  ] as const)('with %s, the chord fails once and other chords are unaffected', async (_, [name, ...args]) => {
+    const { chords } = harness.backend(url).backend;
+    await redis.command(name, ...args);
+    const good = chords.add(part(0, 1, { groupId: 'sound' }), 'one');
+    await expect(chords.add(part(0, 1), 'two')).rejects.toThrow(BackendError);
+    expect(await good).toBe('counted');
+    const other = chords.add(part(1, 1), 'three');
+    await chords.end('g', 'two', 'failed');
+    expect(await other).toBe('counted');
+  });
 });

@@ -50,8 +50,8 @@ describe.each([
   ['gzip', 'application/x-gzip'],
   ['brotli', 'application/x-brotli'],
   ['zstd', 'application/zstd'],
-])('with %s', (resultCompression, contentType) => {
-  test('a result is marked as Celery marks it, and read without the setting', async () => {
+])('with result_compression %s', (resultCompression, contentType) => {
+  test("a result gets Celery's compression header, and a client without the setting can read it", async () => {
     const backend = await open({ resultCompression });
     const reader = await open();
     const waits = reader.wait('a', { timeoutMs: 60_000 });
@@ -95,7 +95,7 @@ test('a compressed SUCCESS is never overwritten, any other compressed state is',
   expect(log).toEqual([]);
 });
 
-test('nothing grows beyond celeriac_max_message_bytes', async () => {
+test('a result that decompresses to more than celeriac_max_message_bytes is rejected', async () => {
   const bomb = Buffer.concat([
     Buffer.from('\0celery-compressed\0application/x-gzip\0'),
     zlib.deflateSync(Buffer.from(`{"status": "SUCCESS", "task_id": "a", "result": "${'0'.repeat(1_000_000)}"}`)),
@@ -110,7 +110,7 @@ test.each([
   ['an unknown compression', '\0celery-compressed\0application/x-snappy\0data'],
   ['no compression named', '\0celery-compressed\0'],
   ['damaged data', '\0celery-compressed\0application/x-gzip\0data'],
-])('%s is an error of its own result', async (_, text) => {
+])('fetchMany returns a DecodeError for a result with %s, and still returns the others', async (_, text) => {
   const backend = await open();
   await redis.command('SET', key('bad'), Buffer.from(text, 'latin1'));
   await backend.store({ taskId: 'good', state: 'SUCCESS', result: 1 });
@@ -120,19 +120,19 @@ test.each([
   ]);
 });
 
-describe('the setting', () => {
-  test('that nobody knows is refused', async () => {
+describe('result_compression', () => {
+  test('an unknown compression throws ConfigError', async () => {
     await expect(open({ resultCompression: 'snappy' })).rejects.toThrow(ConfigError);
   });
 
-  test('that Python members know and we cannot write leaves results as they are, and says so', async () => {
+  test('bzip2, which only Python can write, logs a warning and leaves results uncompressed', async () => {
     const backend = await open({ resultCompression: 'bzip2' });
     expect(log).toMatchObject([{ level: 'warn', message: expect.stringContaining('use gzip, brotli or zstd') }]);
     await backend.store({ taskId: 'a', state: 'SUCCESS', result: 1 });
     expect((await stored(key('a'))).toString()).toContain('"SUCCESS"');
   });
 
-  test('is ignored where Python members can read nothing but text', async () => {
+  test('compression is turned off with a warning if the URL has decode_responses', async () => {
     const backend = await open({ resultCompression: 'gzip', resultBackend: `${url}?decode_responses=true` });
     expect(log).toMatchObject([{ level: 'warn', message: expect.stringContaining('decode_responses') }]);
     await backend.store({ taskId: 'a', state: 'SUCCESS', result: 1 });

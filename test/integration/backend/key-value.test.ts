@@ -19,8 +19,8 @@ afterAll(() => server.stop());
 describe.each<[string, () => KeyValue]>([
   ['Redis', () => harness.backend(server.freshDb()).backend.values],
   ['memory', () => new MemoryKeyValue()],
-])('in %s', (_, open) => {
-  test('fields are kept with a text, added to, and deleted with it', async () => {
+])('the key-value store in %s', (_, open) => {
+  test('setWithFields replaces the value and merges the hash fields, and delete removes both', async () => {
     const values = open();
     expect(await values.getFields('items')).toEqual({});
     await values.setWithFields('point', '1', 'items', { 0: 'a', x: 'é' }, 600);
@@ -33,7 +33,7 @@ describe.each<[string, () => KeyValue]>([
   });
 });
 
-test('fields live as long as their text', async () => {
+test('setWithFields gives the value and the hash the same TTL', async () => {
   const url = server.freshDb();
   const { values } = harness.backend(url).backend;
   await values.setWithFields('point', '1', 'items', { a: '1' }, 600);

@@ -28,7 +28,7 @@ async function losingReply(key: string, write: () => Promise<void>): Promise<voi
   await Promise.all([proxy.lose('reply', (command) => command.includes(key)), write()]);
 }
 
-test('a task that is added to a chord counts once, so the chord completes', async () => {
+test('a task that is added to a chord counts once even if the reply from Redis is lost', async () => {
   const { chords } = backend;
   const add = (taskId: string): Promise<string> =>
     chords.add({ groupId: 'g', groupIndex: 0, taskId, state: 'SUCCESS', result: 1 }, taskId);
@@ -41,7 +41,7 @@ test('a task that is added to a chord counts once, so the chord completes', asyn
   expect(await backend.redis.command('KEYS', '*')).toEqual(['celery-taskset-meta-g.c']);
 });
 
-test('lines are appended once, and equal lines of another call are kept', async () => {
+test('append adds its lines once after a lost reply, and a later call can add the same lines', async () => {
   const { values, redis } = backend;
   await losingReply('log', () => values.append('log', ['a', 'b'], 3, 600));
   expect(await redis.command('LRANGE', 'log', 0, -1)).toEqual(['a', 'b']);

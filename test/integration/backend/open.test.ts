@@ -27,7 +27,7 @@ async function open(config: Partial<Config>, retryForever = false, lines: LogLin
 
 describe('without result_backend', () => {
   test.each([[{}], [{ resultBackend: null }], [{ resultBackend: '' }], [{ resultBackend: 'disabled://' }]])(
-    '%j stores nothing and reads with a clear error',
+    'with settings %j, store does nothing and reads throw an error that names result_backend',
     async (config) => {
       const backend = await open(config);
       expect(backend).toBeInstanceOf(DisabledBackend);
@@ -41,8 +41,8 @@ describe('without result_backend', () => {
   );
 });
 
-describe('the settings', () => {
-  test('lead to prefix, time to live, database, password and result_extended', async () => {
+describe('backend settings', () => {
+  test('the key prefix, TTL, database, password, time zone and result_extended are applied', async () => {
     const backend = await open({
       resultBackend: `redis://127.0.0.1:${server.port}`,
       redisPassword: 'secret',
@@ -67,30 +67,33 @@ describe('the settings', () => {
   });
 
   test.each([
-    // result_expires, _failure_expires, _chord_expires; then a result, a failure, a chord, its saved header
+    // The three expiry settings, then the expected TTLs of a result, a failure, a chord and its saved header.
     [600, null, null, [600, 600, 600, 600]],
     [600, 6000, 7000, [600, 6000, 7000, 7000]],
     [6000, 600, 700, [6000, 600, 700, 6000]],
     [null, 600, 700, [-1, 600, 700, -1]],
     [600, 0, 0, [600, -1, -1, -1]],
-  ])('keep results for %s, failures for %s, chords for %s seconds', async (expires, failure, chord, expected) => {
-    const resultBackend = `redis://:secret@127.0.0.1:${server.port}/4`;
-    const settings = { resultExpires: expires, resultFailureExpires: failure, resultChordExpires: chord };
-    const backend = await open({ resultBackend, ...settings });
-    const harness = new Harness();
-    const redis = harness.redis(resultBackend);
-    await redis.command('FLUSHDB');
-    await backend.store({ taskId: 'a', state: 'SUCCESS', result: 1 });
-    await backend.store({ taskId: 'b', state: 'FAILURE', result: null });
-    await backend.chords.setSize('g', 2);
-    await backend.groups.save('g', [['g', null], []], { isHeader: true });
-    const keys = ['celery-task-meta-a', 'celery-task-meta-b', 'celery-taskset-meta-g.s', 'celery-taskset-meta-g'];
-    const lifetimes = (): Promise<number[]> => Promise.all(keys.map((key) => lifetime(redis, key)));
-    expect(await lifetimes()).toEqual(expected);
-    await backend.chords.add({ groupId: 'g', groupIndex: 0, taskId: 'a', state: 'SUCCESS', result: 1 }, 'token');
-    expect(await lifetimes()).toEqual(expected);
-    await harness.closeAll();
-  });
+  ])(
+    'TTLs follow result_expires %s, result_failure_expires %s and result_chord_expires %s',
+    async (expires, failure, chord, expected) => {
+      const resultBackend = `redis://:secret@127.0.0.1:${server.port}/4`;
+      const settings = { resultExpires: expires, resultFailureExpires: failure, resultChordExpires: chord };
+      const backend = await open({ resultBackend, ...settings });
+      const harness = new Harness();
+      const redis = harness.redis(resultBackend);
+      await redis.command('FLUSHDB');
+      await backend.store({ taskId: 'a', state: 'SUCCESS', result: 1 });
+      await backend.store({ taskId: 'b', state: 'FAILURE', result: null });
+      await backend.chords.setSize('g', 2);
+      await backend.groups.save('g', [['g', null], []], { isHeader: true });
+      const keys = ['celery-task-meta-a', 'celery-task-meta-b', 'celery-taskset-meta-g.s', 'celery-taskset-meta-g'];
+      const lifetimes = (): Promise<number[]> => Promise.all(keys.map((key) => lifetime(redis, key)));
+      expect(await lifetimes()).toEqual(expected);
+      await backend.chords.add({ groupId: 'g', groupIndex: 0, taskId: 'a', state: 'SUCCESS', result: 1 }, 'token');
+      expect(await lifetimes()).toEqual(expected);
+      await harness.closeAll();
+    },
+  );
 
   test.each<[Partial<Config>]>([
     [{ resultBackend: 'amqp://localhost' }],
@@ -100,7 +103,7 @@ describe('the settings', () => {
     [{ resultBackend: 'redis://x', resultExpires: -1 }],
     [{ resultBackend: 'redis://x', resultBackendTransportOptions: { global_keyprefix: 7 } }],
     [{ resultBackend: 'redis://x', resultBackendTransportOptions: { retry_policy: { max_retries: 'a' } } }],
-  ])('%j is a ConfigError', async (config) => {
+  ])('the invalid settings %j throw ConfigError', async (config) => {
     await expect(open(config)).rejects.toBeInstanceOf(ConfigError);
   });
 });
@@ -109,14 +112,14 @@ describe("a worker's backend", () => {
   // The tests need the server's reply to the first attempt, however late it arrives.
   const redisSocketConnectTimeout = 60;
 
-  test('does not start where only other settings would help', async () => {
+  test('opening fails if the database number does not exist', async () => {
     const resultBackend = `redis://:secret@127.0.0.1:${server.port}/9999`;
     await expect(open({ resultBackend, redisSocketConnectTimeout }, true)).rejects.toBeInstanceOf(
       BrokerConnectionError,
     );
   });
 
-  test('starts with a wrong password, says so, and writes when the server has been mended', async () => {
+  test('a wrong password logs a warning, and results are buffered until Redis accepts it', async () => {
     const resultBackend = `redis://:wrong@127.0.0.1:${server.port}/0`;
     const lines: LogLine[] = [];
     const backend = await open({ resultBackend, redisSocketConnectTimeout }, true, lines);
@@ -133,7 +136,7 @@ describe("a worker's backend", () => {
     await harness.closeAll();
   });
 
-  test('starts while Redis is away, and writes when it comes', async () => {
+  test('the backend opens while Redis is down, and writes its results once Redis starts', async () => {
     const port = await freePort();
     const lines: LogLine[] = [];
     const backend = await open({ resultBackend: `redis://127.0.0.1:${port}/0` }, true, lines);

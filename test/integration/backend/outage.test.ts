@@ -27,7 +27,7 @@ const record = (taskId: string, state: string, result: unknown = null): ResultRe
 const levels = (log: readonly { level: string }[]): string[] => log.map(({ level }) => level);
 
 describe('when the server dies', () => {
-  test('results wait and are written when it is back, in order, told once at each end', async () => {
+  test('results are buffered and written in order after the restart, and the outage and recovery are logged once', async () => {
     const { backend, log } = harness.backend(url);
     await backend.store(record('before', 'SUCCESS', 0));
     await server.kill();
@@ -43,7 +43,7 @@ describe('when the server dies', () => {
     expect(levels(log)).toEqual(['error', 'info']);
   });
 
-  test('a wait goes on, and hears of the result that the new server gets', async () => {
+  test('a pending wait receives a result that is stored after the restart', async () => {
     const { backend } = harness.backend(url);
     const worker = harness.backend(url).backend;
     const result = backend.wait('a', { timeoutMs: 60_000 });
@@ -54,7 +54,7 @@ describe('when the server dies', () => {
     await expect(result).resolves.toMatchObject({ result: 1 });
   });
 
-  test('a client gives up after the time of its policy, for writing, reading and deleting', async () => {
+  test("a client's store, fetch and forget fail once its retry policy is exhausted", async () => {
     const { backend } = harness.backend(url, { retryForever: false, settings: ONE_RETRY });
     await backend.store(record('before', 'SUCCESS', 0));
     await server.kill();
@@ -64,7 +64,7 @@ describe('when the server dies', () => {
     await expect(backend.forget('a')).rejects.toMatchObject({ code: 'CELERIAC_BACKEND' });
   });
 
-  test('close gives up after its time, and tells which results are lost', async () => {
+  test('close gives up after its timeout, and logs the results that were not stored', async () => {
     const { backend, log } = harness.backend(url, { closeTimeoutMs: 100 });
     await backend.store(record('before', 'SUCCESS', 0));
     await server.kill();
@@ -77,7 +77,7 @@ describe('when the server dies', () => {
     expect(log.at(-1)).toMatchObject({ level: 'error', fields: { results: ['result of task a (SUCCESS)'] } });
   });
 
-  test('connections cut again and again lose no result and settle every promise', async () => {
+  test('repeated disconnects lose no result', async () => {
     const { backend } = harness.backend(url);
     const stores: Promise<void>[] = [];
     for (let round = 0; round < 20; round += 1) {
@@ -90,8 +90,8 @@ describe('when the server dies', () => {
   });
 });
 
-describe('when the server takes no writes', () => {
-  test('full (OOM): results wait until there is room', async () => {
+describe('when Redis rejects writes', () => {
+  test('results are buffered while Redis is out of memory, and written afterwards', async () => {
     const { backend, log } = harness.backend(url);
     await redis.command('CONFIG', 'SET', 'maxmemory', '1');
     const stores = ['a', 'b'].map((id) => backend.store(record(id, 'SUCCESS', id)));
@@ -103,7 +103,7 @@ describe('when the server takes no writes', () => {
     expect(await redis.command('DBSIZE')).toBe(2);
   });
 
-  test('turned into a replica (READONLY): results wait, and the connection is made anew to find the master', async () => {
+  test('the backend buffers results and reconnects while Redis is a read-only replica', async () => {
     const { backend } = harness.backend(url);
     await backend.store(record('a', 'STARTED'));
     const connection = async (): Promise<string | undefined> =>
@@ -119,7 +119,7 @@ describe('when the server takes no writes', () => {
     expect((await backend.fetch('a')).status).toBe('SUCCESS');
   });
 
-  test('a client with a limit of tries gives up with BackendError', async () => {
+  test("a client's store fails after max_retries attempts", async () => {
     const { backend } = harness.backend(url, { retryForever: false, settings: ONE_RETRY });
     await redis.command('CONFIG', 'SET', 'maxmemory', '1');
     await expect(backend.store(record('a', 'SUCCESS', 1))).rejects.toThrow(/failed after 2 attempts: .*OOM/);
@@ -127,10 +127,10 @@ describe('when the server takes no writes', () => {
   });
 });
 
-describe('when the user lacks a permission', () => {
+describe('when the Redis user lacks a permission', () => {
   const as = (user: string): string => url.replace('redis://', `redis://${user}:secret@`);
 
-  test('for one key, its record fails alone', async () => {
+  test('a forbidden key fails only its own result in a batch', async () => {
     await redis.command('ACL', 'SETUSER', 'some', 'on', '>secret', '+@all', '&*', '~celery-task-meta-ok*');
     const { backend } = harness.backend(as('some'));
     const settled = await Promise.allSettled(
@@ -143,7 +143,7 @@ describe('when the user lacks a permission', () => {
     expect(await redis.command('DBSIZE')).toBe(2);
   });
 
-  test('for the channel, the result is stored, and told once that nobody is woken', async () => {
+  test('results are stored without channel access, and the failure to publish is logged once', async () => {
     await redis.command('ACL', 'SETUSER', 'mute', 'on', '>secret', '+@all', '~*', 'resetchannels');
     const { backend, log } = harness.backend(as('mute'));
     await backend.store(record('a', 'SUCCESS', 1));
@@ -153,7 +153,7 @@ describe('when the user lacks a permission', () => {
     await expect(backend.wait('c')).rejects.toMatchObject({ code: 'CELERIAC_BACKEND' });
   });
 
-  test('for scripts, every store is rejected with what to do', async () => {
+  test('every store fails with a permission error if scripts are forbidden', async () => {
     await redis.command('ACL', 'SETUSER', 'plain', 'on', '>secret', '+@all', '-@scripting', '~*', '&*');
     const { backend } = harness.backend(as('plain'));
     const settled = await Promise.allSettled(['a', 'b'].map((id) => backend.store(record(id, 'SUCCESS', id))));

@@ -27,7 +27,7 @@ const key = (id: string): string => `celery-task-meta-${id}`;
 const exception = { exc_type: 'ValueError', exc_message: ['bad'], exc_module: 'builtins' };
 const record = (taskId: string, state: string, result: unknown = null): ResultRecord => ({ taskId, state, result });
 
-/** Everything published on task channels from now on. */
+/** Collects all later messages on the tasks' result channels. */
 async function listen(): Promise<[string, string][]> {
   const heard: [string, string][] = [];
   const subscriber = harness.subscriber(url);
@@ -36,7 +36,7 @@ async function listen(): Promise<[string, string][]> {
   return heard;
 }
 
-test('what was read of a success is not asked for again, where there is a cache', async () => {
+test('the result cache serves successful results until forget(), and does not cache other states', async () => {
   const { backend } = harness.backend(url, { settings: { resultCacheMax: 10 } });
   for (const [id, state] of [
     ['a', 'SUCCESS'],
@@ -64,7 +64,7 @@ describe('store', () => {
     ['SUCCESS', [1, 'two', { three: null }]],
     ['FAILURE', exception],
     ['REVOKED', { exc_type: 'TaskRevokedError', exc_message: ['revoked'], exc_module: 'celery.exceptions' }],
-  ])('writes %s for a day and publishes the same bytes', async (state, result) => {
+  ])('a %s result is stored for one day, and the same bytes are published', async (state, result) => {
     const id = `store-${state}`;
     const heard = await listen();
     const { backend } = harness.backend(url);
@@ -77,7 +77,7 @@ describe('store', () => {
     expect(heard).toEqual([[key(id), stored]]);
   });
 
-  test('keeps a stored SUCCESS, and publishes nothing then', async () => {
+  test('a stored SUCCESS is not overwritten, and the ignored writes are not published', async () => {
     const heard = await listen();
     const { backend } = harness.backend(url);
     await backend.store(record('a', 'SUCCESS', 1));
@@ -89,7 +89,7 @@ describe('store', () => {
     expect(await backend.fetch('a')).toMatchObject({ status: 'SUCCESS', result: 1 });
   });
 
-  test('lets anything follow a FAILURE', async () => {
+  test('any state can overwrite a FAILURE', async () => {
     const { backend } = harness.backend(url);
     for (const state of ['FAILURE', 'STARTED', 'RETRY', 'REVOKED', 'FAILURE', 'SUCCESS']) {
       await backend.store(record('a', state, state === 'SUCCESS' ? 1 : exception));
@@ -102,23 +102,26 @@ describe('store', () => {
     ['yaml', null],
     ['msgpack', null],
     ['json', 'gzip'],
-  ])('takes back, in %s with compression %s, only what waits where it is asked to', async (serializer, compression) => {
-    const compress = compression === null ? null : await resultCompressor(compression);
-    const { backend } = harness.backend(url, { meta: { serializer, compress } });
-    const states = ['PENDING', 'RECEIVED', 'RETRY', 'REJECTED', 'STARTED', 'PROGRESS', 'SUCCESS', 'FAILURE'];
-    await Promise.all(states.map((state) => backend.store(record(state, state, exception))));
-    // A write that is not guarded travels in the same call.
-    await Promise.all([
-      ...[...states, 'nobody'].map((id) => backend.store(record(id, 'REVOKED', exception), { onlyIfWaiting: true })),
-      backend.store(record('other', 'STARTED')),
-    ]);
-    const metas = await backend.fetchMany([...states, 'nobody', 'other']);
-    const revoked = ['REVOKED', 'REVOKED', 'REVOKED', 'REVOKED'];
-    expect(metas.map((meta) => (meta as { status: string }).status)).toEqual([
-      ...revoked,
-      ...['STARTED', 'PROGRESS', 'SUCCESS', 'FAILURE', 'REVOKED', 'STARTED'],
-    ]);
-  });
+  ])(
+    'a revoke with onlyIfWaiting overwrites only the states of waiting tasks (%s, compression %s)',
+    async (serializer, compression) => {
+      const compress = compression === null ? null : await resultCompressor(compression);
+      const { backend } = harness.backend(url, { meta: { serializer, compress } });
+      const states = ['PENDING', 'RECEIVED', 'RETRY', 'REJECTED', 'STARTED', 'PROGRESS', 'SUCCESS', 'FAILURE'];
+      await Promise.all(states.map((state) => backend.store(record(state, state, exception))));
+      // The same batch contains a write without `onlyIfWaiting`.
+      await Promise.all([
+        ...[...states, 'nobody'].map((id) => backend.store(record(id, 'REVOKED', exception), { onlyIfWaiting: true })),
+        backend.store(record('other', 'STARTED')),
+      ]);
+      const metas = await backend.fetchMany([...states, 'nobody', 'other']);
+      const revoked = ['REVOKED', 'REVOKED', 'REVOKED', 'REVOKED'];
+      expect(metas.map((meta) => (meta as { status: string }).status)).toEqual([
+        ...revoked,
+        ...['STARTED', 'PROGRESS', 'SUCCESS', 'FAILURE', 'REVOKED', 'STARTED'],
+      ]);
+    },
+  );
 
   const msgpackMap = (pairs: number, status: string): Buffer => {
     const head = pairs < 16 ? [0x80 | pairs] : [0xde, 0, pairs];
@@ -134,15 +137,15 @@ describe('store', () => {
     ['long msgpack', msgpackMap(20, 'SUCCESS'), true],
     ['compact JSON of another state', '{"status":"FAILURE","result":"SUCCESS"}', false],
     ['JSON whose result looks like a meta', '{"result": {"status": "SUCCESS"}, "status": "FAILURE"}', false],
-    ['JSON with a state that only begins so', '{"status": "SUCCESSFUL"}', false],
-    ['JSON with a state longer than the head', `{"status": "${'S'.repeat(200)}"}`, false],
+    ['JSON with a state that only starts with SUCCESS', '{"status": "SUCCESSFUL"}', false],
+    ['JSON with a very long state', `{"status": "${'S'.repeat(200)}"}`, false],
     ['msgpack of another state', msgpackMap(6, 'FAILURE'), false],
-    ['msgpack of a state that only begins so', msgpackMap(6, 'SUCCESSFUL'), false],
+    ['msgpack of a state that only starts with SUCCESS', msgpackMap(6, 'SUCCESSFUL'), false],
     ['an empty value', '', false],
-    ['what is no meta', 'rubbish', false],
+    ['text that is not a result', 'rubbish', false],
     ['deeply nested JSON', '['.repeat(5000), false],
     ['JSON without a status', '{"__proto__": {"status": "SUCCESS"}}', false],
-  ])('judges %s', async (_what, stored, isSuccess) => {
+  ])('an existing value is kept only if its status is SUCCESS: %s', async (_what, stored, isSuccess) => {
     const { backend } = harness.backend(url);
     await redis.command('SET', key('a'), stored);
     await backend.store(record('a', 'FAILURE', exception));
@@ -152,7 +155,7 @@ describe('store', () => {
   });
 
   test.each(['yaml', 'msgpack'])(
-    'a record of its own serializer, %s, is read, and guarded, among JSON',
+    'a JSON backend reads a SUCCESS that was stored as %s, and does not overwrite it',
     async (serializer) => {
       const { backend } = harness.backend(url, { meta: { acceptContent: ['json', serializer] } });
       await backend.store(record('a', 'SUCCESS', { deep: [1, 'ä'] }), { serializer });
@@ -165,16 +168,19 @@ describe('store', () => {
     },
   );
 
-  test.each(['yaml', 'msgpack'])('with %s writes, reads and guards as with JSON', async (serializer) => {
-    const { backend } = harness.backend(url, { meta: { serializer } });
-    await backend.store(record('a', 'STARTED', { pid: 1 }));
-    await backend.store(record('a', 'SUCCESS', { text: 'status: SUCCESS', n: [1, 2.5, null] }));
-    await backend.store(record('a', 'FAILURE', exception));
-    const result = { text: 'status: SUCCESS', n: [1, 2.5, null] };
-    expect(await backend.fetch('a')).toMatchObject({ taskId: 'a', status: 'SUCCESS', result });
-    await Promise.all(['STARTED', 'RETRY', 'FAILURE'].map((state) => backend.store(record('b', state, exception))));
-    expect((await backend.fetch('b')).status).toBe('FAILURE');
-  });
+  test.each(['yaml', 'msgpack'])(
+    'a %s backend writes and reads results, and does not overwrite a SUCCESS',
+    async (serializer) => {
+      const { backend } = harness.backend(url, { meta: { serializer } });
+      await backend.store(record('a', 'STARTED', { pid: 1 }));
+      await backend.store(record('a', 'SUCCESS', { text: 'status: SUCCESS', n: [1, 2.5, null] }));
+      await backend.store(record('a', 'FAILURE', exception));
+      const result = { text: 'status: SUCCESS', n: [1, 2.5, null] };
+      expect(await backend.fetch('a')).toMatchObject({ taskId: 'a', status: 'SUCCESS', result });
+      await Promise.all(['STARTED', 'RETRY', 'FAILURE'].map((state) => backend.store(record('b', state, exception))));
+      expect((await backend.fetch('b')).status).toBe('FAILURE');
+    },
+  );
 
   test.each([
     [0, -1],
@@ -182,13 +188,13 @@ describe('store', () => {
     [6000, 6000],
     [6000.9, 6000],
     [0.5, -1],
-  ])('takes result_expires %j for a TTL of %j', async (expiresSeconds, ttl) => {
+  ])('result_expires %j sets a TTL of %j', async (expiresSeconds, ttl) => {
     const { backend } = harness.backend(url, { settings: { resultExpires: expiresSeconds } });
     await backend.store(record('a', 'SUCCESS', 1));
     expect(await lifetime(redis, key('a'))).toBe(ttl);
   });
 
-  test('takes a time to live per record', async () => {
+  test('expiresSeconds overrides the TTL of one result, and must not be negative', async () => {
     const { backend } = harness.backend(url);
     await backend.store(record('a', 'SUCCESS', 1), { expiresSeconds: 500 });
     await backend.store(record('b', 'SUCCESS', 1), { expiresSeconds: null });
@@ -197,11 +203,11 @@ describe('store', () => {
     await expect(backend.store(record('c', 'SUCCESS', 1), { expiresSeconds: -1 })).rejects.toBeInstanceOf(ConfigError);
   });
 
-  test.each([-1, Number.NaN, Infinity])('refuses result_expires %j', (expiresSeconds) => {
+  test.each([-1, Number.NaN, Infinity])('result_expires %j throws ConfigError', (expiresSeconds) => {
     expect(() => harness.backend(url, { settings: { resultExpires: expiresSeconds } })).toThrow(ConfigError);
   });
 
-  test('rejects what can not be serialised, and an id that is none, alone', async () => {
+  test('an unserializable result and an empty task id are rejected, and the rest of the batch is stored', async () => {
     const { backend } = harness.backend(url);
     const settled = await Promise.allSettled([
       backend.store(record('a', 'SUCCESS', () => 1)),
@@ -215,7 +221,7 @@ describe('store', () => {
     ]);
   });
 
-  test('a key of another type fails its own record alone', async () => {
+  test('a result key of the wrong Redis type fails only that result in a batch', async () => {
     const { backend } = harness.backend(url);
     await redis.command('RPUSH', key('id50'), 'x');
     const settled = await Promise.allSettled(
@@ -226,7 +232,7 @@ describe('store', () => {
     expect(await redis.command('DBSIZE')).toBe(100);
   });
 
-  test('a thousand records of one turn cost five calls', async () => {
+  test('1,000 results that are stored at once take five script calls', async () => {
     const { backend } = harness.backend(url);
     await backend.store(record('first', 'SUCCESS', 1));
     await redis.command('CONFIG', 'RESETSTAT');
@@ -236,7 +242,7 @@ describe('store', () => {
     expect(await redis.command('DBSIZE')).toBe(1001);
   });
 
-  test('of two members racing for one task, an acknowledged SUCCESS is what stays', async () => {
+  test('SUCCESS wins when two workers store different states for one task concurrently', async () => {
     const one = harness.backend(url).backend;
     const two = harness.backend(url).backend;
     const ids = Array.from({ length: 300 }, (_, i) => `id${i}`);
@@ -251,7 +257,7 @@ describe('store', () => {
     expect(metas.every((meta) => !(meta instanceof Error) && meta.status === 'SUCCESS')).toBe(true);
   });
 
-  test('the prefix stands before key and channel', async () => {
+  test('a backend with a key prefix stores and finds results under that prefix', async () => {
     const { backend } = harness.backend(url, { keys: new ResultKeys('app') });
     await backend.store(record('a', 'SUCCESS', 1));
     expect(await redis.command('KEYS', '*')).toEqual(['app_celery-task-meta-a']);
@@ -271,7 +277,7 @@ describe('result_extended', () => {
     stamps: { tag: 'x' },
   };
 
-  test('adds the request where it is set, nothing where it is not', async () => {
+  test('the name, arguments and other request fields are stored only when the setting is on', async () => {
     const { backend } = harness.backend(url);
     await backend.store({ ...record('a', 'SUCCESS', 3), extended });
     expect((await backend.fetch('a')).extra).toEqual({});
@@ -293,12 +299,12 @@ describe('result_extended', () => {
 });
 
 describe('reading', () => {
-  test('what is not there is PENDING', async () => {
+  test('a task without a stored result is PENDING', async () => {
     const { backend } = harness.backend(url);
     expect(await backend.fetch('nobody')).toMatchObject({ taskId: 'nobody', status: 'PENDING', result: null });
   });
 
-  test('many in the order asked, what is unreadable as an Error in its place', async () => {
+  test('fetchMany keeps the order of the ids, and returns an error in place of an unreadable result', async () => {
     const { backend } = harness.backend(url);
     await backend.store(record('a', 'SUCCESS', 1));
     await redis.command('SET', key('bad'), 'rubbish');
@@ -316,14 +322,14 @@ describe('reading', () => {
     ['{"result": 1}', 'no status'],
     ['{"status": 7}', 'a status that is no string'],
     ['['.repeat(100_000), 'nesting'],
-  ])('rejects %# with DecodeError', async (stored) => {
+  ])('fetch and wait reject a malformed result with DecodeError (case %#)', async (stored) => {
     const { backend } = harness.backend(url);
     await redis.command('SET', key('a'), stored);
     await expect(backend.fetch('a')).rejects.toBeInstanceOf(DecodeError);
     await expect(backend.wait('a', { timeoutMs: 60_000 })).rejects.toBeInstanceOf(DecodeError);
   });
 
-  test('a result of a type that is not registered here fails at once, and what is told before the end does not', async () => {
+  test('an unregistered __type__ makes wait fail in a final result, but not in a progress update', async () => {
     const { backend } = harness.backend(url);
     const tell = async (status: string): Promise<void> => {
       const meta = JSON.stringify({ status, result: { __type__: 'cash', __value__: '5' }, task_id: 'a' });
@@ -345,7 +351,7 @@ describe('reading', () => {
     await expect(backend.wait('a', { timeoutMs: 60_000 })).rejects.toBeInstanceOf(DecodeError);
   });
 
-  test('a key of another type is an error that says so', async () => {
+  test('fetch reports WRONGTYPE for a result key of the wrong Redis type', async () => {
     const { backend } = harness.backend(url);
     await redis.command('RPUSH', key('a'), 'x');
     await expect(backend.fetch('a')).rejects.toThrow(/WRONGTYPE/);
@@ -357,7 +363,7 @@ describe('reading', () => {
     await expect(backend.fetch('a')).rejects.toMatchObject({ code: 'CELERIAC_CONTENT_DISALLOWED' });
   });
 
-  test('forget deletes', async () => {
+  test('forget deletes a result, and can be called twice', async () => {
     const { backend } = harness.backend(url);
     await backend.store(record('a', 'SUCCESS', 1));
     await backend.forget('a');
@@ -367,7 +373,7 @@ describe('reading', () => {
 });
 
 describe('waiting', () => {
-  test('thousands of waits end as the results come, over one subscription', async () => {
+  test('3,000 concurrent waits get their results with batched commands, and then unsubscribe', async () => {
     const { backend } = harness.backend(url);
     const worker = harness.backend(url).backend;
     const ids = Array.from({ length: 3000 }, (_, i) => `id${i}`);
@@ -386,7 +392,7 @@ describe('waiting', () => {
     }, 'every channel unsubscribed');
   });
 
-  test('a result stored while the subscriber was away is found when it is back', async () => {
+  test('a result that is stored while the subscriber is disconnected is found after it reconnects', async () => {
     const { backend } = harness.backend(url);
     const worker = harness.backend(url).backend;
     const result = backend.wait('a', { timeoutMs: 60_000 });
@@ -404,7 +410,7 @@ describe('waiting', () => {
     await expect(later).resolves.toMatchObject({ status: 'FAILURE', result: exception });
   });
 
-  test('of results stored at any moment around the start of the wait none is missed', async () => {
+  test('wait does not miss a result that is stored just as the wait starts', async () => {
     const { backend } = harness.backend(url);
     const worker = harness.backend(url).backend;
     for (let round = 0; round < 100; round += 1) {
@@ -416,7 +422,7 @@ describe('waiting', () => {
   });
 });
 
-test('close writes what is pending and leaves no connection', async () => {
+test('close writes the pending results, rejects open waits and closes all connections', async () => {
   const { backend } = harness.backend(url, { closeTimeoutMs: 60_000 });
   const waiting = backend.wait('never');
   const rejected = expect(waiting).rejects.toBeInstanceOf(BackendError);

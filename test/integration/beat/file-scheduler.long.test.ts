@@ -61,7 +61,7 @@ async function opened(settings: Settings): Promise<FileScheduler> {
   return scheduler;
 }
 
-/** Ticks until nothing is due any more. @returns seconds until the next. */
+/** Ticks until no entry is due, and returns the seconds until the next one. */
 async function tickAll(scheduler: FileScheduler): Promise<number> {
   for (;;) {
     const seconds = await scheduler.tick();
@@ -76,7 +76,7 @@ const sent = async (queue = 'celery'): Promise<string[]> => {
 
 const every = (schedule: number, task = 't'): { task: string; schedule: number } => ({ task, schedule });
 
-test('a new entry is sent a whole interval after it was first seen, then after each', async () => {
+test('a new entry is sent after its first full interval, and then once per interval', async () => {
   const scheduler = await opened({ beatSchedule: { a: every(10, 'a'), b: every(15, 'b') } });
   expect(await tickAll(scheduler)).toBe(10);
   expect(await sent()).toEqual([]);
@@ -88,7 +88,7 @@ test('a new entry is sent a whole interval after it was first seen, then after e
   expect(log).toContain('INFO Scheduler: Sending due task b (b)');
 });
 
-test('what is due together is sent together, in its order: none waits until Redis has the other', async () => {
+test('tasks that are due at the same time are sent concurrently and in order', async () => {
   const heard: string[] = [];
   const off = [
     signals.beforeTaskPublish.connect(({ sender }) => heard.push(`send ${sender}`)),
@@ -102,15 +102,15 @@ test('what is due together is sent together, in its order: none waits until Redi
   expect(await sent()).toEqual(['a', 'b']);
 });
 
-test('it sleeps no longer than beat_max_loop_interval, or five minutes', async () => {
+test('the scheduler sleeps at most beat_max_loop_interval, or five minutes by default', async () => {
   const beatSchedule = { a: every(1000) };
   expect(await (await opened({ beatSchedule })).tick()).toBe(300);
   expect(await (await opened({ beatSchedule, beatMaxLoopInterval: 7 })).tick()).toBe(7);
   expect(await (await opened({})).tick()).toBe(300);
 });
 
-describe('over a restart', () => {
-  test('what was missed is sent once, what is new begins now, what is gone is forgotten', async () => {
+describe('after a restart', () => {
+  test('an overdue entry is sent once, a new entry waits for its interval, and a removed entry is deleted', async () => {
     const first = await opened({ beatSchedule: { a: every(60, 'a'), gone: every(60, 'gone') } });
     now += 60_000;
     await tickAll(first);
@@ -135,7 +135,7 @@ describe('over a restart', () => {
     expect(await sent()).toHaveLength(1);
   });
 
-  test('under another time zone all begins anew', async () => {
+  test('a changed time zone resets the last run times', async () => {
     const beatSchedule = { a: every(60) };
     await opened({ beatSchedule });
     now += 60_000;
@@ -145,7 +145,7 @@ describe('over a restart', () => {
   });
 });
 
-test('beat_sync_every writes in the middle of many', async () => {
+test('beat_sync_every saves the schedule file partway through a batch of due tasks', async () => {
   const beatSchedule = { a: every(10), b: every(10), c: every(10) };
   const scheduler = await opened({ beatSchedule, beatSyncEvery: 2 });
   const counted = (): number =>
@@ -155,7 +155,7 @@ test('beat_sync_every writes in the middle of many', async () => {
   expect(counted()).toBe(2);
 });
 
-test('a missed crontab is not made up for beyond beat_cron_starting_deadline', async () => {
+test('a missed crontab run is skipped if it is older than beat_cron_starting_deadline', async () => {
   const beatSchedule = { a: { task: 't', schedule: '0 13 * * *' } };
   const settings = { beatSchedule, beatCronStartingDeadline: 60 };
   await opened(settings);
@@ -166,7 +166,7 @@ test('a missed crontab is not made up for beyond beat_cron_starting_deadline', a
   expect(await sent()).toHaveLength(1);
 });
 
-describe('a clock that is set', () => {
+describe('changes of the system clock', () => {
   const HOUR = 3_600_000;
   const step = (ms: number): void => {
     now += ms;
@@ -191,7 +191,7 @@ describe('a clock that is set', () => {
     weekly: { task: 'weekly', schedule: '5 12 * * thu' },
   };
 
-  test('back by an hour repeats no daily run, and lets nothing else pause', async () => {
+  test('going back an hour neither repeats a daily task nor pauses frequent tasks', async () => {
     const scheduler = await opened({ beatSchedule });
     expect(await during(scheduler, 40 * MINUTES)).toEqual([
       'daily 12:05',
@@ -210,7 +210,7 @@ describe('a clock that is set', () => {
     ]);
   });
 
-  test('back by seconds repeats nothing', async () => {
+  test('going back five seconds is logged and repeats no task', async () => {
     const scheduler = await opened({ beatSchedule });
     now += 15 * MINUTES;
     await tickAll(scheduler);
@@ -220,7 +220,7 @@ describe('a clock that is set', () => {
     expect(log).toContain('INFO beat: the clock went back by 5.0 seconds');
   });
 
-  test('back by a year lets daily and weekly runs go on, too', async () => {
+  test('daily and weekly tasks keep running after the clock goes back a year', async () => {
     const scheduler = await opened({ beatSchedule });
     await during(scheduler, 10 * MINUTES);
     step(-365 * 24 * HOUR);
@@ -229,17 +229,17 @@ describe('a clock that is set', () => {
     expect(runs.filter((run) => run === 'weekly 12:05')).toHaveLength(1);
   });
 
-  test('right after the start makes nothing due that is new', async () => {
+  test('a forward jump right after startup does not make new entries due', async () => {
     const scheduler = await opened({ beatSchedule });
     now += MINUTES;
     step(20 * 24 * HOUR);
     expect(await during(scheduler, 20 * MINUTES)).toEqual(['daily 12:05', 'quarterly 12:15']);
-    // As the next beat knows.
+    // The corrected times survive a restart.
     await scheduler.close();
     expect(await during(await opened({ beatSchedule }), 10 * MINUTES)).toEqual(['half 12:30', 'quarterly 12:30']);
   });
 
-  test('forward, or a machine that slept, makes up for each missed task once', async () => {
+  test('a forward jump, as after a suspend, sends each missed task once', async () => {
     const scheduler = await opened({ beatSchedule });
     await during(scheduler, 31 * MINUTES);
     step(8 * 24 * HOUR);
@@ -247,7 +247,7 @@ describe('a clock that is set', () => {
     expect(runs.sort()).toEqual(['daily 12:31', 'half 12:31', 'quarterly 12:31', 'weekly 12:31']);
   });
 
-  test('after the start of a machine that forgot the time forgets no last run', async () => {
+  test('last run times survive a start with the clock at 1970 and its later correction', async () => {
     const first = await opened({ beatSchedule });
     await during(first, 10 * MINUTES);
     await first.close();
@@ -267,8 +267,8 @@ test.each([
       throw new Error('no moon');
     },
   ],
-  ['gives no time', () => ({ isDue: false, nextSeconds: NaN })],
-])('a schedule that %s is told and does not keep the others', async (_what, isDue) => {
+  ['returns NaN', () => ({ isDue: false, nextSeconds: NaN })],
+])('a custom schedule that %s is logged, and other entries are still sent', async (_what, isDue) => {
   const own: Schedule = { isDue, toJSON: () => ({}) };
   const scheduler = await opened({ beatSchedule: { bad: { task: 'bad', schedule: own }, good: every(10, 'good') } });
   now += 10_000;
@@ -277,11 +277,11 @@ test.each([
   expect(log).toContain('ERROR beat: the schedule of bad failed; checking it again in 300 seconds');
 });
 
-describe('a run is written down', () => {
+describe('saving the schedule file', () => {
   const path = (): string => join(folder, 'schedule');
   const counted = (): number => [...readFileSync(path(), 'utf8').matchAll(/"totalRunCount":1/g)].length;
 
-  test('though always something is due', async () => {
+  test('runs are saved even if a task is due on every tick', async () => {
     const scheduler = await opened({ beatSchedule: { a: every(10), b: every(11) } });
     now += 10_000;
     await scheduler.tick();
@@ -291,7 +291,7 @@ describe('a run is written down', () => {
     expect(counted()).toBe(2);
   });
 
-  test('though the beat was closed before the broker had the message', async () => {
+  test('a run is saved if the scheduler closes while the task is being sent', async () => {
     const closing = (): string => {
       void scheduler.close();
       return 'x';
@@ -302,7 +302,7 @@ describe('a run is written down', () => {
     expect(counted()).toBe(1);
   });
 
-  test('when the disk has room again', async () => {
+  test('a failed save is retried once the file can be written again', async () => {
     const scheduler = await opened({ beatSchedule: { a: every(10) } });
     rmSync(folder, { recursive: true });
     now += 10_000;
@@ -313,7 +313,7 @@ describe('a run is written down', () => {
   });
 });
 
-test('what cannot be sent is told and does not keep the others', async () => {
+test('an entry with unserializable arguments is logged, and other entries are still sent', async () => {
   const beatSchedule = {
     bad: { task: 'bad', schedule: 10, args: [Symbol('x')] },
     good: every(10, 'good'),
@@ -325,7 +325,7 @@ test('what cannot be sent is told and does not keep the others', async () => {
   expect(log).toContainEqual(expect.stringMatching(/^ERROR Message Error: Couldn't apply scheduled task bad: /));
 });
 
-test('a function among the arguments is asked for each message', async () => {
+test("functions in an entry's args and kwargs are called when the task is sent", async () => {
   let count = 0;
   const next = (): number => (count += 1);
   const scheduler = await opened({
@@ -338,7 +338,7 @@ test('a function among the arguments is asked for each message', async () => {
   expect(JSON.parse(Buffer.from(body, 'base64').toString())).toMatchObject([[1], { k: 2 }, {}]);
 });
 
-test('while the broker is away a run is due as before, and sent when it is back', async () => {
+test('a task stays due while the broker is down, and is sent when the broker returns', async () => {
   const own = await startServer();
   const app = appOf({ brokerUrl: own.url, beatSchedule: { a: every(10) }, taskPublishRetry: false });
   const scheduler = new FileScheduler(app, clocks);
@@ -360,7 +360,7 @@ test('while the broker is away a run is due as before, and sent when it is back'
   await back.stop();
 });
 
-describe('the messages', () => {
+describe('task messages', () => {
   interface Run {
     kind: string;
     label: string;
@@ -380,7 +380,7 @@ describe('the messages', () => {
     return { ...envelope, headers: { ...headers, expires: typeof expires }, properties };
   };
 
-  test("are those of Celery's beat", async () => {
+  test("the scheduler sends the same messages as Celery's beat", async () => {
     const [run] = readGolden<Run>('beat.jsonl').filter(({ kind }) => kind === 'beat-run');
     const recorded = (run?.commands ?? []).filter(({ cmd }) => cmd === 'LPUSH').slice(0, 3);
     const app = appOf({
@@ -405,7 +405,7 @@ describe('the messages', () => {
     for (const { args } of recorded) {
       const [key, { envelope }] = args;
       const message = (await admin.command('RPOP', key)) as string;
-      // Since 5.7 Celery marks them, and leaves a task that it does not know to its worker.
+      // Since 5.7, Celery adds `celery_beat_task`, and leaves `ignore_result` of an unregistered task to the worker.
       const isByName = envelope.headers['task'] === 'node.only.task';
       const { ignore_result: recordedIgnores } = envelope.headers;
       const ignores = isByName ? null : recordedIgnores;
@@ -419,8 +419,8 @@ describe('the messages', () => {
   });
 });
 
-describe('the service', () => {
-  test('ticks until it is stopped, and tells those who listen', async () => {
+describe('the Beat service', () => {
+  test('a beat emits its init signals, sends tasks until it is stopped, and saves the run count', async () => {
     const heard: string[] = [];
     const off = [
       signals.beatInit.connect(({ instance }) => heard.push(`init ${instance.scheduler}`)),
@@ -443,7 +443,7 @@ describe('the service', () => {
     expect(log).toContain('INFO beat: Shutting down...');
   });
 
-  test('a stop does not wait for a broker that is away', async () => {
+  test('stop() returns after its timeout if a tick is stuck', async () => {
     const app = appOf({ beatSchedule: { a: every(0.01) } });
     const stuck = stubbornScheduler();
     const beat = new Beat(app, stuck, { stopTimeoutMs: 1 });
@@ -452,7 +452,7 @@ describe('the service', () => {
     await beat.stop();
   });
 
-  test('one that was stopped does not start', async () => {
+  test('run() does nothing after stop()', async () => {
     const app = appOf({});
     const beat = new Beat(app, new FileScheduler(app));
     await beat.stop();
@@ -460,7 +460,7 @@ describe('the service', () => {
     expect(log).not.toContain('INFO beat: Starting...');
   });
 
-  test('what the scheduler throws is thrown', async () => {
+  test("run() rejects with the scheduler's error for an invalid entry", async () => {
     const app = appOf({ beatSchedule: { a: { task: 't' } } });
     const beat = new Beat(app, new FileScheduler(app));
     await expect(beat.run()).rejects.toThrow('entry "a"');

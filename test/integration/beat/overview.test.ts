@@ -53,42 +53,45 @@ const beatIs = (state: string) => until(`beat to be ${state}`, async () => (awai
 test.each([
   ['with', true],
   ['without', false],
-])("a manager %s the app's schedule sees a beat on another host, and what is late once it stops", async (_, hasApp) => {
-  const url = redis.freshDb();
-  const beatSchedule = { bill: { task: 'bill', schedule: 3600 }, yearly: { task: 'close', schedule: '0 0 1 1 *' } };
-  api = await startJobApi(url, hasApp ? { beatSchedule } : {});
-  expect((await overview()).beat.state).toBe('unknown');
+])(
+  "a manager %s the app's schedule reports a remote beat as running, and overdue entries once it stops",
+  async (_, hasApp) => {
+    const url = redis.freshDb();
+    const beatSchedule = { bill: { task: 'bill', schedule: 3600 }, yearly: { task: 'close', schedule: '0 0 1 1 *' } };
+    api = await startJobApi(url, hasApp ? { beatSchedule } : {});
+    expect((await overview()).beat.state).toBe('unknown');
 
-  // The beat starts three hours ago, and runs the hourly entry once.
-  const app = beatApp(url, { beatSchedule, beatScheduleFilename: join(folder, `runs-${String(hasApp)}`) });
-  let now = Date.now() - 3 * HOUR_MS - 1000;
-  const clocks = { wall: () => now, steady: () => now };
-  const earlier = new FileScheduler(app, clocks);
-  await earlier.open();
-  now += HOUR_MS;
-  const beat = run(new Beat(app, new FileScheduler(app, clocks)));
-  await beatIs('running');
-  await beat.stop();
+    // The beat starts three hours ago, and runs the hourly entry once.
+    const app = beatApp(url, { beatSchedule, beatScheduleFilename: join(folder, `runs-${String(hasApp)}`) });
+    let now = Date.now() - 3 * HOUR_MS - 1000;
+    const clocks = { wall: () => now, steady: () => now };
+    const earlier = new FileScheduler(app, clocks);
+    await earlier.open();
+    now += HOUR_MS;
+    const beat = run(new Beat(app, new FileScheduler(app, clocks)));
+    await beatIs('running');
+    await beat.stop();
 
-  const { schedules, beat: status } = await overview();
-  expect(status.state).toBe('stopped');
-  expect(schedules).toMatchObject([
-    {
-      name: 'bill',
-      can_run: hasApp,
-      last_run: new Date(now).toISOString(),
-      next_run: new Date(now + HOUR_MS).toISOString(),
-    },
-    { name: 'yearly', last_run: null, overdue_seconds: null },
-  ]);
-  expect(schedules[0]?.['overdue_seconds']).toBeGreaterThanOrEqual(3600);
-  expect(await warnings()).toMatchObject([
-    { kind: 'no-beat', subject: null },
-    { kind: 'overdue-schedule', subject: 'bill', summary: expect.stringMatching(/is 6\d minutes late$/u) },
-  ]);
-});
+    const { schedules, beat: status } = await overview();
+    expect(status.state).toBe('stopped');
+    expect(schedules).toMatchObject([
+      {
+        name: 'bill',
+        can_run: hasApp,
+        last_run: new Date(now).toISOString(),
+        next_run: new Date(now + HOUR_MS).toISOString(),
+      },
+      { name: 'yearly', last_run: null, overdue_seconds: null },
+    ]);
+    expect(schedules[0]?.['overdue_seconds']).toBeGreaterThanOrEqual(3600);
+    expect(await warnings()).toMatchObject([
+      { kind: 'no-beat', subject: null },
+      { kind: 'overdue-schedule', subject: 'bill', summary: expect.stringMatching(/is 6\d minutes late$/u) },
+    ]);
+  },
+);
 
-test("a manager finds redbeat's entries without a setting, and knows its beat by the lock", async () => {
+test("a manager finds RedBeat entries without configuration, and derives the beat's state from its lock", async () => {
   const url = redis.freshDb();
   api = await startJobApi(url);
   const app = beatApp(url, { beatScheduler: 'redbeat' });
@@ -116,7 +119,7 @@ test("a manager finds redbeat's entries without a setting, and knows its beat by
   expect((await overview()).beat.state).toBe('unknown');
 });
 
-test("with adopt's settings, a manager finds redbeat under its prefix, and does not miss a lock that is off", async () => {
+test('a manager finds RedBeat entries under a custom prefix, and does not warn if the lock is disabled', async () => {
   const [url, settings] = [redis.freshDb(), { redbeat_key_prefix: 'shop:', redbeat_lock_key: null }];
   api = await startJobApi(url, settings);
   const redbeat = new RedBeat(beatApp(url, settings));
@@ -129,7 +132,7 @@ test("with adopt's settings, a manager finds redbeat under its prefix, and does 
   expect(await warnings()).toEqual([]);
 });
 
-test("an app with an entry of its own still sees another beat's entries in redbeat, and that it has stopped", async () => {
+test('a manager lists both beat_schedule and RedBeat entries, and warns when only the RedBeat process stops', async () => {
   const [url, prefix] = [redis.freshDb(), { redbeat_key_prefix: 'shop:' }];
   const beatSchedule = { own: { task: 'mail', schedule: 3600 } };
   const settings = { ...prefix, beatSchedule, beatScheduleFilename: join(folder, 'runs-beside') };

@@ -51,7 +51,7 @@ afterEach(async () => {
 });
 
 function appOf(settings: Settings = {}): Celeriac {
-  // The lock outlives every test: only a test ends it.
+  // The timeout is longer than any test, so the lock never expires by itself.
   const app = new Celeriac('beat', { brokerUrl: url, redbeatLockTimeout: 3600, ...settings });
   app.configure({ logger: keepingLogger(log), env: {} });
   closing.push(() => app.close());
@@ -88,8 +88,8 @@ async function put(name: string, definition: string, meta = '{"last_run_at": nul
 const definitionOf = (name: string, extra = {}): string =>
   JSON.stringify({ name, task: name, schedule: { __type__: 'interval', every: 10, relative: false }, ...extra });
 
-describe('what is due', () => {
-  test('is sent once, a whole interval after it was first seen, then after each', async () => {
+describe('due entries', () => {
+  test('a new entry is sent once after its first full interval, and its next run is scheduled', async () => {
     const scheduler = await opened({ beatSchedule: { a: every(4, 'a') } });
     expect(await scheduler.tick()).toBe(4);
     expect(await sent()).toEqual([]);
@@ -103,7 +103,7 @@ describe('what is due', () => {
     expect(await admin.command('ZSCORE', SCHEDULE, 'redbeat:a')).toBe(String(START / 1000 + 7));
   });
 
-  test('is sent together, once the first one has shown that the broker takes it', async () => {
+  test('the first due task is sent alone, and the rest concurrently once the broker has accepted it', async () => {
     const names = ['a', 'b', 'c', 'd'];
     const scheduler = await opened({
       beatSchedule: Object.fromEntries(names.map((name) => [name, every(4, name)])),
@@ -121,7 +121,7 @@ describe('what is due', () => {
     expect(await sent()).toEqual(names);
   });
 
-  test('an entry that never ran is due at once, one that is disabled never', async () => {
+  test('an entry that never ran is sent immediately, unless it is disabled', async () => {
     await put('a', definitionOf('a'));
     await put('b', definitionOf('b', { enabled: false }));
     const scheduler = await opened();
@@ -129,7 +129,7 @@ describe('what is due', () => {
     expect(await sent()).toEqual(['a']);
   });
 
-  test('dates among arguments and options arrive as dates', async () => {
+  test("dates in an entry's arguments and options are saved and loaded as dates", async () => {
     const redbeat = programs();
     const day = new Date(Date.UTC(2026, 6, 1, 8, 30));
     await redbeat.save({ name: 'a', task: 'a', schedule: 10, args: [day, [{ day }]], options: { expires: day } });
@@ -139,7 +139,7 @@ describe('what is due', () => {
   });
 });
 
-describe('where the last runs lie ahead of the clock', () => {
+describe('when the last run times are in the future', () => {
   const DAY = 86_400_000;
   const beatSchedule = {
     a: every(4, 'a'),
@@ -147,15 +147,15 @@ describe('where the last runs lie ahead of the clock', () => {
   };
 
   test.each([
-    ['since it was set back', (first: RedBeatScheduler) => Promise.resolve(first)],
+    ['the clock was set back', (first: RedBeatScheduler) => Promise.resolve(first)],
     [
-      'since another beat had a wrong one',
+      'the previous beat had a wrong clock',
       async (first: RedBeatScheduler) => {
         await first.close();
         return opened({ beatSchedule });
       },
     ],
-  ])('%s, entries are sent all the same', async (_why, successor) => {
+  ])('entries are still sent after %s', async (_why, successor) => {
     now -= 1000;
     const first = await opened({ beatSchedule });
     await first.tick();
@@ -173,7 +173,7 @@ describe('where the last runs lie ahead of the clock', () => {
     expect((await sent()).filter((task) => task === 'daily')).toEqual(['daily']);
   });
 
-  test('by less than a daily entry can miss, it is not sent twice', async () => {
+  test('a daily entry is not sent twice after the clock goes back 30 seconds', async () => {
     now -= 1000;
     const scheduler = await opened({ beatSchedule });
     await scheduler.tick();
@@ -187,7 +187,7 @@ describe('where the last runs lie ahead of the clock', () => {
   });
 });
 
-test('a clock that is corrected after the start makes no new entry due', async () => {
+test('a forward clock correction after startup does not make a new entry due early', async () => {
   const scheduler = await opened({ beatSchedule: { a: every(60, 'a'), ran: every(1, 'ran') } });
   await scheduler.tick();
   now += 1000;
@@ -205,7 +205,7 @@ test('a clock that is corrected after the start makes no new entry due', async (
 });
 
 describe('several beats', () => {
-  test('one sends, the other takes over when the lock has run out, and the first waits then', async () => {
+  test('only the lock holder sends, and another beat takes over when the lock expires', async () => {
     const settings = { beatSchedule: { a: every(4, 'a') } };
     const [first, second] = [await opened(settings), await opened(settings)];
     await first.tick();
@@ -227,7 +227,7 @@ describe('several beats', () => {
     expect(await sent()).toEqual(['a', 'a']);
   });
 
-  test('one that stops hands over at once', async () => {
+  test('a beat that stops releases the lock, so another takes over immediately', async () => {
     const [first, second] = [await opened(), await opened()];
     await first.tick();
     expect(await second.tick()).toBe(5);
@@ -237,7 +237,7 @@ describe('several beats', () => {
     expect(log.at(-1)).toBe(`INFO beat: holds the lock ${LOCK} and sends`);
   });
 
-  test('the one that stops does not release the lock of another', async () => {
+  test("a beat that stops does not release another beat's lock", async () => {
     const first = await opened();
     await first.tick();
     await admin.command('SET', LOCK, 'another');
@@ -245,7 +245,7 @@ describe('several beats', () => {
     expect(await admin.command('GET', LOCK)).toBe('another');
   });
 
-  test('without a lock a run is sent by whoever writes it down', async () => {
+  test('two beats without a lock send a due task only once', async () => {
     const settings = { beatSchedule: { a: every(4, 'a') }, redbeatLockKey: null };
     const [first, second] = [await opened(settings), await opened(settings)];
     await first.tick();
@@ -258,7 +258,7 @@ describe('several beats', () => {
   });
 });
 
-describe('writing a run down', () => {
+describe('recording a run', () => {
   const key = 'redbeat:a';
   const lock = { key: LOCK, token: 'mine', milliseconds: 3_600_000 };
   const run = { field: 'meta', text: '{"last_run_at": null, "total_run_count": 1}', score: 5 } as const;
@@ -272,14 +272,14 @@ describe('writing a run down', () => {
     await admin.command('SET', LOCK, 'mine');
   });
 
-  test('succeeds again when its answer was lost, also after the lock', async () => {
+  test('a repeated write succeeds, even if the lock was lost after the first attempt', async () => {
     expect(await store.write(key, texts, run, lock)).toBe('changed');
     await admin.command('SET', LOCK, 'another');
     expect(await store.write(key, texts, run, lock)).toBe('changed');
     expect(await admin.command('ZSCORE', SCHEDULE, key)).toBe('5');
   });
 
-  test('fails without the lock', async () => {
+  test('the write fails if another beat holds the lock', async () => {
     await admin.command('SET', LOCK, 'another');
     expect(await store.write(key, texts, run, lock)).toBe('lock-lost');
   });
@@ -288,7 +288,7 @@ describe('writing a run down', () => {
     ['edited', ['HSET', key, 'definition', definitionOf('a', { enabled: false })]],
     ['rescheduled', ['HSET', key, 'meta', '{"last_run_at": null, "total_run_count": 7}']],
     ['deleted', ['DEL', key]],
-  ])('fails where the entry was %s meanwhile', async (_how, command) => {
+  ])('the write fails if the entry was %s after it was read', async (_how, command) => {
     await admin.command(...command);
     expect(await store.write(key, texts, run, lock)).toBe('outdated');
     expect(await admin.command('ZSCORE', SCHEDULE, key)).toBe('1');
@@ -296,7 +296,7 @@ describe('writing a run down', () => {
 });
 
 describe('beat_schedule', () => {
-  test('what is no longer in it is taken away, what others stored stays', async () => {
+  test('entries removed from the setting are deleted from Redis, and entries saved by other programs stay', async () => {
     await put('other', definitionOf('other'));
     await (await opened({ beatSchedule: { a: every(10), b: every(10) } })).tick();
     expect(await admin.command('ZCARD', SCHEDULE)).toBe(3);
@@ -310,7 +310,7 @@ describe('beat_schedule', () => {
     expect(await admin.command('HGET', 'redbeat:b', 'definition')).toContain('"every": 20.0');
   });
 
-  test('a restart keeps when an entry ran', async () => {
+  test("an entry's next run time survives a restart", async () => {
     const settings = { beatSchedule: { a: every(60, 'a') } };
     const first = await opened(settings);
     await first.tick();
@@ -323,13 +323,13 @@ describe('beat_schedule', () => {
     expect(await sent()).toEqual(['a']);
   });
 
-  test('an entry that redbeat cannot keep is refused at the start', async () => {
+  test('a solar schedule, which RedBeat cannot store, throws ConfigError at startup', async () => {
     const sunset = { task: 'a', schedule: solar('sunset', 45, 9) };
     await expect(opened({ beatSchedule: { sunset } })).rejects.toThrow(ConfigError);
   });
 
   test.each(['redbeat.RedBeatScheduler', 'redbeat.schedulers:RedBeatScheduler', 'redbeat'])(
-    'beat_scheduler %s names this scheduler',
+    'beat_scheduler %s selects the RedBeat scheduler',
     async (beatScheduler) => {
       const scheduler = await createScheduler(appOf({ beatScheduler }));
       closing.push(() => scheduler.close());
@@ -339,7 +339,7 @@ describe('beat_schedule', () => {
   );
 });
 
-test('what cannot be read is told of once and stays, and holds up nothing', async () => {
+test('unreadable entries are logged once and kept, and valid entries are still sent', async () => {
   const rule = definitionOf('rule', { schedule: { __type__: 'rrule', freq: 3 } });
   await put('rule', rule);
   await put('broken', '{"name": ');
@@ -366,7 +366,7 @@ test('what cannot be read is told of once and stays, and holds up nothing', asyn
   ]);
 });
 
-test('a last run that is no date holds up nothing', async () => {
+test('an entry with an invalid last_run_at is logged, and other entries are still sent', async () => {
   const definition = definitionOf('bad', { schedule: { __type__: 'crontab' } });
   const year = { __type__: 'datetime', year: 2026, month: 1, day: 1, hour: 1e300, timezone: 0 };
   await put('bad', definition, JSON.stringify({ last_run_at: year }));
@@ -376,24 +376,27 @@ test('a last run that is no date holds up nothing', async () => {
   expect(log).toContainEqual(expect.stringMatching(/^ERROR beat: the entry redbeat:bad cannot be read/));
 });
 
-test('an unreadable entry does not hide the one that is due after it', async () => {
+test('the scheduler wakes at the due time of an unreadable entry, so that it misses no later entry', async () => {
   await put('rule', definitionOf('rule', { schedule: { __type__: 'rrule' } }), undefined, START / 1000 + 2);
   expect(await (await opened()).tick()).toBe(2);
 });
 
-describe('a Redis', () => {
-  test.each([':lock', null])('that forgot everything is told again, and the runs go on (lock %s)', async (lockKey) => {
-    const scheduler = await opened({ beatSchedule: { a: every(4, 'a') }, redbeatLockKey: lockKey });
-    await scheduler.tick();
-    await admin.command('FLUSHDB');
-    expect(await scheduler.tick()).toBe(0);
-    expect(await scheduler.tick()).toBe(4);
-    now += 4000;
-    await scheduler.tick();
-    expect(await sent()).toEqual(['a']);
-  });
+describe('failures of the Redis that stores the schedule', () => {
+  test.each([':lock', null])(
+    'the scheduler restores its entries and keeps sending after FLUSHDB (lock key %s)',
+    async (lockKey) => {
+      const scheduler = await opened({ beatSchedule: { a: every(4, 'a') }, redbeatLockKey: lockKey });
+      await scheduler.tick();
+      await admin.command('FLUSHDB');
+      expect(await scheduler.tick()).toBe(0);
+      expect(await scheduler.tick()).toBe(4);
+      now += 4000;
+      await scheduler.tick();
+      expect(await sent()).toEqual(['a']);
+    },
+  );
 
-  test('that goes away and comes back keeps a tick waiting, and ends nothing', async () => {
+  test('a tick waits during a Redis restart, and the scheduler then keeps sending', async () => {
     const first = await startServer();
     const other = await opened({ redbeatRedisUrl: `${first.url}/0`, beatSchedule: { a: every(4, 'a') } });
     await other.tick();
@@ -410,7 +413,7 @@ describe('a Redis', () => {
     expect(await sent()).toEqual(['a']);
   });
 
-  test('that is away does not keep it from stopping', async () => {
+  test('the scheduler can close while Redis is down', async () => {
     const first = await startServer();
     const scheduler = await opened({ redbeatRedisUrl: `${first.url}/0` });
     await scheduler.tick();
@@ -421,7 +424,7 @@ describe('a Redis', () => {
     await ticking;
   });
 
-  test('that is full keeps what is due until it has room', async () => {
+  test('a due task is delayed while Redis is out of memory, and then sent once', async () => {
     const full = await startServer();
     closing.push(() => full.stop());
     const port = testPort(`${full.url}/0`);
@@ -439,7 +442,7 @@ describe('a Redis', () => {
   });
 });
 
-describe('a broker that takes nothing', () => {
+describe('when the broker is out of memory', () => {
   let broker: RedisPort;
   let settings: Settings;
 
@@ -451,7 +454,7 @@ describe('a broker that takes nothing', () => {
     settings = { brokerUrl: `${full.url}/0`, redbeatRedisUrl: url, beatSchedule: { a: every(4, 'a') } };
   });
 
-  test('gets the run when it has room, once', async () => {
+  test('a due task is sent once after the broker recovers', async () => {
     const scheduler = await opened(settings);
     await scheduler.tick();
     now += 4000;
@@ -464,7 +467,7 @@ describe('a broker that takes nothing', () => {
     expect(await sent(broker)).toEqual(['a']);
   });
 
-  test('costs one run at most where the beat is killed meanwhile', async () => {
+  test('killing the beat loses only the run that it was trying to send', async () => {
     const both = { ...settings, redbeatLockKey: null, beatSchedule: { a: every(4, 'a'), b: every(4, 'b') } };
     const killed = await opened(both);
     await killed.tick();
@@ -476,7 +479,7 @@ describe('a broker that takes nothing', () => {
     expect(await sent(broker)).toEqual(['b']);
   });
 
-  test('and then does not answer gets it once, though the beat stops meanwhile', async () => {
+  test('a task is not sent twice if the beat stops while its retry is unanswered', async () => {
     const first = await opened(settings);
     await first.tick();
     now += 4000;
@@ -493,7 +496,7 @@ describe('a broker that takes nothing', () => {
     expect(await sent(broker)).toEqual(['a']);
   });
 
-  test('gets it from the next beat when this one stops', async () => {
+  test('the next beat sends the task that a stopped beat could not send', async () => {
     const first = await opened(settings);
     await first.tick();
     now += 4000;
@@ -509,8 +512,8 @@ describe('a broker that takes nothing', () => {
   });
 });
 
-describe('programs', () => {
-  test('save, load, disable, enable, reschedule and delete', async () => {
+describe('the RedBeat client', () => {
+  test('an entry can be saved, loaded, disabled, enabled, rescheduled and deleted', async () => {
     const redbeat = programs();
     await redbeat.save({
       name: 'a',
@@ -544,7 +547,7 @@ describe('programs', () => {
     ]);
   });
 
-  test('switch an entry whose schedule only Python can read, and change nothing else of it', async () => {
+  test('disable changes only the enabled flag of an entry whose schedule only Python can read', async () => {
     const rule = definitionOf('rule', { schedule: { __type__: 'rrule', freq: 3 }, args: [0], enabled: true });
     await put('rule', rule.replace('[0]', '[1.0]'));
     await programs().disable('rule');
@@ -553,7 +556,7 @@ describe('programs', () => {
     );
   });
 
-  test('a saved entry keeps its runs', async () => {
+  test('saving an existing entry keeps its last run time', async () => {
     const redbeat = programs();
     await redbeat.save({ name: 'a', task: 't', schedule: schedule(10) });
     await redbeat.reschedule('a', new Date(START));

@@ -49,7 +49,7 @@ beforeEach(() => {
   void beat.run();
 });
 
-test('answers ping and nothing else, while it looks for due tasks', async () => {
+test('a healthy beat replies to ping, but not to inspect active', async () => {
   const heard = until('an answer', async () => (await ping(1)) !== null);
   const looking = setInterval(() => look?.resolve(0), 20);
   try {
@@ -61,7 +61,7 @@ test('answers ping and nothing else, while it looks for due tasks', async () => 
   }
 });
 
-test('is silent, and says so in the log, when it looks no more', async () => {
+test('a beat whose scheduler is stuck stops replying to ping, and logs why', async () => {
   await until('the standstill is told of', async () => {
     await ping(0.1);
     return log.some((line) =>

@@ -55,8 +55,8 @@ async function queued(list = 'celery'): Promise<string[]> {
   return (await redis.command('LRANGE', list, 0, -1)) as string[];
 }
 
-describe('taking', () => {
-  test('a message in the queue is held in unacked as kombu holds it, under its delivery tag', async () => {
+describe('fetching messages', () => {
+  test("a fetched message is stored in unacked under its delivery tag, in kombu's format", async () => {
     const raw = envelope({}, { delivery_tag: 'tag-1' });
     await redis.command('LPUSH', 'celery', raw);
     const { channel, deliveries } = open();
@@ -80,7 +80,7 @@ describe('taking', () => {
     expect(await queued()).toEqual([]);
   });
 
-  test('urgent lists are emptied before others, whatever their age', async () => {
+  test('messages are delivered by priority, regardless of their age', async () => {
     for (const step of [9, 0, 6, 3]) {
       const list = step === 0 ? 'celery' : `celery${SEPARATOR}${step}`;
       await redis.command('LPUSH', list, envelope({}, { priority: step, delivery_tag: `step-${step}` }));
@@ -91,7 +91,7 @@ describe('taking', () => {
     expect(deliveries.map((delivery) => delivery.field)).toEqual(['step-0', 'step-3', 'step-6', 'step-9']);
   });
 
-  test('two queues take turns within one batch', async () => {
+  test('one batch takes equally many messages from two queues', async () => {
     for (let i = 0; i < 10; i += 1) {
       await redis.command('LPUSH', 'a', envelope({}, { delivery_tag: `a${i}` }));
       await redis.command('LPUSH', 'b', envelope({}, { delivery_tag: `b${i}` }));
@@ -109,7 +109,7 @@ describe('taking', () => {
     expect(opening.deliveries.filter((delivery) => delivery.queue === 'a')).toHaveLength(3);
   });
 
-  test('looking ahead takes a quarter of a long queue at the most, and nothing of a short one', async () => {
+  test('prefetching takes at most a quarter of the remaining queue', async () => {
     for (let i = 0; i < 42; i += 1) await redis.command('LPUSH', 'celery', envelope());
     const opening = open();
     opening.demand = { free: 2, room: 100, ahead: 0 };
@@ -118,7 +118,7 @@ describe('taking', () => {
     expect(opening.deliveries).toHaveLength(12);
   });
 
-  test('copies of one publish that share a delivery tag are held apart', async () => {
+  test('two messages with the same delivery tag get separate entries in unacked', async () => {
     await redis.command(
       'LPUSH',
       'celery',
@@ -132,7 +132,7 @@ describe('taking', () => {
     expect(await held()).toEqual({ entries: 2, index: 2 });
   });
 
-  test('a key of another type at a queue name is reported once and does not stop the other queues', async () => {
+  test('a queue key of the wrong Redis type is logged once, and other queues are still consumed', async () => {
     await redis.command('SET', 'a', 'no list');
     await redis.command('LPUSH', 'b', envelope());
     const queues = ['a', 'b'].map((name) => ({
@@ -150,7 +150,7 @@ describe('taking', () => {
   });
 });
 
-describe('what must not stay in unacked', () => {
+describe('message validation', () => {
   const bad: [string, string | Buffer][] = [
     ['no JSON', '{"body": '],
     ['nan', envelope().replace('"priority":0', '"priority":nan')],
@@ -167,20 +167,23 @@ describe('what must not stay in unacked', () => {
     ['only white space', '   '],
   ];
 
-  test.each(bad)('%s goes to the quarantine, bytes kept, and the next message is delivered', async (_what, raw) => {
-    await redis.command('LPUSH', 'celery', raw);
-    await redis.command('LPUSH', 'celery', envelope({}, { delivery_tag: 'good' }));
-    const { channel, deliveries, log } = open();
-    await channel.start();
-    await until('the good one', () => deliveries.length === 1);
-    expect(deliveries[0]?.field).toBe('good');
-    await until('quarantined', async () => (await redis.command('XLEN', keys.quarantine)) === 1);
-    const [entry] = (await redis.command('XRANGE', keys.quarantine, '-', '+')) as [string, string[]][];
-    const fields = entry?.[1] ?? [];
-    expect(fields[fields.indexOf('message') + 1]).toBe(raw);
-    expect(await held()).toEqual({ entries: 1, index: 1 });
-    expect(log.filter((line) => line.startsWith('CRITICAL'))).toHaveLength(1);
-  });
+  test.each(bad)(
+    'an invalid message (%s) is stored unchanged as a dead letter, and the next one is delivered',
+    async (_what, raw) => {
+      await redis.command('LPUSH', 'celery', raw);
+      await redis.command('LPUSH', 'celery', envelope({}, { delivery_tag: 'good' }));
+      const { channel, deliveries, log } = open();
+      await channel.start();
+      await until('the good one', () => deliveries.length === 1);
+      expect(deliveries[0]?.field).toBe('good');
+      await until('quarantined', async () => (await redis.command('XLEN', keys.quarantine)) === 1);
+      const [entry] = (await redis.command('XRANGE', keys.quarantine, '-', '+')) as [string, string[]][];
+      const fields = entry?.[1] ?? [];
+      expect(fields[fields.indexOf('message') + 1]).toBe(raw);
+      expect(await held()).toEqual({ entries: 1, index: 1 });
+      expect(log.filter((line) => line.startsWith('CRITICAL'))).toHaveLength(1);
+    },
+  );
 
   const unusual: [string, string][] = [
     ['letters beyond ASCII', envelope({ headers: { task: 'aufgäbe', id: 'x', note: '😀' } })],
@@ -196,7 +199,7 @@ describe('what must not stay in unacked', () => {
     ['empty headers', envelope({ headers: {} })],
   ];
 
-  test.each(unusual)('%s is admitted, every byte kept', async (_what, raw) => {
+  test.each(unusual)('an unusual but valid message (%s) is delivered unchanged', async (_what, raw) => {
     await redis.command('LPUSH', 'celery', raw);
     const { channel, deliveries } = open();
     await channel.start();
@@ -207,21 +210,24 @@ describe('what must not stay in unacked', () => {
   });
 });
 
-describe('a message over the limit of its size', () => {
-  test.each([2000, 200_000])('of %i bytes is quarantined, waiting or not; one at the limit is taken', async (size) => {
-    const [fits, over] = [envelope({ body: 'x'.repeat(size) }), envelope({ body: 'x'.repeat(size + 1) })];
-    await redis.command('LPUSH', 'celery', over, fits);
-    const { channel, deliveries } = open({ maxMessageBytes: fits.length });
-    await channel.start();
-    await until('it is idle', async () => /flags=b/.test(String(await redis.command('CLIENT', 'LIST'))));
-    await redis.command('LPUSH', 'celery', over);
-    await until('both are refused', async () => (await redis.command('XLEN', keys.quarantine)) === 2);
-    expect(deliveries.map(({ raw }) => raw)).toEqual([fits]);
-  });
+describe('maxMessageBytes', () => {
+  test.each([2000, 200_000])(
+    'a message over the limit becomes a dead letter, and one at the limit is delivered (body of %i bytes)',
+    async (size) => {
+      const [fits, over] = [envelope({ body: 'x'.repeat(size) }), envelope({ body: 'x'.repeat(size + 1) })];
+      await redis.command('LPUSH', 'celery', over, fits);
+      const { channel, deliveries } = open({ maxMessageBytes: fits.length });
+      await channel.start();
+      await until('it is idle', async () => /flags=b/.test(String(await redis.command('CLIENT', 'LIST'))));
+      await redis.command('LPUSH', 'celery', over);
+      await until('both are refused', async () => (await redis.command('XLEN', keys.quarantine)) === 2);
+      expect(deliveries.map(({ raw }) => raw)).toEqual([fits]);
+    },
+  );
 });
 
-describe('headers that are null', () => {
-  test('become an object before Python can see the entry: Python would lose it when it restores it', async () => {
+describe('a message with null headers', () => {
+  test('the headers become an empty object in unacked, so that Python can restore the message', async () => {
     const raw = envelope({ headers: null });
     await redis.command('LPUSH', 'celery', raw);
     const { channel, deliveries } = open();
@@ -232,8 +238,8 @@ describe('headers that are null', () => {
   });
 });
 
-describe('the fence', () => {
-  test('an ack after a Python member restored and took the message touches nothing', async () => {
+describe('ownership of unacked messages', () => {
+  test('ack returns false and changes nothing after a Python worker has taken over the message', async () => {
     await redis.command('LPUSH', 'celery', envelope({}, { delivery_tag: 'tag' }));
     const { channel, deliveries } = open();
     await channel.start();
@@ -246,7 +252,7 @@ describe('the fence', () => {
     expect(channel.leaseLosses).toBe(1);
   });
 
-  test('an ack of what a Python member restored and this worker took again leaves the newer hold alone', async () => {
+  test('an ack of an old delivery does not acknowledge a redelivery to the same worker', async () => {
     const raw = envelope({}, { delivery_tag: 'tag' });
     await redis.command('LPUSH', 'celery', raw);
     const { channel, deliveries } = open();
@@ -266,27 +272,30 @@ describe('the fence', () => {
     expect(await held()).toEqual({ entries: 0, index: 0 });
   });
 
-  test.each(['requeue', 'quarantine', 'park'] as const)('%s is fenced likewise', async (verb) => {
-    await redis.command('LPUSH', 'celery', envelope({}, { delivery_tag: 'tag' }));
-    const { channel, deliveries } = open();
-    await channel.start();
-    await until('delivered', () => deliveries.length === 1);
-    const score = Date.now() / 1000 + 1;
-    await redis.command('ZADD', 'unacked_index', score, 'tag');
-    const [delivery] = deliveries;
-    const ours =
-      verb === 'requeue'
-        ? delivery?.requeue()
-        : verb === 'park'
-          ? delivery?.park(score + 100)
-          : delivery?.deadLetter('why');
-    expect(await ours).toBe(false);
-    expect(await held()).toEqual({ entries: 1, index: 1 });
-    expect(Number(await redis.command('ZSCORE', 'unacked_index', 'tag'))).toBeCloseTo(score, 3);
-    expect(await queued()).toEqual([]);
-  });
+  test.each(['requeue', 'quarantine', 'park'] as const)(
+    '%s returns false and changes nothing after another worker has taken over the message',
+    async (verb) => {
+      await redis.command('LPUSH', 'celery', envelope({}, { delivery_tag: 'tag' }));
+      const { channel, deliveries } = open();
+      await channel.start();
+      await until('delivered', () => deliveries.length === 1);
+      const score = Date.now() / 1000 + 1;
+      await redis.command('ZADD', 'unacked_index', score, 'tag');
+      const [delivery] = deliveries;
+      const ours =
+        verb === 'requeue'
+          ? delivery?.requeue()
+          : verb === 'park'
+            ? delivery?.park(score + 100)
+            : delivery?.deadLetter('why');
+      expect(await ours).toBe(false);
+      expect(await held()).toEqual({ entries: 1, index: 1 });
+      expect(Number(await redis.command('ZSCORE', 'unacked_index', 'tag'))).toBeCloseTo(score, 3);
+      expect(await queued()).toEqual([]);
+    },
+  );
 
-  test('held entries are scored anew by the lease thread, and can still be acknowledged', async () => {
+  test('the lease thread refreshes the timestamp of an unacked message, which can still be acknowledged', async () => {
     await redis.command('LPUSH', 'celery', envelope({}, { delivery_tag: 'tag' }));
     const { channel, deliveries } = open({ leaseSeconds: 1 });
     await channel.start();
@@ -298,7 +307,7 @@ describe('the fence', () => {
   });
 });
 
-describe('putting back', () => {
+describe('requeueing', () => {
   test('requeue puts a message at the back, marked as redelivered, all else unchanged', async () => {
     const raw = envelope({}, { delivery_tag: 'first' });
     await redis.command('LPUSH', 'celery', raw);
@@ -321,7 +330,7 @@ describe('putting back', () => {
     expect(marked).toEqual(JSON.parse(raw));
   });
 
-  test('several put back keep their order and come first', async () => {
+  test('messages that are requeued together keep their order', async () => {
     for (let i = 0; i < 5; i += 1) await redis.command('LPUSH', 'celery', envelope({}, { delivery_tag: `t${i}` }));
     const { channel, deliveries } = open();
     await channel.start();
@@ -336,8 +345,8 @@ describe('putting back', () => {
   });
 });
 
-describe('parking', () => {
-  test('a parked message waits in unacked under its ETA', async () => {
+describe('parking messages until their ETA', () => {
+  test('a parked message stays in unacked, with its ETA as its score', async () => {
     await redis.command('LPUSH', 'celery', envelope({}, { delivery_tag: 'later' }));
     const { channel, deliveries } = open();
     await channel.start();
@@ -350,7 +359,7 @@ describe('parking', () => {
     expect(await held()).toEqual({ entries: 1, index: 1 });
   });
 
-  test('a parked message is delivered when due, at once', async () => {
+  test('a parked message is delivered as soon as it is due', async () => {
     await redis.command('LPUSH', 'celery', envelope({}, { delivery_tag: 'later' }));
     const { channel, deliveries } = open();
     await channel.start();
@@ -366,13 +375,13 @@ describe('parking', () => {
       return deliveries.length === 2;
     });
     expect(Date.now() / 1000).toBeGreaterThanOrEqual(eta);
-    // The schedule is looked into every 5 s in any case.
+    // The periodic check would only find the message after up to 5 s.
     expect(looks).toBeLessThan(300);
     expect(await deliveries[1]?.ack()).toBe(true);
     expect(await held()).toEqual({ entries: 0, index: 0 });
   });
 
-  test('one that a Python member restored and took meanwhile is left to it', async () => {
+  test('a parked message is not delivered if a Python worker has taken it meanwhile', async () => {
     await redis.command('LPUSH', 'celery', envelope({}, { delivery_tag: 'later' }));
     const { channel, deliveries } = open();
     await channel.start();
@@ -389,7 +398,7 @@ describe('parking', () => {
     expect(deliveries).toHaveLength(1);
   });
 
-  test('the last celeriac worker of a queue hands parked messages back when it leaves, an earlier one does not', async () => {
+  test("parked messages are requeued only when the queue's last celeriac worker stops", async () => {
     await redis.command('LPUSH', 'celery', envelope({}, { delivery_tag: 'later' }));
     const first = open();
     await first.channel.start();
@@ -410,12 +419,12 @@ describe('parking', () => {
   });
 });
 
-describe('members', () => {
-  test('without a lease none begins to work: it would take nothing, and not say so', async () => {
+describe('worker leases and recovery', () => {
+  test('a channel refuses to start with a lease of 0 seconds', async () => {
     await expect(testChannel(url, { leaseSeconds: 0 }).channel.start()).rejects.toThrow(/celeriac_lease_seconds/);
   });
 
-  test('leaving cleanly leaves no key of ours but those that are to stay', async () => {
+  test('a clean shutdown leaves no celeriac:* keys', async () => {
     const { channel } = open();
     await channel.start();
     await channel.stopTaking();
@@ -424,7 +433,7 @@ describe('members', () => {
     opened = [];
   });
 
-  test('what a dead member held, had in an inbox and had set aside goes back, oldest first', async () => {
+  test("recovery requeues a dead worker's unacked messages oldest first, and those in its inbox and aside lists", async () => {
     const dead = 'dead-instance';
     const tags = ['t0', 't1', 't2'];
     for (const [i, tag] of tags.entries()) {
@@ -450,7 +459,7 @@ describe('members', () => {
     );
     const opening = open();
     const { channel, deliveries } = opening;
-    // Taken in one go: one that lands in an inbox while others are taken comes after them.
+    // Fetch only after recovery, in one batch. A blocking pop could change the order.
     opening.demand = { free: 0, room: 0, ahead: 0 };
     await channel.start();
     await until('buried', async () => (await redis.command('ZSCORE', keys.members, dead)) === null);
@@ -463,7 +472,7 @@ describe('members', () => {
     ).toBe(0);
   });
 
-  test('large messages are put back, and taken when due, a few at a time: thousands may be parked', async () => {
+  test('large ETA messages are fetched in small batches, and are recovered when their worker dies', async () => {
     const size = 1_100_000;
     const due = Date.now() / 1000 - 10;
     const tags = Array.from({ length: 3 }, (_, i) => `t${i}`);
@@ -487,7 +496,7 @@ describe('members', () => {
     expect(deliveries.map((delivery) => delivery.field).sort()).toEqual(tags);
   });
 
-  test('parked messages of a queue whose only celeriac worker died go back into it', async () => {
+  test("parked messages are requeued when their queue's only celeriac worker dies", async () => {
     const dead = 'dead-instance';
     const eta = Date.now() / 1000 + 3600;
     await redis.command('HSET', 'unacked', 'later', `[${envelope({}, { delivery_tag: 'later' })}, "", "other"]`);
@@ -504,7 +513,7 @@ describe('members', () => {
     await redis.command('DEL', keys.parked('celery'));
   });
 
-  test('a member whose lease still runs is left alone', async () => {
+  test('recovery does not touch the messages of a worker with a valid lease', async () => {
     const alive = 'alive-instance';
     await redis.command('HSET', 'unacked', 'tag', `[${envelope()}, "", "celery"]`);
     const score = Date.now() / 1000;
@@ -522,7 +531,7 @@ describe('members', () => {
     expect(deliveries).toHaveLength(0);
   });
 
-  test('an entry of a dead Python member is restored after the visibility timeout, to the front and marked', async () => {
+  test("a dead Python worker's message is restored after the visibility timeout, marked as redelivered", async () => {
     await redis.command('HSET', 'unacked', 'old', `[${envelope({}, { delivery_tag: 'old' })}, "", "celery"]`);
     await redis.command('ZADD', 'unacked_index', Date.now() / 1000 - 100, 'old');
     const { channel, deliveries } = open({ visibilityTimeoutSeconds: 60 });
@@ -532,7 +541,7 @@ describe('members', () => {
     await until('the mutex is free', async () => (await redis.command('EXISTS', 'unacked_mutex')) === 0);
   });
 
-  test('a poisonous entry of somebody else goes to the quarantine and does not stop the sweep', async () => {
+  test('the visibility sweep dead-letters a malformed unacked entry, and restores the next one', async () => {
     const old = Date.now() / 1000 - 100;
     await redis.command(
       'HSET',
@@ -552,12 +561,12 @@ describe('members', () => {
 });
 
 describe('an outage', () => {
-  test('messages held in Redis that nobody here knows of are adopted after a reconnect', async () => {
+  test('a message whose fetch reply was lost is delivered once after the reconnect', async () => {
     const { channel, deliveries } = open();
     await channel.start();
     await redis.command('LPUSH', 'celery', envelope());
     await until('delivered', () => deliveries.length === 1);
-    // As if the reply of a take had been lost: held under the instance, unknown to the process.
+    // Simulate a lost fetch reply: Redis lists the message under this worker, which never received it.
     const instance = deliveries[0]?.instance ?? '';
     await redis.command(
       'HSET',
@@ -575,7 +584,7 @@ describe('an outage', () => {
     expect(deliveries.filter((delivery) => delivery.field === 'lost-reply')).toHaveLength(1);
   });
 
-  test('a member that was wiped from Redis joins anew, with the bindings that go with it, and goes on', async () => {
+  test('a worker registers again after FLUSHDB, restores its bindings and keeps consuming', async () => {
     const { channel, deliveries, log } = open({
       leaseSeconds: 1,
       bindings: [['_kombu.binding.celery.pidbox', 'mine']],
@@ -589,7 +598,7 @@ describe('an outage', () => {
     expect(await redis.command('SMEMBERS', '_kombu.binding.celery.pidbox')).toEqual(['mine']);
   });
 
-  test('a member that is wiped again and again joins anew every other second', async () => {
+  test('a worker whose keys are deleted repeatedly waits between its attempts to register again', async () => {
     const { channel, log } = open({ leaseSeconds: 1 });
     await channel.start();
     const joins = (): number => log.filter((line) => line.includes('rejoining')).length;

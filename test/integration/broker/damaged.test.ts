@@ -41,7 +41,7 @@ async function quarantined(): Promise<Buffer[]> {
   return stream.map(([, fields]) => fields[fields.findIndex((name) => name.toString() === 'message') + 1] as Buffer);
 }
 
-test('a delivery tag that is not UTF-8 is not held under a name that nobody could acknowledge', async () => {
+test('a message whose delivery tag is not UTF-8 becomes a dead letter', async () => {
   const text = envelope({}, { delivery_tag: 'tag-' });
   const raw = Buffer.concat([
     ...text.split(/(?<=tag-)/).flatMap((part) => [Buffer.from(part), Buffer.from([0xff])]),
@@ -53,7 +53,7 @@ test('a delivery tag that is not UTF-8 is not held under a name that nobody coul
   expect(await redis.command('EXISTS', keys.unacked, keys.unackedIndex)).toBe(0);
 });
 
-test('a delivery tag of letters beyond ASCII can be acknowledged', async () => {
+test('a message with a non-ASCII delivery tag can be acknowledged', async () => {
   await redis.command('LPUSH', 'celery', envelope({}, { delivery_tag: 'märz' }));
   await opened.channel.start();
   await until('delivered', () => opened.deliveries.length === 1);
@@ -61,7 +61,7 @@ test('a delivery tag of letters beyond ASCII can be acknowledged', async () => {
   expect(await redis.command('EXISTS', keys.unacked, keys.unackedIndex)).toBe(0);
 });
 
-test('two messages with an empty delivery tag are delivered, under names of their own', async () => {
+test('two messages with empty delivery tags are delivered and acknowledged separately', async () => {
   for (const id of ['a', 'b'])
     await redis.command('LPUSH', 'celery', envelope({ headers: { id } }, { delivery_tag: '' }));
   await opened.channel.start();
@@ -73,7 +73,7 @@ test('two messages with an empty delivery tag are delivered, under names of thei
   expect(await redis.command('EXISTS', keys.unacked, keys.unackedIndex)).toBe(0);
 });
 
-test('an infinite priority, at which a Python restore fails, does not stay in unacked', async () => {
+test('a message with an infinite priority, which Python cannot restore, becomes a dead letter', async () => {
   const raw = envelope().replace('"priority":0', '"priority":1e999');
   await redis.command('LPUSH', 'celery', raw);
   await opened.channel.start();
@@ -82,7 +82,7 @@ test('an infinite priority, at which a Python restore fails, does not stay in un
   expect(await redis.command('EXISTS', keys.unacked, keys.unackedIndex)).toBe(0);
 });
 
-test('a rewritten message that landed in an inbox is held as one of its queue, not of the inbox', async () => {
+test('a repaired message from a blocking pop is stored in unacked with its original queue', async () => {
   await opened.channel.start();
   await until('it waits', async () => ((await redis.command('CLIENT', 'LIST')) as string).includes('cmd=blmove'));
   await redis.command('LPUSH', 'celery', envelope({ headers: null }));

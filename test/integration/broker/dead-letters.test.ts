@@ -47,11 +47,11 @@ async function condemn(queue: string, message: string | Buffer, field = 'message
   )) as string;
 }
 
-/** From the front of the queue to its back. */
+/** Returns a list's messages in the order of consumption. */
 const listOf = async (list: string): Promise<Buffer[]> =>
   ((await redis.commandBuffers('LRANGE', list, 0, -1)) as Buffer[]).reverse();
 
-test('they are listed latest first, with what can be read of them', async () => {
+test('dead letters are listed newest first, with their task name and id if those are readable', async () => {
   const old = await condemn('mails', Buffer.from([0xff, 0x00]));
   const id = await condemn('celery', envelope({ headers: { task: 'tasks.add', id: 'x' } }));
   const letters = await app.deadLetters.list();
@@ -69,24 +69,21 @@ test('they are listed latest first, with what can be read of them', async () => 
   expect(await app.deadLetters.get('1-1')).toBeNull();
 });
 
-test.each(instants)(
-  'with the connection lost at the %s it goes back once, byte for byte, and is said to',
-  async (instant) => {
-    const message = Buffer.concat([Buffer.from(envelope({}, { priority: 4 })), Buffer.from([0x20, 0xff])]);
-    const ids = [await condemn('mails', message), await condemn('mails', envelope({}, { priority: 4 }))];
-    const lost = proxy.lose(instant, calls(RELEASE_DEAD_LETTER));
-    expect(await app.deadLetters.requeue(ids)).toEqual(ids);
-    await lost;
-    // The message is unreadable, so its priority is unknown.
-    expect(await listOf('mails')).toEqual([message]);
-    expect(await listOf(keys.list('mails', 3))).toHaveLength(1);
-    expect(await redis.command('XLEN', keys.quarantine)).toBe(0);
-    expect(await redis.command('KEYS', 'celeriac:answers:*')).toEqual([]);
-    expect(await app.deadLetters.requeue(ids)).toEqual([]);
-  },
-);
+test.each(instants)('a dead letter is requeued once and unchanged when a disconnect loses the %s', async (instant) => {
+  const message = Buffer.concat([Buffer.from(envelope({}, { priority: 4 })), Buffer.from([0x20, 0xff])]);
+  const ids = [await condemn('mails', message), await condemn('mails', envelope({}, { priority: 4 }))];
+  const lost = proxy.lose(instant, calls(RELEASE_DEAD_LETTER));
+  expect(await app.deadLetters.requeue(ids)).toEqual(ids);
+  await lost;
+  // The message is unreadable, so its priority is unknown.
+  expect(await listOf('mails')).toEqual([message]);
+  expect(await listOf(keys.list('mails', 3))).toHaveLength(1);
+  expect(await redis.command('XLEN', keys.quarantine)).toBe(0);
+  expect(await redis.command('KEYS', 'celeriac:answers:*')).toEqual([]);
+  expect(await app.deadLetters.requeue(ids)).toEqual([]);
+});
 
-test('all of a queue go back in the order they came, and those of others stay', async () => {
+test('requeueing by queue keeps the order of its dead letters, and leaves those of other queues', async () => {
   const messages = Array.from({ length: 250 }, (_each, i) => `{"n": ${i}}`);
   for (const message of messages) await condemn('mails', message);
   const other = await condemn('other', '{}');
@@ -97,7 +94,7 @@ test('all of a queue go back in the order they came, and those of others stay', 
   expect(await listOf('other')).toEqual([]);
 });
 
-test('what was an entry of unacked goes where its exchange leads by now; without a way it stays, and that is told', async () => {
+test('a dead letter from unacked is requeued by the current bindings, or kept and logged if it has no route', async () => {
   const raw = envelope();
   const entry = `[${raw}, "shop", "orders"]`;
   const id = await condemn('', entry, 'entry');
@@ -112,14 +109,14 @@ test('what was an entry of unacked goes where its exchange leads by now; without
   expect((await listOf('till')).map(String)).toEqual([raw]);
 });
 
-test('where something else has the name of the queue, the message stays in the quarantine', async () => {
+test("a dead letter is kept if its queue's key is not a list", async () => {
   const id = await condemn('taken', envelope());
   await redis.command('SET', 'taken', 'x');
   await expect(app.deadLetters.requeue([id])).rejects.toThrow('WRONGTYPE');
   expect(await redis.command('XLEN', keys.quarantine)).toBe(1);
 });
 
-test('what a worker refuses again while all are sent back does not go round for ever', async () => {
+test('requeue("all") requeues each dead letter once, even if a worker immediately rejects it again', async () => {
   const worker = testChannel(proxy.url, {
     deliver: (deliveries) => deliveries.forEach((delivery) => void delivery.deadLetter('again')),
     demand: () => ({ free: 10, room: 0, ahead: 0 }),

@@ -38,7 +38,7 @@ async function leave({ channel, deliveries }: TestChannel): Promise<void> {
   await redis.close();
 }
 
-test('the task that was tried comes first, and its message tells that it was alone', async () => {
+test('recovery requeues first the task that ran alone when its worker crashed, and records the crash in its message', async () => {
   const dying = await holding('a', 'b', 'c');
   const { instance } = dying.channel;
   await redis.command('CONFIG', 'SET', 'maxmemory', 1);
@@ -64,7 +64,7 @@ test('the task that was tried comes first, and its message tells that it was alo
   await leave(next);
 });
 
-test('one that others took for dead says that it lives', async () => {
+test('a worker that was wrongly declared dead rejoins, and records that it did not crash', async () => {
   const rig = await holding();
   const { instance } = rig.channel;
   await redis.command('ZREM', keys.members, instance);

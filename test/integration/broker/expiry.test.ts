@@ -13,7 +13,7 @@ import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
 const keys = new BrokerKeys();
-/** How many keys leave.lua looks at. */
+/** The maximum number of keys on which leave.lua sets a TTL. */
 const MOST_LEFT = 5000;
 const DAY = 86_400;
 
@@ -51,7 +51,7 @@ const bury = async (instance: string): Promise<void> => {
   await redis.command('DEL', keys.member(instance));
 };
 
-test('answers of a member stay as long as it lives, and a day longer, whoever buries it', async () => {
+test("a worker's cached script replies have no TTL, and are deleted a day after its lease ends", async () => {
   const { channel, deliveries } = await start();
   const answers = keys.answers(channel.instance);
   await redis.command('LPUSH', 'celery', envelope());
@@ -75,7 +75,7 @@ test('answers of a member stay as long as it lives, and a day longer, whoever bu
   expect(await redis.command('EXISTS', answers, keys.expiry)).toBe(0);
 });
 
-test('answers that nobody would delete go by themselves: of one who is no member, or no longer', async () => {
+test('cached script replies of an unregistered or stopped worker get a TTL of one day', async () => {
   await ack('stranger');
   expect(await ttl(keys.answers('stranger'))).toBeGreaterThan(DAY - 60);
   const { channel } = await start();
@@ -87,7 +87,7 @@ test('answers that nobody would delete go by themselves: of one who is no member
   expect(await ttl(keys.answers(instance))).toBeGreaterThan(DAY - 60);
 });
 
-test('what is remembered of other workers is not evicted, and Redis deletes it once no worker is left', async () => {
+test('the keys of the peer registry have a TTL only while no worker is running', async () => {
   const memory = new PeerRegistry(redis, keys, 600);
   const [one, two] = [await start(), await start()];
   await memory.remember('celery', ['py@h'], ['tasks.python']);
@@ -108,7 +108,7 @@ test('what is remembered of other workers is not evicted, and Redis deletes it o
   expect(await lives()).toEqual([-1, -1, -1]);
 });
 
-test('a worker of 0.1.0 may give a key more time than is known here', async () => {
+test('key cleanup keeps a key whose TTL a worker of release 0.1.0 has extended', async () => {
   const [now] = (await redis.command('TIME')) as [string];
   await redis.command('ZADD', keys.revoked, Number(now) + 50, 'id');
   await redis.command('EXPIRE', keys.revoked, 50);
@@ -117,7 +117,7 @@ test('a worker of 0.1.0 may give a key more time than is known here', async () =
   expect(await redis.command('EXISTS', keys.revoked)).toBe(1);
 });
 
-test('a dead member that was the last leaves its answers to Redis', async () => {
+test('removing the last dead worker sets a TTL on its cached script replies', async () => {
   const { channel } = await start();
   const { instance } = channel;
   channel.destroy();
@@ -126,7 +126,7 @@ test('a dead member that was the last leaves its answers to Redis', async () => 
   expect(await ttl(keys.answers(instance))).toBeGreaterThan(DAY - 60);
 });
 
-test('the last to leave looks at so many keys and no more; the next worker deletes the rest', async () => {
+test('the last worker to stop sets a TTL on at most 5,000 keys, and leaves the rest for the next worker', async () => {
   const [now] = (await redis.command('TIME')) as [string];
   const names = Array.from({ length: MOST_LEFT + 1 }, (_, i) => `${keys.debounce('t:')}${i}`);
   await redis.command('MSET', ...names.flatMap((name) => [name, '1']));

@@ -68,7 +68,7 @@ async function stored(): Promise<string[]> {
 }
 
 describe('a broadcast', () => {
-  test('reaches every listener once, byte for byte, and is held nowhere', async () => {
+  test('every subscribed worker receives the same bytes once, and nothing is stored in Redis', async () => {
     const first = await start([CELERY, fanout('one')]);
     const second = await start([fanout('two')]);
     const raw = envelope({}, { delivery_tag: 'same' });
@@ -81,7 +81,7 @@ describe('a broadcast', () => {
     expect(() => first.deliveries[0]?.ack()).toThrow('already acknowledged');
   });
 
-  test('does not hinder what is stored', async () => {
+  test('a worker receives both broadcasts and queued messages', async () => {
     const { deliveries } = await start([CELERY, fanout('one')]);
     await redis.command('LPUSH', 'celery', envelope());
     await publish(envelope());
@@ -90,14 +90,14 @@ describe('a broadcast', () => {
     expect(await redis.command('HLEN', 'unacked')).toBe(1);
   });
 
-  test('is listened to by the binding key, its # as a star', async () => {
+  test('a queue receives only broadcasts that match its binding key, with # as a wildcard', async () => {
     const { deliveries } = await start([fanout('one', { routingKey: 'a.#' }), fanout('two', { routingKey: 'b' })]);
     for (const key of ['a.1', 'b', 'a', 'c']) await publish(envelope(), key);
     await until('two of four', () => deliveries.length >= 2);
     expect(deliveries.map(({ queue }) => queue)).toEqual(['one', 'two']);
   });
 
-  test('through any of several bindings', async () => {
+  test('a queue with several bindings receives broadcasts from each bound exchange', async () => {
     const { deliveries } = await start([
       fanout('one', { bindings: [fanout('', { exchange: 'e1' }), fanout('', { exchange: 'e2' })] }),
     ]);
@@ -108,7 +108,7 @@ describe('a broadcast', () => {
     expect(await redis.command('EXISTS', '_kombu.binding.news')).toBe(0);
   });
 
-  test('is heard again after the connection was lost', async () => {
+  test('a worker receives broadcasts again after it reconnects', async () => {
     const { deliveries } = await start([fanout('one')]);
     await redis.command('CLIENT', 'KILL', 'TYPE', 'pubsub');
     await until('listening again', async () => (await publish(envelope())) === 1);
@@ -116,8 +116,8 @@ describe('a broadcast', () => {
   });
 });
 
-describe('a copy that cannot run at once', () => {
-  test('waits in memory for its time, and is delivered then', async () => {
+describe('a broadcast that cannot run immediately', () => {
+  test('a broadcast with an ETA waits in memory, and is delivered when due', async () => {
     const { deliveries } = await start([fanout('one')]);
     await publish(envelope());
     await until('it came', () => deliveries.length === 1);
@@ -129,7 +129,7 @@ describe('a copy that cannot run at once', () => {
     expect(await stored()).toEqual([]);
   });
 
-  test('is delivered here once more when it is requeued, marked', async () => {
+  test('a requeued broadcast returns to the same worker, marked as redelivered', async () => {
     const { deliveries } = await start([fanout('one')]);
     await publish(envelope());
     await until('it came', () => deliveries.length === 1);
@@ -139,7 +139,7 @@ describe('a copy that cannot run at once', () => {
     expect(await stored()).toEqual([]);
   });
 
-  test('is dropped when the worker stops, which is said', async () => {
+  test('a stopping worker drops unfinished broadcasts with a warning', async () => {
     const { channel, deliveries, log } = await start([fanout('one')]);
     await publish(envelope());
     await publish(envelope());
@@ -154,7 +154,7 @@ describe('a copy that cannot run at once', () => {
     expect(deliveries[1]?.isSettled).toBe(true);
   });
 
-  test('keeps its bytes in the quarantine when it is bad, or too large to be read', async () => {
+  test('a malformed or oversized broadcast is stored unchanged as a dead letter', async () => {
     const { deliveries } = await start([fanout('one')], { maxMessageBytes: 2000 });
     await publish('no json');
     await until('it came', () => deliveries.length === 1);
@@ -168,8 +168,8 @@ describe('a copy that cannot run at once', () => {
   });
 });
 
-describe("a copy in the list of its queue, where Celery's own clients put it", () => {
-  test('is run like one that was heard, and held no longer', async () => {
+describe("a broadcast that a Celery client pushed to the queue's list", () => {
+  test('the message is delivered as a broadcast, and leaves no entry in unacked', async () => {
     const { deliveries } = await start([CELERY, fanout('one')]);
     await redis.command('LPUSH', 'one', envelope({}, { delivery_tag: 'listed' }));
     await until('it came', () => deliveries.length === 1);
@@ -179,7 +179,7 @@ describe("a copy in the list of its queue, where Celery's own clients put it", (
     expect(await deliveries[0]?.ack()).toBe(true);
   });
 
-  test('is dropped when another worker had it and put it back for everybody', async () => {
+  test('the message is dropped if another worker has requeued it', async () => {
     const { deliveries } = await start([CELERY, fanout('one')]);
     const info = { exchange: 'news', routing_key: 'celery', redelivered: true };
     await redis.command('LPUSH', 'one', envelope({}, { delivery_info: info }));
@@ -191,10 +191,10 @@ describe("a copy in the list of its queue, where Celery's own clients put it", (
   });
 });
 
-describe('its binding', () => {
+describe('bindings of broadcast queues', () => {
   const bound = (): Promise<unknown> => redis.command('SMEMBERS', '_kombu.binding.news');
 
-  test('is written as kombu writes it, and goes with a queue that is deleted with its worker', async () => {
+  test("bindings use kombu's format, and that of an auto-delete queue is removed when its worker stops", async () => {
     const { channel } = await start([fanout('one', { isAutoDelete: true }), fanout('two')]);
     expect(((await bound()) as string[]).sort()).toEqual(['celery\x06\x16\x06\x16one', 'celery\x06\x16\x06\x16two']);
     await channel.stopTaking();

@@ -70,7 +70,7 @@ async function deadLetters(): Promise<DeadLetterEntry[]> {
   return stream.map(([, fields]) => readDeadLetterEntry(fields));
 }
 
-test('a batch stays hidden through a lease renewal, and only its valid messages are revealed, in order', async () => {
+test("fetched messages stay hidden from Python's visibility sweep until they are validated, even across a lease renewal", async () => {
   const { channel, reply } = await take(tagged('b'), tagged('bad', { headers: [] }), tagged('a'));
   const { instance } = channel;
   const lease = { instance, held: keys.held(instance), member: keys.member(instance), answers: keys.answers(instance) };
@@ -83,7 +83,7 @@ test('a batch stays hidden through a lease renewal, and only its valid messages 
   expect(channel.leaseLosses).toBe(0);
 });
 
-test('a search finds a hidden message as held, and skips a malformed one', async () => {
+test('a search reports a fetched but not yet validated message as held, and skips a malformed one', async () => {
   const { channel } = await take('garbage', tagged('a', { headers: { id: 'wanted' } }));
   const places = new Places(redis, { keys, prioritySteps: DEFAULT_PRIORITY_STEPS });
   const { found } = await places.find(['wanted'], { queues: ['celery'], places: ['held'] });
@@ -107,7 +107,7 @@ test('recovery keeps the bytes and the queue of each malformed message, and requ
   expect((await deadLetters()).toReversed()).toMatchObject(malformed.map((message) => ({ queue: 'celery', message })));
 });
 
-test('messages that are settled on delivery are not revealed, and a late-ack task waits until the call is sent', async () => {
+test('only unacknowledged messages are revealed to the visibility sweep, and whenHoldSent waits for that call', async () => {
   await redis.command('LPUSH', 'celery', tagged('acknowledged'), tagged('kept'));
   const waits: unknown[] = [];
   const revealed = proxy.hold('command', (command) => reveals('kept')(command) && !command.includes('acknowledged'));
@@ -122,7 +122,7 @@ test('messages that are settled on delivery are not revealed, and a late-ack tas
   expect(await waits[0]).toBe(true);
 });
 
-test('a late reveal leaves the entry alone if a Python worker has taken a copy of the message', async () => {
+test('a delayed REVEAL script does not change an unacked entry that a Python worker has taken over', async () => {
   await redis.command('LPUSH', 'celery', tagged('copy', { headers: null }));
   const revealing = proxy.hold('command', reveals('copy'));
   const { deliveries } = await start();
@@ -140,8 +140,8 @@ test('a late reveal leaves the entry alone if a Python worker has taken a copy o
 
 test.each([
   ['in a header', tagged('own', { headers: { delivery_tag: 'other' } })],
-  ['behind the properties', tagged('own', { parent: { delivery_tag: 'other' } })],
-])("another message's tag %s does not become the field, which Python would overwrite", async (_where, raw) => {
+  ['after the properties', tagged('own', { parent: { delivery_tag: 'other' } })],
+])("a nested delivery_tag %s is not used as the message's field in unacked", async (_where, raw) => {
   await redis.command('LPUSH', 'celery', raw);
   const { deliveries } = await start();
   await until('delivered', () => deliveries.length === 1);

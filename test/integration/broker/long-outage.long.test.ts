@@ -54,21 +54,24 @@ async function letADayPass(instance: string): Promise<void> {
   await meanwhile.stop();
 }
 
-test.each(['was there before', 'started meanwhile'])('even if it %s', async (when) => {
-  const late = open(2000);
-  await late.channel.start();
-  const redis = testPort(server.url);
-  await redis.command('LPUSH', 'celery', envelope({}, { delivery_tag: 'one' }));
-  await redis.close();
-  await until('it is held', () => late.deliveries.length === 1);
-  const early = open(20);
-  if (when === 'was there before') await early.channel.start();
-  await server.kill();
-  await letADayPass(late.channel.instance);
-  const starting = when === 'started meanwhile' ? early.channel.start() : undefined;
-  server = await start(port);
-  await starting;
-  await until('both are back', () => early.channel.isConsuming && late.channel.redis.isReady);
-  expect(await late.deliveries[0]?.ack()).toBe(true);
-  expect(early.deliveries).toEqual([]);
-});
+test.each(['was there before', 'started meanwhile'])(
+  'after an outage longer than all leases, a worker that %s does not take the messages of one that reconnects later',
+  async (when) => {
+    const late = open(2000);
+    await late.channel.start();
+    const redis = testPort(server.url);
+    await redis.command('LPUSH', 'celery', envelope({}, { delivery_tag: 'one' }));
+    await redis.close();
+    await until('it is held', () => late.deliveries.length === 1);
+    const early = open(20);
+    if (when === 'was there before') await early.channel.start();
+    await server.kill();
+    await letADayPass(late.channel.instance);
+    const starting = when === 'started meanwhile' ? early.channel.start() : undefined;
+    server = await start(port);
+    await starting;
+    await until('both are back', () => early.channel.isConsuming && late.channel.redis.isReady);
+    expect(await late.deliveries[0]?.ack()).toBe(true);
+    expect(early.deliveries).toEqual([]);
+  },
+);

@@ -84,7 +84,7 @@ async function push(...tags: string[]): Promise<void> {
   for (const tag of tags) await redis.command('LPUSH', 'celery', envelope({}, { delivery_tag: tag }));
 }
 
-/** A channel that has been handed these messages. */
+/** Returns a channel that has received messages with these tags. */
 async function holding(tags: string[], overrides: Parameters<typeof testChannel>[1] = {}): Promise<TestChannel> {
   const opening = open(overrides);
   await opening.channel.start();
@@ -95,7 +95,7 @@ async function holding(tags: string[], overrides: Parameters<typeof testChannel>
   return opening;
 }
 
-/** One message more than a blocking pop takes; or one alone; or one that is due. */
+/** Adds two messages for `queue` (a blocking pop takes only one), one for `inbox`, or else one whose ETA is due. */
 async function put(where: string): Promise<void> {
   if (where === 'queue') {
     await redis.command('LPUSH', 'celery', envelope(), envelope());
@@ -138,8 +138,8 @@ async function expectNothingLeft(): Promise<void> {
   expect(own.filter((key) => /:(held|inbox|aside|parked):/.test(key))).toEqual([]);
 }
 
-describe.each(instants)('with the connection lost at the %s of', (instant) => {
-  test('take: each message is handed out once', async () => {
+describe.each(instants)('when a disconnect loses a %s', (instant) => {
+  test('fetching a batch delivers each message once', async () => {
     const { channel, deliveries } = open();
     await push('a', 'b', 'c');
     const lost = proxy.lose(instant, calls(TAKE));
@@ -152,7 +152,7 @@ describe.each(instants)('with the connection lost at the %s of', (instant) => {
     await expectNothingLeft();
   });
 
-  test('take: the messages are delivered in the order of their queue', async () => {
+  test('fetching a batch delivers the messages in queue order', async () => {
     const { channel, deliveries, demand } = open();
     Object.assign(demand, { free: 2 });
     await push('a', 'b', 'c', 'd');
@@ -167,7 +167,7 @@ describe.each(instants)('with the connection lost at the %s of', (instant) => {
     await expectNothingLeft();
   });
 
-  test('claim: what a blocking pop brought is handed out once, and held once', async () => {
+  test('claiming a message from a blocking pop delivers it once', async () => {
     const { channel, deliveries, log } = open();
     await channel.start();
     await blocked();
@@ -183,7 +183,7 @@ describe.each(instants)('with the connection lost at the %s of', (instant) => {
     await expectNothingLeft();
   });
 
-  test('claim: what was acknowledged at once is told to be ours, once', async () => {
+  test('an ack that is made while the message is still being claimed returns true', async () => {
     const answers: Promise<boolean>[] = [];
     const { channel } = open({ deliver: (batch) => answers.push(...batch.map((delivery) => delivery.ack())) });
     await channel.start();
@@ -198,7 +198,7 @@ describe.each(instants)('with the connection lost at the %s of', (instant) => {
     await expectNothingLeft();
   });
 
-  test('ack: it tells that the message was ours, so that a task acknowledged early runs', async () => {
+  test('ack returns true, so a task with an early ack still runs', async () => {
     const { deliveries, log } = await holding(['a', 'b']);
     const lost = proxy.lose(instant, calls(ACK));
     expect(await Promise.all(deliveries.map((delivery) => delivery.ack()))).toEqual([true, true]);
@@ -207,7 +207,7 @@ describe.each(instants)('with the connection lost at the %s of', (instant) => {
     await expectNothingLeft();
   });
 
-  test('ack: what others took in the meantime stays theirs, and is told', async () => {
+  test('ack returns false for a message that another worker has taken, and leaves its entry alone', async () => {
     const { deliveries } = await holding(['a', 'b']);
     await redis.command('ZADD', 'unacked_index', Date.now() / 1000 + 1, 'b');
     const lost = proxy.lose(instant, calls(ACK));
@@ -216,7 +216,7 @@ describe.each(instants)('with the connection lost at the %s of', (instant) => {
     expect(await fieldsHeld()).toEqual(['b']);
   });
 
-  test('park: it is parked once, and handed out once when due', async () => {
+  test('parking a message until its ETA delivers it once when it is due', async () => {
     const { channel, deliveries, log } = await holding(['later']);
     const eta = Date.now() / 1000 + 0.5;
     const lost = proxy.lose(instant, calls(PARK));
@@ -230,7 +230,7 @@ describe.each(instants)('with the connection lost at the %s of', (instant) => {
     expect(deliveries).toHaveLength(2);
   });
 
-  test('due: what was due is handed out once', async () => {
+  test('fetching due ETA messages delivers each once', async () => {
     const { channel, deliveries } = await holding(['later']);
     const now = Date.now() / 1000;
     await deliveries[0]?.park(now + 3600);
@@ -238,7 +238,7 @@ describe.each(instants)('with the connection lost at the %s of', (instant) => {
       instant,
       (command, reply) => calls(TAKE_DUE)(command) && (reply?.includes('later') ?? true),
     );
-    // Its time has come.
+    // Make the message due.
     await redis.transaction([
       ['ZADD', 'unacked_index', now, 'later'],
       ['ZADD', keys.parked('celery'), now, 'later'],
@@ -252,20 +252,20 @@ describe.each(instants)('with the connection lost at the %s of', (instant) => {
     expect(await deliveries[1]?.ack()).toBe(true);
   });
 
-  test('requeue: one copy is back in the queue', async () => {
+  test('requeue puts exactly one copy in the queue', async () => {
     const test = await holding(['a']);
     test.demand = { free: 0, room: 0, ahead: 0 };
     const lost = proxy.lose(instant, calls(REQUEUE));
     expect(await test.deliveries[0]?.requeue()).toBe(true);
     await lost;
-    // A pop from before may still get it, and gives it back.
+    // A pending blocking pop may still take the message, and then requeues it.
     await until('back in the queue', async () => (await tagsIn()).length > 0);
     expect(await tagsIn()).toEqual(['a']);
     expect(await fieldsHeld()).toEqual([]);
     expect(test.log.filter((line) => line.includes('Lease lost'))).toEqual([]);
   });
 
-  test('putting back on a warm stop: one copy of each, in order, and the count is right', async () => {
+  test('a warm shutdown requeues each message once and in order, and returns the right count', async () => {
     const { channel, deliveries } = await holding(['a', 'b', 'c']);
     await channel.stopTaking();
     const lost = proxy.lose(instant, calls(REQUEUE));
@@ -275,7 +275,7 @@ describe.each(instants)('with the connection lost at the %s of', (instant) => {
     expect(await fieldsHeld()).toEqual([]);
   });
 
-  test('quarantine: the bytes are kept once', async () => {
+  test('deadLetter stores the message once', async () => {
     const { deliveries } = await holding(['bad']);
     const lost = proxy.lose(instant, calls(DEAD_LETTER));
     expect(await deliveries[0]?.deadLetter('why')).toBe(true);
@@ -284,7 +284,7 @@ describe.each(instants)('with the connection lost at the %s of', (instant) => {
     await expectNothingLeft();
   });
 
-  test('a blocking pop: the message in the inbox is handed out once', async () => {
+  test('a blocking pop delivers its message once', async () => {
     const { channel, deliveries } = open();
     const lost = proxy.lose(instant, popsFrom('celery'));
     await channel.start();
@@ -300,7 +300,7 @@ describe.each(instants)('with the connection lost at the %s of', (instant) => {
     expect(deliveries).toHaveLength(2);
   });
 
-  test('revealing a rewritten message: it is handed out once', async () => {
+  test('a message whose null headers the worker repairs is delivered once', async () => {
     const { channel, deliveries } = open();
     await redis.command('LPUSH', 'celery', envelope({ headers: null }, { delivery_tag: 'rewritten' }));
     const lost = proxy.lose(instant, (command) => calls(REVEAL)(command) && command.includes('rewritten'));
@@ -314,23 +314,26 @@ describe.each(instants)('with the connection lost at the %s of', (instant) => {
     await expectNothingLeft();
   });
 
-  test.each([TAKE, DEAD_LETTER])('$name of a malformed message: its bytes are kept once', async (script) => {
-    const malformed = Buffer.from('\xff{}, "", "other"]', 'latin1');
-    await redis.command('LPUSH', 'celery', malformed);
-    const lost = proxy.lose(instant, calls(script));
-    const { channel } = open();
-    await channel.start();
-    await lost;
-    await until('quarantined', async () => (await redis.command('XLEN', keys.quarantine)) === 1);
-    await until('nothing left', async () => (await redis.command('EXISTS', keys.held(channel.instance))) === 0);
-    const letters = (await redis.commandBuffers('XRANGE', keys.quarantine, '-', '+')) as [Buffer, Buffer[]][];
-    expect(letters.map(([, fields]) => readDeadLetterEntry(fields))).toMatchObject([
-      { queue: 'celery', message: malformed },
-    ]);
-    await expectNothingLeft();
-  });
+  test.each([TAKE, DEAD_LETTER])(
+    'a malformed message becomes exactly one dead letter (script $name)',
+    async (script) => {
+      const malformed = Buffer.from('\xff{}, "", "other"]', 'latin1');
+      await redis.command('LPUSH', 'celery', malformed);
+      const lost = proxy.lose(instant, calls(script));
+      const { channel } = open();
+      await channel.start();
+      await lost;
+      await until('quarantined', async () => (await redis.command('XLEN', keys.quarantine)) === 1);
+      await until('nothing left', async () => (await redis.command('EXISTS', keys.held(channel.instance))) === 0);
+      const letters = (await redis.commandBuffers('XRANGE', keys.quarantine, '-', '+')) as [Buffer, Buffer[]][];
+      expect(letters.map(([, fields]) => readDeadLetterEntry(fields))).toMatchObject([
+        { queue: 'celery', message: malformed },
+      ]);
+      await expectNothingLeft();
+    },
+  );
 
-  test('giving an inbox back: one copy is back in the queue', async () => {
+  test('a popped message for which the worker has no free slot is requeued once', async () => {
     const test = open();
     test.demand = { free: 1, room: 0, ahead: 0 };
     await test.channel.start();
@@ -350,7 +353,7 @@ describe.each(instants)('with the connection lost at the %s of', (instant) => {
     await expectNothingLeft();
   });
 
-  test('joining and renewing: the membership stands', async () => {
+  test('a worker registers once and keeps its lease', async () => {
     const joined = proxy.lose(instant, calls(JOIN));
     const { channel, deliveries, log } = open({ leaseSeconds: 1 });
     await channel.start();
@@ -364,7 +367,7 @@ describe.each(instants)('with the connection lost at the %s of', (instant) => {
     expect(await redis.command('ZCARD', keys.members)).toBe(1);
   });
 
-  test('handing parked messages back and leaving: one copy of each, nothing of the member', async () => {
+  test('the last worker to stop requeues each ETA message once, and leaves no keys behind', async () => {
     const { channel, deliveries } = await holding(['a', 'b']);
     const eta = Date.now() / 1000 + 3600;
     await Promise.all(deliveries.map((delivery, i) => delivery.park(eta + i)));
@@ -379,7 +382,7 @@ describe.each(instants)('with the connection lost at the %s of', (instant) => {
     opened = [];
   });
 
-  test('recovering a dead member: each of its messages is handed out once', async () => {
+  test('recovery delivers each message of a dead worker once', async () => {
     const dead = 'dead-instance';
     const tags = ['t0', 't1', 't2'];
     for (const [i, tag] of tags.entries()) {
@@ -416,7 +419,7 @@ describe.each(instants)('with the connection lost at the %s of', (instant) => {
 });
 
 describe('a lease that cannot be renewed', () => {
-  test('stops the taking while it may have run out, since nobody recovers what a buried member takes', async () => {
+  test('the worker stops fetching until its lease is renewed', async () => {
     const { channel, deliveries } = await holding(['a'], { leaseSeconds: 1 });
     proxy.fail(calls(RENEW));
     const instance = deliveries[0]?.instance ?? '';
@@ -436,42 +439,45 @@ describe('a lease that cannot be renewed', () => {
   });
 });
 
-describe('a member that was buried while it was cut off', () => {
+describe('a worker that was declared dead while it was disconnected', () => {
   test.each([
     ['queue', TAKE],
     ['inbox', CLAIM],
     ['schedule', TAKE_DUE],
-  ])('takes nothing from the %s by a call from before, which no recovery would find', async (from, script) => {
-    const { channel, deliveries } = open({ leaseSeconds: 1 });
-    await channel.start();
-    const { instance } = channel;
-    await blocked();
-    const sent = proxy.hold('command', calls(script));
-    const cutOff = sent.then(() => proxy.refuse(true));
-    await put(from);
-    await cutOff;
-    const other = testChannel(url, { leaseSeconds: 1 });
-    other.demand = { free: 0, room: 0, ahead: 0 };
-    opened.push(other);
-    await other.channel.start();
-    await until('buried', async () => (await redis.command('ZSCORE', keys.members, instance)) === null);
-    // Otherwise it could declare the first channel dead again, if both stalled for the length of a lease.
-    other.channel.destroy();
-    proxy.refuse(false);
-    const [anew, before] = [true, false].map(
-      (isAnew) => () => deliveries.filter((delivery) => (delivery.instance === channel.instance) === isAnew),
-    ) as [() => Delivery[], () => Delivery[]];
-    await until('joined anew', () => channel.instance !== instance);
-    await until('delivered', () => anew().length === (from === 'queue' ? 2 : 1));
-    // The new holder is a member, so its messages can be recovered.
-    expect(await redis.command('ZSCORE', keys.members, channel.instance)).not.toBeNull();
-    expect(await Promise.all(before().map((delivery) => delivery.ack()))).toEqual(before().map(() => false));
-    expect(await Promise.all(anew().map((delivery) => delivery.ack()))).toEqual(anew().map(() => true));
-    await expectNothingLeft();
-  });
+  ])(
+    'a resent fetch from the %s takes nothing under the old id, and the worker gets the messages after it rejoins',
+    async (from, script) => {
+      const { channel, deliveries } = open({ leaseSeconds: 1 });
+      await channel.start();
+      const { instance } = channel;
+      await blocked();
+      const sent = proxy.hold('command', calls(script));
+      const cutOff = sent.then(() => proxy.refuse(true));
+      await put(from);
+      await cutOff;
+      const other = testChannel(url, { leaseSeconds: 1 });
+      other.demand = { free: 0, room: 0, ahead: 0 };
+      opened.push(other);
+      await other.channel.start();
+      await until('buried', async () => (await redis.command('ZSCORE', keys.members, instance)) === null);
+      // Otherwise it could declare the first channel dead again, if both stalled for the length of a lease.
+      other.channel.destroy();
+      proxy.refuse(false);
+      const [anew, before] = [true, false].map(
+        (isAnew) => () => deliveries.filter((delivery) => (delivery.instance === channel.instance) === isAnew),
+      ) as [() => Delivery[], () => Delivery[]];
+      await until('joined anew', () => channel.instance !== instance);
+      await until('delivered', () => anew().length === (from === 'queue' ? 2 : 1));
+      // The new holder is a member, so its messages can be recovered.
+      expect(await redis.command('ZSCORE', keys.members, channel.instance)).not.toBeNull();
+      expect(await Promise.all(before().map((delivery) => delivery.ack()))).toEqual(before().map(() => false));
+      expect(await Promise.all(anew().map((delivery) => delivery.ack()))).toEqual(anew().map(() => true));
+      await expectNothingLeft();
+    },
+  );
 });
 
-test('a slot that is free again while a message goes back for want of one is not forgotten', async () => {
+test('a worker fetches again if a slot becomes free while it requeues a message for lack of slots', async () => {
   const test = open();
   test.demand = { free: 1, room: 0, ahead: 0 };
   const popped = proxy.hold('reply', popsFrom('celery'));
@@ -489,7 +495,7 @@ test('a slot that is free again while a message goes back for want of one is not
   await until('delivered', () => test.deliveries.length === 1);
 });
 
-test('what landed with a member that others buried is theirs: its claim is refused, and touches nothing', async () => {
+test('a worker cannot claim or acknowledge a popped message that another worker has already recovered', async () => {
   const answers: Promise<boolean>[] = [];
   const { channel } = open({ deliver: (batch) => answers.push(...batch.map((delivery) => delivery.ack())) });
   await channel.start();
@@ -503,8 +509,8 @@ test('what landed with a member that others buried is theirs: its claim is refus
   expect(await tagsIn('elsewhere')).toEqual(['a']);
 });
 
-describe('calls that end holds', () => {
-  test('an ack that is sent again ends no hold that began since, as copies of one publish share their tag', async () => {
+describe('acknowledging and releasing messages', () => {
+  test('a resent ack does not acknowledge a newer message with the same delivery tag', async () => {
     const { channel, deliveries } = await holding(['copy']);
     const { instance } = channel;
     const ack = (number: number): Promise<unknown> =>
@@ -523,7 +529,7 @@ describe('calls that end holds', () => {
     await channel.stopTaking();
   });
 
-  test('an ack whose answer was lost is told the truth, although others buried its sender meanwhile', async () => {
+  test('an ack whose reply was lost returns true, even if its worker was declared dead meanwhile', async () => {
     const { deliveries } = await holding(['a'], { leaseSeconds: 1 });
     const instance = deliveries[0]?.instance ?? '';
     const carriedOut = proxy.hold('reply', calls(ACK));
@@ -538,7 +544,7 @@ describe('calls that end holds', () => {
     expect(await acked).toBe(true);
   });
 
-  test('are made until Redis answers, also when the connection gave up meanwhile', async () => {
+  test('acks are retried until Redis replies, even after the connection has used up maxRetries', async () => {
     const { channel, deliveries, log } = await holding(['sent', 'waiting'], {
       connection: { maxRetries: 2, backoff: { startMs: 10, stepMs: 0, maxMs: 10, jitter: 0 } },
     });
@@ -554,7 +560,7 @@ describe('calls that end holds', () => {
     await expectNothingLeft();
   });
 
-  test('pass where Redis is out of memory, since they free what they take', async () => {
+  test('ack, park, requeue and deadLetter succeed while Redis is out of memory', async () => {
     const full = await startServer();
     const port = testPort(full.url);
     const { channel, deliveries } = testChannel(full.url);

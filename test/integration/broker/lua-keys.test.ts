@@ -5,7 +5,7 @@ import { readLua } from '../../../src/redis/scripting/lua-files.ts';
 import { testPort } from '../../support/channel.ts';
 import { testRedis } from '../../support/redis.ts';
 
-test('each function of keys.lua names the same key as the member of BrokerKeys with its name', async () => {
+test('keys.lua and BrokerKeys produce the same key names', async () => {
   const keys = new BrokerKeys({ globalKeyprefix: 'app:' });
   const lua = readLua('broker/lua/keys.lua');
   const names = [...lua.matchAll(/^local function key_(\w+)/gmu)].map(([, name = '']) => name);

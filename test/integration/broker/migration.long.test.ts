@@ -89,7 +89,7 @@ async function lineUp(ids: readonly string[]): Promise<WaitLists> {
   const lines = openLines(from, source);
   for (const id of ids) await stand(lines, source, randomUUID(), 'api', true, message(id));
   await lines.idle();
-  // They have been waiting for long, and it was seen to that no sweep takes them.
+  // Age the messages, then let maintenance protect them from the visibility sweep.
   const waiting = (await source.command('ZRANGE', keys.waiting('celery'), 0, -1)) as string[];
   for (const key of [keys.waiting('celery'), keys.unackedIndex])
     await source.command('ZADD', key, ...waiting.flatMap((tag) => [1, tag]));
@@ -97,7 +97,7 @@ async function lineUp(ids: readonly string[]): Promise<WaitLists> {
   return lines;
 }
 
-/** The ids in a list, the next to be run first. */
+/** Returns the task ids in a list, in the order of consumption. */
 async function idsIn(redis: RedisPort, list = 'celery'): Promise<string[]> {
   const raws = (await redis.command('LRANGE', list, 0, -1)) as string[];
   return raws.map((raw) => (JSON.parse(raw) as { headers: { id: string } }).headers.id).reverse();
@@ -110,12 +110,12 @@ async function expectNothingHeld(): Promise<void> {
 
 const numbered = (count: number): string[] => Array.from({ length: count }, (_each, i) => String(i));
 
-describe.each(['command', 'reply'] as Instant[])('with a connection lost at the %s', (instant) => {
+describe.each(['command', 'reply'] as Instant[])('when a disconnect loses a %s during a migration', (instant) => {
   test.each([
     ['reading', READ_LIST_PAGE],
     ['taking', HOLD_QUEUED],
-    ['letting go', ACK],
-  ])('of %s each arrives once', async (_what, script) => {
+    ['acknowledging', ACK],
+  ])('each message arrives once if the loss occurs while %s it', async (_what, script) => {
     await push('a', 'b', 'c');
     const lost = before.lose(instant, calls(script));
     expect(await run()).toBe(3);
@@ -125,7 +125,7 @@ describe.each(['command', 'reply'] as Instant[])('with a connection lost at the 
     await expectNothingHeld();
   });
 
-  test('of sending each arrives, at worst twice', async () => {
+  test('each message arrives at least once if the loss occurs while sending it', async () => {
     await push('a', 'b', 'c');
     const lost = after.lose(instant, named('LPUSH'));
     expect(await run()).toBe(3);
@@ -137,14 +137,14 @@ describe.each(['command', 'reply'] as Instant[])('with a connection lost at the 
 });
 
 const deaths: readonly (readonly [string, () => Proxy, Instant, Matcher, (there: string[]) => void])[] = [
-  ['when it has taken them', () => before, 'reply', calls(HOLD_QUEUED), (there) => expect(there).toEqual([])],
-  ['before it sends them', () => after, 'command', named('LPUSH'), (there) => expect(there).toEqual([])],
-  ['when it has sent them', () => after, 'reply', named('LPUSH'), (there) => expect(there).toContain('a')],
-  ['before it lets go of them', () => before, 'command', calls(ACK), (there) => expect(there).toHaveLength(3)],
+  ['after taking the messages', () => before, 'reply', calls(HOLD_QUEUED), (there) => expect(there).toEqual([])],
+  ['before sending the messages', () => after, 'command', named('LPUSH'), (there) => expect(there).toEqual([])],
+  ['after sending the messages', () => after, 'reply', named('LPUSH'), (there) => expect(there).toContain('a')],
+  ['before acknowledging the messages', () => before, 'command', calls(ACK), (there) => expect(there).toHaveLength(3)],
 ];
 
 test.each(deaths)(
-  'killed %s: all are back at the source, in their order',
+  'if migrate is killed %s, recovery requeues them at the source in order',
   async (_when, proxy, instant, matches, expectThere) => {
     await push('a', 'b', 'c');
     const held: Promise<Held> = proxy().hold(instant, matches);
@@ -168,7 +168,7 @@ test.each(deaths)(
   },
 );
 
-test('what the destination refuses goes back to its place, and ends it', async () => {
+test('a message that the destination rejects returns to its source queue, and the migration fails', async () => {
   await push('a', 'b');
   await source.command('LPUSH', 'celery', message('refused', { priority: 9 }));
   await push('c');
@@ -179,7 +179,7 @@ test('what the destination refuses goes back to its place, and ends it', async (
   await expectNothingHeld();
 });
 
-test('only what is wanted is touched, however much stands before it', async () => {
+test('a migration with a filter and a limit moves only the selected messages, and leaves the rest unchanged', async () => {
   await push(...numbered(500));
   const isOdd = (id: unknown): boolean => Number(id) % 2 === 1;
   const untouched = (await source.command('LRANGE', 'celery', 0, -1)) as string[];
@@ -191,7 +191,7 @@ test('only what is wanted is touched, however much stands before it', async () =
   expect(left.every((raw) => untouched.includes(raw))).toBe(true);
 });
 
-test('Redis goes through what stands before the messages once for a page, not once for each', async () => {
+test('a migration calls LREM once per page of messages, not once per message', async () => {
   // Use a dedicated server, so that the command statistics cover only this test.
   const own = await startServer();
   const port = testPort(`${own.url}/0`);
@@ -199,13 +199,13 @@ test('Redis goes through what stands before the messages once for a page, not on
   const isWanted: MigrationOptions['isWanted'] = ({ headers }) => Number(headers['id']) >= 400;
   expect(await run({ source: settingsOf(`${own.url}/0`), isWanted })).toBe(200);
   const stats = (await port.command('INFO', 'commandstats')) as string;
-  // For the page, and for the look at the beginning whether this user may.
+  // One call for the page, and one for the permission check at the start.
   expect(stats).toContain('cmdstat_lrem:calls=2,');
   await port.close();
   await own.stop();
 });
 
-test('what workers take while a page is on its way to be taken is theirs, and the rest goes, copies too', async () => {
+test('a migration skips messages that workers consume meanwhile, and moves the rest, including duplicates', async () => {
   await push('a', 'b', 'stays', 'c', 'c', 'd');
   const held = before.hold('command', calls(HOLD_QUEUED));
   const running = run({ isWanted: ({ headers }) => headers['id'] !== 'stays' });
@@ -218,10 +218,10 @@ test('what workers take while a page is on its way to be taken is theirs, and th
   await expectNothingHeld();
 });
 
-test('a copy leaves the source as it is, and holds each once though workers take messages meanwhile', async () => {
+test('copying removes nothing from the source, and duplicates no message while workers consume the queue', async () => {
   await push(...numbered(600));
   const onArrived = async (_envelope: unknown, count: number): Promise<void> => {
-    // Beyond the page that was read.
+    // Consume more than the page that was read.
     if (count === 1) await source.command('RPOP', 'celery', 300);
   };
   expect(await run({ isMove: false, onArrived })).toBe(500);
@@ -229,7 +229,7 @@ test('a copy leaves the source as it is, and holds each once though workers take
   expect(await idsIn(source)).toEqual(numbered(600).slice(300));
 });
 
-test.each([true, false])('what celeriac workers have parked goes too (moved: %s)', async (isMove) => {
+test.each([true, false])('a migration includes messages that wait for their ETA (move: %s)', async (isMove) => {
   const eta = Date.now() / 1000 + 3600;
   await source.transaction([
     ['HSET', keys.unacked, 'tag', `[${message('later')}, "", "celery"]`],
@@ -242,7 +242,7 @@ test.each([true, false])('what celeriac workers have parked goes too (moved: %s)
   if (isMove) await expectNothingHeld();
 });
 
-test.each([true, false])('so does what waits for a limit, in its order (moved: %s)', async (isMove) => {
+test.each([true, false])('a migration includes messages that wait for a limit, in order (move: %s)', async (isMove) => {
   const ids = numbered(250);
   const lines = await lineUp(ids);
   expect(await run({ isMove })).toBe(250);
@@ -251,7 +251,7 @@ test.each([true, false])('so does what waits for a limit, in its order (moved: %
   lines.destroy();
 });
 
-test('what is left when the last celeriac worker has died goes back to its queue in its order', async () => {
+test('requeueAbandoned requeues messages that wait for a limit in order, after the last worker has died', async () => {
   const ids = numbered(250);
   (await lineUp(ids)).destroy();
   const settings = settingsOf(from);
@@ -261,7 +261,7 @@ test('what is left when the last celeriac worker has died goes back to its queue
   expect(await idsIn(source)).toEqual(ids);
 });
 
-test('a parked one that no worker could run stays, and is told', async () => {
+test('a migration logs a malformed ETA message and leaves it at the source', async () => {
   await source.command('HSET', keys.unacked, 'tag', 'garbage');
   await source.command('ZADD', keys.parked('celery'), Date.now() / 1000 + 3600, 'tag');
   expect(await run()).toBe(0);
@@ -269,7 +269,7 @@ test('a parked one that no worker could run stays, and is told', async () => {
   expect(log.filter((line) => line.includes('was not migrated'))).toHaveLength(1);
 });
 
-test('what no worker could run stays, and is told; the rest goes', async () => {
+test('a migration logs malformed messages, leaves them at the source, and moves the rest', async () => {
   await push('a');
   await source.command('LPUSH', 'celery', 'no JSON');
   await source.command('LPUSH', 'celery', envelope({}, { priority: { __type__: '\u009b2J', __value__: 1 } }));
@@ -281,7 +281,7 @@ test('what no worker could run stays, and is told; the rest goes', async () => {
   expect(log.join('')).not.toMatch(/\p{Cc}/u);
 });
 
-test('it waits for what still comes until it is told to end, and refuses to move a queue into itself', async () => {
+test('a migration keeps moving new messages until it is aborted, and refuses to move a queue into itself', async () => {
   const ending = new AbortController();
   const running = run({ idleSeconds: Infinity, signal: ending.signal });
   await push('a');
@@ -293,7 +293,7 @@ test('it waits for what still comes until it is told to end, and refuses to move
   await expect(run({ destination: settingsOf(before.url) })).rejects.toThrow('moved into itself');
 });
 
-test('nor does it do so by another address of the same Redis', async () => {
+test('a migration refuses to move a queue into itself through another address of the same Redis', async () => {
   await push('a');
   await expect(run({ destination: settingsOf(from), limit: 2 })).rejects.toThrow('moved into itself');
   expect(await idsIn(source)).toEqual(['a']);

@@ -4,7 +4,7 @@ import { envelope, testChannel, testPort } from '../../support/channel.ts';
 import { testRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
-test('a worker that may not call CLIENT still blocks, gets a message at once, and leaves nothing behind', async () => {
+test('a worker that may not call CLIENT still receives messages by blocking pops, and leaves no keys when it stops', async () => {
   const server = await testRedis();
   const url = new URL(server.freshDb());
   const redis = testPort(url.href);

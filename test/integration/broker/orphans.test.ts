@@ -11,7 +11,7 @@ beforeAll(async () => {
 });
 afterAll(() => redis.stop());
 
-test('mailboxes of the dead, reply queues and replies nobody reads; nothing that is in use', async () => {
+test('mailboxes of dead workers and abandoned reply queues are found and removed, and those in use stay', async () => {
   const port = testPort(redis.freshDb());
   const replies = '_kombu.binding.reply.celery.pidbox';
   const mailboxes = '_kombu.binding.celery.pidbox';

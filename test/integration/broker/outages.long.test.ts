@@ -77,7 +77,7 @@ async function untilRetried(from: RunningWorker, pattern: RegExp, count = 2): Pr
   await until(`${count} more attempts: ${pattern}`, () => attempts() >= before + count);
 }
 
-/** Lines of the log at one of these levels that match. */
+/** Returns the matching log lines that have one of these levels. */
 function lines(from: RunningWorker, levels: string, pattern: RegExp): string[] {
   const head = new RegExp(`^\\[[^\\]]*: (${levels})/[^\\]]*\\] `);
   return from
@@ -126,7 +126,10 @@ async function sendMarks(app: Celeriac, prefix: string, count: number, seconds: 
   return ids;
 }
 
-/** Sends such tasks, of which those that acknowledge late run until `letEnd`. Settles when they run and the others have. */
+/**
+ * Like `sendMarks`, but the late-ack tasks run until `letEnd()`. Resolves when they have started and the others have
+ * finished.
+ */
 async function runMarks(app: Celeriac, prefix: string, count: number): Promise<{ ids: string[]; letEnd: () => void }> {
   const ids = Array.from({ length: count }, (_, i) => `${prefix}${i}`);
   const late = ids.filter((_, i) => i % 2 === 0);
@@ -154,8 +157,8 @@ const lasting = (): string[] => ['--dir', directory, '--appendonly', 'yes', '--a
 const nothingHeld = (redis: RedisPort): Promise<void> =>
   until('nothing is held', async () => (await redis.command('EXISTS', 'unacked', 'unacked_index', 'celery')) === 0);
 
-describe('a server that refuses connections', () => {
-  test('at the start is waited for with growing pauses, and told once', async () => {
+describe('when Redis refuses connections', () => {
+  test('a starting worker retries with growing delays, and logs one error', async () => {
     const port = await freePort();
     const url = `redis://127.0.0.1:${port}/0`;
     const waiting = await worker({ broker: url }, { awaitReady: false });
@@ -184,7 +187,7 @@ describe('a server that refuses connections', () => {
       /Retrying to establish a connection .* has been disabled \(broker_connection_retry=False\)/,
     ],
     [{ broker_connection_max_retries: 1 }, /Trying again now... \(1\/1\)/],
-  ])('at the start ends the worker with exit code 1 where %j says so', async (settings, said) => {
+  ])('a starting worker exits with code 1 under the settings %j', async (settings, said) => {
     const url = `redis://127.0.0.1:${await freePort()}/0`;
     const refused = await worker({ broker: url }, { settings, awaitReady: false });
     await until('its end', () => refused.child.exitCode !== null);
@@ -203,7 +206,7 @@ describe('a server that refuses connections', () => {
       { broker_connection_max_retries: 2 },
       /CRITICAL.*Unrecoverable error: cannot connect to redis:.*nothing listens there/,
     ],
-  ])('once the worker runs ends it with exit code 1 where %j says so', async (settings, said) => {
+  ])('a running worker exits with code 1 under the settings %j', async (settings, said) => {
     const own = await server();
     const losing = await worker({ broker: `${own.url}/0` }, { settings });
     await own.kill();
@@ -212,7 +215,7 @@ describe('a server that refuses connections', () => {
     expect(losing.output()).toMatch(said);
   });
 
-  test('does not keep a worker from stopping, neither before it has started nor when it has nothing to do', async () => {
+  test('a starting or idle worker still shuts down with exit code 0', async () => {
     const own = await server();
     const never = await worker({ broker: `redis://127.0.0.1:${await freePort()}/0` }, { awaitReady: false });
     const idle = await worker({ broker: `${own.url}/0` });
@@ -224,8 +227,8 @@ describe('a server that refuses connections', () => {
   });
 });
 
-describe('a server that is back', () => {
-  test('is reached by a stopping worker whose next attempt was still far off', async () => {
+describe('when Redis is reachable again', () => {
+  test('a stopping worker skips its reconnect delay and deregisters', async () => {
     const url = `${(await server()).url}/0`;
     const proxy = await Proxy.start(url);
     clients.push(proxy);
@@ -239,8 +242,8 @@ describe('a server that is back', () => {
   });
 });
 
-describe('a server that restarts', () => {
-  test('under load loses no task and no result, and runs none twice', async () => {
+describe('when Redis restarts', () => {
+  test('a busy worker loses no task or result, and runs no task twice', async () => {
     const args = lasting();
     const port = await freePort();
     let own = await server(args, port);
@@ -264,7 +267,7 @@ describe('a server that restarts', () => {
     expect(await running.stop()).toBe(0);
   });
 
-  test('and loads for a while is waited for, and that is told once', async () => {
+  test('a worker waits while Redis loads its data, and logs that once', async () => {
     const args = lasting();
     const port = await freePort();
     const first = await server(args, port);
@@ -290,8 +293,8 @@ describe('a server that restarts', () => {
   });
 });
 
-describe('a server that takes no writes', () => {
-  test('because it became a replica: what runs is finished and stored when it is a master again', async () => {
+describe('when Redis rejects writes', () => {
+  test('running tasks finish while Redis is a replica, and their results are stored once it is a master again', async () => {
     const own = await server();
     const url = `${own.url}/0`;
     const app = client(url);
@@ -311,14 +314,14 @@ describe('a server that takes no writes', () => {
     expectEachOnce(ids);
     await nothingHeld(redis);
     const told = lines(running, 'WARNING|ERROR|CRITICAL', /read-only replica/);
-    // The broker connection, the results, the lease: each once.
+    // At most one line each for the broker connection, the results and the lease.
     expect(told.length).toBeGreaterThan(0);
     expect(told.length).toBeLessThanOrEqual(3);
     expect(told.join('\n')).toMatch(/connect to the master, or through Sentinel/);
     expect(await running.stop()).toBe(0);
   });
 
-  test('because it is out of memory: tasks run, acks and results follow when memory is freed, nothing twice', async () => {
+  test('tasks run once while Redis is out of memory, and their results are stored once memory is freed', async () => {
     const own = await server(['--maxmemory-policy', 'noeviction']);
     const url = `${own.url}/0`;
     const app = client(url);
@@ -330,7 +333,7 @@ describe('a server that takes no writes', () => {
     await redis.command('CONFIG', 'SET', 'maxmemory', '1');
     const second = await worker({ broker: url }, { settings, args: ['-c', '4', '-n', 'two@%h'] });
     await until('all have run', () => marked().size === 12);
-    // Else the second worker would take over what the first one holds.
+    // The leases must be renewed, or the second worker would recover the first one's messages.
     const leases = async (): Promise<number[]> =>
       ((await redis.command('ZRANGE', 'celeriac:members', 0, -1, 'WITHSCORES')) as string[])
         .filter((_, i) => i % 2 === 1)
@@ -344,14 +347,14 @@ describe('a server that takes no writes', () => {
     for (const each of [running, second]) {
       const told = lines(each, 'ERROR|CRITICAL', /./);
       expect(told.length).toBeLessThanOrEqual(2);
-      // The second one asks the first whom it knows: that answer, too, is a write.
+      // The first worker's reply to the second one's mingle request is a write too.
       const reasons = /cannot write results.*OOM|raise maxmemory|Control message could not be handled.*OOM/;
       for (const line of told) expect(line).toMatch(reasons);
       expect(each.output()).not.toMatch(/Recovered|Lease lost|ran out/);
     }
   });
 
-  test('because it cannot save: told with the reason, and everything follows when it can again', async () => {
+  test('a worker logs MISCONF while Redis cannot save to disk, and completes all tasks afterwards', async () => {
     const saves = mkdtempSync(join(tmpdir(), 'celeriac-saves-'));
     const own = await server(['--dir', saves]);
     const url = `${own.url}/0`;
@@ -360,9 +363,9 @@ describe('a server that takes no writes', () => {
     const running = await worker({ broker: url }, { args: ['-c', '2'] });
     const { ids, letEnd } = await runMarks(app, 's', 3);
     ids.push(...(await sendMarks(app, 'queued', 3, 0)));
-    // Redis tries to save at once, and fails: then it refuses writes, as it does where a disk is full.
+    // The next save fails, and Redis then rejects writes, as it does when its disk is full.
     rmSync(saves, { recursive: true });
-    // One pair a command: Redis 6.2 takes no more.
+    // Redis 6.2 accepts only one setting per CONFIG SET.
     await redis.command('CONFIG', 'SET', 'stop-writes-on-bgsave-error', 'yes');
     await redis.command('CONFIG', 'SET', 'save', '1 1');
     await until('the save failed', async () =>
@@ -379,12 +382,12 @@ describe('a server that takes no writes', () => {
   });
 });
 
-describe('a server that lets nobody in', () => {
+describe('when Redis denies access', () => {
   test.each([
     ['asks for a password', 'redis://127.0.0.1', /the server asks for a password: put it into the URL/],
     ['has another password', 'redis://:wrong@127.0.0.1', /user name or password is wrong/],
   ])(
-    'and %s is tried again, told once, without the password, and used when it has been mended',
+    'if Redis %s, the worker logs one error without the password, and retries until it connects',
     async (_what, base, reason) => {
       const own = await server(['--requirepass', 'secret']);
       const url = `${base}:${own.port}/0`;
@@ -401,7 +404,7 @@ describe('a server that lets nobody in', () => {
     },
   );
 
-  test('since its password was changed under the worker: held tasks end when it fits again', async () => {
+  test('running tasks complete once after the password is changed and then restored', async () => {
     const own = await server(['--requirepass', 'secret']);
     const url = `redis://:secret@127.0.0.1:${own.port}/0`;
     const app = client(url);
@@ -422,7 +425,7 @@ describe('a server that lets nobody in', () => {
 
   const kombuOnly = ['~celery*', '~unacked*', '~_kombu.binding.*', '~celery-task-meta-*', '&*', '+@all'];
 
-  test("near celeriac's own keys ends the start with the rule that is missing", async () => {
+  test('a worker without access to the celeriac:* keys exits at startup, and prints the missing ACL rule', async () => {
     const own = await server();
     await admin(own.url).command('ACL', 'SETUSER', 'limited', 'on', '>pw', ...kombuOnly);
     const refused = await worker({ broker: `redis://limited:pw@127.0.0.1:${own.port}/0` }, { awaitReady: false });
@@ -433,7 +436,7 @@ describe('a server that lets nobody in', () => {
   });
 
   test.each(['hsetnx', 'zadd', 'lpush', 'hdel'])(
-    'to call %s ends the start with the rule, and no message is lost between two places',
+    'a worker that may not call %s exits at startup with an ACL hint, and loses no message',
     async (command) => {
       const own = await server();
       const redis = admin(own.url);
@@ -446,7 +449,7 @@ describe('a server that lets nobody in', () => {
     },
   );
 
-  test("near celeriac's own keys since its rights were changed is tried again, told once, and goes on when they are back", async () => {
+  test('a running worker that loses access to the celeriac:* keys logs it once, and continues when access returns', async () => {
     const own = await server();
     const redis = admin(own.url);
     await redis.command('ACL', 'SETUSER', 'limited', 'on', '>pw', ...kombuOnly, '~celeriac:*');
@@ -467,8 +470,8 @@ describe('a server that lets nobody in', () => {
   });
 });
 
-describe('a result backend of its own', () => {
-  test('that takes away the right to write: results are kept until it is back', async () => {
+describe('with a separate Redis for results', () => {
+  test('results are buffered while the worker has no write permission', async () => {
     const broker = await server();
     const backend = await server();
     const redis = admin(backend.url);
@@ -488,7 +491,7 @@ describe('a result backend of its own', () => {
     expect(told()).toEqual([expect.stringMatching(/cannot write results to redis:.*, buffering them/)]);
   });
 
-  test('that is away for a while: results are kept, and late acks wait for them', async () => {
+  test('results are buffered during an outage, and late acks wait until they are stored', async () => {
     const broker = await server();
     const port = await freePort();
     const backend = await server([], port);
@@ -503,7 +506,7 @@ describe('a result backend of its own', () => {
     await until('it is told', () => told().length > 0);
     // The worker sends its acks before this reply.
     expect(await app.control.ping({ limit: 1, timeout: 60 })).toHaveLength(1);
-    // Early acks are given; a late ack is not, as long as its result is not durable.
+    // Early acks have been sent. A late ack waits until its result is stored.
     expect(await redis.command('HLEN', 'unacked')).toBe(5);
     expect(told()).toEqual([expect.stringMatching(/cannot write results to redis:.*, buffering them/)]);
     await server([], port);

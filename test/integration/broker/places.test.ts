@@ -58,7 +58,7 @@ const find = async (...ids: string[]): Promise<readonly Found[]> => (await place
 const deferred = async (): Promise<DeferredMessage[]> =>
   [...(await find('parked')), ...(await find('limited'))] as DeferredMessage[];
 
-test('a message is counted and found in each place', async () => {
+test('messages are counted and found whether they are queued, arriving, held, parked, limited or dead letters', async () => {
   await fill();
   expect(await places.count([queue, 'other'])).toEqual(
     new Map([
@@ -91,14 +91,14 @@ test('a message is counted and found in each place', async () => {
   expect((await places.find(['parked'], { queues: [], otherQueues: true })).found).toHaveLength(1);
 });
 
-test('an id is found however its sender wrote it', async () => {
+test('a search finds task ids that are typed UUIDs, escaped or non-ASCII', async () => {
   const uuid = randomUUID();
   const typed = message({ __type__: 'uuid', __value__: { hex: uuid.replaceAll('-', '') } });
   await redis.command('LPUSH', list, typed, message('"größe"').replace('ö', '\\u00f6'), message('日本'));
   for (const id of [uuid, '"größe"', '日本']) expect(await find(id)).toMatchObject([{ taskId: id }]);
 });
 
-test('messages of higher priority are ahead, and a bounded search says where it gave up', async () => {
+test('a search counts higher-priority messages as ahead, and reports where maxCount stopped it', async () => {
   await redis.command('LPUSH', list, ...Array.from({ length: 2500 }, (_, i) => message(`m${i}`)));
   await redis.command('LPUSH', keys.list(queue, 6), message('low'));
   expect(await find('m0', 'low')).toMatchObject([{ ahead: 0 }, { ahead: 2500 }]);
@@ -108,7 +108,7 @@ test('messages of higher priority are ahead, and a bounded search says where it 
   });
 });
 
-test('a key of another type counts as an empty list', async () => {
+test('a queue key of the wrong Redis type counts as an empty queue', async () => {
   await redis.command('SET', list, 'text');
   expect((await places.count(queues)).get(queue)?.queued).toBe(0);
   expect(await find('any')).toEqual([]);
@@ -123,7 +123,7 @@ test('deferred messages go back to the front of their list once, when no other w
   expect(await deferred()).toMatchObject([{ ahead: 0 }, { ahead: 1 }]);
 });
 
-test('a member takes deferred messages over, unless a Python worker has restored them', async () => {
+test('a registered worker can take over deferred messages, unless a Python worker has restored them', async () => {
   await fill();
   const messages = await deferred();
   await expect(places.hold('stranger', messages)).rejects.toThrow('NOMEMBER');
@@ -135,7 +135,7 @@ test('a member takes deferred messages over, unless a Python worker has restored
   ]);
 });
 
-test('a purge deletes queued and limited messages, and no others', async () => {
+test('purge deletes only the messages that are queued or wait for a limit', async () => {
   await fill();
   expect(await places.purge(queues)).toBe(4);
   expect(await places.countAll(queues)).toEqual({

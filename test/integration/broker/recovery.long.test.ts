@@ -39,7 +39,7 @@ function recovery(redis: RedisPort, steps: number, handedBack: string[]): Recove
   return new Recovery({
     redis: mortal as RedisPort,
     keys,
-    // The dead one held nothing.
+    // The dead workers held no messages.
     entries: undefined as never,
     logger: keepingLogger([]),
     instance: 'recovering',
@@ -48,7 +48,7 @@ function recovery(redis: RedisPort, steps: number, handedBack: string[]): Recove
   });
 }
 
-test('at whatever step it dies, the next one brings it to its end', async () => {
+test('a second worker completes a recovery that crashed at any step', async () => {
   for (let steps = 0, isDone = false; !isDone; steps += 1) {
     const redis = testPort(server.freshDb());
     await join(redis, 'dead', 'gone@h', 0);
@@ -66,7 +66,7 @@ test('at whatever step it dies, the next one brings it to its end', async () => 
         () => false,
       );
     await recovery(redis, Infinity, handedBack).run();
-    // Not the mailbox of one that came back under its name.
+    // The mailbox of a worker that restarted under the same name stays.
     expect([steps, await redis.command('SMEMBERS', MAILBOXES)]).toEqual([steps, ['back@h-mailbox']]);
     expect([steps, await redis.command('ZRANGE', keys.members, 0, -1)]).toEqual([steps, ['living']]);
     expect(handedBack.length).toBeGreaterThanOrEqual(2);

@@ -31,7 +31,7 @@ async function hold(tag: string, queue: string, exchange: string, score: number)
   await redis.command('ZADD', keys.unackedIndex, score, tag);
 }
 
-test('a queue whose name holds something else by now holds up no message of another queue, nor of another dead worker', async () => {
+test('recovery dead-letters a message whose queue key is not a list, and requeues all other messages', async () => {
   await redis.command('SET', 'taken', 'by somebody else');
   const now = Math.floor(Date.now() / 1000);
   for (const [dead, held] of [
@@ -55,35 +55,38 @@ test('a queue whose name holds something else by now holds up no message of anot
   await redis.close();
 });
 
-test.each(['taken', 'due'])('what was %s together goes back in its order when its worker dies', async (how) => {
-  const tags = Array.from({ length: 10 }, () => randomUUID());
-  for (const [i, tag] of tags.entries()) {
-    if (how === 'taken') await redis.command('LPUSH', 'celery', envelope({}, { delivery_tag: tag }));
-    else {
-      await hold(tag, 'celery', '', 0);
-      const eta = Math.floor(Date.now() / 1000) - 100 + i;
-      for (const key of [keys.unackedIndex, keys.parked('celery')]) await redis.command('ZADD', key, eta, tag);
+test.each(['taken', 'due'])(
+  'messages that were %s in one batch are requeued in order when their worker dies',
+  async (how) => {
+    const tags = Array.from({ length: 10 }, () => randomUUID());
+    for (const [i, tag] of tags.entries()) {
+      if (how === 'taken') await redis.command('LPUSH', 'celery', envelope({}, { delivery_tag: tag }));
+      else {
+        await hold(tag, 'celery', '', 0);
+        const eta = Math.floor(Date.now() / 1000) - 100 + i;
+        for (const key of [keys.unackedIndex, keys.parked('celery')]) await redis.command('ZADD', key, eta, tag);
+      }
     }
-  }
-  const dying = testChannel(url, { leaseSeconds: 1 });
-  await dying.channel.start();
-  await until('all to be taken', () => dying.deliveries.length === tags.length);
-  dying.channel.destroy();
-  const next = testChannel(url);
-  next.demand = { free: 0, room: 0, ahead: 0 };
-  await next.channel.start();
-  await until('all to be back', async () => (await redis.command('LLEN', 'celery')) === tags.length);
-  const back = (await redis.command('LRANGE', 'celery', 0, -1)) as string[];
-  const tagOf = (text: string): unknown => (JSON.parse(text) as Envelope).properties['delivery_tag'];
-  expect(back.toReversed().map(tagOf)).toEqual(tags);
-  next.channel.destroy();
-  await redis.close();
-});
+    const dying = testChannel(url, { leaseSeconds: 1 });
+    await dying.channel.start();
+    await until('all to be taken', () => dying.deliveries.length === tags.length);
+    dying.channel.destroy();
+    const next = testChannel(url);
+    next.demand = { free: 0, room: 0, ahead: 0 };
+    await next.channel.start();
+    await until('all to be back', async () => (await redis.command('LLEN', 'celery')) === tags.length);
+    const back = (await redis.command('LRANGE', 'celery', 0, -1)) as string[];
+    const tagOf = (text: string): unknown => (JSON.parse(text) as Envelope).properties['delivery_tag'];
+    expect(back.toReversed().map(tagOf)).toEqual(tags);
+    next.channel.destroy();
+    await redis.close();
+  },
+);
 
-test('a message is not given up because Redis does not say where it goes', async () => {
+test('the visibility sweep retries a message whose bindings it cannot read, instead of dead-lettering it', async () => {
   const user = 'without-bindings';
   await redis.command('ACL', 'SETUSER', user, 'on', '>p', '~*', '&*', '+@all', '-smembers');
-  // As a Python worker that died held it.
+  // Simulate an unacked message of a dead Python worker.
   await hold('held', 'celery', 'celery', 1000);
   const restoring = { unackedRestoreIntervalSeconds: 0.1 };
   const { channel, deliveries, log } = testChannel(url.replace('//', `//${user}:p@`), restoring);

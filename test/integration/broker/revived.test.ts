@@ -15,7 +15,7 @@ beforeAll(async () => {
 });
 afterAll(() => server.stop());
 
-test('hears which of its messages they have put back', async () => {
+test('a worker that resumes after its lease expired detects which of its messages other workers have requeued', async () => {
   const url = server.freshDb();
   const redis = testPort(url);
   const proxy = await Proxy.start(url);
@@ -30,7 +30,7 @@ test('hears which of its messages they have put back', async () => {
   await until('both', () => rig.deliveries.length === 2);
   proxy.fail(calls(RENEW));
   await until('the lease to be over', () => !rig.channel.isConsuming);
-  // The first step of a recovery; the last would end the membership.
+  // Simulate only the first step of a recovery. The last step would deregister the worker.
   await redis.command('HDEL', keys.unacked, 'put back');
   await redis.command('ZREM', keys.unackedIndex, 'put back');
   await redis.command('ZREM', keys.held(rig.channel.instance), 'put back');

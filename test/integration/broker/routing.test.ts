@@ -35,7 +35,7 @@ afterAll(async () => {
   await server.stop();
 });
 
-/** An entry as a Python worker that died long ago left it. */
+/** Adds an old unacked entry, as a dead Python worker leaves it. */
 async function leave(exchange: string, routingKey: string): Promise<void> {
   const entry = `[${envelope({}, { delivery_tag: 'old' })}, ${JSON.stringify(exchange)}, ${JSON.stringify(routingKey)}]`;
   await redis.command('HSET', 'unacked', 'old', entry);
@@ -55,14 +55,14 @@ async function start(overrides: Parameters<typeof testChannel>[1] = {}): Promise
 
 const gone = (): Promise<void> => until('swept', async () => (await redis.command('HEXISTS', 'unacked', 'old')) === 0);
 
-test('through a topic exchange they go to the queues whose patterns match', async () => {
+test('a message that is restored through a topic exchange goes to the queue whose pattern matches', async () => {
   await leave('media', 'video.mp4');
   const { deliveries } = await start({ queues: [MEDIA] });
   await until('restored and delivered', () => deliveries.length === 1);
   expect(deliveries[0]).toMatchObject({ queue: 'm' });
 });
 
-test('also where this worker has never heard of the exchange', async () => {
+test('a restored message follows the bindings in Redis if the worker has not declared its exchange', async () => {
   await bind(MEDIA);
   await leave('media', 'video.mp4');
   await start();
@@ -70,7 +70,7 @@ test('also where this worker has never heard of the exchange', async () => {
   expect(await redis.command('LLEN', 'm')).toBe(1);
 });
 
-test('one no queue is bound for any more is kept in the quarantine, not dropped', async () => {
+test('a restored message that matches no binding becomes a dead letter', async () => {
   await bind(MEDIA);
   await leave('media', 'audio');
   await start();
@@ -80,7 +80,7 @@ test('one no queue is bound for any more is kept in the quarantine, not dropped'
   await gone();
 });
 
-test('or goes to the dead letters where there is a queue for them', async () => {
+test('a restored message that matches no binding goes to deadletterQueue if that is set', async () => {
   await leave('media', 'audio');
   await start({ deadletterQueue: 'dead' });
   await gone();
@@ -88,7 +88,7 @@ test('or goes to the dead letters where there is a queue for them', async () => 
   expect(await redis.command('EXISTS', keys.quarantine)).toBe(0);
 });
 
-test('a broadcast that somebody held is not delivered to anybody again', async () => {
+test("a dead worker's unacknowledged broadcast is dropped instead of redelivered", async () => {
   const news: QueueDeclaration = { name: 'one', exchange: 'news', exchangeType: 'fanout', routingKey: 'celery' };
   await bind({ ...news, name: 'bcast.of-somebody' });
   await leave('news', 'celery');
@@ -102,7 +102,7 @@ test('bindings are written when a worker starts, and again after the connection 
   const bound = (): Promise<unknown> => redis.command('SMEMBERS', '_kombu.binding.media');
   await start({ queues: [MEDIA] });
   expect(await bound()).toEqual(['video.#\x06\x16^video\\..*?$\x06\x16m']);
-  // As by a server that came back empty.
+  // Simulate a server that restarted without its data.
   await redis.command('DEL', '_kombu.binding.media');
   await redis.command('CLIENT', 'KILL', 'TYPE', 'normal', 'SKIPME', 'yes');
   await until('bound again', async () => ((await bound()) as string[]).length === 1);

@@ -29,7 +29,7 @@ afterEach(async () => {
 });
 afterAll(() => server.stop());
 
-/** As Python writes it, with a space behind colons and commas. */
+/** Returns a message with a space after each colon, as Python writes it. */
 const message = (task: string, tag: string = randomUUID(), headers: Record<string, unknown> = {}): string =>
   envelope({ headers: { lang: 'py', task, id: tag, ...headers } }, { delivery_tag: tag }).replaceAll('":', '": ');
 const others = (count: number, task = 'py.only'): string[] => Array.from({ length: count }, () => message(task));
@@ -37,7 +37,7 @@ const others = (count: number, task = 'py.only'): string[] => Array.from({ lengt
 async function push(list: string, messages: readonly string[]): Promise<void> {
   for (let i = 0; i < messages.length; i += 1000) await redis.command('LPUSH', list, ...messages.slice(i, i + 1000));
 }
-/** In the order in which they are consumed. */
+/** Returns a list's messages in the order of consumption. */
 const waiting = async (list = 'celery'): Promise<string[]> =>
   ((await redis.command('LRANGE', list, 0, -1)) as string[]).reverse();
 const tags = ({ deliveries }: TestChannel): string[] => deliveries.map(({ field }) => field);
@@ -57,7 +57,7 @@ async function blockedPops(): Promise<number> {
     .length;
 }
 
-test('ours are taken in their order, the rest keeps bytes and places, and nobody holds it', async () => {
+test("a worker takes its own tasks in order, and leaves other workers' tasks unchanged in the queue", async () => {
   const theirs = others(5);
   const [a, b, c] = [message('ours', 'a'), message('ours', 'b'), message('ours', 'c')];
   await push('celery', [theirs[0], a, theirs[1], theirs[2], b, theirs[3], c, theirs[4]] as string[]);
@@ -69,7 +69,7 @@ test('ours are taken in their order, the rest keeps bytes and places, and nobody
   expect(await redis.command('HLEN', 'unacked')).toBe(3);
 });
 
-test('in every priority and every queue, each for its own neighbours', async () => {
+test('a task is skipped at every priority, but only in the queues where it is listed as skipped', async () => {
   const queue = (name: string): QueueDeclaration => ({
     name,
     exchange: name,
@@ -88,7 +88,7 @@ test('in every priority and every queue, each for its own neighbours', async () 
   for (const [i, list] of lists.entries()) expect(await waiting(list)).toEqual(theirs[i]);
 });
 
-test('however deep they lie, by looks that are bounded each', async () => {
+test('a worker finds its own tasks behind 3,000 skipped messages, even as the queue changes', async () => {
   const theirs = others(3000);
   await push('celery', [...theirs, message('ours', 'a')]);
   const rig = await open({}, 1);
@@ -108,12 +108,12 @@ test('however deep they lie, by looks that are bounded each', async () => {
   expect(await waiting()).toEqual(theirs.slice(2900));
 });
 
-test('while only such messages wait nobody blocks on their list; one that is alone in it blocks again', async () => {
+test('a worker suspends its blocking pop on a list that has only skipped messages, and resumes when the list is empty', async () => {
   const rig = await open();
   await until('four lists are waited on', async () => (await blockedPops()) === 4);
   const [only] = others(1) as [string];
   await push('celery', [only]);
-  // It lands with us first, and is given back.
+  // The blocking pop takes the message first, and the worker requeues it.
   await until('one less', async () => (await blockedPops()) === 3 && (await waiting()).length === 1);
   expect(await waiting()).toEqual([only]);
   expect(await redis.command('EXISTS', 'unacked')).toBe(0);
@@ -123,9 +123,9 @@ test('while only such messages wait nobody blocks on their list; one that is alo
 });
 
 test.each([
-  ['names in other spellings', 'tâche.python', {}],
-  ['a header of somebody named task', 'py.only', { mine: { task: 'ours' } }],
-])('%s are known', async (_what, task, headers) => {
+  ['a non-ASCII task name', 'tâche.python', {}],
+  ['a nested header named "task"', 'py.only', { mine: { task: 'ours' } }],
+])("another worker's message with %s is skipped", async (_what, task, headers) => {
   const theirs = [message(task, 't', headers), JSON.stringify(JSON.parse(message(task, 'u', headers)))];
   await push('celery', [...theirs, message('ours', 'a', { mine: { task: 'py.only' } })]);
   opened = testChannel(url);
@@ -135,7 +135,7 @@ test.each([
   expect(await waiting()).toEqual(theirs);
 });
 
-test('what was taken is left to others as if nobody had seen it: same bytes, same order, same list', async () => {
+test('requeueUnmarked returns messages to their list unchanged and in order', async () => {
   const theirs = Array.from({ length: 5 }, () => message('new')).map((raw) =>
     raw.replace('"priority": 0', '"priority": 3'),
   );
@@ -145,31 +145,34 @@ test('what was taken is left to others as if nobody had seen it: same bytes, sam
   await until('taken', () => rig.deliveries.length === 5);
   rig.demand = { free: 0, room: 0, ahead: 0 };
   await rig.channel.requeueUnmarked(rig.deliveries);
-  // A pop that still waited may get the first of them, and gives it back.
+  // A pending blocking pop may take the first message, and then requeues it.
   await until('all are back', async () => (await waiting(list)).length === theirs.length);
   expect(await waiting(list)).toEqual(theirs);
   expect(await redis.command('EXISTS', 'unacked', 'unacked_index')).toBe(0);
 });
 
 test.each([
-  ['another task than its header names', 'celery.map', 'py.mapped', {}],
+  ['a task that is not in its header', 'celery.map', 'py.mapped', {}],
   ['a name with quotes, a backslash and "$&"', 'celery.map', 'say "a\\b" $&\\', {}],
   ['a name outside the BMP, and half a character', 'celery.map', 'py.😀\ud83d', {}],
   ['an escaped name beside a header named task', 'tâche', 'tâche', { mine: { task: 'ours' } }],
-])('a message that needs %s is marked, and then skipped', async (_what, header, task, headers) => {
-  const plain = message(header, 'plain', headers).replace('â', '\\u00e2');
-  const numbered = withPosition(message(header, 'numbered', headers).replace('â', '\\u00e2'), 1_700_000_000_000_000);
-  await push('celery', [plain, numbered]);
-  const rig = await open();
-  await until('both are taken', () => rig.deliveries.length === 2);
-  rig.channel.skippedTasks.add('celery', task);
-  await rig.channel.leaveToOthers(new Map(rig.deliveries.map((delivery) => [delivery, task])));
-  await push('celery', [message('ours', 'a')]);
-  await until('ours', () => tags(rig).includes('a'));
-  await until('both are back', async () => (await waiting()).length === 2);
+])(
+  'leaveToOthers records the task that a message needs, and the worker then skips it: %s',
+  async (_what, header, task, headers) => {
+    const plain = message(header, 'plain', headers).replace('â', '\\u00e2');
+    const numbered = withPosition(message(header, 'numbered', headers).replace('â', '\\u00e2'), 1_700_000_000_000_000);
+    await push('celery', [plain, numbered]);
+    const rig = await open();
+    await until('both are taken', () => rig.deliveries.length === 2);
+    rig.channel.skippedTasks.add('celery', task);
+    await rig.channel.leaveToOthers(new Map(rig.deliveries.map((delivery) => [delivery, task])));
+    await push('celery', [message('ours', 'a')]);
+    await until('ours', () => tags(rig).includes('a'));
+    await until('both are back', async () => (await waiting()).length === 2);
 
-  expect(tags(rig)).toEqual(['plain', 'numbered', 'a']);
-  const left = await waiting();
-  expect(left.map(needsOf)).toEqual([task, task]);
-  expect(left.map((raw) => withNeeds(raw, 'x').replace('"celeriac_needs": "x", ', ''))).toEqual([plain, numbered]);
-});
+    expect(tags(rig)).toEqual(['plain', 'numbered', 'a']);
+    const left = await waiting();
+    expect(left.map(needsOf)).toEqual([task, task]);
+    expect(left.map((raw) => withNeeds(raw, 'x').replace('"celeriac_needs": "x", ', ''))).toEqual([plain, numbered]);
+  },
+);

@@ -40,7 +40,7 @@ async function start(at: string, overrides: Parameters<typeof testChannel>[1] = 
   return started;
 }
 
-test('what a worker holds stays its own when something on the way forgets its connections', async () => {
+test('a worker keeps its lease and its messages when the network silently drops its connections', async () => {
   const far = await start(line.url);
   await admin.command('LPUSH', 'celery', envelope());
   await until('it is taken', () => far.deliveries.length === 1);
@@ -60,7 +60,7 @@ test('what a worker holds stays its own when something on the way forgets its co
   expect(far.channel.leaseLosses).toBe(0);
 });
 
-test('a connection that was forgotten is told from a server that stands still', async () => {
+test('a client reconnects after a silently dropped connection, but keeps waiting for a suspended server', async () => {
   const connection = { probeAfterMs: 300, backoff: { startMs: 10, stepMs: 10, maxMs: 100, jitter: 0 } };
   const port = openRedis(parseRedisTarget(line.url), connection);
   ports.push(port);
@@ -72,14 +72,14 @@ test('a connection that was forgotten is told from a server that stands still', 
   expect(await port.command('INCR', 'n')).toBe(2);
   expect(losses.splice(0)).toEqual([expect.stringContaining('the server responds on a new connection')]);
 
-  // The server stands still for ten times as long as the connection waits before it probes.
+  // Suspend the server for ten times `probeAfterMs`.
   process.kill(server.pid, 'SIGSTOP');
   setTimeout(() => process.kill(server.pid, 'SIGCONT'), 3000);
   expect(await port.command('INCR', 'n')).toBe(3);
   expect(losses).toEqual([]);
 });
 
-test('what forgot one connection to a server is looked for on all others, though nobody uses them', async () => {
+test('one silently dropped connection makes idle connections to the same address check and reconnect too', async () => {
   const options = {
     probeAfterMs: 300,
     healthCheckMs: null,

@@ -56,7 +56,7 @@ async function enqueue(queue: string, count: number): Promise<void> {
   for (let i = 0; i < count; i += 1) await redis.command('LPUSH', queue, message(queue, `list-${queue}${i}`));
 }
 
-test('one slot: what is due and what is in the lists take turns, and so do the queues of what is due', async () => {
+test('a worker with one slot alternates between queued messages and the due ETA messages of each queue', async () => {
   await parkDue('a', 20);
   await parkDue('b', 20);
   await enqueue('b', 5);
@@ -66,7 +66,7 @@ test('one slot: what is due and what is in the lists take turns, and so do the q
     deliver: (deliveries) => {
       for (const delivery of deliveries) {
         order.push(delivery.field.slice(0, -1));
-        // Some are under way when the test ends.
+        // Some acks are still pending when the test ends.
         delivery.ack().catch(() => undefined);
       }
     },
@@ -78,7 +78,7 @@ test('one slot: what is due and what is in the lists take turns, and so do the q
   for (const each of ['due-a', 'due-b']) expect(first.filter((other) => other === each).length).toBeGreaterThan(2);
 });
 
-test('while a backlog keeps all slots full, what falls due is taken ahead as the rest is', async () => {
+test('a busy worker prefetches a due ETA message without first draining the backlog', async () => {
   await enqueue('a', 1000);
   await parkDue('b', 1);
   const busy = open({ demand: () => ({ free: 0, room: 4, ahead: 0 }) });
@@ -87,7 +87,7 @@ test('while a backlog keeps all slots full, what falls due is taken ahead as the
   expect(busy.deliveries.length).toBeLessThan(100);
 });
 
-test('where nothing waits in the lists, it is left to a worker with a free slot', async () => {
+test('a busy worker with empty queues leaves a due ETA message to a worker with a free slot', async () => {
   let looks = 0;
   const busy = open({
     demand: () => {
@@ -96,7 +96,7 @@ test('where nothing waits in the lists, it is left to a worker with a free slot'
     },
   });
   await busy.channel.start();
-  // Its first turn takes what is due.
+  // The first fetch would take due messages, so wait until it is over.
   await until('its first turn to end', () => looks > 2);
   await parkDue('a', 1);
   const idle = open();
@@ -109,7 +109,7 @@ test.each([
   ['round_robin', ['a', 'b']],
   ['priority', ['a']],
 ] as const)(
-  '%s: of what waits for a limit, these queues are first in their turn',
+  'with the queue order %s, the queues that get first pick of messages waiting for a limit are %j',
   async (queueOrderStrategy, expected) => {
     const first = new Set<string | undefined>();
     let asked = 0;

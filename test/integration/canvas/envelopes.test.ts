@@ -166,15 +166,15 @@ function read(list: string, raw: string): Message {
   return { list, headers, properties, body: JSON.parse(Buffer.from(envelope.body, 'base64').toString()) };
 }
 
-/** As Celery 5.6.3 sends them; those that 5.7.0 sends in another form, in that form. */
+/** The recordings of Celery 5.6.3, replaced by those of 5.7.0 where the two differ. */
 const recordings = new Map(
   ['envelopes', 'canvas-envelopes-5.7']
     .flatMap((name) => readRecording<EnvelopeCase & { result_id: string | null }>(name))
     .map((each) => [each.case, each]),
 );
 
-describe('what is sent for', () => {
-  test.each(Object.entries(CASES))('%s is what Celery sends', async (name, compose) => {
+describe('canvas messages', () => {
+  test.each(Object.entries(CASES))('celeriac sends the same messages as Celery for: %s', async (name, compose) => {
     await port.command('FLUSHDB');
     const result = (await compose()) as ResultBase;
     const recorded = recordings.get(name);
@@ -194,7 +194,7 @@ describe('what is sent for', () => {
     const keys = ((await port.command('KEYS', 'celery-taskset-meta-*')) as string[]).toSorted();
     const ourSizes: Record<string, string> = {};
     for (const key of keys) ourSizes[key] = (await port.command('GET', key)) as string;
-    // Members of a chord within go side by side with the others, where Celery sends them in between.
+    // celeriac sends a nested chord's tasks concurrently with the others, so their order differs from Celery's.
     if (name === 'chord header with nested chord') for (const list of [ours, theirs]) list.sort(byArguments);
     expect(sorted(normalised(ours, ourSizes, result.id))).toEqual(
       sorted(normalised(theirs, theirSizes, recorded.result_id)),
@@ -206,7 +206,7 @@ describe('what is sent for', () => {
 const byArguments = (a: Message, b: Message): number =>
   String(a.headers['argsrepr']).localeCompare(String(b.headers['argsrepr']));
 
-/** Sizes of several chords come in any order. */
+/** Sorts the chord sizes, whose order varies. */
 function sorted(value: unknown): unknown {
   const [messages, sizes, id] = value as [unknown, Record<string, string>, unknown];
   return [messages, Object.entries(sizes).toSorted(), id];

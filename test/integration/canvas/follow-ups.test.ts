@@ -67,7 +67,7 @@ interface Given {
   readonly headers?: object;
 }
 
-/** A message as any producer may have written it. */
+/** Queues a raw message without the client's validation, and returns its task id. */
 async function push({ task, id = randomUUID(), args = [], embed = {}, headers = {} }: Given): Promise<string> {
   const body = Buffer.from(JSON.stringify([args, {}, embed])).toString('base64');
   const envelope = {
@@ -105,7 +105,7 @@ const signature = (task: string, options: object = {}, more: object = {}): objec
   ...more,
 });
 
-/** The header of a chord with a size, as its sender would have left it. */
+/** Stores a chord's size and queues its header tasks, as a producer does. */
 async function header(
   size: number | string | null,
   members: readonly Partial<Given>[],
@@ -128,20 +128,20 @@ async function leaks(): Promise<string[]> {
   return kept.filter((_, i) => lives[i] === -1);
 }
 
-describe('signatures that are none', () => {
+describe('invalid and unusual signatures', () => {
   test.each<[what: string, embed: object]>([
     ['an unknown kind', { callbacks: [signature('t.ident', {}, { subtask_type: 'ring' })] }],
-    ['a chain without tasks to read', { chain: [signature('celery.chain', {}, { subtask_type: 'chain' })] }],
+    ['a chain without tasks', { chain: [signature('celery.chain', {}, { subtask_type: 'chain' })] }],
     ['no task', { callbacks: [{ args: [] }] }],
-    ['arguments that are no list', { chain: [signature('t.ident', {}, { args: 'x' })] }],
-  ])('%s after a task: it fails with what is wrong, and nothing is sent', async (_, embed) => {
+    ['arguments that are not a list', { chain: [signature('t.ident', {}, { args: 'x' })] }],
+  ])('a task fails with InvalidSignatureError if its callback or next step is invalid: %s', async (_, embed) => {
     const id = await push({ task: 't.ident', args: [1], embed });
     const { status, result } = await ended(id);
     expect([status, result.exc_type]).toEqual(['FAILURE', 'InvalidSignatureError']);
     expect(lines.filter((line) => line.startsWith('CRITICAL'))).toEqual([]);
   });
 
-  test('nested a hundred times: what is within is sent', async () => {
+  test('a callback that is nested in 100 groups runs', async () => {
     const innermost = randomUUID();
     let nested = signature('t.ident', { task_id: innermost });
     for (let i = 0; i < 100; i += 1) {
@@ -153,7 +153,7 @@ describe('signatures that are none', () => {
     expect((await ended(innermost)).status).toBe('SUCCESS');
   });
 
-  test('nested so deep that no serializer reads it: the message is refused, the next is served', async () => {
+  test('a message with 10,000 nested groups becomes a dead letter, and the next task runs', async () => {
     let text = '{"task": "t.ident"}';
     for (let i = 0; i < 10_000; i += 1)
       text = `{"task": "celery.group", "subtask_type": "group", "kwargs": {"tasks": [${text}]}}`;
@@ -174,7 +174,7 @@ describe('signatures that are none', () => {
     expect((await ended(await push({ task: 't.ident', args: [1] }))).status).toBe('SUCCESS');
   });
 
-  test('a body of an unknown kind fails under its id, with ChordError', async () => {
+  test('a chord body with an unknown subtask_type fails with ChordError', async () => {
     const ring = (id: string): object => signature('body', { task_id: id }, { subtask_type: 'ring' });
     const { bodyId } = await header(2, [{}, {}], ring);
     const { status, result } = await ended(bodyId);
@@ -183,13 +183,13 @@ describe('signatures that are none', () => {
     expect(await leaks()).toEqual([]);
   });
 
-  test('a task without an id in a chain gets one', async () => {
+  test('a chain step without a task id still runs', async () => {
     const id = await push({ task: 't.ident', args: [[5]], embed: { chain: [signature('body')] } });
     await ended(id);
     expect(runs).toEqual(['[5]']);
   });
 
-  test('a link to a task that nobody knows does not harm the one before', async () => {
+  test('an unregistered callback fails with NotRegistered, and its parent task still succeeds', async () => {
     const next = randomUUID();
     const id = await push({
       task: 't.ident',
@@ -202,14 +202,14 @@ describe('signatures that are none', () => {
 });
 
 describe('chords', () => {
-  test('of a size that is too small send one body, and the rest of the parts leaves nothing for ever', async () => {
+  test('a chord with more header tasks than its size runs its body once, and all its keys have a TTL', async () => {
     const { bodyId } = await header(2, [{}, {}, {}, {}]);
     expect((await ended(bodyId)).status).toBe('SUCCESS');
     expect(runs).toHaveLength(1);
     expect(await leaks()).toEqual([]);
   });
 
-  test('of a size that is too large wait, and go with their time', async () => {
+  test('a chord with fewer header tasks than its size does not run its body, and all its keys have a TTL', async () => {
     const { groupId } = await header(5, [{}, {}]);
     await worker.idle();
     expect(await redis.command('ZCARD', `celery-taskset-meta-${groupId}.j`)).toBe(2);
@@ -217,7 +217,7 @@ describe('chords', () => {
     expect(await leaks()).toEqual([]);
   });
 
-  test('of a size that is no number fail their body', async () => {
+  test('a chord whose size is not a number fails its body with ChordError', async () => {
     const { bodyId } = await header('many', [{}]);
     const { status, result } = await ended(bodyId);
     expect([status, result.exc_type]).toEqual(['FAILURE', 'ChordError']);
@@ -226,11 +226,11 @@ describe('chords', () => {
   });
 
   test.each<[what: string, given: Partial<Given>, raised: RegExp]>([
-    ['nobody knows', { task: 'nobody.knows' }, /raised NotRegistered\('nobody.knows'\)/],
+    ['is not registered', { task: 'nobody.knows' }, /raised NotRegistered\('nobody.knows'\)/],
     ['has expired', { headers: { expires: '2020-01-01T00:00:00+00:00' } }, /raised TaskRevokedError\('expired'\)/],
     ['fails', { task: 't.fail', args: [] }, /raised ValueError\('bad value'\)/],
-    ['returns what is no data', { task: 'symbol', args: [] }, /raised EncodeError\(/],
-  ])('with a task that %s fail their body, with the one to blame', async (_, given, raised) => {
+    ['returns an unserializable value', { task: 'symbol', args: [] }, /raised EncodeError\(/],
+  ])('the body fails with a ChordError that names the cause if a header task %s', async (_, given, raised) => {
     if (!app.registry.has('symbol')) app.task('symbol', () => Symbol('x'));
     const { bodyId } = await header(2, [{}, given]);
     const { status, result } = await ended(bodyId);
@@ -240,7 +240,7 @@ describe('chords', () => {
     expect(await leaks()).toEqual([]);
   });
 
-  test('whose parts are delivered twice, each with another result, send one body', async () => {
+  test('the body runs once if the header tasks are delivered twice with different results', async () => {
     const twice = [
       { task: 'random', args: [], id: randomUUID() },
       { task: 'random', args: [], id: randomUUID() },
@@ -259,7 +259,7 @@ describe('chords', () => {
     expect(await leaks()).toEqual([]);
   });
 
-  test('within the header of another one fail it, too, and its errbacks are not told a second time', async () => {
+  test('a failed inner chord fails the outer chord, whose errback is called once', async () => {
     const listening = app.signature('listening');
     const inner = chord([app.signature('t.ident', { args: [1] }), app.signature('t.fail')], app.signature('body'));
     const outer = chord([app.signature('t.ident', { args: [2] }), inner], app.signature('body'));
@@ -271,7 +271,7 @@ describe('chords', () => {
     expect(runs).toEqual([]);
   });
 
-  test('with a chain as their body fail the last task of it, and what comes after', async () => {
+  test('a failed header fails the last task of a body that is a chain', async () => {
     const body = chain(app.signature('body'), app.signature('t.ident'));
     const result = await chord([app.signature('t.fail')], body).applyAsync();
     expect((await ended(result.id)).result.exc_type).toBe('ChordError');
@@ -279,7 +279,7 @@ describe('chords', () => {
 });
 
 describe('errbacks', () => {
-  test('that throw are logged, and the others are told all the same', async () => {
+  test('an errback that throws is logged, and the other errbacks are still called', async () => {
     const id = await push({ task: 't.fail', embed: { errbacks: [signature('raising'), signature('listening')] } });
     expect((await ended(id)).result.exc_type).toBe('ValueError');
     await until('both', () => told.length === 2);
@@ -290,7 +290,7 @@ describe('errbacks', () => {
     expect(lines.some((line) => line.includes('Errback raising') && line.includes('from the errback'))).toBe(true);
   });
 
-  test('of an unknown kind are reported, the others are told, and the failure stands', async () => {
+  test('an errback with an unknown subtask_type is logged, the others are called, and the task keeps its error', async () => {
     const errbacks = [signature('t.err_old', {}, { subtask_type: 'ring' }), signature('listening')];
     const { status, result } = await ended(await push({ task: 't.fail', embed: { errbacks } }));
     expect([status, result.exc_type]).toEqual(['FAILURE', 'ValueError']);
@@ -301,7 +301,7 @@ describe('errbacks', () => {
 });
 
 describe('task.replace and task.addToChord', () => {
-  test('refuse what they cannot do', async () => {
+  test('replace rejects an empty chain, and addToChord rejects a task outside a chord', async () => {
     const standing = app.signature('t.ident', { args: [1] });
     const odd = new Celeriac('odd', { taskAlwaysEager: true });
     const empty = { task: 'celery.chain', kwargs: { tasks: [] }, subtask_type: 'chain' };
@@ -313,7 +313,7 @@ describe('task.replace and task.addToChord', () => {
     await expect((await add.apply()).get()).rejects.toMatchObject({ excType: 'ValueError' });
   });
 
-  test('run in place, a replaced task ends with what its replacement returns', async () => {
+  test('an eager task returns the result of its replacement', async () => {
     const eager = new Celeriac('eager', { taskAlwaysEager: true });
     const double = eager.task('double', (x: number) => 2 * x);
     const replaced = eager.task('replaced', { bind: true }, async (task: TaskContext, x: number) =>
@@ -349,7 +349,7 @@ describe('the built-in tasks', () => {
     ]);
   });
 
-  test('celery.chunks sends its parts and gives their group', async () => {
+  test('celery.chunks returns the group result of its chunks', async () => {
     const { status, result } = await ended(
       await push({
         task: 'celery.chunks',
@@ -370,7 +370,7 @@ describe('the built-in tasks', () => {
     ]);
   });
 
-  test('celery.chord_unlock looks until the header has ended, and then sends the body', async () => {
+  test('celery.chord_unlock sends the body once the header has finished', async () => {
     const header = await group(
       app.signature('t.ident', { args: [1] }),
       app.signature('t.ident', { args: [2] }),
@@ -382,7 +382,7 @@ describe('the built-in tasks', () => {
     expect(runs).toEqual(['[1,2]']);
   });
 
-  test('celery.chain is no task', async () => {
+  test('celery.chain fails with NotImplementedError when it is sent as a task', async () => {
     expect((await ended(await push({ task: 'celery.chain' }))).result.exc_type).toBe('NotImplementedError');
   });
 });
@@ -394,14 +394,14 @@ describe('a signature that many tasks use', () => {
     ['a task', () => app.signature('body', { args: [7] }), 7],
     ['a chain', () => chain(app.signature('body', { args: [7] }), app.signature('body')), 7],
     ['a group', () => group([app.signature('body', { args: [7] }), app.signature('body', { args: [8] })]), [7, 8]],
-    ['one that was frozen before', () => frozen(app.signature('body', { args: [7] })), 7],
-  ])('replaces each of them: %s', async (_, make, result) => {
+    ['a frozen signature', () => frozen(app.signature('body', { args: [7] })), 7],
+  ])('several tasks can replace themselves with the same signature object: %s', async (_, make, result) => {
     shared = make();
     const sent = await Promise.all(three.map(() => app.sendTask('replaced')));
     expect(await Promise.all(sent.map((each) => each.get({ timeout: 30 })))).toEqual(three.map(() => result));
   });
 
-  test('is added to their chord by each of them', async () => {
+  test('several tasks can add the same signature object to their chord', async () => {
     shared = app.signature('body', { args: [7] });
     const result = await chord(
       three.map(() => app.signature('adding')),

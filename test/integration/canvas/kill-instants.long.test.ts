@@ -90,12 +90,12 @@ async function expectNothingLeft(): Promise<void> {
   });
 }
 
-describe.each<Instant>(['command', 'reply'])('killed with the %s in the air of', (instant) => {
+describe.each<Instant>(['command', 'reply'])('when a worker is killed with a Redis %s in flight', (instant) => {
   test.each<[what: string, matches: Matcher]>([
     ['sending the next task of a chain', publishes('tasks.add')],
-    ['storing its result', calls(STORE)],
-    ['the late ack', calls(ACK)],
-  ])('%s, the chain comes to its end', async (_, matches) => {
+    ['storing a result', calls(STORE)],
+    ['sending a late ack', calls(ACK)],
+  ])('another worker completes the chain after a kill while %s', async (_, matches) => {
     const result = await chain(add(1, 1), add(2), add(3)).applyAsync();
     await killAt(instant, matches);
     await survive();
@@ -106,8 +106,8 @@ describe.each<Instant>(['command', 'reply'])('killed with the %s in the air of',
   test.each<[what: string, matches: Matcher]>([
     ['counting a part', calls(ADD_PARTS)],
     ['sending the body', publishes('tasks.size')],
-    ['taking the counters away', calls(END_CHORD)],
-  ])('%s, the body of the chord runs', async (_, matches) => {
+    ['deleting the counters', calls(END_CHORD)],
+  ])("the chord's body runs after a kill while %s", async (_, matches) => {
     const result = await chord([add(1, 1), add(2, 2), add(3, 3)], client.signature('tasks.size')).applyAsync();
     await killAt(instant, matches);
     await survive();

@@ -67,53 +67,58 @@ function messageOf({ envelope_without_body: envelope, body_decoded: body, key }:
 
 const isPush = (step: Step_): boolean => step.cmd === 'LPUSH' && step.envelope_without_body !== undefined;
 
-describe.each(scenarios.map((scenario) => [scenario.scenario, scenario] as const))('%s', (_, { steps }) => {
-  const own = (steps as Step_[]).filter(({ by }) => by === 'client');
-  const theirs = (steps as Step_[]).filter(({ by }) => by?.startsWith('w') === true);
-  const given = own.filter(isPush);
-  const known = new Set(JSON.stringify(own).match(isUuid) ?? []);
+describe.each(scenarios.map((scenario) => [scenario.scenario, scenario] as const))(
+  'the recorded canvas %s',
+  (_, { steps }) => {
+    const own = (steps as Step_[]).filter(({ by }) => by === 'client');
+    const theirs = (steps as Step_[]).filter(({ by }) => by?.startsWith('w') === true);
+    const given = own.filter(isPush);
+    const known = new Set(JSON.stringify(own).match(isUuid) ?? []);
 
-  test('the same messages and the same results', async () => {
-    const url = server.freshDb();
-    const port = (redis = testPort(url));
-    const app = new Celeriac('recorded', { brokerUrl: url, resultBackend: url });
-    app.configure({ logger: keepingLogger([]) });
-    defineRecordedTasks(app);
-    const sent: unknown[] = [];
-    const forget = signals.beforeTaskPublish.connect(({ headers, body, routingKey, properties }) => {
-      const { priority = 0, correlation_id: correlation } = properties;
-      sent.push(structuredClone(JSON.parse(JSON.stringify({ key: routingKey, headers, body, priority, correlation }))));
+    test('a celeriac worker sends the same messages and stores the same results as the Python worker', async () => {
+      const url = server.freshDb();
+      const port = (redis = testPort(url));
+      const app = new Celeriac('recorded', { brokerUrl: url, resultBackend: url });
+      app.configure({ logger: keepingLogger([]) });
+      defineRecordedTasks(app);
+      const sent: unknown[] = [];
+      const forget = signals.beforeTaskPublish.connect(({ headers, body, routingKey, properties }) => {
+        const { priority = 0, correlation_id: correlation } = properties;
+        sent.push(
+          structuredClone(JSON.parse(JSON.stringify({ key: routingKey, headers, body, priority, correlation }))),
+        );
+      });
+      for (const { cmd, args = [] } of own) {
+        if (cmd === 'SETEX' || cmd === 'SET') await port.command(cmd, ...(args as [string]));
+      }
+      for (const { key, envelope_without_body: envelope, body_decoded: body } of given) {
+        const data = Buffer.from(JSON.stringify(body)).toString('base64');
+        await port.command('LPUSH', String(key), JSON.stringify({ ...envelope, body: data }));
+      }
+      const stored = new Map(
+        theirs.filter(({ cmd }) => cmd === 'SETEX').map(({ args = [] }) => [String(args[0]), String(args[2])] as const),
+      );
+      const expected = [...stored]
+        .filter(([key]) => key.startsWith('celery-task-meta-'))
+        .map(([, value]) => JSON.parse(value) as unknown);
+      worker = await startTestWorker(app, { concurrency: 1, queues: ['celery', 'q2'] });
+      const results = async (): Promise<unknown[]> => {
+        const keys = (await port.command('KEYS', 'celery-task-meta-*')) as string[];
+        const values = (await Promise.all(keys.map((key) => port.command('GET', key)))) as string[];
+        return values.map((value) => JSON.parse(value) as unknown);
+      };
+      await until('as many results as recorded', async () => (await results()).length >= expected.length);
+      await worker.idle({ scheduled: true });
+      forget();
+      expect(sorted(comparable(sent, known) as unknown[])).toEqual(
+        sorted(comparable(theirs.filter(isPush).map(messageOf), known) as unknown[]),
+      );
+      expect(sorted(comparable(await results(), known) as unknown[])).toEqual(
+        sorted(comparable(expected, known) as unknown[]),
+      );
+      const counters = ((await port.command('KEYS', 'celery-taskset-meta-*.[jts]')) as string[]).sort();
+      const kept = theirs.some(({ cmd, args = [] }) => cmd === 'DEL' && String(args[0]).endsWith('.j'));
+      if (kept) expect(counters).toEqual([]);
     });
-    for (const { cmd, args = [] } of own) {
-      if (cmd === 'SETEX' || cmd === 'SET') await port.command(cmd, ...(args as [string]));
-    }
-    for (const { key, envelope_without_body: envelope, body_decoded: body } of given) {
-      const data = Buffer.from(JSON.stringify(body)).toString('base64');
-      await port.command('LPUSH', String(key), JSON.stringify({ ...envelope, body: data }));
-    }
-    const stored = new Map(
-      theirs.filter(({ cmd }) => cmd === 'SETEX').map(({ args = [] }) => [String(args[0]), String(args[2])] as const),
-    );
-    const expected = [...stored]
-      .filter(([key]) => key.startsWith('celery-task-meta-'))
-      .map(([, value]) => JSON.parse(value) as unknown);
-    worker = await startTestWorker(app, { concurrency: 1, queues: ['celery', 'q2'] });
-    const results = async (): Promise<unknown[]> => {
-      const keys = (await port.command('KEYS', 'celery-task-meta-*')) as string[];
-      const values = (await Promise.all(keys.map((key) => port.command('GET', key)))) as string[];
-      return values.map((value) => JSON.parse(value) as unknown);
-    };
-    await until('as many results as recorded', async () => (await results()).length >= expected.length);
-    await worker.idle({ scheduled: true });
-    forget();
-    expect(sorted(comparable(sent, known) as unknown[])).toEqual(
-      sorted(comparable(theirs.filter(isPush).map(messageOf), known) as unknown[]),
-    );
-    expect(sorted(comparable(await results(), known) as unknown[])).toEqual(
-      sorted(comparable(expected, known) as unknown[]),
-    );
-    const counters = ((await port.command('KEYS', 'celery-taskset-meta-*.[jts]')) as string[]).sort();
-    const kept = theirs.some(({ cmd, args = [] }) => cmd === 'DEL' && String(args[0]).endsWith('.j'));
-    if (kept) expect(counters).toEqual([]);
-  });
-});
+  },
+);

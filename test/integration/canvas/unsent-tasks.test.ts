@@ -53,17 +53,17 @@ afterAll(async () => {
 
 const s = (task: string, ...args: unknown[]): ReturnType<Celeriac['signature']> => app.signature(task, { args });
 
-/** The tasks whose results a caller has in hand, those of parents too. */
+/** Returns the task ids of a result and of all its parents. */
 function idsOf(result: ResultBase): string[] {
   const ids: string[] = [];
   for (let node: ResultBase | null = result; node !== null; node = node.parent) ids.push(...node.taskIds());
   return ids;
 }
 
-describe('each task of the result ends', () => {
+describe('a canvas that fails partway', () => {
   test.each<[what: string, compose: () => AnySignature]>([
-    ['a group behind a task that fails', () => chain(s('fail'), group(s('echo'), chain(s('echo'), s('echo'))))],
-    ['a chord behind a task that fails', () => chain(s('fail'), chord([s('echo'), s('echo')], s('echo')))],
+    ['a group after a task that fails', () => chain(s('fail'), group(s('echo'), chain(s('echo'), s('echo'))))],
+    ['a chord after a task that fails', () => chain(s('fail'), chord([s('echo'), s('echo')], s('echo')))],
     [
       'a header with a failed chain to a group',
       () => chord([chain(s('fail'), group(s('echo'), s('echo'))), s('echo')], s('echo')),
@@ -72,11 +72,11 @@ describe('each task of the result ends', () => {
       'a header with a failed chain to a chord',
       () => chord([chain(s('fail'), chord([s('echo')], s('echo'))), s('echo')], s('echo')),
     ],
-    ['a body that goes on with a group', () => chord([s('fail')], chain(s('echo'), group(s('echo'), s('echo'))))],
+    ['a body that ends in a group', () => chord([s('fail')], chain(s('echo'), group(s('echo'), s('echo'))))],
     ['a body that is a chord', () => chord([s('fail')], chord([s('echo'), s('echo')], s('echo')))],
-    ['a chain with a task that nobody knows', () => chain(s('nobody.knows'), s('echo'), group(s('echo'), s('echo')))],
+    ['a chain with an unregistered task', () => chain(s('nobody.knows'), s('echo'), group(s('echo'), s('echo')))],
     ['a chain with a task that has expired', () => chain(s('echo').set({ expires: -10 }), s('echo'))],
-  ])('%s', async (_, compose) => {
+  ])('every task reaches a final state in %s', async (_, compose) => {
     const result = await compose().applyAsync();
     const backend = await app.backend();
     for (const id of idsOf(result))
@@ -88,7 +88,7 @@ describe('each task of the result ends', () => {
   });
 });
 
-test('what follows a success is not failed when that is delivered again, and has expired since', async () => {
+test('an expired redelivery of a successful task does not fail the next step of its chain', async () => {
   const steps = chain(s('echo'), s('echo'));
   const result = steps.freeze();
   const backend = await app.backend();
@@ -102,9 +102,9 @@ describe('a chord waits for the whole header', () => {
   const sizeKey = (result: ResultBase): string => `celery-taskset-meta-${String(result.parent?.id)}.s`;
 
   test.each([
-    ['of which a chain goes on with a group', false],
-    ['whose size a Python worker has set to that of the group alone', true],
-  ])('%s', async (_, isOverwritten) => {
+    ['a chain in the header ends in a group', false],
+    ['a Python worker overwrites the size with that of a nested group', true],
+  ])('the body gets all results when %s', async (_, isOverwritten) => {
     const header = [chain(s('echo', 1), group(s('echo', 2), s('echo', 3))), s('late')];
     const result = await chord(header, s('echo')).applyAsync();
     if (isOverwritten) await redis.command('SETEX', sizeKey(result), 100, 2);
@@ -127,7 +127,7 @@ describe('a chord waits for the whole header', () => {
     ]);
   });
 
-  test('to which a task adds a group', async () => {
+  test('the body gets the results of a group that a header task adds', async () => {
     const result = await chord([s('extend'), s('echo', 0)], s('echo')).applyAsync();
     const [values] = (await result.get(GET)) as [unknown[]];
     expect(values).toHaveLength(3);
@@ -135,11 +135,11 @@ describe('a chord waits for the whole header', () => {
   });
 });
 
-describe('a result hears of what ran before it, though no worker says so', () => {
+describe("waiting for a chain's result", () => {
   test.each<[what: string, compose: () => AnySignature]>([
-    ['of a task', () => chain(s('echo'), s('echo'), s('echo'))],
-    ['of a group', () => chain(s('echo'), s('echo'), group(s('echo'), s('echo')))],
-  ])('%s', async (_, compose) => {
+    ['a task', () => chain(s('echo'), s('echo'), s('echo'))],
+    ['a group', () => chain(s('echo'), s('echo'), group(s('echo'), s('echo')))],
+  ])('get() rejects when only the first step is stored as revoked, in a chain that ends in %s', async (_, compose) => {
     const result = compose().freeze();
     const first = result.parent?.parent as ResultBase;
     const outcome = result.get(GET).catch((error: unknown) => error);

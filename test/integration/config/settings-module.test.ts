@@ -39,11 +39,11 @@ function loadOutside(spec: string, nodeArgs: readonly string[] = []): { ok: unkn
 }
 
 describe('settings modules', () => {
-  test('an ES module: its named exports and those of its default, functions left out', () => {
+  test("settings are read from an ES module's named and default exports, and functions are ignored", () => {
     expect(loadOutside('./esm.mjs')).toEqual({ ok: { taskAcksLate: true, workerConcurrency: 3 } });
   });
 
-  test('TypeScript where a loader is given, or installed; else the error says what to do', () => {
+  test('a TypeScript module loads if a loader is available, and otherwise the error suggests tsx', () => {
     expect(loadOutside('./one.ts', ['--import', import.meta.resolve('tsx')])).toEqual({
       ok: { taskAcksLate: true, workerConcurrency: null },
     });

@@ -59,7 +59,7 @@ function dispatcher(through: RedisPort, serializer = 'json'): EventDispatcher {
   return new EventDispatcher({ sink, hostname: 'w@h', clock: new LamportClock(), batched: ['task'] });
 }
 
-test('all arrive in order, whatever is in them', async () => {
+test('task events arrive in order, with Unicode and control characters intact', async () => {
   const events = dispatcher(redis);
   const args = ['(1,)', 'žluťoučký "kůň" \\ 🐎', '\u0000\u007f'];
   for (let i = 0; i < 250; i += 1) events.send('task-received', { uuid: String(i), args: args[i % 3], eta: null });
@@ -71,18 +71,21 @@ test('all arrive in order, whatever is in them', async () => {
   expect(tasks.map(({ clock }) => clock)).toEqual(tasks.map((_, i) => i + 1));
 });
 
-test.each(['json', 'msgpack'])('in %s, an event that cannot be serialized costs only itself', async (serializer) => {
-  const events = dispatcher(redis, serializer);
-  events.send('task-started', { uuid: 'before' });
-  events.send('task-succeeded', { uuid: 'faulty', result: Symbol('no') });
-  events.send('task-started', { uuid: 'after' });
-  await events.idle();
-  await until('the others', () => heard.length === 2);
-  expect(heard.map(({ uuid }) => uuid)).toEqual(['before', 'after']);
-  expect(log).toEqual([expect.stringMatching(/^ERROR An event could not be serialized/u)]);
-});
+test.each(['json', 'msgpack'])(
+  'an event that cannot be serialized as %s is logged and dropped, and the rest of its batch arrives',
+  async (serializer) => {
+    const events = dispatcher(redis, serializer);
+    events.send('task-started', { uuid: 'before' });
+    events.send('task-succeeded', { uuid: 'faulty', result: Symbol('no') });
+    events.send('task-started', { uuid: 'after' });
+    await events.idle();
+    await until('the others', () => heard.length === 2);
+    expect(heard.map(({ uuid }) => uuid)).toEqual(['before', 'after']);
+    expect(log).toEqual([expect.stringMatching(/^ERROR An event could not be serialized/u)]);
+  },
+);
 
-test('what Redis refuses is told once, and again when it takes them', async () => {
+test('the publisher logs one error while Redis rejects events, and logs the recovery', async () => {
   await redis.command('ACL', 'SETUSER', 'mute', 'on', '>pw', '~*', '+@all', 'resetchannels');
   const muted = openRedis(parseRedisTarget(server.url.replace('//', '//mute:pw@')));
   await muted.connect();

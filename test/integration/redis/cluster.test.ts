@@ -43,20 +43,20 @@ const prefixes = (broker: string, results = broker): Settings => ({
 const appAt = (url: string, settings: Settings): Celeriac =>
   closing(new Celeriac('production', { brokerUrl: url, resultBackend: url, ...settings }));
 
-/** By way of a node that does not have the slot. */
+/** Connects through a node that does not serve the prefix's hash slot. */
 async function portFor(prefix: string): Promise<RedisPort> {
   const { url } = await cluster.otherPrimary(prefix);
   return closing(openRedis(parseRedisTarget(url, { transportOptions: { global_keyprefix: prefix } })));
 }
 
 test.each(['plain', '{celery}:', 'a{b}c{d}', '{}{b}', '{{b}}', '{ü}', '{注文😀}', 'größe', '}{b'])(
-  'the slot of %s is that of Redis',
+  'hashSlotOf(%s) matches CLUSTER KEYSLOT',
   async (key) => {
     expect(hashSlotOf(key)).toBe(await cluster.nodes[0]?.call('CLUSTER', 'KEYSLOT', key));
   },
 );
 
-test('without a hash tag, or with another database, the settings for both languages are named', async () => {
+test('a prefix without a hash tag fails with advice for Node and Python, and a database other than 0 fails too', async () => {
   const { url } = await cluster.owner('celery');
   const advice = /Redis Cluster.*brokerTransportOptions.*\{celery\}:.*Python broker_transport_options.*database 0/;
   await expect(appAt(url, prefixes('shop:')).sendTask('tasks.add')).rejects.toThrow(advice);
@@ -66,7 +66,7 @@ test('without a hash tag, or with another database, the settings for both langua
   expect(worker.output()).toMatch(advice);
 });
 
-test('a key of another shard is an error of that command alone', async () => {
+test('a key on another shard fails only its own command in a pipeline', async () => {
   const port = await portFor('{a}');
   expect(await cluster.owner('{b}')).not.toBe(await cluster.owner('{a}'));
   const [foreign, own] = await port.pipeline([
@@ -76,7 +76,7 @@ test('a key of another shard is an error of that command alone', async () => {
   expect([String(foreign), own]).toEqual([expect.stringContaining('MOVED'), 'OK']);
 });
 
-test('a user with rights to the prefix alone finds the owner', async () => {
+test('an ACL user that is limited to the key prefix finds the node that serves it', async () => {
   const rule = aclRule(new BrokerKeys({ globalKeyprefix: '{own}:' })).split(' ');
   for (const node of cluster.nodes) await node.call('ACL', 'SETUSER', 'own', 'on', '>secret', ...rule);
   const { port } = await cluster.otherPrimary('{own}');
@@ -86,7 +86,7 @@ test('a user with rights to the prefix alone finds the owner', async () => {
   await expect(wrong.sendTask('tasks.add')).rejects.toThrow(/password is wrong/);
 });
 
-test('in a migrating slot scripts and transactions do not begin, and run once when it has moved', async () => {
+test('scripts and transactions wait during a hash slot migration, and then run once', async () => {
   const port = await portFor('{moving}');
   await port.command('SET', '{moving}count', 0);
   const from = await cluster.owner('{moving}');
@@ -109,7 +109,7 @@ test('in a migrating slot scripts and transactions do not begin, and run once wh
   ]);
 });
 
-test('a worker, a beat and a manager do everything with broker and results on two shards, also after the slot has moved', async () => {
+test('workers, beat and jobs work with the broker and results on different shards, before and after a slot migration', async () => {
   const settings = prefixes('{a}:', '{b}:');
   const { url } = await cluster.otherPrimary('{a}');
   const app = appAt(url, settings);
@@ -175,7 +175,7 @@ test('a worker, a beat and a manager do everything with broker and results on tw
   expect(worker.output()).not.toMatch(/CRITICAL|CROSSSLOT/);
 });
 
-test('on a single server with a hash tag, the keys of jobs and redbeat keep their names, and scripts need no more rights', async () => {
+test('on a standalone server, a hash tag prefix does not rename job or RedBeat keys, or require more ACL rights', async () => {
   const server = await startServer();
   closing({ close: () => server.stop() });
   const app = appAt(server.url, prefixes('{a}:'));

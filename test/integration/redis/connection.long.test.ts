@@ -58,7 +58,7 @@ afterEach(async () => {
 afterAll(() => redis.stop());
 
 describe('commands', () => {
-  test('replies are strings, numbers and null as RESP2 gives them, whatever the case of the command', async () => {
+  test('replies keep their raw RESP2 form for uppercase and lowercase command names', async () => {
     const port = open(redis.freshDb());
     expect(await port.command('set', 'k', 'ü')).toBe('OK');
     expect(await port.command('GET', 'k')).toBe('ü');
@@ -68,7 +68,7 @@ describe('commands', () => {
     expect(await port.command('HGETALL', 'h')).toEqual(['a', '1', 'b', '2']);
   });
 
-  test('commandBuffers keeps bytes that are no UTF-8', async () => {
+  test('commandBuffers preserves bytes that are not valid UTF-8', async () => {
     const port = open(redis.freshDb());
     const bytes = Buffer.from([0, 255, 254, 128]);
     await port.command('SET', 'b', bytes);
@@ -76,14 +76,14 @@ describe('commands', () => {
     expect(await port.commandBuffers('LRANGE', 'none', 0, -1)).toEqual([]);
   });
 
-  test('the database of the URL is the one used', async () => {
+  test('a connection selects the database in its URL', async () => {
     const url = redis.freshDb();
     await open(url).command('SET', 'here', '1');
     expect(await open(redis.url).command('EXISTS', 'here')).toBe(0);
     expect(await open(url).command('EXISTS', 'here')).toBe(1);
   });
 
-  test('an error reply rejects with its first word and without the arguments of the command', async () => {
+  test("an error reply rejects with its Redis error code, and omits the command's arguments", async () => {
     const port = open(redis.freshDb());
     await port.command('SET', 'k', 'x');
     const error = await port.command('LPUSH', 'k', 'precious').catch((reason: unknown) => reason);
@@ -133,19 +133,19 @@ describe('commands', () => {
   });
 });
 
-test('the server tells what it is, and is accepted', async () => {
+test('requireServer accepts a standalone Redis, and returns its mode, role and version', async () => {
   const info = await requireServer(open(redis.url));
   expect(info).toMatchObject({ mode: 'standalone', clusterEnabled: false, role: 'master' });
   expect(info.version).toMatch(/^\d+\.\d+/);
 });
 
-test('a server that hides INFO is accepted, and one that hides SELECT has database 0 only', async () => {
+test('a server with INFO disabled is accepted, and one with SELECT disabled allows only database 0', async () => {
   const { url } = await server(['--rename-command', 'INFO', 'hidden', '--rename-command', 'SELECT', 'hidden-too']);
   expect(await requireServer(open(url))).toMatchObject({ version: null });
   await expect(open(`${url}/1`).connect()).rejects.toThrow(/hides it .*use database 0/);
 });
 
-test('a real Cluster node is refused, and a user who may not ask INFO is not', async () => {
+test('requireServer rejects a cluster node, and accepts a user who may not call INFO', async () => {
   const cluster = await server(['--cluster-enabled', 'yes']);
   await expect(requireServer(open(cluster.url))).rejects.toThrow(/is a Redis Cluster/);
   const guarded = await server(['--user', 'mute', 'on', 'nopass', '~*', '+@all', '-info']);
@@ -171,11 +171,11 @@ describe('scripts', () => {
       Array.from({ length: 50 }, (_, index) => index + 1),
     );
     const stats = String(await port.command('INFO', 'commandstats'));
-    // Redis 6.2 counts all kinds of SCRIPT together; there was no other.
+    // Redis 6.2 counts all SCRIPT subcommands together. Only LOAD has run since the reset.
     expect(/cmdstat_script(?:\|load)?:calls=(\d+)/.exec(stats)?.[1]).toBe('1');
   });
 
-  test('calls are carried out in their order, also while a script is being loaded', async () => {
+  test('script calls run in order, even while the script is being loaded', async () => {
     const port = open(redis.freshDb());
     await port.command('SCRIPT', 'FLUSH');
     const sums: Promise<unknown>[] = [];
@@ -189,14 +189,14 @@ describe('scripts', () => {
     expect(await Promise.all(sums)).toEqual(sums.map((_, index) => index + 1));
   });
 
-  test('a script is loaded again after the server forgot it', async () => {
+  test('a script is loaded again after SCRIPT FLUSH', async () => {
     const port = open(redis.freshDb());
     await port.run(add, ['n'], [1]);
     await port.command('SCRIPT', 'FLUSH');
     expect(await port.run(add, ['n'], [41])).toBe(42);
   });
 
-  test('a script is carried out although the server forgets it each time it was loaded', async () => {
+  test('a script runs even if the script cache is flushed after every load', async () => {
     const url = redis.freshDb();
     const observer = open(url);
     const proxy = await Proxy.start(url);
@@ -244,7 +244,7 @@ describe('scripts', () => {
 });
 
 describe('connection loss', () => {
-  test('tells lost, retrying and ready, in this order', async () => {
+  test('a connection emits lost, retrying and ready, in this order', async () => {
     const port = open(redis.freshDb());
     await port.connect();
     const seen: string[] = [];
@@ -257,7 +257,7 @@ describe('connection loss', () => {
     expect(port.isReady).toBe(true);
   });
 
-  test('commands issued while the server is away wait for it', async () => {
+  test('commands that are issued while Redis is down run when it returns', async () => {
     const own = await server();
     const port = open(own.url);
     await port.connect();
@@ -293,7 +293,7 @@ describe('connection loss', () => {
     expect(await popped).toEqual(['list', 'late']);
   });
 
-  test('a command that ends each connection is refused, and those behind it go through', async () => {
+  test('an oversized command that makes Redis disconnect is rejected, and later commands succeed', async () => {
     const { url } = await server(['--client-query-buffer-limit', '1mb']);
     const port = open(url);
     const large = port.command('SET', 'k', 'x'.repeat(3_000_000));
@@ -302,7 +302,7 @@ describe('connection loss', () => {
     expect(await small).toBe('PONG');
   });
 
-  test('a large command outlasts a network that ends all connections', async () => {
+  test('a large command is retried until it succeeds if the network causes the disconnects', async () => {
     const proxy = await Proxy.start(redis.freshDb());
     const port = open(proxy.url);
     await port.connect();
@@ -311,7 +311,7 @@ describe('connection loss', () => {
     const cutting = (async () => {
       for (; cuts < 8; cuts += 1) await proxy.lose('command', isLarge);
     })();
-    // Also those on which nothing was sent.
+    // Cut idle connections too.
     port.on('lost', () => setTimeout(() => proxy.cutAll(), 300));
     const set = port.command('SET', 'k', 'x'.repeat(600_000));
     await cutting;
@@ -319,7 +319,7 @@ describe('connection loss', () => {
     await proxy.close();
   });
 
-  test('resend: false rejects what had no reply, and later commands work', async () => {
+  test('resend: false rejects unanswered commands, and later commands work', async () => {
     const port = open(redis.freshDb(), { resend: false, maxBlockMs: Infinity });
     const observer = open(redis.url);
     const popped = port.command('BLPOP', 'list', 0);
@@ -330,7 +330,7 @@ describe('connection loss', () => {
     expect(await port.command('PING')).toBe('PONG');
   });
 
-  test('the pauses grow and are told, and maxRetries ends them with what went wrong', async () => {
+  test('retry delays grow, and connect rejects with the cause after maxRetries', async () => {
     const port = open(`redis://127.0.0.1:${await freePort()}`, { maxRetries: 3 });
     const pauses: number[] = [];
     port.on('retrying', (delayMs) => pauses.push(delayMs));
@@ -340,7 +340,7 @@ describe('connection loss', () => {
     expect(await waiting).toBeInstanceOf(BrokerConnectionError);
   });
 
-  test('a port that gave up tries anew with the next command', async () => {
+  test('a connection that has given up reconnects for the next command', async () => {
     const number = await freePort();
     const port = open(`redis://127.0.0.1:${number}`, { retryOnConnect: false });
     await expect(port.connect()).rejects.toThrow(BrokerConnectionError);
@@ -360,7 +360,7 @@ describe('connection loss', () => {
     expect(port.isReady).toBe(true);
   });
 
-  test('several URLs: the next one is used when the first is gone, and at once', async () => {
+  test('a client with several URLs switches to the next immediately when the first server dies', async () => {
     const [first, second] = await Promise.all([server(), server()]);
     const port = open(`${first.url}/3;${second.url}/3`, {
       backoff: { startMs: 3_600_000, stepMs: 0, maxMs: 3_600_000, jitter: 0 },
@@ -371,7 +371,7 @@ describe('connection loss', () => {
     expect(await open(`${second.url}/3`).command('GET', 'who')).toBe('second');
   });
 
-  test('a replica that refuses a write is left, and the write goes to the next server', async () => {
+  test('a write that a read-only replica rejects goes to the next URL', async () => {
     const master = await server();
     const replica = await server(['--replicaof', '127.0.0.1', String(master.port)]);
     const port = open([replica.url, master.url]);
@@ -387,8 +387,8 @@ describe('connection loss', () => {
     expect(await open([replica.url, master.url]).run(script, ['k'], [])).toBe('OK');
   });
 
-  test('a replica alone: the retries say what is wrong and their pauses grow', async () => {
-    // Of a master that is gone: one that begins to copy its master's data would say that it is loading.
+  test('a write to a replica with no other URL is retried with growing delays and a read-only error', async () => {
+    // The master does not exist. A replica that starts to sync would reply with LOADING instead.
     const replica = await server(['--replicaof', '127.0.0.1', String(await freePort())]);
     const port = open(replica.url, { maxRetries: 3 });
     const seen: [number, string | undefined][] = [];
@@ -417,7 +417,7 @@ describe('connection loss', () => {
     expect(errors.join()).toContain('loading its data');
   });
 
-  test("commands wait, in their order, while the server runs somebody's script", async () => {
+  test("commands wait in order while another client's script keeps Redis busy", async () => {
     const { url } = await server();
     const [port, fresh] = [open(`${url}/1`), open(`${url}/1`)];
     const subscriber = openSubscriber(parseRedisTarget(url), QUICK);
@@ -453,7 +453,7 @@ describe('connection loss', () => {
   });
 });
 
-describe('silent servers', () => {
+describe('unresponsive servers', () => {
   const silent: { server: Server; sockets: Socket[] }[] = [];
 
   /** Starts a server that replies to each chunk with the result of `answer`, or not at all if that is null. */
@@ -482,7 +482,7 @@ describe('silent servers', () => {
 
   const info = '$9\r\nloading:0\r\n';
 
-  test('one that accepts and says nothing fails the try in time', async () => {
+  test('connect times out if the server accepts the connection but never replies', async () => {
     const port = open(`redis://127.0.0.1:${await silentServer(() => null)}`, {
       connectTimeoutMs: 200,
       retryOnConnect: false,
@@ -490,7 +490,7 @@ describe('silent servers', () => {
     await expect(port.connect()).rejects.toThrow(/no reply for 0.2 s/);
   });
 
-  test('one that falls silent under a command is taken for dead', async () => {
+  test('a connection counts as lost if a command gets no reply within replyTimeoutMs', async () => {
     const port = open(`redis://127.0.0.1:${await silentServer((chunk) => (chunk.includes('info') ? info : null))}`, {
       replyTimeoutMs: 200,
       resend: false,
@@ -501,7 +501,7 @@ describe('silent servers', () => {
     expect(await lost).toEqual([expect.objectContaining({ message: expect.stringContaining('no reply for 0.2 s') })]);
   });
 
-  test('one that answers no new connection either: what was sent is refused when the tries are used up, and not sent later', async () => {
+  test('an unanswered command is rejected once all reconnects have timed out, and is not sent again later', async () => {
     const sent: string[] = [];
     let isSilent = false;
     const port = open(
@@ -519,7 +519,7 @@ describe('silent servers', () => {
     expect(sent).toEqual([expect.stringContaining('first'), expect.stringContaining('second')]);
   });
 
-  test('one that falls silent while idle is found by the health check', async () => {
+  test('the health check detects an idle connection whose server has stopped replying', async () => {
     const port = open(`redis://127.0.0.1:${await silentServer((chunk) => (chunk.includes('info') ? info : null))}`, {
       replyTimeoutMs: 200,
       healthCheckMs: 100,
@@ -528,7 +528,7 @@ describe('silent servers', () => {
     await once(port, 'lost');
   });
 
-  test('a blocking read is not cut by the reply timeout, only past its own time', async () => {
+  test('replyTimeoutMs does not interrupt a blocking read within maxBlockMs', async () => {
     const port = open(redis.freshDb(), { replyTimeoutMs: 200, maxBlockMs: 60_000, resend: false });
     expect(await port.command('BLPOP', 'none', 0.8)).toBeNull();
     const forever = open(redis.freshDb(), {
@@ -543,7 +543,7 @@ describe('silent servers', () => {
     await expect(popped).rejects.toThrow(BrokerConnectionError);
   });
 
-  test('bytes that are no RESP reject the command and do not crash', async () => {
+  test('a reply that is not valid RESP rejects the command with BrokerConnectionError', async () => {
     const port = open(
       `redis://127.0.0.1:${await silentServer((chunk) => (chunk.includes('info') ? info : 'HTTP/1.1 400 Bad Request\r\n\r\n'))}`,
       { maxRetries: 1 },
@@ -553,7 +553,7 @@ describe('silent servers', () => {
 });
 
 describe('closing', () => {
-  test('close waits for the replies of what was sent and is idempotent', async () => {
+  test('close waits for pending replies, and is idempotent', async () => {
     const port = open(redis.freshDb());
     await port.connect();
     const replies = Promise.all(Array.from({ length: 100 }, () => port.command('INCR', 'n')));
@@ -564,7 +564,7 @@ describe('closing', () => {
     await expect(port.connect()).rejects.toThrow(/is closed/);
   });
 
-  test('close before, during and between tries settles', async () => {
+  test('close resolves before, during and between connection attempts, and rejects pending commands', async () => {
     const dormant = open(redis.freshDb());
     await dormant.close();
     const dead = `redis://127.0.0.1:${await freePort()}`;
@@ -584,7 +584,7 @@ describe('closing', () => {
     await gaveUp.close();
   });
 
-  test('destroy rejects what waits', async () => {
+  test('destroy rejects pending commands', async () => {
     const port = open(redis.freshDb(), { maxBlockMs: Infinity });
     const popped = port.command('BLPOP', 'none', 0);
     await port.connect();

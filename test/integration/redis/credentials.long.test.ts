@@ -45,7 +45,7 @@ function write(text: string): void {
   renameSync(`${file}.new`, file);
 }
 
-/** Both work for a moment, as two tokens do. */
+/** Replaces the password. Both are valid for a moment, as with real tokens. */
 async function rotate(old: string, next: string): Promise<void> {
   await admin.command('ACL', 'SETUSER', 'one', `>${next}`);
   write(next);
@@ -61,7 +61,7 @@ function open(target: RedisTarget): RedisPort {
   return port;
 }
 
-test('when the file changes, an open connection logs in again and a subscriber reconnects', async () => {
+test('when the credentials file changes, a connection authenticates again and a subscriber reconnects', async () => {
   write('one-secret\n');
   const target = targetWith(file, { reauth_check_interval: 0.05 });
   const [port, subscriber] = [open(target), openSubscriber(target)];
@@ -75,7 +75,7 @@ test('when the file changes, an open connection logs in again and a subscriber r
   await until('the subscriber', async () => / sub=1 .*user=two/.test(String(await admin.command('CLIENT', 'LIST'))));
 });
 
-test('a function is asked again before its token expires, and a token that is refused leaves the old login', async () => {
+test('a credential provider is called again before its token expires, and a rejected token keeps the old login', async () => {
   let token = { username: 'one', password: 'one-secret' };
   const troubles: string[] = [];
   opened.push({ destroy: onBackgroundError((text) => troubles.push(text)) });
@@ -99,7 +99,7 @@ test.each<[string, CredentialProvider | string | null, RegExp]>([
   ['a function without a password', () => ({ token: 'hunter2' }) as never, /must provide a password/],
   ['a missing file', '/nowhere/token', /celeriac_broker_credentials.*cannot read "\/nowhere\/token"/],
   ['a file with broken JSON', null, /starts like JSON but is not valid JSON/],
-])('%s is told without the secret', async (_name, from, message) => {
+])('the error for %s explains the problem without showing the secret', async (_name, from, message) => {
   write('{"password": hunter2');
   const error: unknown = await open(targetWith(from ?? file))
     .connect()
@@ -108,7 +108,7 @@ test.each<[string, CredentialProvider | string | null, RegExp]>([
   expect(inspect(error, { depth: 10, showHidden: true })).not.toContain('hunter2');
 });
 
-test('closing does not wait for a function that hangs', async () => {
+test('close does not wait for a credential provider that hangs', async () => {
   let isAsked = false;
   const port = open(targetWith(() => new Promise(() => (isAsked = true))));
   const refused = expect(port.command('PING')).rejects.toThrow(/is closed/);
@@ -117,39 +117,42 @@ test('closing does not wait for a function that hangs', async () => {
   await refused;
 });
 
-test("a URL with Python's credential_provider needs our setting", () => {
+test("a URL with Python's credential_provider requires celeriac_broker_credentials", () => {
   const shared = `${url}?credential_provider=shop.Provider`;
   expect(() => parseRedisTarget(shared)).toThrow(/set celeriac_broker_credentials/);
   expect(() => parseRedisTarget(shared, { credentials: { setting: 'ours', from: file } })).not.toThrow();
 });
 
-test.each(['prefork', 'threads'])('the lease thread and pool %s get the token that is current', async (pool) => {
-  write('one-secret');
-  const module = join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'production.mjs');
-  const options = {
-    app: module,
-    args: ['-P', pool, '-c', '1'],
-    env: { TOKEN_FILE: file },
-    settings: { celeriac_lease_seconds: 6 },
-  };
-  const worker = await startWorker({ broker: url }, options);
-  const app = new Celeriac('tokens', { brokerUrl: `${server.url}/1`, resultBackend: `${server.url}/1` });
-  const sendsFromTask = async (): Promise<unknown> => {
-    const id = await (await app.sendTask<string>('tasks.send', { args: [1, 2] })).get({ timeout: 60 });
-    return app.asyncResult(id).get({ timeout: 60 });
-  };
-  try {
-    await rotate('one-secret', 'next');
-    expect(await sendsFromTask()).toBe(3);
-    await rotate('next', 'last');
-    await admin.command('CLIENT', 'KILL', 'USER', 'one');
-    expect(await sendsFromTask()).toBe(3);
-    const leaseEnd = (): Promise<unknown> => app.broker.command('ZRANGE', 'celeriac:members', 0, -1, 'WITHSCORES');
-    const before = String(await leaseEnd());
-    await until('a renewal', async () => String(await leaseEnd()) !== before);
-    expect(await worker.stop()).toBe(0);
-    expect(worker.output()).not.toContain('lease thread cannot connect');
-  } finally {
-    await app.close();
-  }
-});
+test.each(['prefork', 'threads'])(
+  'the lease thread and the %s pool use the new token after a rotation',
+  async (pool) => {
+    write('one-secret');
+    const module = join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'production.mjs');
+    const options = {
+      app: module,
+      args: ['-P', pool, '-c', '1'],
+      env: { TOKEN_FILE: file },
+      settings: { celeriac_lease_seconds: 6 },
+    };
+    const worker = await startWorker({ broker: url }, options);
+    const app = new Celeriac('tokens', { brokerUrl: `${server.url}/1`, resultBackend: `${server.url}/1` });
+    const sendsFromTask = async (): Promise<unknown> => {
+      const id = await (await app.sendTask<string>('tasks.send', { args: [1, 2] })).get({ timeout: 60 });
+      return app.asyncResult(id).get({ timeout: 60 });
+    };
+    try {
+      await rotate('one-secret', 'next');
+      expect(await sendsFromTask()).toBe(3);
+      await rotate('next', 'last');
+      await admin.command('CLIENT', 'KILL', 'USER', 'one');
+      expect(await sendsFromTask()).toBe(3);
+      const leaseEnd = (): Promise<unknown> => app.broker.command('ZRANGE', 'celeriac:members', 0, -1, 'WITHSCORES');
+      const before = String(await leaseEnd());
+      await until('a renewal', async () => String(await leaseEnd()) !== before);
+      expect(await worker.stop()).toBe(0);
+      expect(worker.output()).not.toContain('lease thread cannot connect');
+    } finally {
+      await app.close();
+    }
+  },
+);

@@ -36,7 +36,7 @@ afterAll(async () => {
 
 const connectReplica = (): Promise<unknown> => replica.command('REPLICAOF', '127.0.0.1', servers[0]?.port ?? 0);
 
-test('a send that no replica confirms throws, and what is confirmed is on the replica', async () => {
+test('sendTask throws NOREPLICAS if no replica confirms, and confirmed messages are on the replica', async () => {
   const hasty = new Celeriac('hasty', { brokerUrl: url, ...settings });
   const patient = new Celeriac('patient', { brokerUrl: url, ...settings, celeriac_wait_for_replicas_timeout: 60 });
   try {
@@ -62,12 +62,12 @@ test('a send that no replica confirms throws, and what is confirmed is on the re
   }
 });
 
-test('a write is repeated if its connection is lost before the confirmation', async () => {
+test('a write is repeated if its connection is lost before a replica confirms it', async () => {
   const port = testPort(url);
   const id = Number(await port.command('CLIENT', 'ID'));
   const written = waitingForReplicas(port, { replicas: 1, timeoutMs: 60_000 }).pipeline([['SET', 'key', 'value']]);
   await until('it to wait', async () => String(await primary.command('CLIENT', 'LIST')).includes('cmd=wait'));
-  // As a failover to a server that lacks the write.
+  // Simulate a failover to a server that lacks the write.
   await primary.pipeline([
     ['DEL', 'key'],
     ['CLIENT', 'KILL', 'ID', id],
@@ -78,7 +78,7 @@ test('a write is repeated if its connection is lost before the confirmation', as
   await port.close();
 });
 
-test('a worker keeps the message until its result, or its next task, is confirmed, and sends that task once', async () => {
+test('a worker acknowledges a message only after a replica confirms its result or next task, which it sends once', async () => {
   const module = join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'production.mjs');
   const worker = await startWorker({ broker: url }, { app: module, settings });
   const app = new Celeriac('plain', { brokerUrl: url, resultBackend: url });

@@ -57,23 +57,26 @@ test.each<[string, (port: number) => Promise<unknown>]>([
   ['another cluster', (port) => startCluster(1, [port])],
   ['a standalone server', (port) => startStandalone(port, [])],
   ['a server with a password', (port) => startStandalone(port, ['--requirepass', 'theirs'])],
-])('if %s has the address of the dead owner, a command waits for the new owner', async (_name, startStranger) => {
-  const { cluster, owner, other } = await twoNodes();
-  const port = open(other.url);
-  await port.command('SET', KEY, 'before');
-  await cluster.kill(owner);
-  await startStranger(owner.port);
-  const errors: string[] = [];
-  port.on('retrying', (_delayMs, _attempt, error) => errors.push(String(error)));
-  const set = port.command('SET', KEY, 'after');
-  expect(await Promise.race([set, until('a retry', () => errors.length > 0).then(() => 'waits')])).toBe('waits');
-  expect(errors[0]).toContain('the cluster does not serve slot');
-  await takeOver(other);
-  await set;
-  expect(await other.call('GET', KEY)).toBe('after');
-});
+])(
+  "if %s takes the address of a dead cluster node, a command waits for the hash slot's new owner",
+  async (_name, startStranger) => {
+    const { cluster, owner, other } = await twoNodes();
+    const port = open(other.url);
+    await port.command('SET', KEY, 'before');
+    await cluster.kill(owner);
+    await startStranger(owner.port);
+    const errors: string[] = [];
+    port.on('retrying', (_delayMs, _attempt, error) => errors.push(String(error)));
+    const set = port.command('SET', KEY, 'after');
+    expect(await Promise.race([set, until('a retry', () => errors.length > 0).then(() => 'waits')])).toBe('waits');
+    expect(errors[0]).toContain('the cluster does not serve slot');
+    await takeOver(other);
+    await set;
+    expect(await other.call('GET', KEY)).toBe('after');
+  },
+);
 
-test('a redirect to an address that another cluster has is not followed, even by a new process', async () => {
+test('a new client does not follow a redirect to a node of another cluster', async () => {
   const { owner, other } = await twoNodes();
   // The node announces an address at which another cluster listens, but stays connected to its own.
   const stranger = await (await startCluster(1)).owner(KEY);
@@ -90,7 +93,7 @@ test('a redirect to an address that another cluster has is not followed, even by
   expect(await stranger.call('DBSIZE')).toBe(0);
 });
 
-test('a seed that leads to another cluster is skipped while another seed leads to the known one', async () => {
+test('a client skips a seed URL that points to another cluster, if a second seed points to the original one', async () => {
   const { cluster, owner, other } = await twoNodes();
   const port = open(`${owner.url};${other.url}`);
   await port.command('SET', KEY, 'before');
@@ -101,7 +104,7 @@ test('a seed that leads to another cluster is skipped while another seed leads t
   expect(await other.call('GET', KEY)).toBe('after');
 });
 
-test('a cluster that was rebuilt at the same addresses is used', async () => {
+test('a client reconnects to a cluster that was rebuilt at the same addresses', async () => {
   const { cluster, other } = await twoNodes();
   const port = open(other.url);
   await port.command('SET', KEY, 'before');
@@ -114,7 +117,7 @@ test('a cluster that was rebuilt at the same addresses is used', async () => {
   expect(await (await rebuilt.owner(KEY)).call('GET', KEY)).toBe('after');
 });
 
-test('a remembered node leads to the owner while the seed is down', async () => {
+test('a client connects through a previously discovered node while the seed node is down', async () => {
   const { cluster, owner, other } = await twoNodes();
   await open(other.url).command('SET', KEY, 'before');
   await cluster.kill(other);
@@ -122,7 +125,7 @@ test('a remembered node leads to the owner while the seed is down', async () => 
   expect(await owner.call('GET', KEY)).toBe('after');
 });
 
-test('a user who may not list the nodes reaches the new owner through the seed', async () => {
+test("a user who may not call CLUSTER finds the hash slot's new owner through the seed node", async () => {
   const { cluster, owner, other } = await twoNodes();
   const allow = ({ port }: ClusterNode): Promise<unknown> =>
     ask(port, '127.0.0.1', [['ACL', 'SETUSER', 'narrow', 'on', '>secret', '~*', '+@all', '-cluster']]);
@@ -136,7 +139,7 @@ test('a user who may not list the nodes reaches the new owner through the seed',
   expect(await other.call('GET', KEY)).toBe('after');
 });
 
-test('no connection of a worker stays with the other cluster', async () => {
+test("a worker follows a failover, and does not use another cluster that took the dead node's address", async () => {
   const { cluster, owner, other } = await twoNodes();
   const settings = { broker_transport_options: transportOptions, result_backend_transport_options: transportOptions };
   const module = join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'production.mjs');

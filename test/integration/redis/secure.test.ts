@@ -47,7 +47,7 @@ async function server(...args: Parameters<typeof startServer>): Promise<TestServ
   return started;
 }
 
-/** A worker from the build, whose Redis client is bundled, runs a task. Its lease thread has a connection of its own. */
+/** Checks that a built worker, with its bundled Redis client, runs a task and that its lease thread connects too. */
 async function expectShippedWorker(
   url: string,
   plainUrl: string,
@@ -84,17 +84,17 @@ describe('passwords and users', () => {
     ]);
   });
 
-  test('a percent-encoded password opens the server', async () => {
+  test('a client authenticates with a percent-encoded password', async () => {
     expect(await open(at(':pa%3Ass%40%2F%C3%BC')).command('PING')).toBe('PONG');
   });
 
-  test('an ACL user with its password opens it, and a missing permission is told', async () => {
+  test('an ACL user authenticates, and a forbidden command reports the missing permission', async () => {
     const port = open(at('worker:se%25cret'));
     expect(await port.command('ACL', 'WHOAMI')).toBe('worker');
     await expect(port.command('FLUSHALL')).rejects.toThrow(/lacks a permission \(ACL\).*flushall/);
   });
 
-  test('without a password the error says to give one, and no further try is made', async () => {
+  test('a missing password fails without a retry, and the error says where to put it', async () => {
     const port = open(`redis://127.0.0.1:${guarded.port}`);
     let tries = 0;
     port.on('retrying', () => tries++);
@@ -102,14 +102,14 @@ describe('passwords and users', () => {
     expect(tries).toBe(0);
   });
 
-  test('a wrong password is refused for good, and no error shows it', async () => {
+  test('a wrong password fails the connection, and does not appear in the error', async () => {
     const port = open(at('worker:hunter2'));
     const error = await port.connect().catch((reason: unknown) => reason);
     expect(error).toMatchObject({ message: expect.stringContaining('user name or password is wrong') });
     expect(inspect(error, { depth: 10, showHidden: true })).not.toContain('hunter2');
   });
 
-  test('a password that becomes wrong later is tried again until it is right', async () => {
+  test('a client keeps reconnecting after a password change, until its password is valid again', async () => {
     const own = await server(['--requirepass', 'one']);
     const port = open(`redis://:one@127.0.0.1:${own.port}`);
     const admin = open(`redis://:one@127.0.0.1:${own.port}`);
@@ -131,7 +131,7 @@ describe('passwords and users', () => {
   });
 });
 
-test('a Unix socket, with its database in the query', async () => {
+test('a client connects over a Unix socket, and selects the database from virtual_host', async () => {
   const own = await server([]);
   const path = join(own.directory, 'redis.sock');
   const sockets = await server(['--unixsocket', path]);
@@ -142,7 +142,7 @@ test('a Unix socket, with its database in the query', async () => {
   await expect(open(`socket://${path}.none`, { retryOnConnect: false }).connect()).rejects.toThrow(/no such socket/);
 });
 
-test('the client name is set', async () => {
+test("clientName sets the connection's name in Redis", async () => {
   const own = await server([]);
   expect(await open(own.url, { clientName: 'celeriac-w1' }).command('CLIENT', 'GETNAME')).toBe('celeriac-w1');
 });
@@ -223,7 +223,7 @@ describe('TLS', () => {
     await writeFile(file('both.pem'), await Promise.all(['node.pem', 'node.key'].map((name) => readFile(file(name)))));
     secure = await server();
     const [cert, key, ca] = await Promise.all(['node.pem', 'node.key', 'ca.pem'].map((name) => readFile(file(name))));
-    // Many servers are built without TLS, and have it in front of them.
+    // Many Redis builds lack TLS, so a proxy terminates it.
     front = createServer({ cert, key, ca, requestCert: true, rejectUnauthorized: true }, (socket) => {
       pipeline(socket, connect(secure.port, '127.0.0.1'), socket, () => undefined);
     });
@@ -234,14 +234,14 @@ describe('TLS', () => {
 
   const own = (): string => `ssl_certfile=${file('node.pem')}&ssl_keyfile=${file('node.key')}`;
 
-  test('authority, client certificate and key from the query', async () => {
+  test("the CA, client certificate and key are read from the URL's query", async () => {
     const port = open(
       `rediss://localhost:${tlsPort}/0?ssl_cert_reqs=CERT_REQUIRED&ssl_ca_certs=${encodeURIComponent(file('ca.pem'))}&${own()}`,
     );
     expect(await port.command('PING')).toBe('PONG');
   });
 
-  test('the same from broker_use_ssl, also with redis:// as in kombu', async () => {
+  test('broker_use_ssl enables TLS with its certificates even for a redis:// URL, as in kombu', async () => {
     const useSsl = {
       ssl_ca_certs: file('ca.pem'),
       ssl_certfile: file('node.pem'),
@@ -251,13 +251,13 @@ describe('TLS', () => {
     expect(await open(`redis://localhost:${tlsPort}`, { useSsl }).command('PING')).toBe('PONG');
   });
 
-  test('authorities in a folder, and key and certificate in one file', async () => {
+  test('ssl_ca_path accepts a folder of CAs, and ssl_certfile may contain the key', async () => {
     const at = `rediss://localhost:${tlsPort}/0?ssl_ca_path=${file('authorities')}&ssl_certfile=`;
     expect(await open(at + file('both.pem')).command('PING')).toBe('PONG');
     await expect(open(at + file('node.pem')).connect()).rejects.toThrow(/the key must be in ssl_certfile/);
   });
 
-  test("a worker trusts the system's authorities beside the given ones, but not without the check of the name", async () => {
+  test("a worker trusts the system's CAs in addition to ssl_ca_certs, unless ssl_check_hostname is false", async () => {
     const at = `rediss://localhost:${tlsPort}/0?ssl_ca_certs=${file('other.pem')}&${own()}`;
     const env = { SSL_CERT_FILE: file('ca.pem') };
     await expectShippedWorker(at, secure.url, {}, env);
@@ -276,7 +276,7 @@ describe('TLS', () => {
     expect(await open(url(`${ca}&ssl_check_hostname=false`)).command('PING')).toBe('PONG');
   });
 
-  test("a cluster's node may show a certificate for the host in the URL, and for no other", async () => {
+  test("a cluster node's certificate is accepted if it matches the seed URL's host, and rejected otherwise", async () => {
     const { address, tls } = parseRedisTarget(url(`ssl_ca_certs=${file('ca.pem')}&${own()}`)).servers[0];
     const reach = (seedHost: string): Promise<Socket> =>
       openSocket({ address, socketPath: null, tls, seedHost }, 60_000, new AbortController().signal);
@@ -284,23 +284,23 @@ describe('TLS', () => {
     await expect(reach('other.test')).rejects.toMatchObject({ code: 'ERR_TLS_CERT_ALTNAME_INVALID' });
   });
 
-  test('an unknown authority is refused with the option to set', async () => {
+  test('a certificate from an unknown CA is rejected with an error that names ssl_ca_certs', async () => {
     await expect(open(url(own())).connect()).rejects.toThrow(/add the authority to ssl_ca_certs/);
   });
 
-  test('a missing client certificate is told', async () => {
+  test('the error for a missing client certificate names ssl_certfile', async () => {
     await expect(open(`rediss://localhost:${tlsPort}/0?ssl_ca_certs=${file('ca.pem')}`).connect()).rejects.toThrow(
       /wants a client certificate: give ssl_certfile/,
     );
   });
 
-  test('an unreadable certificate file is told with its option', async () => {
+  test('the error for an unreadable certificate file names the option and the path', async () => {
     await expect(open(url('ssl_ca_certs=/nowhere/ca.pem')).connect()).rejects.toThrow(
       'cannot read ssl_ca_certs "/nowhere/ca.pem"',
     );
   });
 
-  test('TLS to a port that speaks none, and none to a port that does, are told', async () => {
+  test('the error explains the mismatch when only the client or only the server uses TLS', async () => {
     await expect(
       open(`rediss://127.0.0.1:${secure.port}`, { retryOnConnect: false, connectTimeoutMs: 500 }).connect(),
     ).rejects.toThrow(/does not speak TLS at this port/);
@@ -339,7 +339,7 @@ describe('Sentinel', () => {
     );
   });
 
-  /** Sentinel insists on a configuration file it may rewrite. */
+  /** Starts a Sentinel, which requires a writable configuration file. */
   async function sentinelServer(): Promise<TestServer> {
     const directory = await mkdtemp(join(tmpdir(), 'celeriac-sentinel-'));
     directories.push(directory);
@@ -351,20 +351,20 @@ describe('Sentinel', () => {
   const url = (): string => sentinels.map((sentinel) => `sentinel://:data@127.0.0.1:${sentinel.port}/2`).join(';');
   const transportOptions = { master_name: 'mymaster', sentinel_kwargs: { password: 'watch' } };
 
-  test('leads to the master, with its own password and that of the Sentinels', async () => {
+  test('a client finds the master, with separate passwords for the master and the Sentinels', async () => {
     const port = open(url(), { transportOptions });
     await port.command('SET', 'k', 'v');
     expect(await open(`redis://:data@127.0.0.1:${master.port}/2`).command('GET', 'k')).toBe('v');
     expect(port.displayUrl).not.toMatch(/data|watch/);
   });
 
-  test('a worker finds broker and results', () =>
+  test('a worker reaches its broker and result backend through Sentinel', () =>
     expectShippedWorker(url(), `redis://:data@127.0.0.1:${master.port}/2`, {
       broker_transport_options: transportOptions,
       result_backend_transport_options: transportOptions,
     }));
 
-  test('a silent Sentinel is left after its time-out, and the one that answered is asked first then', async () => {
+  test('an unresponsive Sentinel is skipped after its timeout, and the one that replied is asked first next time', async () => {
     let asked = 0;
     const silent = createTcpServer((socket) => void ((asked += 1), socket.resume()));
     const port = await freePort();
@@ -381,7 +381,7 @@ describe('Sentinel', () => {
     silent.close();
   });
 
-  test('a name no Sentinel knows is told with what each said', async () => {
+  test("the error for an unknown master name includes each Sentinel's reply", async () => {
     const port = open(url(), {
       transportOptions: { ...transportOptions, master_name: 'other' },
       retryOnConnect: false,
@@ -391,7 +391,7 @@ describe('Sentinel', () => {
     );
   });
 
-  test('a missing or wrong password of the Sentinels is told', async () => {
+  test('the error for a missing Sentinel password asks for one', async () => {
     const port = open(url(), { transportOptions: { master_name: 'mymaster' }, retryOnConnect: false });
     await expect(port.connect()).rejects.toThrow(/asks for a password/);
   });
@@ -428,7 +428,7 @@ describe('Sentinel', () => {
     }
   });
 
-  test('follows a failover: commands wait and go to the new master', async () => {
+  test('commands wait during a failover, and then go to the new master', async () => {
     const port = open(url(), { transportOptions });
     await port.command('SET', 'k', 'before');
     for (const sentinel of sentinels) {
@@ -437,7 +437,7 @@ describe('Sentinel', () => {
         const state = (await watcher.command('SENTINEL', 'MASTER', 'mymaster')) as string[];
         return ['num-slaves', 'num-other-sentinels'].every((name) => state[state.indexOf(name) + 1] === '1');
       });
-      // Not earlier: Sentinel would replace a master that is merely slow, and the other tests would not find it.
+      // Set this only here. Earlier, Sentinel could replace a master that is merely slow, and break the other tests.
       await watcher.command('SENTINEL', 'SET', 'mymaster', 'down-after-milliseconds', 500);
     }
     await master.kill();

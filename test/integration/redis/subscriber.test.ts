@@ -54,7 +54,7 @@ afterAll(async () => {
   await redis.stop();
 });
 
-test('channels and patterns bring what is published, as bytes', async () => {
+test('a subscriber receives the messages of its channels and patterns', async () => {
   const subscriber = open();
   const messages = inbox(subscriber);
   await subscriber.subscribe('a', 'b');
@@ -71,7 +71,7 @@ test('channels and patterns bring what is published, as bytes', async () => {
   ]);
 });
 
-test('after unsubscribing nothing more comes', async () => {
+test('a subscriber receives no messages from a channel or pattern after it unsubscribes', async () => {
   const subscriber = open();
   const messages = inbox(subscriber);
   await subscriber.subscribe('a', 'b');
@@ -85,7 +85,7 @@ test('after unsubscribing nothing more comes', async () => {
   expect(messages.all).toEqual([['b', '2', null]]);
 });
 
-test('after a loss everything is subscribed again before ready is told', async () => {
+test('a reconnecting subscriber restores its subscriptions before it emits ready', async () => {
   const subscriber = open();
   const messages = inbox(subscriber);
   await subscriber.subscribe('a', 'gone');
@@ -100,7 +100,7 @@ test('after a loss everything is subscribed again before ready is told', async (
   await messages.count(2);
 });
 
-test('a subscription asked for while the connection is down is made with the next one', async () => {
+test('a subscription that is requested while disconnected is made after the reconnect', async () => {
   const subscriber = open();
   await subscriber.subscribe('a');
   const lost = new Promise<void>((resolve) => subscriber.on('lost', () => resolve()));
@@ -110,7 +110,7 @@ test('a subscription asked for while the connection is down is made with the nex
   expect(await publisher.command('PUBLISH', 'late', '1')).toBe(2);
 });
 
-test('a server that is out of memory keeps nobody from going on, and what it refused is subscribed when it can be', async () => {
+test('subscribe resolves while Redis is out of memory, and the subscription is active once memory is freed', async () => {
   const full = await startServer();
   const redis = openRedis(parseRedisTarget(full.url), QUICK);
   const listeners = async (): Promise<unknown> => redis.command('PUBLISH', 'a', '1');
@@ -120,7 +120,7 @@ test('a server that is out of memory keeps nobody from going on, and what it ref
     await subscriber.subscribe('a');
     await redis.command('CONFIG', 'SET', 'maxmemory', '0');
     await until('it listens', async () => (await listeners()) === 1);
-    // A connection that comes back meanwhile is as good.
+    // The same holds for a reconnect while Redis is out of memory.
     await redis.command('CONFIG', 'SET', 'maxmemory', '1');
     const again = ready(subscriber);
     await redis.command('CLIENT', 'KILL', 'TYPE', 'pubsub');
@@ -139,7 +139,7 @@ test('an idle subscriber is checked by PING and stays connected', async () => {
   subscriber.on('lost', () => losses++);
   await subscriber.subscribe('a');
   await publisher.command('CONFIG', 'RESETSTAT');
-  // While one is unanswered there is no other.
+  // A PING is only sent after the previous one was answered.
   await until('three PINGs', async () => {
     const stats = String(await publisher.command('INFO', 'commandstats'));
     return Number(/cmdstat_ping:calls=(\d+)/.exec(stats)?.[1]) >= 3;

@@ -48,7 +48,7 @@ async function only(key: string): Promise<Queued> {
   return { ...message, body: JSON.parse(Buffer.from(message.body as string, 'base64').toString()) };
 }
 
-test('beforeTaskPublish sees the message as it will be, and may change headers, body, properties and priority', async () => {
+test('a beforeTaskPublish receiver can read and change the headers, body, properties and priority', async () => {
   const seen: unknown[] = [];
   off.push(
     signals.beforeTaskPublish.connect(async ({ sender, exchange, routingKey, headers, body, properties }) => {
@@ -80,7 +80,7 @@ test('afterTaskPublish is sent when the message is in Redis', async () => {
   expect(lengths).toEqual([['tasks.add', 'id-1', 1]]);
 });
 
-test('what a receiver makes unsendable is refused, and nothing is sent', async () => {
+test('sendTask rejects and sends nothing if a receiver makes the body unserializable', async () => {
   off.push(
     signals.beforeTaskPublish.connect(({ body }) => {
       body[0] = [() => undefined];
@@ -90,7 +90,7 @@ test('what a receiver makes unsendable is refused, and nothing is sent', async (
   expect(await redis.command('EXISTS', 'celery')).toBe(0);
 });
 
-test('a receiver that throws is logged, and the message goes out', async () => {
+test('a receiver that throws is logged, and the message is still sent', async () => {
   off.push(
     signals.beforeTaskPublish.connect(function tracer() {
       throw new RangeError('bad');

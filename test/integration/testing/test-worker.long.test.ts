@@ -26,7 +26,7 @@ afterEach(async () => {
   await worker?.stop();
   await redis?.close();
   worker = redis = undefined;
-  // Neither the run nor a stop soon after the start is cause for alarm.
+  // Neither running nor stopping soon after the start may log a critical error.
   expect(lines.splice(0).filter((line) => line.startsWith('CRITICAL'))).toEqual([]);
 });
 
@@ -44,7 +44,7 @@ async function start(app: Celeriac, options: TestWorkerOptions = {}): Promise<Te
 }
 
 describe('a worker in the test process', () => {
-  test('answers, is idle when all is done, and can be stopped and started again', async () => {
+  test('idle() waits for all tasks and their children, and a new worker can start after stop()', async () => {
     const app = newApp();
     const done: number[] = [];
     const step = app.task('step', async (n: number): Promise<void> => {
@@ -64,7 +64,7 @@ describe('a worker in the test process', () => {
     expect(done.length).toBe(61);
   });
 
-  test('waits for what is scheduled only when asked, and says what keeps it busy', async () => {
+  test('idle() waits for ETA tasks only with scheduled: true, and its timeout error names the running task', async () => {
     const app = newApp();
     let ran = 0;
     const later = app.task('later', () => void (ran += 1));
@@ -87,7 +87,7 @@ describe('a worker in the test process', () => {
     await idle();
   });
 
-  test('consumes from another Redis than the settings name', async () => {
+  test("redisUrl overrides the app's broker and result backend", async () => {
     const app = new Celeriac('elsewhere', {
       brokerUrl: 'redis://127.0.0.1:1/0',
       resultBackend: 'redis://127.0.0.1:1/0',
@@ -98,8 +98,8 @@ describe('a worker in the test process', () => {
   });
 });
 
-describe('what is borrowed', () => {
-  test('is committed before the result is seen, and rolled back for a failure or a retry', async () => {
+describe('task resources', () => {
+  test('a resource is committed before the result is visible, and rolled back on a failure or retry', async () => {
     const app = newApp();
     const log: string[] = [];
     const database = defineResource({
@@ -126,7 +126,7 @@ describe('what is borrowed', () => {
     expect(log.splice(0)).toEqual(['rollback Retry in 0s', 'close', 'commit', 'close']);
   });
 
-  test('fails the task when it cannot be committed', async () => {
+  test("a task fails if its resource's commit throws", async () => {
     const app = newApp();
     const broken = defineResource({
       open: () => 1,
@@ -139,7 +139,7 @@ describe('what is borrowed', () => {
     await expect((await task.delay()).get({ timeout: 60 })).rejects.toMatchObject({ excMessage: ['disk full'] });
   });
 
-  test('is given back at the hard time limit', async () => {
+  test('a resource is rolled back once at the hard time limit', async () => {
     const app = newApp();
     const log: string[] = [];
     const lock = defineResource({
@@ -163,7 +163,7 @@ describe('what is borrowed', () => {
 });
 
 describe('hooks', () => {
-  test('hold the slot: in pool solo no task runs beside the hooks of another', async () => {
+  test("the solo pool starts the next task only after the previous task's hooks have finished", async () => {
     const app = newApp();
     const log: string[] = [];
     const options = {
@@ -181,7 +181,7 @@ describe('hooks', () => {
     expect(log).toEqual(['run', 'hook', 'hooked', 'run', 'hook', 'hooked']);
   });
 
-  test('that throw are told of, and the worker stays', async () => {
+  test('a hook that throws is logged, the task still succeeds, and the worker keeps running', async () => {
     const app = newApp();
     const bad = (): never => {
       throw new RangeError('bad hook');
@@ -201,7 +201,7 @@ describe('hooks', () => {
 });
 
 describe('task.checkpoint', () => {
-  test('is a key of a day beside the results, there for the next run', async () => {
+  test('a checkpoint is stored in the result backend for one day, and a retry can load it', async () => {
     const app = newApp();
     const gate = deferred<undefined>();
     const task = app.task('t', { bind: true }, async (self) => {
@@ -230,7 +230,7 @@ describe('task.checkpoint', () => {
     expect(await redis?.command('EXISTS', key)).toBe(0);
   });
 
-  test('needs a result backend, and says so', async () => {
+  test('saving a checkpoint without a result backend fails with an explanation', async () => {
     const app = newApp({ resultBackend: null });
     const task = app.task('t', { bind: true }, async (self) => self.checkpoint.save(1));
     const { idle } = await start(app);
@@ -241,7 +241,7 @@ describe('task.checkpoint', () => {
 });
 
 describe('eager results', () => {
-  test('are stored with the rest under task_store_eager_result', async () => {
+  test('task_store_eager_result stores the states and results of eager tasks in the backend', async () => {
     const app = newApp({ taskAlwaysEager: true, taskStoreEagerResult: true });
     const task = app.task('t', { bind: true }, async (self: TaskContext, fail: boolean) => {
       if (fail) throw new TypeError('no');
