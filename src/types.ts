@@ -109,9 +109,7 @@ export type {
   StatefulResult,
 } from './features/jobs/run/process-items.ts';
 export type { DeliveryInfo } from './tasks/outcome/request.ts';
-export type { LimitOptions } from './features/admission/limits/options.ts';
-export type { PythonLock } from './features/admission/unique/python-lock.ts';
-export type { UniqueOptions } from './features/admission/unique/options.ts';
+export type { LimitOptions, PythonLock, UniqueOptions } from './tasks/options/feature-types.ts';
 export type { ResourceLimits } from './tasks/options/resource-limits.ts';
 export type { WireOptions } from './tasks/options/send-options.ts';
 export type { StandardSchema } from './tasks/arguments/standard-schema.ts';

@@ -69,7 +69,7 @@ export class Celeriac extends CoreApp {
     ...rest: [options: unknown, handler: unknown] | [handler: unknown]
   ): Task<readonly unknown[]> => {
     const [options, handler] = rest.length === 2 ? rest : [{}, rest[0]];
-    const definition = defineTask(name, options, handler, this[appParts].middleware);
+    const definition = defineTask(name, options, handler, this.registry.optionTable, this[appParts].middleware);
     this.registry.register(definition);
     return new Task(definition, this[appParts].taskPorts);
   };

@@ -58,6 +58,7 @@ import { TaskModules } from './task-modules.ts';
 import { uniqueSending } from '../features/admission/unique/sending.ts';
 import { UnservedQueues } from './unserved-queues.ts';
 import { Task, type TaskPorts } from './task.ts';
+import { TASK_OPTIONS } from '../features/task-options.ts';
 
 /** The key of an app's inner parts. It is the same in every installed copy of this package. */
 export const appParts = Symbol.for('celeriac.appParts');
@@ -79,8 +80,12 @@ export abstract class CoreApp {
   /** The app's display name. */
   readonly name: string;
   /** @internal */
-  readonly registry = new TaskRegistry((name) =>
-    this.logger.warn(`Task "${name}" is registered twice, and only the last handler will run. Rename one of the two.`),
+  readonly registry = new TaskRegistry(
+    (name) =>
+      this.logger.warn(
+        `Task "${name}" is registered twice, and only the last handler will run. Rename one of the two.`,
+      ),
+    TASK_OPTIONS,
   );
   /** @internal */
   readonly errors = new ErrorRegistry(() => this.config.taskRemoteTracebacks);
@@ -198,6 +203,7 @@ export abstract class CoreApp {
     this.name = name;
     this.#settings = settings;
     this.#sender = new Sender({
+      optionTable: this.registry.optionTable,
       config: () => this.config,
       queues: () => this.queues,
       routes: () => (this.#routes ??= new Routes(this.config.taskRoutes)),

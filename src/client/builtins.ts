@@ -33,9 +33,9 @@ export function registerBuiltins(app: BuiltinsApp): void {
   const { registry } = app;
   type Handler = (...args: never[]) => unknown;
   const define = (name: string, params: readonly string[], handler: Handler): void =>
-    registry.register(defineTask(name, { params }, handler));
+    registry.register(defineTask(name, { params }, handler, registry.optionTable));
   const defineBound = (name: string, params: readonly string[], handler: Handler, options?: object): void =>
-    registry.register(defineTask(name, { params, bind: true, ...options }, handler));
+    registry.register(defineTask(name, { params, bind: true, ...options }, handler, registry.optionTable));
 
   define('celery.accumulate', ['*args', '**kwargs'], (args: Parameters, kwargs: { index?: number | null }) => {
     const { index } = kwargs;

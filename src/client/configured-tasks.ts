@@ -1,7 +1,7 @@
 /** Applies the app's settings to its task definitions, and caches the results. */
 import type { Config } from '../config/config.ts';
 import { annotated } from '../tasks/annotations.ts';
-import { TASK_SEND_OPTIONS } from '../tasks/python-tasks.ts';
+import { TASK_SEND_OPTIONS } from '../tasks/options/table.ts';
 import type { TaskDefinition } from '../tasks/task.ts';
 import { definedOnly } from '../util/values/defined-only.ts';
 import type { SendOptions } from './send.ts';

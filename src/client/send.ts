@@ -26,6 +26,7 @@ import { signals } from '../signals/signals.ts';
 import { findCurrentTask } from '../tasks/context/context.ts';
 import { REPLY_TO } from '../tasks/outcome/reply-to.ts';
 import { rejectUnknownOptions, type SendOptions } from '../tasks/options/send-options.ts';
+import type { OptionTable } from '../tasks/options/table.ts';
 import { instrumentSend, isInstrumented } from '../tasks/tracing/instruments.ts';
 import { pythonTasks } from '../tasks/python-tasks.ts';
 import { definedOnly } from '../util/values/defined-only.ts';
@@ -42,6 +43,7 @@ export type { SendOptions };
  * The sender's dependencies. They are functions because settings are resolved, and connections opened, on first use.
  */
 export interface SenderPorts {
+  readonly optionTable: OptionTable;
   readonly config: () => Config;
   readonly queues: () => Queues;
   readonly routes: () => Routes;
@@ -105,7 +107,7 @@ export class Sender {
    * `celeriac_python_tasks` setting. As in Celery, call options override the decorator, which overrides the routes.
    */
   #withDecorator(taskName: string, given: SendOptions): SendOptions {
-    const decorated = pythonTasks(this.#ports.config().celeriacPythonTasks).get(taskName);
+    const decorated = pythonTasks(this.#ports.config().celeriacPythonTasks, this.#ports.optionTable).get(taskName);
     return decorated === undefined ? given : { ...decorated.sendOptions, ...definedOnly(given) };
   }
 

@@ -1,12 +1,12 @@
 /** The tasks of the Python app that `celeriac adopt` has listed, and the queues to which Python routes them. */
 import type { Config } from '../config/config.ts';
 import { ConfigError } from '../errors.ts';
-import { pythonTasks } from './python-tasks.ts';
+import { isObjectNotArray } from '../util/values/objects.ts';
 
 export class AdoptedTasks {
   readonly #queuesByTask = new Map<string, Set<string>>();
 
-  /** @throws ConfigError if a setting is malformed. */
+  /** @throws ConfigError if `celeriac_python_queues` is malformed. */
   constructor(config: Pick<Config, 'celeriacPythonQueues' | 'celeriacPythonTasks'>) {
     for (const [queue, tasks] of Object.entries(config.celeriacPythonQueues)) {
       if (!Array.isArray(tasks) || !tasks.every((task) => typeof task === 'string'))
@@ -14,9 +14,9 @@ export class AdoptedTasks {
       for (const task of tasks) this.#queuesOf(task).add(queue);
     }
     // Earlier releases of `adopt` wrote only this setting, which has the tasks whose decorators have options.
-    for (const [task, { sendOptions }] of pythonTasks(config.celeriacPythonTasks)) {
+    for (const [task, options] of Object.entries(config.celeriacPythonTasks)) {
       const queues = this.#queuesOf(task);
-      if (typeof sendOptions.queue === 'string') queues.add(sendOptions.queue);
+      if (isObjectNotArray(options) && typeof options['queue'] === 'string') queues.add(options['queue']);
     }
   }
 

@@ -8,17 +8,13 @@
 import { camelCase } from '../config/table.ts';
 import { ConfigError } from '../errors.ts';
 import { collectHooks, hasEndHooks } from './hooks.ts';
-import { resolveTaskOptions } from './options/options.ts';
+import { resolveTaskOptions, type OptionTable } from './options/table.ts';
 import { checkKeyArguments, type TaskDefinition } from './task.ts';
 import { nearestName } from '../util/values/nearest.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
 
 type Options = Readonly<Record<string, unknown>>;
 type Annotations = readonly Readonly<Record<string, unknown>>[];
-
-/** Options that annotations cannot change, because they are applied when the task is registered. */
-const UNCHANGEABLE: ReadonlySet<string> = new Set(['bind', 'args', 'params']);
-const SKIPPED_FOR_BUILTINS: ReadonlySet<string> = new Set(['limits', 'unique', 'cache', 'circuitBreaker']);
 
 /**
  * Applies `task_annotations` to a task definition. Returns the same object if no annotation matches.
@@ -28,25 +24,30 @@ const SKIPPED_FOR_BUILTINS: ReadonlySet<string> = new Set(['limits', 'unique', '
 export function annotated(definition: TaskDefinition, setting: unknown): TaskDefinition {
   if (setting === null || setting === undefined) return definition;
   const entries = readEntries(setting);
-  const overrides = { ...pick(entries, definition.name), ...wildcardOptions(pick(entries, '*'), definition.name) };
+  const overrides = {
+    ...pick(entries, definition.name, definition.optionTable),
+    ...wildcardOptions(entries, definition),
+  };
   if (Object.keys(overrides).length === 0) return definition;
   const changed = changedOptions(definition, overrides);
   const hooks = Object.freeze({ ...definition.hooks, ...collectHooks(definition.name, changed.options, null) });
   return Object.freeze({ ...definition, ...changed, hooks, hasEndHooks: hasEndHooks(hooks) });
 }
 
-/**
- * Returns the `*` options that apply to a task. Built-in `celery.*` tasks are exempt from limits, uniqueness, caching
- * and circuit breakers, because they lack the key arguments and must not be delayed.
- */
-function wildcardOptions(options: Options, taskName: string): Options {
-  if (!taskName.startsWith('celery.')) return options;
-  return Object.fromEntries(Object.entries(options).filter(([name]) => !SKIPPED_FOR_BUILTINS.has(name)));
+/** Returns the `*` options that apply to a task. */
+function wildcardOptions(entries: Annotations, { name, optionTable }: TaskDefinition): Options {
+  const options = pick(entries, '*', optionTable);
+  if (!name.startsWith('celery.')) return options;
+  return Object.fromEntries(Object.entries(options).filter(([option]) => !optionTable.get(option)?.skipsBuiltins));
 }
 
 function changedOptions(definition: TaskDefinition, overrides: Options): Pick<TaskDefinition, 'options' | 'run'> {
   try {
-    const options = resolveTaskOptions(definition.name, { ...definition.options, ...overrides });
+    const options = resolveTaskOptions(
+      definition.name,
+      { ...definition.options, ...overrides },
+      definition.optionTable,
+    );
     checkKeyArguments({ ...definition, options });
     const changesWrappers = overrides['cache'] !== undefined || overrides['circuitBreaker'] !== undefined;
     return { options, run: changesWrappers ? definition.runWith(options) : definition.run };
@@ -81,7 +82,7 @@ function readEntries(setting: unknown): Annotations {
   });
 }
 
-function pick(entries: Annotations, key: string): Options {
+function pick(entries: Annotations, key: string, table: OptionTable): Options {
   const found = entries.find((entry) => Object.hasOwn(entry, key))?.[key];
   if (found === undefined || found === null) return {};
   const where = `task_annotations, ${JSON.stringify(key)}`;
@@ -94,7 +95,7 @@ function pick(entries: Annotations, key: string): Options {
           `${where}: "${option}" would wrap a method, which Python can and celeriac cannot; use a hook`,
         );
       }
-      if (UNCHANGEABLE.has(name)) {
+      if (table.get(name)?.isFixed) {
         throw new ConfigError(`${where}: "${option}" can only be given where the task is registered`);
       }
       return [name, value];

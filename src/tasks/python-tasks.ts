@@ -6,25 +6,15 @@
 import { camelCase } from '../config/table.ts';
 import { ConfigError } from '../errors.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
-import { resolveTaskOptions, type TaskOptions } from './options/options.ts';
-import type { PythonLock } from '../features/admission/unique/python-lock.ts';
+import type { PythonLock } from './options/feature-types.ts';
 import type { SendOptions } from './options/send-options.ts';
+import { resolveTaskOptions, type OptionTable } from './options/table.ts';
 
-/** Task options that are also send options. */
-export const TASK_SEND_OPTIONS = [
-  'queue',
-  'exchange',
-  'routingKey',
-  'priority',
-  'serializer',
-  'compression',
-  'timeLimit',
-  'softTimeLimit',
-  'ignoreResult',
-  'expires',
-] as const satisfies readonly (keyof TaskOptions & keyof SendOptions)[];
-
-export const SHARED_OPTIONS: ReadonlySet<string> = new Set([...TASK_SEND_OPTIONS, 'pythonLock']);
+/** Returns true if the setting accepts this option. */
+export function isSharedOption(option: string, table: OptionTable): boolean {
+  const row = table.get(option);
+  return row?.isSent ?? row?.isForPythonTasks ?? false;
+}
 
 export interface PythonTask {
   readonly sendOptions: SendOptions;
@@ -34,23 +24,26 @@ export interface PythonTask {
 const cache = new WeakMap<object, ReadonlyMap<string, PythonTask>>();
 
 /** Parses and caches the setting. @throws ConfigError naming the task and the invalid option. */
-export function pythonTasks(setting: Readonly<Record<string, unknown>>): ReadonlyMap<string, PythonTask> {
+export function pythonTasks(
+  setting: Readonly<Record<string, unknown>>,
+  table: OptionTable,
+): ReadonlyMap<string, PythonTask> {
   let tasks = cache.get(setting);
   if (tasks === undefined) {
-    tasks = new Map(Object.entries(setting).map(([name, options]) => [name, readTask(name, options)]));
+    tasks = new Map(Object.entries(setting).map(([name, options]) => [name, readTask(name, options, table)]));
     cache.set(setting, tasks);
   }
   return tasks;
 }
 
-function readTask(name: string, given: unknown): PythonTask {
+function readTask(name: string, given: unknown, table: OptionTable): PythonTask {
   const options = inCamelCase(given);
   try {
-    const { pythonLock: lock } = resolveTaskOptions(name, options);
+    const { pythonLock: lock } = resolveTaskOptions(name, options, table);
     const entries = Object.entries(options as object);
-    const [other] = entries.find(([option]) => !SHARED_OPTIONS.has(option)) ?? [];
+    const [other] = entries.find(([option]) => !isSharedOption(option, table)) ?? [];
     if (other !== undefined) throw new ConfigError(`task "${name}": ${other} belongs in task_annotations`);
-    return { sendOptions: Object.fromEntries(entries.filter(([option]) => option !== 'pythonLock')), lock };
+    return { sendOptions: Object.fromEntries(entries.filter(([option]) => table.get(option)?.isSent)), lock };
   } catch (error) {
     throw error instanceof ConfigError ? new ConfigError(`celeriac_python_tasks: ${error.message}`) : error;
   }

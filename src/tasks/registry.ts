@@ -4,11 +4,14 @@
  */
 import { NotRegisteredError } from '../errors.ts';
 import { nearestName } from '../util/values/nearest.ts';
+import { optionTable, type OptionTable } from './options/table.ts';
 import { type TaskDefinition } from './task.ts';
 
 const isBuiltin = (name: string): boolean => name.startsWith('celery.');
 
 export class TaskRegistry implements Iterable<TaskDefinition> {
+  /** The options that the app's tasks accept. */
+  readonly optionTable: OptionTable;
   readonly #definitions = new Map<string, TaskDefinition>();
   readonly #onReplaced: (taskName: string) => void;
 
@@ -16,7 +19,8 @@ export class TaskRegistry implements Iterable<TaskDefinition> {
    * @param onReplaced - called when an existing name is registered with a different handler. Not called for built-in
    * tasks, which an app replaces on purpose.
    */
-  constructor(onReplaced: (taskName: string) => void = () => undefined) {
+  constructor(onReplaced: (taskName: string) => void = () => undefined, table = optionTable()) {
+    this.optionTable = table;
     this.#onReplaced = onReplaced;
   }
 

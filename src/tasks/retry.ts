@@ -7,7 +7,7 @@
 import { CircuitOpenError, EncodeError } from '../errors.ts';
 import { type TaskContext } from './context/context.ts';
 import { isOneOf } from './outcome/failure.ts';
-import { type ResolvedTaskOptions } from './options/options.ts';
+import { type ResolvedTaskOptions } from './options/table.ts';
 import { argumentsWithoutJob } from '../features/jobs/store/message.ts';
 import { acceptsJobKeyword, orderedNames, type Parameter } from './arguments/parameters.ts';
 import { isRetry, type Retry, type RetryPlan } from './outcome/predicates.ts';

@@ -9,7 +9,8 @@ import { checkKeyNames } from './arguments/argument-key.ts';
 import { compileBinding, type Args, type Kwargs } from './arguments/binding.ts';
 import { type TaskContext } from './context/context.ts';
 import { type Middleware } from './context/middleware.ts';
-import { resolveTaskOptions, type ResolvedTaskOptions, type TaskHooks } from './options/options.ts';
+import type { TaskHooks } from './options/options.ts';
+import { resolveTaskOptions, type OptionTable, type ResolvedTaskOptions } from './options/table.ts';
 import { instanceOf } from './context/handler.ts';
 import { circuitBreaker } from './context/breaker.ts';
 import { cachedRun, type NamedArguments } from './context/caching.ts';
@@ -31,6 +32,8 @@ export interface TaskDefinition {
   /** How the handler receives its arguments: individually (`function`), or as one validated object (`schema`). */
   readonly kind: 'function' | 'schema';
   readonly options: ResolvedTaskOptions;
+  /** The table against which the options were checked, and annotations are. */
+  readonly optionTable: OptionTable;
   /** The handler's parameters without the context, or the schema's keys if the task has a schema. */
   readonly parameters: readonly Parameter[];
   /** The registered function, or the `run` method of the registered class or object. */
@@ -66,6 +69,7 @@ export function defineTask(
   name: unknown,
   options: unknown,
   handler: unknown,
+  table: OptionTable,
   appMiddleware: readonly Middleware[] = [],
 ): TaskDefinition {
   if (typeof name !== 'string' || name === '') throw new ConfigError('a task needs a name, such as "tasks.add"');
@@ -76,7 +80,7 @@ export function defineTask(
     );
   }
   const isJobTask = instance !== null && Reflect.get(instance, 'isJobTask') === true;
-  const resolved = resolveTaskOptions(name, isJobTask ? { job: true, ...(options as object) } : options);
+  const resolved = resolveTaskOptions(name, isJobTask ? { job: true, ...(options as object) } : options, table);
   const { bind: isBound, args: schema, params } = resolved;
   const method = (instance === null ? handler : Reflect.get(instance, 'run')) as (...args: unknown[]) => unknown;
   // This name appears in argument errors, which copy Python's wording: `add() missing 1 required ...` for a function,
@@ -89,6 +93,7 @@ export function defineTask(
     name,
     functionName,
     options: resolved,
+    optionTable: table,
     handler: method as Handler,
     isMethod: instance !== null,
     hooks,
@@ -111,7 +116,7 @@ export function defineTask(
     const check = compileSchema(name, functionName, schema, params);
     const keys = schemaKeys(schema);
     const parameters = keyParameters(params ?? [], keys);
-    checkKeyArguments({ name, kind: 'schema', parameters, options: resolved });
+    checkKeyArguments({ ...shared, kind: 'schema', parameters });
     const acceptsKeyword = (key: string): boolean => acceptsJobKeyword(key, parameters);
     const bind = (args: Args, kwargs: Kwargs, headers?: Kwargs): Args | Promise<Args> => {
       const value = check(args, argumentsWithoutJob(kwargs, acceptsKeyword, headers));
@@ -129,7 +134,7 @@ export function defineTask(
       ? readParameters(name, wrappedMethod, { bind: true, params })
       : readParameters(name, method, { bind: isBound, params });
   const { parameters } = signature;
-  checkKeyArguments({ name, kind: 'function', parameters, options: resolved });
+  checkKeyArguments({ ...shared, kind: 'function', parameters });
   const bindAll = compileBinding(functionName, signature, isBound || instance !== null);
   const names = parameters.map((parameter) => parameter.name);
   const acceptsKeyword = (key: string): boolean => acceptsJobKeyword(key, parameters);
@@ -142,10 +147,12 @@ export function defineTask(
   return Object.freeze({ ...shared, kind: 'function', parameters, bind, ...runs({ names, read }) });
 }
 
-/** @throws ConfigError if `limits.by` or `unique.by` names an argument that the task does not have. */
-export function checkKeyArguments(definition: Pick<TaskDefinition, 'name' | 'kind' | 'parameters' | 'options'>): void {
-  for (const option of ['limits', 'unique'] as const) {
-    const by = definition.options[option]?.by;
+/** @throws ConfigError if an option's `by` names an argument that the task does not have. */
+export function checkKeyArguments(
+  definition: Pick<TaskDefinition, 'name' | 'kind' | 'parameters' | 'options' | 'optionTable'>,
+): void {
+  for (const [option, row] of definition.optionTable) {
+    const by = row.by?.(definition.options);
     if (by !== undefined) checkKeyNames(definition.name, `${option}.by`, by, definition);
   }
 }

@@ -40,7 +40,7 @@ const READERS: readonly Reader[] = [
   },
   {
     setting: 'celeriac_python_tasks',
-    read: ({ config }) => pythonTasks(config.celeriacPythonTasks),
+    read: ({ config, registry }) => pythonTasks(config.celeriacPythonTasks, registry.optionTable),
     impact: 'no worker starts',
   },
   { setting: 'task_annotations', read: readAnnotations, impact: 'these tasks can neither run nor be sent' },

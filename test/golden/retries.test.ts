@@ -18,7 +18,8 @@ import {
 } from '../../src/protocol/task-message.ts';
 import type { RetryOutcome } from '../../src/tasks/outcome/outcome.ts';
 import { backoffSeconds } from '../../src/tasks/retry.ts';
-import { defineTask } from '../../src/tasks/task.ts';
+import { optionTable } from '../../src/tasks/options/table.ts';
+import { defineTask } from '../support/define-task.ts';
 import { parseRate } from '../../src/tasks/context/rate.ts';
 import { Request } from '../../src/worker/request/request.ts';
 import { sendRetry } from '../../src/worker/settling/retry-message.ts';
@@ -125,6 +126,7 @@ async function retried(pair: Pair): Promise<Attempt> {
   });
   const published: Envelope[] = [];
   const sender = new Sender({
+    optionTable: optionTable(),
     config: () => config,
     queues: () => new Queues(config),
     routes: () => new Routes(null),

@@ -7,6 +7,7 @@ import { BrokerKeys } from '../../src/broker/base/keys.ts';
 import { aclRule } from '../../src/broker/base/error-hints.ts';
 import { camelCase, SETTING_NAMES, SETTINGS, type Row } from '../../src/config/table.ts';
 import { dumps, loads } from '../../src/protocol/serializers/json.ts';
+import { TASK_OPTIONS } from '../../src/features/task-options.ts';
 
 const root = join(import.meta.dirname, '..', '..');
 const read = (path: string): string => readFileSync(join(root, path), 'utf8');
@@ -229,9 +230,7 @@ describe('docs/reference/compat.md', () => {
   });
 
   test('documents every task option', () => {
-    const [, fields = ''] =
-      /^const validators: [^]*? = \{\n([^]*?)\n\};/m.exec(read('src/tasks/options/options.ts')) ?? [];
-    const given = [...fields.matchAll(/^ {2}(\w+):/gm)].map(([, name = '']) => name);
+    const given = [...TASK_OPTIONS.keys()];
     expect(given.length).toBeGreaterThan(30);
     expect(tabled('## Task options')).toEqual(expect.arrayContaining(given));
   });
@@ -245,4 +244,13 @@ describe('docs/reference/compat.md', () => {
       [],
     );
   });
+});
+
+test('the reference of task options has exactly the options of the table, with their defaults', () => {
+  const rows = read('docs/reference/task-options.md').matchAll(/^\| `(\w+)` \| ([^|]+) \|/gm);
+  const documented = Object.fromEntries([...rows].map(([, option = '', text]) => [option, text]));
+  const expected = [...TASK_OPTIONS].map(
+    ([option, row]) => [option, 'default' in row ? `\`${JSON.stringify(row.default)}\`` : expect.any(String)] as const,
+  );
+  expect(documented).toEqual(Object.fromEntries(expected));
 });

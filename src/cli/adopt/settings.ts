@@ -8,12 +8,13 @@ import { checkSetting, isDefault } from '../../config/check.ts';
 import type { Row } from '../../config/row.ts';
 import { camelCase, environmentVariable, SETTINGS, type SettingName } from '../../config/table.ts';
 import { ConfigError } from '../../errors.ts';
-import { resolveTaskOptions } from '../../tasks/options/options.ts';
-import { inCamelCase, SHARED_OPTIONS } from '../../tasks/python-tasks.ts';
+import { resolveTaskOptions } from '../../tasks/options/table.ts';
+import { inCamelCase, isSharedOption } from '../../tasks/python-tasks.ts';
 import { maskSecrets } from '../../util/values/masked-url.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import { pythonObjectsIn, type Finding, type PythonApp, type PythonTask } from './python-app.ts';
 import { examineServers } from './servers.ts';
+import { TASK_OPTIONS } from '../../features/task-options.ts';
 
 type Options = Readonly<Record<string, unknown>>;
 
@@ -79,7 +80,7 @@ export function adopt(app: PythonApp): Adoption {
   }));
   findings.push(...callFindings(converted, tasks));
   const shared = tasks.flatMap(({ name, options }): [string, Options][] => {
-    const entries = Object.entries(options).filter(([option]) => SHARED_OPTIONS.has(camelCase(option)));
+    const entries = Object.entries(options).filter(([option]) => isSharedOption(camelCase(option), TASK_OPTIONS));
     return entries.length === 0 ? [] : [[name, Object.fromEntries(entries)]];
   });
   if (shared.length > 0) settings['celeriac_python_tasks'] = Object.fromEntries(shared);
@@ -219,7 +220,8 @@ function staticAnnotations(setting: unknown, findings: Finding[]): unknown {
 
 function validOptions(task: string, options: Options, findings: Finding[]): Options {
   const valid = Object.entries(options).filter(([option, value]) => {
-    const isValid = validationError(() => resolveTaskOptions(task, inCamelCase({ [option]: value }))) === undefined;
+    const isValid =
+      validationError(() => resolveTaskOptions(task, inCamelCase({ [option]: value }), TASK_OPTIONS)) === undefined;
     if (!isValid) findings.push({ kind: 'option', subject: option, details: [task] });
     return isValid;
   });

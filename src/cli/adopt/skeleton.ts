@@ -1,6 +1,6 @@
 /** Generates the file that `celeriac adopt --task` writes for the user to implement a Python task in TypeScript. */
 import { camelCase } from '../../config/table.ts';
-import { SHARED_OPTIONS } from '../../tasks/python-tasks.ts';
+import { isSharedOption } from '../../tasks/python-tasks.ts';
 import { snakeCase } from '../../util/values/snake-case.ts';
 import { pythonObjectsIn, type PythonParameter, type PythonTask } from './python-app.ts';
 import { isPickled, type Adoption } from './settings.ts';
@@ -14,6 +14,7 @@ import {
   literal,
   unusedName,
 } from './typescript.ts';
+import { TASK_OPTIONS } from '../../features/task-options.ts';
 
 /** The parts of a Python task that its TypeScript code must follow, as text, by the name under which a change is reported. */
 export type Outline = Readonly<Record<string, string>>;
@@ -73,7 +74,7 @@ function skeleton(task: PythonTask, name: string, adoption: Adoption, appFile: s
   const { parameters, params } = handlerParameters(task);
   const options = Object.entries(task.options);
   const own = options.filter(
-    ([option]) => !SHARED_OPTIONS.has(camelCase(option)) || EXECUTION_OPTIONS.has(camelCase(option)),
+    ([option]) => !isSharedOption(camelCase(option), TASK_OPTIONS) || EXECUTION_OPTIONS.has(camelCase(option)),
   );
   const property = ([option, value]: readonly [string, unknown]): string => `${camelCase(option)}: ${literal(value)}`;
   const firstErrors = own.find(([option]) => ERROR_OPTIONS.has(camelCase(option)));

@@ -1,7 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
 import { ConfigError } from '../../../src/errors.ts';
 import { annotated, misspelledAnnotations } from '../../../src/tasks/annotations.ts';
-import { defineTask } from '../../../src/tasks/task.ts';
+import { defineTask } from '../../support/define-task.ts';
 
 const task = defineTask('a', { rateLimit: '9/s', acksLate: true }, (x: number) => x);
 

@@ -3,6 +3,7 @@ import { expect, test } from '@jest/globals';
 import { Celeriac } from '../../../src/app/app.ts';
 import { pythonTasks } from '../../../src/tasks/python-tasks.ts';
 import { settingsWarnings } from '../../../src/worker/settings-warnings.ts';
+import { TASK_OPTIONS } from '../../../src/features/task-options.ts';
 
 test("call options override the Python decorator's options, which override the routes", () => {
   const { sender } = new Celeriac('shop', {
@@ -22,7 +23,7 @@ test.each([
   [{ python_lock: { library: 'once' } }, 'the option pythonLock.library must be'],
   [{ python_lock: { library: 'celery-once', key: ['a'] } }, 'pythonLock: unknown option "key" (did you mean "keys"?)'],
 ])('celeriac_python_tasks rejects the options %j', (options, error) => {
-  expect(() => pythonTasks({ mail: options })).toThrow(`celeriac_python_tasks: task "mail": ${error}`);
+  expect(() => pythonTasks({ mail: options }, TASK_OPTIONS)).toThrow(`celeriac_python_tasks: task "mail": ${error}`);
 });
 
 test('a worker warns if a variable listed in celeriacRequiredVariables is not set', async () => {

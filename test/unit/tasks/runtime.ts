@@ -3,7 +3,8 @@ import { MemoryKeyValue } from '../../../src/backend/key-value.ts';
 import { dumps } from '../../../src/protocol/serializers/json.ts';
 import { TaskContext, type TaskRuntime } from '../../../src/tasks/context/context.ts';
 import { createRequest, type TaskRequest } from '../../../src/tasks/outcome/request.ts';
-import { defineTask, type TaskDefinition } from '../../../src/tasks/task.ts';
+import type { TaskDefinition } from '../../../src/tasks/task.ts';
+import { defineTask } from '../../support/define-task.ts';
 
 export interface Recorded {
   readonly states: unknown[];

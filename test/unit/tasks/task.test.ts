@@ -2,7 +2,7 @@ import { describe, expect, test } from '@jest/globals';
 import { z } from 'zod';
 import { ConfigError, NotRegisteredError } from '../../../src/errors.ts';
 import { TaskRegistry } from '../../../src/tasks/registry.ts';
-import { defineTask } from '../../../src/tasks/task.ts';
+import { defineTask } from '../../support/define-task.ts';
 
 describe('a task definition', () => {
   test('binds and runs a plain handler', () => {

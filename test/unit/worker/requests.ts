@@ -6,7 +6,7 @@ import type { Crashes } from '../../../src/protocol/crashes.ts';
 import type { Envelope } from '../../../src/protocol/envelope.ts';
 import { readHeaders, readTaskBody } from '../../../src/protocol/task-message.ts';
 import { buildTaskMessage, type TaskMessageInput } from '../../../src/protocol/task-publish.ts';
-import { defineTask } from '../../../src/tasks/task.ts';
+import { defineTask } from '../../support/define-task.ts';
 import { Request } from '../../../src/worker/request/request.ts';
 import { compileTaskType } from '../../../src/worker/request/task-type.ts';
 

@@ -6,40 +6,10 @@
 import { ConfigError } from '../../../errors.ts';
 import type { LimitConfig } from './limit-config.ts';
 import { isObjectNotArray } from '../../../util/values/objects.ts';
-import { nearestOption } from '../../../util/values/nearest.ts';
 import { isKeyNames, type KeyNames } from '../../../tasks/arguments/argument-key.ts';
 import { readRate, invalidRateMessage } from '../../../tasks/context/rate.ts';
-
-/** A bound on how many calls of a task run at once, or on how often they start, across all celeriac workers. */
-export interface LimitOptions {
-  /**
-   * Maximum average start rate, evenly spaced: `'10/s'`, `'100/m'`, `'1000/h'`, or a number per second. A single period
-   * can have slightly more starts, so stay below a hard quota.
-   * @defaultValue no limit
-   */
-  readonly rate?: string | number;
-  /** Maximum number of tasks that run at the same time. @defaultValue no limit */
-  readonly concurrency?: number;
-  /**
-   * Applies the limit separately to each value of this argument. Accepts a name, a path such as `order.customer_id`, or
-   * a list of them.
-   * @defaultValue one limit for all calls
-   */
-  readonly by?: KeyNames;
-  /** The name of the limit. Tasks that use the same name share one limit. @defaultValue the task's name */
-  readonly name?: string;
-  /**
-   * If true, tasks with the same `by` value start in the order of their queue, on any number of workers. A task still
-   * counts against `concurrency` while it waits for a retry, so later ones cannot overtake it. Requires `concurrency`.
-   * @defaultValue false
-   */
-  readonly keepOrder?: boolean;
-  /**
-   * What to do if the `by` argument is missing or cannot be used as a key: run the task without the limit, or fail it.
-   * @defaultValue 'run'
-   */
-  readonly onBadKey?: 'run' | 'fail';
-}
+import type { LimitOptions } from '../../../tasks/options/feature-types.ts';
+import { checkOptionNames } from '../../../tasks/options/row.ts';
 
 /** The options of one queue in the `celeriac_queue_limits` setting. */
 export interface QueueLimitOptions extends Omit<LimitOptions, 'name'> {
@@ -86,16 +56,6 @@ function checkOptions(
   if (!isObjectNotArray(limits))
     throw new ConfigError(`${where} must be an object such as { concurrency: 5, by: 'tenant_id' }`);
   checkOptionNames(where, limits, known);
-}
-
-/** @throws ConfigError that names the first unknown option, and the known one that was probably meant. */
-export function checkOptionNames(where: string, options: object, known: readonly string[]): void {
-  for (const option of Object.keys(options)) {
-    if (known.includes(option)) continue;
-    const nearest = nearestOption(option, known);
-    const hint = nearest === null ? `known are ${known.join(', ')}` : `did you mean "${nearest}"?`;
-    throw new ConfigError(`${where}: unknown option "${option}" (${hint})`);
-  }
 }
 
 function checkValues(where: string, limits: Readonly<Record<string, unknown>>): void {

@@ -1,5 +1,5 @@
 /**
- * Defines the `pythonLock` option and computes the lock's Redis key in the same way as celery-once 3.0.1 and
+ * Computes the Redis key of the `pythonLock` option's lock in the same way as celery-once 3.0.1 and
  * celery-singleton 0.3.1.
  */
 import { createHash } from 'node:crypto';
@@ -9,23 +9,7 @@ import { dictEntries, isDict, pyRepr } from '../../../protocol/values/python-rep
 import { dateIsoformat, Decimal, PlainDate, PlainTime, Uuid } from '../../../protocol/values/typed-values.ts';
 import { isObjectNotArray } from '../../../util/values/objects.ts';
 import type { Args, Kwargs } from '../../../tasks/arguments/binding.ts';
-
-/** A lock that Python callers acquire when they send the task. */
-export interface PythonLock {
-  /** The Python package whose lock the worker releases. */
-  readonly library: 'celery-once' | 'celery-singleton';
-  /**
-   * The parameters of the Python function, such as `['order_id', '*args', '**kwargs']`.
-   * @defaultValue the handler's parameters in snake_case
-   */
-  readonly params?: readonly string[];
-  /** The parameters that form the lock key, as in `once={"keys": [...]}` or `unique_on`. @defaultValue all arguments */
-  readonly keys?: readonly string[];
-  /** Release the lock when the run starts. Applies only to celery-once. @defaultValue false */
-  readonly unlockBeforeRun?: boolean;
-  /** The value of celery-singleton's `singleton_key_prefix`. @defaultValue 'SINGLETONLOCK_' */
-  readonly keyPrefix?: string;
-}
+import type { PythonLock } from '../../../tasks/options/feature-types.ts';
 
 export interface LockedCall {
   readonly task: string;

@@ -8,9 +8,9 @@ import { replyError } from '../../../redis/base/errors.ts';
 import type { RedisArgument } from '../../../redis/base/port.ts';
 import * as reply from '../../../redis/scripting/reply.ts';
 import { defineScript, type ScriptCall, type TypedScript } from '../../../redis/scripting/script.ts';
+import type { OnDuplicate } from '../../../tasks/options/feature-types.ts';
 
 /** Determines how a call is handled if another call already holds its unique key. */
-export type OnDuplicate = 'skip' | 'join' | 'after';
 
 /** Identifies a message of a unique task. */
 export interface UniqueMessage {

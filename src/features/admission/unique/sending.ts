@@ -4,7 +4,7 @@
  * inherits the lock if its arguments produce the same key.
  */
 import type { Push } from '../../../broker/routing/producer.ts';
-import type { OnDuplicate } from './scripts.ts';
+import type { OnDuplicate } from '../../../tasks/options/feature-types.ts';
 import type { UniqueSends } from './sends.ts';
 import { encodeEnvelope, readBody, type Envelope } from '../../../protocol/envelope.ts';
 import { parseIso8601 } from '../../../protocol/values/iso8601.ts';

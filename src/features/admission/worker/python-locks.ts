@@ -12,7 +12,9 @@ import { bodyBytes } from '../../../protocol/envelope.ts';
 import { readTaskBody, type TaskBody } from '../../../protocol/task-message.ts';
 import type { RedisPort } from '../../../redis/base/port.ts';
 import { parseRedisTarget, type RedisTarget } from '../../../redis/address/url.ts';
-import { loadsWithFloats, pythonLockKey, type PythonLock } from '../unique/python-lock.ts';
+import { loadsWithFloats, pythonLockKey } from '../unique/python-lock.ts';
+import type { PythonLock } from '../../../tasks/options/feature-types.ts';
+import type { TaskRegistry } from '../../../tasks/registry.ts';
 import { pythonTasks, type PythonTask } from '../../../tasks/python-tasks.ts';
 import { setTimeout } from '../../../util/async/timers.ts';
 import { snakeCase } from '../../../util/values/snake-case.ts';
@@ -24,6 +26,7 @@ export interface PythonLocksApp {
   readonly config: Config;
   readonly logger: Logger;
   readonly broker: RedisPort;
+  readonly registry: TaskRegistry;
   /** Opens a Redis connection that is closed together with the app. */
   connectTo(target: RedisTarget): RedisPort;
 }
@@ -51,7 +54,7 @@ export class PythonLocks {
     // (`Config.backend_url` in celery-singleton). Look for them in the same place.
     const backendUrl = resultBackend?.startsWith('redis://') === true ? resultBackend : null;
     this.#app = app;
-    this.#adopted = pythonTasks(config.celeriacPythonTasks);
+    this.#adopted = pythonTasks(config.celeriacPythonTasks, app.registry.optionTable);
     this.#targets = {
       'celery-once': targetOf(celeriacOnceUrl, 'celeriac_once_url'),
       'celery-singleton': targetOf(celeriacSingletonUrl ?? backendUrl, 'celeriac_singleton_url'),

@@ -1,7 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
 import { ConfigError } from '../../../../src/errors.ts';
 import { parseLimitConfig, limitName } from '../../../../src/features/admission/limits/options.ts';
-import { defineTask } from '../../../../src/tasks/task.ts';
+import { defineTask } from '../../../support/define-task.ts';
 
 const define = (options: object) => () => defineTask('tasks.export', options, (tenant_id: string) => tenant_id);
 

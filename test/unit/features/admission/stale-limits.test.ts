@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { defineTask } from '../../../../src/tasks/task.ts';
+import { defineTask } from '../../../support/define-task.ts';
 import { isStaleLimit } from '../../../../src/features/admission/worker/stale-limits.ts';
 
 const tasks = {

@@ -2,7 +2,8 @@ import { expect, test } from '@jest/globals';
 import { ConfigError } from '../../../../src/errors.ts';
 import { annotated } from '../../../../src/tasks/annotations.ts';
 import { BadKey } from '../../../../src/tasks/arguments/argument-key.ts';
-import { defineTask, type TaskDefinition } from '../../../../src/tasks/task.ts';
+import type { TaskDefinition } from '../../../../src/tasks/task.ts';
+import { defineTask } from '../../../support/define-task.ts';
 import { uniqueReader } from '../../../../src/features/admission/unique/key.ts';
 
 const define = (options: object): TaskDefinition =>

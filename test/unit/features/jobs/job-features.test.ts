@@ -13,7 +13,7 @@ import { MemoryKeyValue } from '../../../../src/backend/key-value.ts';
 import { STANDARD_KEYS } from '../../../../src/features/jobs/store/keys.ts';
 import { TaskContext } from '../../../../src/tasks/context/context.ts';
 import { createRequest } from '../../../../src/tasks/outcome/request.ts';
-import { defineTask } from '../../../../src/tasks/task.ts';
+import { defineTask } from '../../../support/define-task.ts';
 import { parseThrottleRate, waitForPermit } from '../../../../src/tasks/context/throttle.ts';
 import { callDirectly } from '../../../../src/tasks/trace.ts';
 import { runTask } from '../../../../src/testing/index.ts';

@@ -9,7 +9,7 @@ import {
   keyReader,
   MAX_KEY_LENGTH,
 } from '../../../../src/tasks/arguments/argument-key.ts';
-import { defineTask } from '../../../../src/tasks/task.ts';
+import { defineTask } from '../../../support/define-task.ts';
 
 const task = defineTask('tasks.export', {}, (tenant_id: string, order: object, page = 1) => [tenant_id, order, page]);
 const schema = z.object({ tenant_id: z.string(), page: z.number() });

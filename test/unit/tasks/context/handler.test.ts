@@ -4,7 +4,7 @@ import { TaskHandler } from '../../../../src/tasks/context/handler.ts';
 import { TaskContext } from '../../../../src/tasks/context/context.ts';
 import { runEndHooks } from '../../../../src/tasks/hooks.ts';
 import { createRequest } from '../../../../src/tasks/outcome/request.ts';
-import { defineTask } from '../../../../src/tasks/task.ts';
+import { defineTask } from '../../../support/define-task.ts';
 import { runTask } from '../../../../src/tasks/trace.ts';
 import { recordingRuntime } from '../runtime.ts';
 

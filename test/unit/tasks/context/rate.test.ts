@@ -1,9 +1,10 @@
 import { expect, test } from '@jest/globals';
 import { ConfigError } from '../../../../src/errors.ts';
-import { resolveTaskOptions } from '../../../../src/tasks/options/options.ts';
+import { resolveTaskOptions } from '../../../../src/tasks/options/table.ts';
 import { parseLimitConfig } from '../../../../src/features/admission/limits/options.ts';
 import { parseRate, readRate } from '../../../../src/tasks/context/rate.ts';
 import { parseThrottleRate } from '../../../../src/tasks/context/throttle.ts';
+import { TASK_OPTIONS } from '../../../../src/features/task-options.ts';
 
 // The expected values come from `rate()` in Celery 5.7.
 test.each<[rate: unknown, perSecond: number]>([
@@ -31,7 +32,7 @@ test.each(['1/d', 'abc', '-1', '1__0', '10/ m', '10/m ', '10/M', '/m', 'inf', '1
 
 test.each<[who: string, read: (rate: string) => unknown]>([
   ['a setting', parseRate],
-  ['the option rateLimit', (rateLimit) => resolveTaskOptions('t', { rateLimit })],
+  ['the option rateLimit', (rateLimit) => resolveTaskOptions('t', { rateLimit }, TASK_OPTIONS)],
   ['the option limits', (rate) => parseLimitConfig('limits', { rate })],
   ['throttle', parseThrottleRate],
 ])('an invalid rate in %s throws an error that suggests the correct form', (_who, read) => {

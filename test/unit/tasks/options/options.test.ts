@@ -1,9 +1,10 @@
 import { describe, expect, test } from '@jest/globals';
 import { ConfigError } from '../../../../src/errors.ts';
-import { resolveTaskOptions } from '../../../../src/tasks/options/options.ts';
+import { resolveTaskOptions } from '../../../../src/tasks/options/table.ts';
+import { TASK_OPTIONS } from '../../../../src/features/task-options.ts';
 
 test("omitted task options get Celery's defaults, or stay undefined if a setting supplies them", () => {
-  expect(resolveTaskOptions('tasks.t', {})).toEqual({
+  expect(resolveTaskOptions('tasks.t', {}, TASK_OPTIONS)).toEqual({
     bind: false,
     typing: true,
     maxRetries: 3,
@@ -18,21 +19,23 @@ test("omitted task options get Celery's defaults, or stay undefined if a setting
 });
 
 test('an undefined task option gets its default, but null is kept', () => {
-  expect(resolveTaskOptions('tasks.t', { maxRetries: undefined, rateLimit: null })).toMatchObject({
+  expect(resolveTaskOptions('tasks.t', { maxRetries: undefined, rateLimit: null }, TASK_OPTIONS)).toMatchObject({
     maxRetries: 3,
     rateLimit: null,
   });
-  expect(resolveTaskOptions('tasks.t', { maxRetries: null }).maxRetries).toBeNull();
+  expect(resolveTaskOptions('tasks.t', { maxRetries: null }, TASK_OPTIONS).maxRetries).toBeNull();
 });
 
 test('resolved task options are frozen', () => {
-  const options = resolveTaskOptions('tasks.t', { acksLate: true });
+  const options = resolveTaskOptions('tasks.t', { acksLate: true }, TASK_OPTIONS);
   expect(() => Object.assign(options, { acksLate: false })).toThrow(TypeError);
 });
 
 // The client refuses to send such a task; a worker that has it registered must still start.
 test('a soft time limit above the hard limit is accepted at registration, as in Celery', () => {
-  expect(resolveTaskOptions('tasks.t', { softTimeLimit: 2, timeLimit: 1 })).toMatchObject({ softTimeLimit: 2 });
+  expect(resolveTaskOptions('tasks.t', { softTimeLimit: 2, timeLimit: 1 }, TASK_OPTIONS)).toMatchObject({
+    softTimeLimit: 2,
+  });
 });
 
 describe('resolveTaskOptions accepts', () => {
@@ -51,7 +54,7 @@ describe('resolveTaskOptions accepts', () => {
     ['params', []],
     ['onFailure', () => null],
   ])('%s: %p', (option, value) => {
-    expect(resolveTaskOptions('tasks.t', { [option]: value })).toHaveProperty(option, value);
+    expect(resolveTaskOptions('tasks.t', { [option]: value }, TASK_OPTIONS)).toHaveProperty(option, value);
   });
 });
 
@@ -74,7 +77,7 @@ describe('resolveTaskOptions rejects', () => {
     ['queue', '', 'a name, not ""'],
     ['beforeStart', {}, 'a function, not an object'],
   ])('%s: %p', (option, value, expected) => {
-    expect(() => resolveTaskOptions('tasks.t', { [option]: value })).toThrow(
+    expect(() => resolveTaskOptions('tasks.t', { [option]: value }, TASK_OPTIONS)).toThrow(
       new ConfigError(`task "tasks.t": the option ${option} must be ${expected}`),
     );
   });
@@ -96,7 +99,7 @@ describe('resolveTaskOptions rejects', () => {
     ['qwertyuiop', ''],
     ['toString', ''],
   ])('the unknown option %s', (option, hint) => {
-    expect(() => resolveTaskOptions('tasks.t', { [option]: 1 })).toThrow(
+    expect(() => resolveTaskOptions('tasks.t', { [option]: 1 }, TASK_OPTIONS)).toThrow(
       new ConfigError(`task "tasks.t": unknown option "${option}"${hint}`),
     );
   });
@@ -108,14 +111,16 @@ describe('resolveTaskOptions rejects', () => {
     [{ circuitBreaker: { failure: 2 } }, 'circuitBreaker: unknown option "failure" (did you mean "failures"?)'],
     [{ circuitBreaker: { failures: 0 } }, 'the option circuitBreaker.failures must be a whole number from 1, not 0'],
   ])('%j and names the invalid field', (options, message) => {
-    expect(() => resolveTaskOptions('t', options)).toThrow(new ConfigError(`task "t": ${message}`));
+    expect(() => resolveTaskOptions('t', options, TASK_OPTIONS)).toThrow(new ConfigError(`task "t": ${message}`));
   });
 
   test('the unknown option __proto__', () => {
-    expect(() => resolveTaskOptions('tasks.t', JSON.parse('{"__proto__": 1}'))).toThrow('unknown option "__proto__"');
+    expect(() => resolveTaskOptions('tasks.t', JSON.parse('{"__proto__": 1}'), TASK_OPTIONS)).toThrow(
+      'unknown option "__proto__"',
+    );
   });
 
   test.each([null, 5, [1], 'x'])('options that are %p', (options) => {
-    expect(() => resolveTaskOptions('tasks.t', options)).toThrow(ConfigError);
+    expect(() => resolveTaskOptions('tasks.t', options, TASK_OPTIONS)).toThrow(ConfigError);
   });
 });

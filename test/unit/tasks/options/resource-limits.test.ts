@@ -1,6 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { memoryLimitWarning, parseMemory } from '../../../../src/tasks/options/resource-limits.ts';
-import { resolveTaskOptions } from '../../../../src/tasks/options/options.ts';
+import { resolveTaskOptions } from '../../../../src/tasks/options/table.ts';
+import { TASK_OPTIONS } from '../../../../src/features/task-options.ts';
 
 test.each([
   [256, 256],
@@ -25,7 +26,7 @@ test.each<[unknown, RegExp]>([
   [5, /resourceLimits must be an object such as .*, not 5$/u],
   [null, /resourceLimits must be an object such as .*, not null$/u],
 ])('%j is refused as resourceLimits', (resourceLimits, message) => {
-  expect(() => resolveTaskOptions('t', { resourceLimits })).toThrow(message);
+  expect(() => resolveTaskOptions('t', { resourceLimits }, TASK_OPTIONS)).toThrow(message);
 });
 
 test('a memory limit far above the memory of the machine gets a warning that names the unit', () => {

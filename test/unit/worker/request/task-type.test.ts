@@ -2,7 +2,7 @@
 import { expect, test } from '@jest/globals';
 import { resolveConfig, type Settings } from '../../../../src/config/config.ts';
 import { ConfigError } from '../../../../src/errors.ts';
-import { defineTask } from '../../../../src/tasks/task.ts';
+import { defineTask } from '../../../support/define-task.ts';
 import { compileTaskType, type TaskType } from '../../../../src/worker/request/task-type.ts';
 
 function compile(options: object, settings: Settings = {}): TaskType {

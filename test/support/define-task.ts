@@ -1,0 +1,7 @@
+import { defineTask as define, type TaskDefinition } from '../../src/tasks/task.ts';
+import { TASK_OPTIONS } from '../../src/features/task-options.ts';
+
+/** Defines a task without an app. It accepts the options of all features. */
+export function defineTask(name: unknown, options: unknown, handler: unknown): TaskDefinition {
+  return define(name, options, handler, TASK_OPTIONS);
+}
