@@ -109,13 +109,7 @@ export type { Middleware } from './tasks/context/middleware.ts';
 export type { TaskHooks, TaskOptions } from './tasks/options/options.ts';
 export { circuitBreaker, type CircuitBreaker, type CircuitBreakerOptions } from './tasks/context/breaker.ts';
 export type { CacheOptions } from './tasks/context/caching.ts';
-export {
-  BaseTask,
-  CheckpointableTask,
-  DatabaseTask,
-  ResumableTask,
-  type Session,
-} from './tasks/context/job-handlers.ts';
+export { BaseTask, CheckpointableTask, DatabaseTask, ResumableTask, type Session } from './app/job-handlers.ts';
 export type { ThrottleOptions } from './tasks/context/throttle.ts';
 export { inBatches, type ProcessOptions, type ProcessResult } from './features/jobs/run/process-items.ts';
 export { Ignore, Pause, Reject, Retry } from './tasks/outcome/predicates.ts';

@@ -4,7 +4,7 @@
  */
 import type { Backend } from '../backend/backend.ts';
 import type { Config } from '../config/config.ts';
-import { METADATA_HEADER, resumedIds, RESUMES_HEADER } from '../features/jobs/store/message.ts';
+import { METADATA_HEADER, resumedIds, RESUMES_HEADER } from '../protocol/job-message.ts';
 import { PythonError } from '../protocol/exceptions.ts';
 import { REPLACED_KEYS_HEADER, replacedKeysAfter } from '../protocol/replaced-keys.ts';
 import type { ResultBase } from '../results/result-base.ts';

@@ -7,7 +7,7 @@ import type { Celeriac } from '../app/app.ts';
 import type { SendOptions } from '../client/send.ts';
 import { InputError, JobConflictError } from '../errors.ts';
 import { indexEntry } from '../features/jobs/store/ending.ts';
-import { METADATA_HEADER } from '../features/jobs/store/message.ts';
+import { METADATA_HEADER } from '../protocol/job-message.ts';
 import { userOf, type JobMeta } from '../features/jobs/store/meta.ts';
 import { nowIso, type JobStore } from '../features/jobs/store/store.ts';
 import { checkedOptions } from '../protocol/call-options.ts';

@@ -10,12 +10,7 @@ import type { Celeriac } from '../app/app.ts';
 import { DecodeError, JobConflictError } from '../errors.ts';
 import { withoutOrigin } from '../features/jobs/store/continuation.ts';
 import { indexEntry } from '../features/jobs/store/ending.ts';
-import {
-  CHECKPOINT_KEYWORDS,
-  METADATA_HEADER,
-  ORIGINAL_KEYWORD,
-  RESUMES_HEADER,
-} from '../features/jobs/store/message.ts';
+import { CHECKPOINT_KEYWORDS, METADATA_HEADER, ORIGINAL_KEYWORD, RESUMES_HEADER } from '../protocol/job-message.ts';
 import type { JobMeta } from '../features/jobs/store/meta.ts';
 import type { MessageRecord } from '../features/jobs/store/record.ts';
 import { FINAL_STATUSES, PAUSED } from '../features/jobs/store/status.ts';

@@ -8,7 +8,7 @@ import { CircuitOpenError, EncodeError } from '../errors.ts';
 import { type TaskContext } from './context/context.ts';
 import { isOneOf } from './outcome/failure.ts';
 import { type ResolvedTaskOptions } from './options/table.ts';
-import { argumentsWithoutJob } from '../features/jobs/store/message.ts';
+import { argumentsWithoutJob } from '../protocol/job-message.ts';
 import { acceptsJobKeyword, orderedNames, type Parameter } from './arguments/parameters.ts';
 import { isRetry, type Retry, type RetryPlan } from './outcome/predicates.ts';
 import { dumps, loads } from '../protocol/serializers/json.ts';

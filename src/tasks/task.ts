@@ -18,7 +18,7 @@ import { collectHooks, hasEndHooks } from './hooks.ts';
 import { acceptsJobKeyword, keyParameters, readParameters, type Parameter } from './arguments/parameters.ts';
 import { compileSchema } from './arguments/schema.ts';
 import { schemaKeys } from './arguments/standard-schema.ts';
-import { argumentsWithoutJob } from '../features/jobs/store/message.ts';
+import { argumentsWithoutJob } from '../protocol/job-message.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
 
 /** Any function that can be a handler. options/typing.ts infers the precise types. */

@@ -4,7 +4,7 @@
  * `resume` and `restart` write them.
  */
 import { ForbiddenError } from '../../errors.ts';
-import { CHECKPOINT_KEYWORDS, METADATA_KEYWORD, ORIGINAL_KEYWORD } from '../../features/jobs/store/message.ts';
+import { CHECKPOINT_KEYWORDS, METADATA_KEYWORD, ORIGINAL_KEYWORD } from '../../protocol/job-message.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
 

@@ -10,7 +10,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { type KeyValue } from '../../backend/key-value.ts';
 import { IllegalStateError } from '../../errors.ts';
 import { STANDARD_KEYS, type JobKeys } from '../../features/jobs/store/keys.ts';
-import { checkpointFromKwargs, isJobMessage } from '../../features/jobs/store/message.ts';
+import { checkpointFromKwargs, isJobMessage } from '../../protocol/job-message.ts';
 import { type ResultTuple } from '../../protocol/result-meta.ts';
 import { requestRetry, type RetryOptions } from './request-retry.ts';
 import { Checkpoint } from '../../features/jobs/run/checkpoint.ts';

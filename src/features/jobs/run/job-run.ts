@@ -6,7 +6,7 @@
 import type { KeyValue } from '../../../backend/key-value.ts';
 import { readMeta } from '../store/meta.ts';
 import type { JobKeys } from '../store/keys.ts';
-import { isJobMessage, readJobMessage, type JobMessageInfo } from '../store/message.ts';
+import { isJobMessage, readJobMessage, type JobMessageInfo } from '../../../protocol/job-message.ts';
 import type { Checkpoint } from './checkpoint.ts';
 import { JobLog } from './job-log.ts';
 import { Pause } from '../../../tasks/outcome/predicates.ts';

@@ -12,7 +12,7 @@ import {
   readJobMessage,
   resumedIds,
   RESUMES_HEADER,
-} from './message.ts';
+} from '../../../protocol/job-message.ts';
 import { mergeMeta, userOf } from './meta.ts';
 import type { MessageRecord } from './record.ts';
 import type { JobStore, StoredJob } from './store.ts';

@@ -1,6 +1,6 @@
 /** Writes a job's status to `job:meta:<id>`, and updates the sorted sets that list jobs by status. */
 import { indexEntry } from './ending.ts';
-import { readJobMessage } from './message.ts';
+import { readJobMessage } from '../../../protocol/job-message.ts';
 import type { JobMeta } from './meta.ts';
 import type { MessageRecord } from './record.ts';
 import { readStatus, type JobStatus } from './status.ts';

@@ -5,7 +5,7 @@
  */
 import { readCheckpoint } from './checkpoint.ts';
 import { continuedJobs, ownerOf, withoutContinuation } from './continuation.ts';
-import { CHECKPOINT_KEYWORDS } from './message.ts';
+import { CHECKPOINT_KEYWORDS } from '../../../protocol/job-message.ts';
 import { writeJobStatus } from './status-writer.ts';
 import type { MessageRecord } from './record.ts';
 import type { Candidate } from './scripts.ts';

@@ -10,7 +10,7 @@ import type { Backend } from '../../../backend/backend.ts';
 import type { Delivery } from '../../../broker/holding/delivery.ts';
 import { RedisReplyError, WorkerShutdownError } from '../../../errors.ts';
 import { currentJob } from '../store/current-job.ts';
-import { RESUMES_HEADER } from '../store/message.ts';
+import { RESUMES_HEADER } from '../../../protocol/job-message.ts';
 import { writeJobStatus } from '../store/status-writer.ts';
 import { recordOf, type MessageRecord } from '../store/record.ts';
 import { readStatus } from '../store/status.ts';

@@ -5,7 +5,7 @@
 import type { Backend } from '../../../backend/backend.ts';
 import { continuedJobs, ownerOf } from '../store/continuation.ts';
 import { closeJob, type JobEnding } from '../store/ending.ts';
-import { resumedIds } from '../store/message.ts';
+import { resumedIds } from '../../../protocol/job-message.ts';
 import type { JobStatus } from '../store/status.ts';
 import { nowIso, type JobStore } from '../store/store.ts';
 import type { Logger } from '../../../log.ts';

@@ -10,7 +10,7 @@ import { toWireException } from '../../../protocol/exceptions.ts';
 import type { ResultRecord, TaskMeta } from '../../../protocol/result-meta.ts';
 import { CANCELLED, finishIdleJob, STATUS_OF_STATE, type IdleJobPorts } from '../store/ending.ts';
 import { currentJob, type CurrentJob } from '../store/current-job.ts';
-import { checkpointFromKwargs } from '../store/message.ts';
+import { checkpointFromKwargs } from '../../../protocol/job-message.ts';
 import { recordOf, type MessageRecord } from '../store/record.ts';
 import { nowIso, type Shelving, type Start, type StoredJob } from '../store/store.ts';
 import { PAUSED } from '../store/status.ts';

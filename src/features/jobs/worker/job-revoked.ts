@@ -5,7 +5,7 @@
  * resume it later. The job's message is therefore kept, and its chain or chord is failed only after a grace period.
  */
 import { writeCheckpoint } from '../store/checkpoint.ts';
-import { checkpointFromKwargs } from '../store/message.ts';
+import { checkpointFromKwargs } from '../../../protocol/job-message.ts';
 import type { MessageRecord } from '../store/record.ts';
 import { readStatus } from '../store/status.ts';
 import type { JobStore } from '../store/store.ts';

@@ -23,7 +23,7 @@ import {
 } from '../store/continuation.ts';
 import { factsOf } from '../store/facts.ts';
 import type { Members } from '../store/members.ts';
-import { resumedIds, RESUMES_HEADER } from '../store/message.ts';
+import { resumedIds, RESUMES_HEADER } from '../../../protocol/job-message.ts';
 import { mergeMeta } from '../store/meta.ts';
 import { FINAL_STATUSES, isLost, statusOf, type JobStatus } from '../store/status.ts';
 import type { JobStore, StoredJob } from '../store/store.ts';

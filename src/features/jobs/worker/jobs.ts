@@ -13,7 +13,7 @@ import { settleJoined } from '../../../worker/settling/joined.ts';
 import { Checkpoint } from '../run/checkpoint.ts';
 import { jobKeys } from '../store/keys.ts';
 import { Members } from '../store/members.ts';
-import { isJobMessage } from '../store/message.ts';
+import { isJobMessage } from '../../../protocol/job-message.ts';
 import { JobStore } from '../store/store.ts';
 import { JobGate } from './job-gate.ts';
 import { jobStopMessage } from './job-log-messages.ts';

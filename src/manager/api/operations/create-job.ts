@@ -4,7 +4,7 @@
  */
 import type { z } from 'zod';
 import { ForbiddenError, InputError, JobConflictError } from '../../../errors.ts';
-import { METADATA_HEADER } from '../../../features/jobs/store/message.ts';
+import { METADATA_HEADER } from '../../../protocol/job-message.ts';
 import { dumps } from '../../../protocol/serializers/json.ts';
 import { validateEnvelope } from '../../../protocol/validate-envelope.ts';
 import { errorMessage } from '../../../util/values/error-message.ts';

@@ -13,7 +13,7 @@ import type { Settings } from '../../../../src/config/config.ts';
 import { mountManager } from '../../../../src/express/index.ts';
 import { HistoryKeys } from '../../../../src/features/history/keys.ts';
 import { Recorder } from '../../../../src/features/history/recorder.ts';
-import { ORIGINAL_KEYWORD } from '../../../../src/features/jobs/store/message.ts';
+import { ORIGINAL_KEYWORD } from '../../../../src/protocol/job-message.ts';
 import { startTestWorker } from '../../../../src/testing/index.ts';
 import { API_KEYS, keyOf, startJobApi, type JobApi } from '../../../support/job-api.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';

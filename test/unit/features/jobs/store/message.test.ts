@@ -5,7 +5,7 @@ import {
   checkpointFromKwargs,
   isJobMessage,
   readJobMessage,
-} from '../../../../../src/features/jobs/store/message.ts';
+} from '../../../../../src/protocol/job-message.ts';
 
 const nothing = (): boolean => false;
 

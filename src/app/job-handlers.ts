@@ -3,17 +3,17 @@
  * `job` option, they make every run a job, which can be listed, paused and resumed. One instance serves all runs, so
  * per-run data belongs in `this.task`.
  */
-import type { Checkpoint } from '../../features/jobs/run/checkpoint.ts';
-import { TaskHandler } from './handler.ts';
+import type { Checkpoint } from '../features/jobs/run/checkpoint.ts';
+import { TaskHandler } from '../tasks/context/handler.ts';
 import type {
   CollectedResult,
   CollectingOptions,
   ProcessOptions,
   ProcessResult,
   StatefulOptions,
-} from '../../features/jobs/run/process-items.ts';
-import type { TaskLogger } from '../outcome/task-logger.ts';
-import { defineResource, type Resource } from './resources.ts';
+} from '../features/jobs/run/process-items.ts';
+import type { TaskLogger } from '../tasks/outcome/task-logger.ts';
+import { defineResource, type Resource } from '../tasks/context/resources.ts';
 
 /** Base class for a handler whose every run is a job, with the methods that tasks of Python job managers have. */
 export abstract class BaseTask<App = unknown> extends TaskHandler<App> {

@@ -7,8 +7,8 @@
  *
  * These values are passed to the task's handler only if it declares a parameter of that name (see JobArguments).
  */
-import { textOrNull } from '../../../util/values/text-or-null.ts';
-import { isObjectNotArray } from '../../../util/values/objects.ts';
+import { textOrNull } from '../util/values/text-or-null.ts';
+import { isObjectNotArray } from '../util/values/objects.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
 
