@@ -2,7 +2,8 @@
  * The app, tasks, results, canvas, schedules, jobs and errors.
  * @module
  */
-export { RedBeat, type RedBeatEntryOptions } from './beat/redbeat/redbeat.ts';
+export { type RedBeatEntryOptions } from './beat/redbeat/redbeat.ts';
+export { RedBeat } from './app/redbeat.ts';
 export type { RedBeatEntry } from './beat/redbeat/record.ts';
 export { crontab, type CrontabField, type CrontabOptions } from './beat/schedules/crontab.ts';
 export { schedule, type IntervalOptions } from './beat/schedules/interval.ts';
@@ -104,7 +105,7 @@ export {
   type TaskLogger,
 } from './tasks/context/context.ts';
 export { Checkpoint } from './features/jobs/run/checkpoint.ts';
-export { TaskHandler } from './tasks/context/handler.ts';
+export { TaskHandler } from './app/task-handler.ts';
 export type { Middleware } from './tasks/context/middleware.ts';
 export type { TaskHooks, TaskOptions } from './tasks/options/options.ts';
 export { circuitBreaker, type CircuitBreaker, type CircuitBreakerOptions } from './tasks/context/breaker.ts';

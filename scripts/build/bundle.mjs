@@ -24,6 +24,12 @@ const ENTRIES = [
   'worker/pool/child/child-main',
 ];
 
+/**
+ * The entries whose source has another path, because src/app composes them for the core.
+ * @type {Record<string, string>}
+ */
+const SOURCES = { 'worker/pool/child/child-main': 'app/pool-child' };
+
 /** Threads that share no code with the program: each loads one file. */
 const THREADS = [
   'broker/leases/lease-thread',
@@ -84,8 +90,9 @@ export async function bundle() {
  * @param {import('rolldown').OutputOptions['codeSplitting']} codeSplitting
  */
 function esModules(entries, codeSplitting) {
+  const input = Object.fromEntries(entries.map((name) => [name, inRoot('src', `${SOURCES[name] ?? name}.ts`)]));
   return generate(
-    { input: Object.fromEntries(entries.map((name) => [name, inRoot('src', `${name}.ts`)])), plugins: sourcePlugins() },
+    { input, plugins: sourcePlugins() },
     { format: 'es', entryFileNames: '[name].js', chunkFileNames: 'parts/[name].js', codeSplitting },
   );
 }

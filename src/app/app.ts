@@ -5,17 +5,33 @@
 import { appParts, CoreApp } from '../client/app.ts';
 import type { CommandKind } from '../client/control/commands.ts';
 import type { CommandHandler, CommandOptions } from '../client/control/registry.ts';
+import type { Feature } from '../client/feature.ts';
 import { Task, type ClientTask } from '../client/task.ts';
 import type { Settings } from '../config/config.ts';
+import { admission } from '../features/admission/feature.ts';
+import { jobs } from '../features/jobs/feature.ts';
 import { announceSend } from '../features/history/announced-sends.ts';
 import { TaskHistory } from '../operations/history/history.ts';
 import type { OperationsPorts } from '../operations/base/ports.ts';
 import type { Whereabouts, WhyOptions } from '../operations/state/task-location.ts';
 import type { TaskContext } from '../tasks/context/context.ts';
 import type { Middleware } from '../tasks/context/middleware.ts';
+import { optionTable } from '../tasks/options/table.ts';
 import type { DefineTask } from '../tasks/options/typing.ts';
 import { defineTask } from '../tasks/task.ts';
 import { Control } from './control.ts';
+
+// Brings the job members of `TaskContext` into the declarations of every entry that names the app.
+export type { JobContext } from '../features/jobs/run/context.ts';
+
+/**
+ * The features that take part in sending and in the runs of tasks. A worker uses this list and not its app's, because
+ * the app may come from another installed copy of the package.
+ */
+export const FEATURES: readonly Feature[] = [jobs, admission];
+
+/** The task options of the core and of all features, for code that has no app. */
+export const TASK_OPTIONS = optionTable(FEATURES);
 
 /**
  * An application: its settings, its tasks and its connections. Celery: `Celery`.
@@ -55,7 +71,7 @@ export class Celeriac extends CoreApp {
    * the settings are first used.
    */
   constructor(name: string, settings: Settings = {}) {
-    super(name, settings);
+    super(name, settings, FEATURES);
   }
 
   /**

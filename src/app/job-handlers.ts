@@ -4,7 +4,7 @@
  * per-run data belongs in `this.task`.
  */
 import type { Checkpoint } from '../features/jobs/run/checkpoint.ts';
-import { TaskHandler } from '../tasks/context/handler.ts';
+import { TaskHandler } from './task-handler.ts';
 import type {
   CollectedResult,
   CollectingOptions,

@@ -6,10 +6,16 @@ import { FailureHistory } from '../features/history/worker/failure-history.ts';
 import { Jobs } from '../features/jobs/worker/jobs.ts';
 import type { Composition, Parts } from '../worker/parts.ts';
 import { CoreWorker } from '../worker/worker.ts';
+import type { WorkerOptions } from '../worker/options.ts';
+import { FEATURES, type Celeriac } from './app.ts';
 
-export type { WorkerOptions } from '../worker/options.ts';
+export type { WorkerOptions };
 
 export class Worker extends CoreWorker {
+  constructor(app: Celeriac, options: WorkerOptions) {
+    super(app, options, FEATURES);
+  }
+
   protected override compose(parts: Parts): Composition {
     return composeWorker(parts);
   }

@@ -4,7 +4,7 @@ import { isGiven } from '../config/config.ts';
 import { InputError, RedisReplyError } from '../errors.ts';
 import { readEntries } from './entries.ts';
 import type { EntryDefinition } from './entry.ts';
-import { RedBeat } from './redbeat/redbeat.ts';
+import { CoreRedBeat } from './redbeat/redbeat.ts';
 import { publishEntry } from './send.ts';
 
 /** Callback that throws if the caller is not allowed to run the given task. */
@@ -76,8 +76,8 @@ function entryInSettings(app: CoreApp, name: string): EntryDefinition | null {
   return runsRedBeat(app) ? null : (readEntries(app).find((entry) => entry.name === name) ?? null);
 }
 
-export async function withRedBeat<T>(app: CoreApp, use: (redbeat: RedBeat) => Promise<T>): Promise<T> {
-  const redbeat = new RedBeat(app);
+export async function withRedBeat<T>(app: CoreApp, use: (redbeat: CoreRedBeat) => Promise<T>): Promise<T> {
+  const redbeat = new CoreRedBeat(app);
   try {
     return await use(redbeat);
   } finally {

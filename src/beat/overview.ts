@@ -10,7 +10,7 @@ import { scheduleContext } from './context.ts';
 import { readEntries, readEntry } from './entries.ts';
 import type { EntryRuns } from './entry.ts';
 import { hasOwnEntries, namesRedBeat, runsRedBeat, usesRedBeat, withRedBeat } from './manage.ts';
-import type { RedBeat } from './redbeat/redbeat.ts';
+import type { CoreRedBeat } from './redbeat/redbeat.ts';
 import { readReports, type BeatReport } from './reports.ts';
 import { peekRuns } from './runs-file.ts';
 import type { EntryStatus } from './scheduler.ts';
@@ -80,7 +80,7 @@ function merge(sources: readonly [ScheduleOverview, ScheduleOverview]): Schedule
   return { entries: [...byName.values()], beat: { state, detail: beats.map(({ detail }) => detail).join(' ') } };
 }
 
-async function fromRedBeat(app: CoreApp, redbeat: RedBeat): Promise<ScheduleOverview> {
+async function fromRedBeat(app: CoreApp, redbeat: CoreRedBeat): Promise<ScheduleOverview> {
   const overviews = (await redbeat.dueTimes(MAX_ENTRIES)).map(async ({ name, dueAt }): Promise<EntryOverview[]> => {
     const entry = await redbeat.load(name).catch(() => undefined);
     if (entry === null) return [];

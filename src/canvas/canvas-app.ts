@@ -1,4 +1,4 @@
-/** The operations that signatures need from an app: sending tasks and creating results. `AppCanvas` implements them. */
+/** The operations that signatures need from an app: sending tasks and creating results. `app.canvas` implements them. */
 import type { Config } from '../config/config.ts';
 import type { ResultTuple } from '../protocol/result-meta.ts';
 import type { AsyncResult } from '../results/async-result.ts';

@@ -4,9 +4,7 @@
  */
 import type { Backend } from '../backend/backend.ts';
 import type { Config } from '../config/config.ts';
-import { METADATA_HEADER, resumedIds, RESUMES_HEADER } from '../protocol/job-message.ts';
 import { PythonError } from '../protocol/exceptions.ts';
-import { REPLACED_KEYS_HEADER, replacedKeysAfter } from '../protocol/replaced-keys.ts';
 import type { ResultBase } from '../results/result-base.ts';
 import { annotated } from '../tasks/annotations.ts';
 import { runAsCurrent, type TaskCanvas, type TaskContext } from '../tasks/context/context.ts';
@@ -14,17 +12,27 @@ import { replacedBy, replacedWith, type Ignore, type Replacement } from '../task
 import type { TaskRequest } from '../tasks/outcome/request.ts';
 import type { TaskRegistry } from '../tasks/registry.ts';
 import type { TaskDefinition } from '../tasks/task.ts';
-import { uniqueReader } from '../features/admission/unique/key.ts';
 import type { CanvasApp } from './canvas-app.ts';
 import { Chain } from './chain.ts';
 import { Chord } from './chord.ts';
 import { Group } from './group.ts';
-import { withHeaders } from './headers.ts';
 import { pipe } from './pipe.ts';
 import { asSignature, Signature } from './signature.ts';
 import { isObjectNotArray, listOf } from '../util/values/objects.ts';
+import { nested } from './nesting.ts';
+
+type Headers = TaskRequest['headers'];
+
+/** Lets a feature pass something on from a task to its replacement. A hook returns undefined if there is nothing. */
+export interface ReplacementHooks {
+  /** Returns additional headers for every task of the replacement. */
+  replacementHeaders?(request: TaskRequest, definition: TaskDefinition | undefined): Headers | undefined;
+  /** Returns all headers for the task that takes over the id, given its own. */
+  heirHeaders?(request: TaskRequest, own: Headers): Headers | undefined;
+}
 
 export interface RunningTaskPorts {
+  readonly features: readonly ReplacementHooks[];
   readonly app: CanvasApp & { readonly config: Config; readonly registry: TaskRegistry };
   readonly backend: () => Backend | Promise<Backend>;
 }
@@ -36,17 +44,22 @@ export function taskCanvas(ports: RunningTaskPorts): TaskCanvas {
   };
 }
 
-async function replace(context: TaskContext, given: unknown, { app }: RunningTaskPorts): Promise<Ignore> {
+async function replace(context: TaskContext, given: unknown, { app, features }: RunningTaskPorts): Promise<Ignore> {
   const { request } = context;
   const signature = asSignature(given, app);
   const definition = app.registry.find(context.name);
-  const ownKey = definition && uniqueKeyOf(request, annotated(definition, app.config.taskAnnotations));
-  const keys = replacedKeysAfter(request.headers, request.id, ownKey ?? null);
+  const configured = definition && annotated(definition, app.config.taskAnnotations);
+  const added = features
+    .map((feature) => feature.replacementHeaders?.(request, configured))
+    .filter((headers) => headers !== undefined);
   // `prepareReplacement` writes this task's id and callbacks into the signature. Give it a copy, because user code may
   // pass the same signature object to `replace()` in many tasks.
-  const copy = keys.length === 0 ? signature.copy() : withHeaders(signature, { [REPLACED_KEYS_HEADER]: keys });
+  const copy =
+    added.length === 0
+      ? signature.copy()
+      : added.reduce<Signature>((last, headers) => withHeaders(last, headers), signature);
   const replacement = prepareReplacement(request, copy, app);
-  passOnResumedJobs(request, replacement);
+  setHeirHeaders(request, replacement, features);
   await definition?.hooks.onReplace?.(context, replacement);
   if (request.isEager) {
     const result = await runAsCurrent(context, () => replacement.runEagerly([], {}, {}));
@@ -57,12 +70,6 @@ async function replace(context: TaskContext, given: unknown, { app }: RunningTas
   const sent = runAsCurrent(context, () => describe(request.id, replacement, app));
   await runAsCurrent(context, () => replacement.dispatch([], {}, {}));
   return replacedWith(sent);
-}
-
-/** Returns the key of a task that has the `unique` option, or null. */
-function uniqueKeyOf({ args, kwargs }: TaskRequest, definition: TaskDefinition): string | null {
-  const key = definition.options.unique === undefined ? null : uniqueReader(definition)(args, kwargs);
-  return typeof key === 'string' ? key : null;
 }
 
 /** Describes a replacement for the worker, which decides what it inherits (features/admission/worker/continuation.ts). */
@@ -77,16 +84,13 @@ function describe(id: string, replacement: Signature, { canvas }: CanvasApp): Re
   return { call: queue === undefined ? null : { task, args, kwargs, queue }, ignoresResult };
 }
 
-/**
- * A resumed job also stores its outcome under the ids of the jobs that it resumed, because callers wait for those. The
- * task that takes over its id must do the same, so it becomes a job too.
- */
-function passOnResumedJobs({ id, headers }: TaskRequest, replacement: Signature): void {
-  const resumed = resumedIds(headers);
-  const heir = resumed.length === 0 ? undefined : heirOf(id, replacement);
-  if (heir === undefined) return;
-  const own = isObjectNotArray(heir.options['headers']) ? heir.options['headers'] : {};
-  heir.options['headers'] = { [METADATA_HEADER]: headers[METADATA_HEADER] ?? {}, ...own, [RESUMES_HEADER]: resumed };
+function setHeirHeaders(request: TaskRequest, replacement: Signature, features: readonly ReplacementHooks[]): void {
+  const options = heirOf(request.id, replacement)?.options;
+  if (options === undefined) return;
+  for (const feature of features) {
+    const headers = feature.heirHeaders?.(request, isObjectNotArray(options['headers']) ? options['headers'] : {});
+    if (headers !== undefined) options['headers'] = headers;
+  }
 }
 
 /** Returns the task of a replacement that has taken over the id. */
@@ -185,4 +189,28 @@ async function addToChord(
 /** Creates Celery's ImproperlyConfigured error. */
 function improperlyConfigured(message: string): PythonError {
   return new PythonError('ImproperlyConfigured', [message], { module: 'celery.exceptions' });
+}
+
+/** Returns a copy in which every task, callback and errback has these headers beside its own. */
+function withHeaders(signature: Signature, headers: Readonly<Record<string, unknown>>): Signature {
+  return nested(() => {
+    const copy = signature.copy();
+    const { options } = copy;
+    const visit = (part: unknown): Signature => withHeaders(asSignature(part, signature.app), headers);
+    const parts = partsOf(copy);
+    parts?.forEach((part, index) => (parts[index] = visit(part)));
+    if (copy instanceof Chord && copy.body !== null) (copy as Chord).body = visit(copy.body);
+    for (const name of ['link', 'link_error'])
+      if (options[name] != null) options[name] = listOf(options[name]).map(visit);
+    // The headers of a chain, group or chord replace those of its tasks. So it gets these only if it has some already.
+    const own = options['headers'];
+    if (parts === null || own !== undefined) options['headers'] = { ...(isObjectNotArray(own) && own), ...headers };
+    return copy;
+  });
+}
+
+/** Returns the steps of a chain, the members of a group or the header of a chord. Returns null for a single task. */
+function partsOf(signature: Signature): Signature[] | null {
+  const hasParts = signature instanceof Chain || signature instanceof Group || signature instanceof Chord;
+  return hasParts ? signature.tasks : null;
 }

@@ -28,18 +28,17 @@ import { constructorParameters } from '../tasks/arguments/parameters.ts';
 import { TaskRegistry } from '../tasks/registry.ts';
 import type { TaskDefinition } from '../tasks/task.ts';
 import type { AnyKwargs } from '../tasks/options/typing.ts';
-import { definedOnly } from '../util/values/defined-only.ts';
 import { LamportClock } from '../util/values/lamport-clock.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
 import { CommandRegistry } from './control/registry.ts';
-import type { CanvasPort } from '../canvas/canvas-app.ts';
+import type { CanvasPort, TaskCall } from '../canvas/canvas-app.ts';
 import { signature, type SignatureOptions } from '../canvas/canvas.ts';
 import type { Signature, SignatureLike, TaskSignature } from '../canvas/signature.ts';
 import { AsyncResult } from '../results/async-result.ts';
 import { GroupResult } from '../results/group-result.ts';
 import { resultFromTuple } from '../results/read-tuple.ts';
 import type { ResultBase } from '../results/result-base.ts';
-import type { ControlPorts, CoreControl } from './control/control.ts';
+import type { CoreControl } from './control/control.ts';
 import { Revoked } from './control/revoked.ts';
 import { ConfiguredTasks } from './configured-tasks.ts';
 import { Connection } from './connection.ts';
@@ -47,7 +46,6 @@ import { AppEvents } from './events.ts';
 import { Routes } from './routes.ts';
 import { setupSecurity, type SecurityOptions } from './security.ts';
 import { Sender, type SendOptions } from './send.ts';
-import { AppCanvas } from './app-canvas.ts';
 import { registerBuiltins } from './builtins.ts';
 import { runEagerly } from './eager.ts';
 import { IgnoredResults } from './ignored-results.ts';
@@ -55,18 +53,22 @@ import { localRuntime } from './local-runtime.ts';
 import { PeriodicTasks, type PeriodicCall, type PeriodicOptions } from './periodic.ts';
 import { RemoteTask } from './remote-task.ts';
 import { TaskModules } from './task-modules.ts';
-import { uniqueSending } from '../features/admission/unique/sending.ts';
 import { UnservedQueues } from './unserved-queues.ts';
 import { Task, type TaskPorts } from './task.ts';
-import { TASK_OPTIONS } from '../features/task-options.ts';
+import type { Feature, SendingParts } from './feature.ts';
+import { findCurrentTask } from '../tasks/context/context.ts';
+import { fromWireOptions, toWireOptions } from '../tasks/options/send-options.ts';
+import { optionTable } from '../tasks/options/table.ts';
 
 /** The key of an app's inner parts. It is the same in every installed copy of this package. */
 export const appParts = Symbol.for('celeriac.appParts');
 
 /** The inner parts of an app, which the layers above the client build on. */
-export interface AppParts extends ControlPorts {
-  readonly broker: () => Connection;
+export interface AppParts extends SendingParts {
+  readonly config: () => Config;
+  readonly logger: () => Logger;
   readonly middleware: Middleware[];
+  /** Dependencies shared by all `Task` objects of the app. */
   readonly taskPorts: TaskPorts;
 }
 
@@ -80,13 +82,7 @@ export abstract class CoreApp {
   /** The app's display name. */
   readonly name: string;
   /** @internal */
-  readonly registry = new TaskRegistry(
-    (name) =>
-      this.logger.warn(
-        `Task "${name}" is registered twice, and only the last handler will run. Rename one of the two.`,
-      ),
-    TASK_OPTIONS,
-  );
+  readonly registry: TaskRegistry;
   /** @internal */
   readonly errors = new ErrorRegistry(() => this.config.taskRemoteTracebacks);
   /** The remote control commands, both built-in and custom. @internal */
@@ -123,104 +119,67 @@ export abstract class CoreApp {
   });
   #backend: Promise<Backend> | undefined;
   readonly #sender: Sender;
-  readonly #revoked = new Revoked({
-    store: () => {
-      const { redis, settings } = this.#connection();
-      return revokedStore(this.config, redis, settings.keys);
-    },
-    logger: () => this.logger,
-  });
   readonly #modules = new TaskModules(() => this.config);
   /** The interface through which signatures send tasks. @internal */
-  readonly canvas: CanvasPort = new AppCanvas({
+  readonly canvas: CanvasPort = {
     config: () => this.config,
-    backend: () => this.backend(),
-    errors: this.errors,
-    send: async (name, options) => {
-      const definition = this.registry.find(name);
-      const result = await (definition === undefined
-        ? this.#send(name, options)
-        : this.#taskOf(definition).applyAsync(options));
-      this.#unserved.onFollowUp(result);
-      return result;
+    results: {
+      backend: () => this.backend(),
+      errors: this.errors,
+      revoke: async (ids, options) => void (await this.control.revoke(ids, options)),
+      whyPending: (result) => this.#unserved.reasonFor(result),
+      ignored: new IgnoredResults(
+        this,
+        (task) => (this.#ownOptionsOf(task) ?? this.#sender.routed(task, {})).ignoreResult,
+      ),
+      read: (tuple) => resultFromTuple(tuple, this.canvas.results),
     },
-    applyEagerly: (name, options) => this.#taskOf(this.registry.get(name)).apply(options),
-    ownOptionsOf: (name) => {
-      const definition = this.registry.find(name);
-      return definition === undefined ? {} : this.sendOptionsOf(definition);
-    },
-    queueOf: (name, options) => this.sender.queueOf(name, options),
-    whyPending: (result) => this.#unserved.reasonFor(result),
-    ignored: new IgnoredResults({
-      config: () => this.config,
-      optionOf: (name) => {
-        const definition = this.registry.find(name);
-        return (definition === undefined ? this.#sender.routed(name, {}) : this.sendOptionsOf(definition)).ignoreResult;
-      },
-      logger: () => this.logger,
-    }),
-    revoke: async (ids, options) => {
-      await this.control.revoke(ids, options);
-    },
-  });
-  readonly #unserved = new UnservedQueues({
-    queues: () => this.queues,
-    control: () => this.control,
-    hasMessages: async (queue) => {
-      const { redis, settings } = this.#connection();
-      const lists = settings.prioritySteps.map((step) => settings.keys.list(queue, step));
-      return (await redis.command('EXISTS', ...lists)) !== 0;
-    },
-    routed: (task, route) => this.#sender.routed(task, definedOnly(route) as SendOptions),
-  });
-  readonly #localRuntime = localRuntime<CoreApp>(this);
-  /** Dependencies shared by all `Task` objects of this app. */
-  readonly #taskPorts: TaskPorts = {
-    send: (definition, options) => this.#sendDefined(definition, options),
-    config: () => this.config,
-    app: () => this,
-    runtime: this.#localRuntime,
-    applyEagerly: (definition, options) =>
-      runEagerly(this.#configured.annotate(definition), options, {
-        config: this.config,
-        backend: () => this.backend(),
-        runtime: this.#localRuntime,
-        app: this,
-        logger: () => this.logger,
-      }),
+    send: (call) => this.#sendSignature(call.task, optionsOf(call)),
+    applyEagerly: (call) => this.#taskOf(this.registry.get(call.task)).apply(optionsOf(call)),
+    ownOptionsOf: (task) => toWireOptions(this.#ownOptionsOf(task) ?? {}),
+    queueOf: (call) => this.#sender.queueOf(call.task, { ...this.#ownOptionsOf(call.task), ...optionsOf(call) }),
+    addTrail: (result) => findCurrentTask()?.addTrail(result),
   };
-  /** @internal */
-  readonly [appParts]: AppParts = {
-    config: () => this.config,
-    logger: () => this.logger,
-    broker: () => this.#connection(),
-    revoked: this.#revoked,
-    middleware: [],
-    taskPorts: this.#taskPorts,
-  };
+  readonly #unserved: UnservedQueues = new UnservedQueues(this, () => this.#connection());
+  readonly [appParts]: AppParts;
 
-  constructor(name: string, settings: Settings) {
+  constructor(name: string, settings: Settings, features: readonly Feature[]) {
     this.name = name;
     this.#settings = settings;
-    this.#sender = new Sender({
-      optionTable: this.registry.optionTable,
+    const warn = (task: string): void =>
+      this.logger.warn(
+        `Task "${task}" is registered twice, and only the last handler will run. Rename one of the two.`,
+      );
+    this.registry = new TaskRegistry(warn, optionTable(features));
+    const runtime = localRuntime<CoreApp>(this, features);
+    const parts: AppParts = {
       config: () => this.config,
-      queues: () => this.queues,
-      routes: () => (this.#routes ??= new Routes(this.config.taskRoutes)),
-      producer: () => this.#connection().producer,
-      bindings: () => this.#connection().bindings,
-      events: () => this.#connection().events,
-      debounced: () => this.#connection().debounced,
-      findUnique: uniqueSending({
-        registry: this.registry,
-        annotate: (definition) => this.#configured.annotate(definition),
-        redis: () => this.#connection().redis,
-        sends: () => this.#connection().uniqueSends,
-      }),
-      isRevoked: (id) => this.#revoked.has(id),
       logger: () => this.logger,
-    });
-    registerBuiltins(this);
+      broker: () => this.#connection(),
+      configured: this.#configured,
+      revoked: new Revoked({
+        store: () => {
+          const broker = this.#connection();
+          return revokedStore(this.config, broker.redis, broker.settings.keys);
+        },
+        logger: () => this.logger,
+      }),
+      middleware: [],
+      taskPorts: {
+        runtime,
+        send: async (definition, options) =>
+          this.#send(definition.name, { ...this.sendOptionsOf(definition), ...options }),
+        applyEagerly: (definition, options) => runEagerly(this.#configured.annotate(definition), options, runtime),
+      },
+    };
+    this[appParts] = parts;
+    const routes = (): Routes => (this.#routes ??= new Routes(this.config.taskRoutes));
+    const hooks = features.flatMap((feature) => feature.sending?.(this, parts) ?? []);
+    this.#sender = new Sender(
+      { ...parts, queues: () => this.queues, routes, optionTable: this.registry.optionTable },
+      hooks,
+    );
+    registerBuiltins(this, features);
   }
 
   /** The effective settings. They are resolved on first access and then cached. */
@@ -514,11 +473,19 @@ export abstract class CoreApp {
   }
 
   #taskOf(definition: TaskDefinition): Task<readonly unknown[]> {
-    return new Task(definition, this.#taskPorts);
+    return new Task(definition, this[appParts].taskPorts);
   }
 
-  async #sendDefined(definition: TaskDefinition, options: SendOptions): Promise<AsyncResult> {
-    return this.#send(definition.name, { ...this.sendOptionsOf(definition), ...options });
+  #ownOptionsOf(name: string): SendOptions | undefined {
+    const definition = this.registry.find(name);
+    return definition && this.sendOptionsOf(definition);
+  }
+
+  async #sendSignature(name: string, options: SendOptions): Promise<AsyncResult> {
+    const definition = this.registry.find(name);
+    const result = await (definition ? this.#taskOf(definition).applyAsync(options) : this.#send(name, options));
+    this.#unserved.onFollowUp(result);
+    return result;
   }
 
   #connection(): Connection {
@@ -536,4 +503,8 @@ export abstract class CoreApp {
     }
     return this.#broker;
   }
+}
+
+function optionsOf({ args, kwargs, options, argsAsList }: TaskCall): SendOptions {
+  return { ...fromWireOptions(options), args, kwargs, ...(argsAsList ? { argsAsList } : {}) };
 }

@@ -8,28 +8,23 @@ import type { FollowUpApp } from '../canvas/follow-ups/ports.ts';
 import { Chord } from '../canvas/chord.ts';
 import { Chunks } from '../canvas/maps.ts';
 import { asSignature, type SignatureLike } from '../canvas/signature.ts';
-import type { Config } from '../config/config.ts';
 import { PythonError } from '../protocol/exceptions.ts';
-import { TaskContext } from '../tasks/context/context.ts';
+import { createContext, type TaskContext, type TaskRuntime } from '../tasks/context/context.ts';
 import { progressOf, withProgress } from '../tasks/map-steps.ts';
-import type { TaskRegistry } from '../tasks/registry.ts';
 import { createRequest } from '../tasks/outcome/request.ts';
 import { defineTask } from '../tasks/task.ts';
 import { callDirectly } from '../tasks/trace.ts';
 import { unlockChord } from './chord-unlock.ts';
-import { cleanupCompletedJobs, healthCheck, type MaintenanceApp } from '../features/jobs/maintenance.ts';
 import { localRuntime, type RuntimeApp } from './local-runtime.ts';
 import { isPlainObject } from '../util/values/objects.ts';
+import type { Feature, FeatureApp } from './feature.ts';
 
 type Parameters = readonly unknown[];
 
 /** The parts of the app that the built-in tasks use. */
-export interface BuiltinsApp extends FollowUpApp, RuntimeApp, MaintenanceApp {
-  readonly config: Config;
-  readonly registry: TaskRegistry;
-}
+type BuiltinsApp = FollowUpApp & RuntimeApp & FeatureApp;
 
-export function registerBuiltins(app: BuiltinsApp): void {
+export function registerBuiltins(app: BuiltinsApp, features: readonly Feature[]): void {
   const { registry } = app;
   type Handler = (...args: never[]) => unknown;
   const define = (name: string, params: readonly string[], handler: Handler): void =>
@@ -45,19 +40,18 @@ export function registerBuiltins(app: BuiltinsApp): void {
     return item;
   });
   define('celery.backend_cleanup', [], async () => (await app.backend()).cleanup?.());
-  define('celery.cleanup_completed_jobs', ['days?', 'statuses?'], (days?: unknown, statuses?: unknown) =>
-    cleanupCompletedJobs(app, days, statuses));
-  define('celery.health_check', [], () => healthCheck(app));
+  for (const { name, params, run } of features.flatMap((feature) => feature.tasks?.(app) ?? []))
+    define(name, params, run);
   defineBound('celery.map', ['task', 'it'], (map: TaskContext, task: unknown, it: unknown) =>
     callEach(
-      app,
+      localRuntime(app, features),
       map,
       { task, it },
       asList(it).map((item) => [item]),
     ),
   );
   defineBound('celery.starmap', ['task', 'it'], (map: TaskContext, task: unknown, it: unknown) =>
-    callEach(app, map, { task, it }, asList(it).map(asList)),
+    callEach(localRuntime(app, features), map, { task, it }, asList(it).map(asList)),
   );
   define('celery.chunks', ['task', 'it', 'n'], async (task: unknown, it: unknown, n: number) =>
     (await new Chunks(asSignature(task, app), asList(it), n, {}, app).delay()).asTuple());
@@ -106,7 +100,7 @@ export function registerBuiltins(app: BuiltinsApp): void {
       results: unknown = [],
     ) => {
       const { config, logger } = app;
-      const ports = { app, backend: await app.backend(), runtime: localRuntime(app), logger };
+      const ports = { app, backend: await app.backend(), runtime: localRuntime(app, features), logger };
       const seconds = interval ?? config.resultChordRetryInterval;
       await unlockChord(task, { groupId, callback, interval: seconds, maxRetries, results: asList(results) }, ports);
     },
@@ -126,21 +120,19 @@ const GROUP_PARAMS = ['tasks', 'result', 'group_id', 'partial_args', 'add_to_par
  * @throws NotRegisteredError
  */
 async function callEach(
-  app: BuiltinsApp,
+  runtime: TaskRuntime<BuiltinsApp>,
   map: TaskContext,
   { task: signature, it }: { readonly task: unknown; readonly it: unknown },
   calls: readonly (readonly unknown[])[],
 ): Promise<unknown[]> {
+  const { app } = runtime;
   const definition = app.registry.get(asSignature(signature, app).task);
-  const runtime = localRuntime(app);
   const headers = map.request.headers;
   const { done, step } = progressOf(signature);
   const results = [...done];
   for (const args of calls.slice(done.length, step === null ? undefined : Math.max(step.end, done.length + 1))) {
     const request = createRequest({ id: randomUUID(), task: definition.name, args, headers, calledDirectly: true });
-    results.push(
-      (await callDirectly(definition, new TaskContext(definition, request, runtime), args, {}, true)) ?? null,
-    );
+    results.push((await callDirectly(definition, createContext(definition, request, runtime), args, {}, true)) ?? null);
   }
   if (step === null || results.length >= calls.length) return results;
   const { deliveryInfo, ignoreResult } = map.request;

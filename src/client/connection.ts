@@ -1,7 +1,6 @@
 /** An app's broker connection, together with the publishers that use it. */
 import { hostname } from 'node:os';
 import { Bindings } from '../broker/routing/bindings.ts';
-import { Debounced } from '../features/admission/debounce/debounced.ts';
 import { Producer } from '../broker/routing/producer.ts';
 import { publishRetry } from '../broker/routing/publish-retry.ts';
 import type { Queues } from '../broker/routing/queues.ts';
@@ -9,7 +8,6 @@ import { brokerSettings, type BrokerSettings } from '../broker/base/settings.ts'
 import type { Config } from '../config/config.ts';
 import { EventDispatcher } from '../events/dispatcher.ts';
 import { EventPublisher } from '../events/publisher.ts';
-import { uniqueSends, type UniqueSends } from '../features/admission/unique/sends.ts';
 import type { Logger } from '../log.ts';
 import { anonNodename } from '../protocol/nodename.ts';
 import { openRedis } from '../redis/connection/connection.ts';
@@ -32,8 +30,10 @@ export class Connection {
   readonly redis: RedisPort;
   readonly bindings: Bindings;
   readonly producer: Producer;
-  readonly debounced: Debounced;
-  readonly uniqueSends: UniqueSends;
+  /** The connection for writing messages, which waits for replicas if the settings ask for that. */
+  readonly sends: RedisPort;
+  /** The features' own writers of messages, which `idle` waits for. */
+  readonly writers: { idle(): Promise<void> }[] = [];
   readonly events: EventDispatcher;
 
   constructor({ config, queues, clock, logger, retriesForever }: ConnectionOptions) {
@@ -43,21 +43,19 @@ export class Connection {
     const redis = openRedis(target, { ...connection, ...retryOptions });
     this.redis = redis;
     this.bindings = new Bindings(redis, keys, queues().exchangeTypes, () => queues().all);
-    const sends = waitingForReplicas(redis, {
+    this.sends = waitingForReplicas(redis, {
       replicas: config.celeriacWaitForReplicas,
       timeoutMs: config.celeriacWaitForReplicasTimeout * 1000,
       keepsWaiting: retriesForever,
     });
     this.producer = new Producer({
-      redis: sends,
+      redis: this.sends,
       keys,
       bindings: this.bindings,
       fanout,
       prioritySteps,
       deadletterQueue,
     });
-    this.debounced = new Debounced(sends, this.settings);
-    this.uniqueSends = uniqueSends(sends, keys);
     // Events sent on this connection, such as `task-sent`, use an anonymous node name, so that monitors do not
     // attribute them to a worker.
     const name = anonNodename(process.pid, hostname());
@@ -69,7 +67,7 @@ export class Connection {
   /** Resolves when all pending messages and events have been sent. */
   async idle(): Promise<void> {
     await this.producer.idle();
-    await this.uniqueSends.idle();
+    for (const writer of this.writers) await writer.idle();
     await this.events.idle();
   }
 }

@@ -8,7 +8,6 @@
  */
 import { randomUUID } from 'node:crypto';
 import { hostname } from 'node:os';
-import type { Backend } from '../backend/backend.ts';
 import { shouldStore } from '../backend/should-store.ts';
 import { sendFollowers } from '../canvas/follow-ups/followers.ts';
 import { callErrbacks } from '../canvas/follow-ups/errbacks.ts';
@@ -16,10 +15,15 @@ import type { FollowUpApp } from '../canvas/follow-ups/ports.ts';
 import { readLinks } from '../canvas/signature-errors.ts';
 import type { Config } from '../config/config.ts';
 import { EncodeError } from '../errors.ts';
-import type { Logger } from '../log.ts';
 import { toWireException } from '../protocol/exceptions.ts';
 import { acceptSet, decodePayload, encodePayload } from '../protocol/serializers/serializers.ts';
-import { findCurrentTask, runAsCurrent, TaskContext, type TaskRuntime } from '../tasks/context/context.ts';
+import {
+  findCurrentTask,
+  runAsCurrent,
+  createContext,
+  type TaskContext,
+  type TaskRuntime,
+} from '../tasks/context/context.ts';
 import { describeError, tracebackOf } from '../tasks/outcome/failure.ts';
 import { needsEndCallbacks, lastThrown, runEndHooks, type Ending } from '../tasks/hooks.ts';
 import type { RunOutcome } from '../tasks/outcome/outcome.ts';
@@ -31,6 +35,7 @@ import { runTask } from '../tasks/trace.ts';
 import { EagerResult } from './eager-result.ts';
 import { withPassedHeaders } from './passed-headers.ts';
 import type { SendOptions } from './send.ts';
+import type { RuntimeApp } from './local-runtime.ts';
 
 export interface EagerOptions extends SendOptions {
   /**
@@ -40,14 +45,7 @@ export interface EagerOptions extends SendOptions {
   readonly throw?: boolean;
 }
 
-export interface EagerPorts {
-  readonly config: Config;
-  readonly backend: () => Promise<Backend>;
-  readonly runtime: TaskRuntime;
-  /** Used to send or run the task's linked callbacks and errbacks. */
-  readonly app: FollowUpApp;
-  readonly logger: () => Logger;
-}
+type Runtime = TaskRuntime<FollowUpApp & RuntimeApp>;
 
 /**
  * Runs a task, including its retries, and resolves to its result. Rejects only if a hook throws after the run, or if
@@ -56,12 +54,12 @@ export interface EagerPorts {
 export async function runEagerly(
   definition: TaskDefinition,
   options: EagerOptions,
-  ports: EagerPorts,
+  runtime: Runtime,
 ): Promise<EagerResult> {
-  const throws = options.throw ?? ports.config.taskEagerPropagates;
-  let request = eagerRequest(definition, options, ports.config);
+  const throws = options.throw ?? runtime.app.config.taskEagerPropagates;
+  let request = eagerRequest(definition, options, runtime.app.config);
   for (;;) {
-    const run = new EagerRun(definition, request, ports, throws);
+    const run = new EagerRun(definition, request, runtime, throws);
     const ended = await run.end();
     if (ended instanceof EagerResult) return ended;
     request = ended;
@@ -72,16 +70,16 @@ export async function runEagerly(
 class EagerRun {
   readonly #definition: TaskDefinition;
   readonly #request: TaskRequest;
-  readonly #ports: EagerPorts;
+  readonly #runtime: Runtime;
   readonly #context: TaskContext;
   readonly #throws: boolean;
 
-  constructor(definition: TaskDefinition, request: TaskRequest, ports: EagerPorts, throws: boolean) {
+  constructor(definition: TaskDefinition, request: TaskRequest, runtime: Runtime, throws: boolean) {
     this.#definition = definition;
     this.#request = request;
-    this.#ports = ports;
+    this.#runtime = runtime;
     this.#throws = throws;
-    this.#context = new TaskContext(definition, request, ports.runtime);
+    this.#context = createContext(definition, request, runtime);
   }
 
   /** Runs the attempt. Returns the result, or the request for the next attempt if the task asked for a retry. */
@@ -134,7 +132,7 @@ class EagerRun {
     try {
       if (runsCallbacks && callbacks !== null) {
         const embed = { callbacks, chain: null };
-        await runAsCurrent(this.#context, () => sendFollowers({ id, rootId, embed }, value, this.#ports.app));
+        await runAsCurrent(this.#context, () => sendFollowers({ id, rootId, embed }, value, this.#runtime.app));
       }
       await this.#store('SUCCESS', value);
     } catch (error) {
@@ -150,8 +148,8 @@ class EagerRun {
     const failed = { exception: toWireException(error), traceback: tracebackOf(error) };
     await this.#store('FAILURE', failed.exception, failed.traceback);
     if (this.#request.errbacks !== null) {
-      const { app, runtime, logger } = this.#ports;
-      const ports = { app, runtime, logger: logger() };
+      const { app } = this.#runtime;
+      const ports = { app, runtime: this.#runtime, logger: app.logger };
       await runAsCurrent(this.#context, () => callErrbacks(this.#request, failed, ports));
     }
     await this.#callHooks({ kind: 'failure', error });
@@ -166,7 +164,7 @@ class EagerRun {
   }
 
   async #store(state: string, result: unknown, traceback: string | null = null): Promise<void> {
-    const { config, backend } = this.#ports;
+    const { config } = this.#runtime.app;
     const { options } = this.#definition;
     const { id, group, parentId, ignoreResult } = this.#request;
     const policy = {
@@ -174,7 +172,9 @@ class EagerRun {
       storeErrorsEvenIfIgnored: options.storeErrorsEvenIfIgnored ?? config.taskStoreErrorsEvenIfIgnored,
     };
     if (!config.taskStoreEagerResult || !shouldStore(state, policy)) return;
-    await (await backend()).store({ taskId: id, groupId: group, parentId, state, result, traceback, children: [] });
+    await (
+      await this.#runtime.app.backend()
+    ).store({ taskId: id, groupId: group, parentId, state, result, traceback, children: [] });
   }
 
   #result(state: string, value: unknown): EagerResult {

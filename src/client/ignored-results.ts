@@ -7,11 +7,9 @@ import type { Config } from '../config/config.ts';
 import type { Logger } from '../log.ts';
 import type { IgnoredResultsPort, ResultOrigin } from '../results/result-base.ts';
 
-export interface IgnoredResultsPorts {
-  readonly config: () => Config;
-  /** Returns `ignoreResult` of the task's definition, Python decorator or route, or undefined if none sets it. */
-  readonly optionOf: (task: string) => boolean | undefined;
-  readonly logger: () => Logger;
+interface App {
+  readonly config: Config;
+  readonly logger: Logger;
 }
 
 const FIX = 'To get it, set ignoreResult: false on the call, or in a chain on that step';
@@ -20,17 +18,20 @@ const FIX = 'To get it, set ignoreResult: false on the call, or in a chain on th
 const MAX_WARNED = 1_000;
 
 export class IgnoredResults implements IgnoredResultsPort {
-  readonly #ports: IgnoredResultsPorts;
+  readonly #app: App;
+  readonly #optionOf: (task: string) => boolean | undefined;
   readonly #warned = new Set<string>();
 
-  constructor(ports: IgnoredResultsPorts) {
-    this.#ports = ports;
+  /** @param optionOf - returns `ignoreResult` of the task's definition, Python decorator or route, if one sets it. */
+  constructor(app: App, optionOf: (task: string) => boolean | undefined) {
+    this.#app = app;
+    this.#optionOf = optionOf;
   }
 
   reasonFor({ task, ignoreResult }: ResultOrigin): string | undefined {
-    const isIgnored = ignoreResult ?? this.#ports.optionOf(task);
+    const isIgnored = ignoreResult ?? this.#optionOf(task);
     if (isIgnored === true) return `the result of ${task} is ignored, so it is not stored. ${FIX}`;
-    if (isIgnored === false || !this.#ports.config().taskIgnoreResult) return undefined;
+    if (isIgnored === false || !this.#app.config.taskIgnoreResult) return undefined;
     // The message leaves the choice to the worker, whose settings are usually the same as this app's.
     return `task_ignore_result is set, so the result of ${task} is probably not stored. ${FIX}`;
   }
@@ -40,6 +41,6 @@ export class IgnoredResults implements IgnoredResultsPort {
     const reason = this.reasonFor(origin);
     if (reason === undefined) return;
     this.#warned.add(origin.task);
-    this.#ports.logger().warn(`A wait without a timeout may never end: ${reason}`);
+    this.#app.logger.warn(`A wait without a timeout may never end: ${reason}`);
   }
 }

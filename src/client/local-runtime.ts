@@ -5,13 +5,14 @@
 import type { Backend } from '../backend/backend.ts';
 import { MemoryKeyValue } from '../backend/key-value.ts';
 import type { CanvasApp } from '../canvas/canvas-app.ts';
-import { taskCanvas } from '../canvas/running-task.ts';
+import { taskCanvas, type RunningTaskPorts } from '../canvas/running-task.ts';
 import type { Config } from '../config/config.ts';
 import type { Logger } from '../log.ts';
 import { encodePayload } from '../protocol/serializers/serializers.ts';
 import type { TaskRuntime } from '../tasks/context/context.ts';
 import type { TaskRegistry } from '../tasks/registry.ts';
 import type { TaskRequest } from '../tasks/outcome/request.ts';
+import type { Feature } from './feature.ts';
 
 /** The parts of the app that the local runtime uses. */
 export interface RuntimeApp extends CanvasApp {
@@ -21,15 +22,33 @@ export interface RuntimeApp extends CanvasApp {
   backend(): Promise<Backend>;
 }
 
-export function localRuntime<App extends RuntimeApp>(app: App): TaskRuntime<App> {
+/**
+ * Returns what the runtimes of workers, pool children and local runs have in common.
+ * @param config - undefined for runs without a worker, whose runtime is created before the settings may be read.
+ */
+export function baseRuntime<App extends RuntimeApp>(
+  app: App,
+  features: readonly Feature[],
+  config?: Config,
+  backend: RunningTaskPorts['backend'] = () => app.backend(),
+): Omit<TaskRuntime<App>, 'values' | 'updateState' | 'sendEvent'> {
+  const added: Partial<TaskRuntime> = {};
+  for (const feature of features) Object.assign(added, feature.runtime?.(config));
+  return {
+    ...added,
+    app,
+    canvas: taskCanvas({ app, backend, features }),
+    loggerWith: (fields) => app.logger.child(fields),
+    assertStorable: (request, value) => assertStorable(app, request, value),
+  };
+}
+
+export function localRuntime<App extends RuntimeApp>(app: App, features: readonly Feature[]): TaskRuntime<App> {
   const values = new MemoryKeyValue();
   const stores = (): boolean => app.config.taskStoreEagerResult;
   return {
-    app,
-    canvas: taskCanvas({ app, backend: () => app.backend() }),
-    loggerWith: (fields) => app.logger.child(fields),
+    ...baseRuntime(app, features),
     values: () => (stores() ? app.backend().then((backend) => backend.values) : values),
-    assertStorable: (request, value) => assertStorable(app, request, value),
     updateState: async (request, taskId, state, meta) => {
       if (!request.isEager || !stores()) return;
       const { group, parentId } = request;
@@ -42,11 +61,7 @@ export function localRuntime<App extends RuntimeApp>(app: App): TaskRuntime<App>
 }
 
 /** Checks that a task's result can be serialized, unless the result is ignored. @throws EncodeError */
-export function assertStorable(
-  { config, registry }: Pick<RuntimeApp, 'config' | 'registry'>,
-  request: TaskRequest,
-  value: unknown,
-): void {
+function assertStorable({ config, registry }: RuntimeApp, request: TaskRequest, value: unknown): void {
   const isIgnored =
     request.ignoreResult ?? registry.find(request.task)?.options.ignoreResult ?? config.taskIgnoreResult;
   if (!isIgnored)

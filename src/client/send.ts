@@ -5,15 +5,12 @@
 import { randomUUID } from 'node:crypto';
 import { newDeliveryTag } from '../broker/base/delivery-tag.ts';
 import { hostname } from 'node:os';
-import type { Debounced, DebounceRequest } from '../features/admission/debounce/debounced.ts';
-import type { Producer, Push } from '../broker/routing/producer.ts';
-import type { Bindings } from '../broker/routing/bindings.ts';
+import type { Push } from '../broker/routing/producer.ts';
 import type { Queues } from '../broker/routing/queues.ts';
 import { deliveryModeOf } from '../broker/routing/read-queue.ts';
 import type { Config } from '../config/config.ts';
 import { readLinks } from '../canvas/signature-errors.ts';
 import { ConfigError, EncodeError } from '../errors.ts';
-import type { EventDispatcher } from '../events/dispatcher.ts';
 import { HIDDEN, type Logger } from '../log.ts';
 import { checkedOptions } from '../protocol/call-options.ts';
 import { compress } from '../protocol/compression/compression.ts';
@@ -30,12 +27,11 @@ import type { OptionTable } from '../tasks/options/table.ts';
 import { instrumentSend, isInstrumented } from '../tasks/tracing/instruments.ts';
 import { pythonTasks } from '../tasks/python-tasks.ts';
 import { definedOnly } from '../util/values/defined-only.ts';
-import { sendDebounced } from '../features/admission/debounce/sending.ts';
 import { destinationOf, type Destination } from './destination.ts';
 import { withPassedHeaders } from './passed-headers.ts';
 import { replaceMessage } from './replace-message.ts';
 import type { Routes } from './routes.ts';
-import type { FindUnique } from '../features/admission/unique/sending.ts';
+import type { Connection } from './connection.ts';
 
 export type { SendOptions };
 
@@ -47,25 +43,29 @@ export interface SenderPorts {
   readonly config: () => Config;
   readonly queues: () => Queues;
   readonly routes: () => Routes;
-  readonly producer: () => Producer;
-  readonly debounced: () => Debounced;
-  readonly bindings: () => Bindings;
-  /** Called only if `task_send_sent_event` is enabled. */
-  readonly events: () => EventDispatcher;
-  readonly findUnique: FindUnique;
-  /** True if this process recently revoked the task. */
-  readonly isRevoked: (id: string) => boolean;
+  readonly broker: () => Pick<Connection, 'producer' | 'bindings' | 'events'>;
   readonly logger: () => Logger;
+}
+
+/** Stores a message elsewhere than in its queue. Resolves to false if it did not, and the call then counts as unsent. */
+type Divert = (envelope: Envelope) => Promise<boolean>;
+
+/** Sends a call through `divert`. Resolves to the task's id, or to null if the call was not sent. */
+type SendDiverted = (taskName: string, options: SendOptions, divert: Divert) => Promise<string | null>;
+
+/** Lets a feature take part in sending. A hook returns undefined for a call that does not concern the feature. */
+export interface SendHooks {
+  /** Takes over a call before its message is built, and resolves to the task's id. */
+  send(taskName: string, options: SendOptions, next: SendDiverted): Promise<string> | undefined;
+  /** Returns the function that writes this message to its queue instead of the producer. */
+  pushFor(headers: TaskMessage['headers']): Push | undefined;
 }
 
 /** Options for routing and encoding a message that is already built. */
 export type PublishOptions = Pick<SendOptions, 'queue' | 'exchange' | 'routingKey' | 'priority' | 'deliveryMode'> & {
   readonly serializer: string;
   readonly compression?: string | undefined;
-  /**
-   * Set for a debounced call: identifies the earlier call with the same task and debounce key, which this one replaces.
-   */
-  readonly place?: DebounceRequest;
+  readonly divert?: Divert;
   /** Writes the message to Redis instead of the producer. */
   readonly push?: Push;
 };
@@ -80,8 +80,11 @@ export const HIDDEN_ARGUMENTS = { argsrepr: HIDDEN, kwargsrepr: HIDDEN } as cons
 
 export class Sender {
   readonly #ports: SenderPorts;
+  readonly #hooks: readonly SendHooks[];
+  readonly #sendDiverted: SendDiverted = (taskName, options, divert) => this.#send(taskName, options, divert);
 
-  constructor(ports: SenderPorts) {
+  constructor(ports: SenderPorts, hooks: readonly SendHooks[]) {
+    this.#hooks = hooks;
     this.#ports = ports;
   }
 
@@ -93,7 +96,10 @@ export class Sender {
   async send(taskName: string, given: SendOptions = {}): Promise<string> {
     rejectUnknownOptions(given);
     const options = this.#withDecorator(taskName, given);
-    if (options.debounce !== undefined) return this.#debounce(taskName, options);
+    for (const hooks of this.#hooks) {
+      const sent = hooks.send(taskName, options, this.#sendDiverted);
+      if (sent !== undefined) return sent;
+    }
     return (await this.#send(taskName, options)) as string;
   }
 
@@ -111,24 +117,13 @@ export class Sender {
     return decorated === undefined ? given : { ...decorated.sendOptions, ...definedOnly(given) };
   }
 
-  async #debounce(taskName: string, given: SendOptions): Promise<string> {
-    const { queues, routes, debounced } = this.#ports;
-    const { exchange, routingKey } = destinationOf(queues(), routes().apply(given.routeName ?? taskName, given));
-    if (exchange !== '')
-      throw new ConfigError(`task "${taskName}": debounce needs a queue, and this task goes to exchange "${exchange}"`);
-    return sendDebounced(taskName, given, {
-      debounced,
-      queue: routingKey,
-      isRevoked: this.#ports.isRevoked,
-      send: (options, place) => this.#send(taskName, options, place),
-    });
+  /** Returns where a call with these final options is published. */
+  destinationOf(taskName: string, options: SendOptions): Destination {
+    return destinationOf(this.#ports.queues(), this.#ports.routes().apply(options.routeName ?? taskName, options));
   }
 
-  /**
-   * Builds and publishes the message. Returns the task id, or null if a debounced call lost a race with another call
-   * and was not sent.
-   */
-  async #send(taskName: string, given: SendOptions, place?: DebounceRequest, push?: Push): Promise<string | null> {
+  /** Builds and publishes the message. Returns the task id, or null if `divert` did not store the message. */
+  async #send(taskName: string, given: SendOptions, divert?: Divert, push?: Push): Promise<string | null> {
     const config = this.#ports.config();
     const { routeName, addToParent = true, ...call } = given;
     const routed = checkedOptions(this.#ports.routes().apply(routeName ?? taskName, call));
@@ -174,7 +169,7 @@ export class Sender {
     const isSent = await this.publish(message, {
       ...options,
       ...(priority === undefined ? {} : { priority }),
-      ...(place === undefined ? {} : { place }),
+      ...(divert === undefined ? {} : { divert }),
       ...(push === undefined ? {} : { push }),
       serializer,
       compression: options.compression ?? config.taskCompression ?? undefined,
@@ -198,10 +193,7 @@ export class Sender {
     return exchange === '' ? routingKey : undefined;
   }
 
-  /**
-   * Publishes a task or retry message that is already built. Returns false without sending if it is a debounced call,
-   * and the earlier call that it was to replace has changed in the meantime.
-   */
+  /** Publishes a task or retry message that is already built. Returns false if `divert` did not store it. */
   async publish(message: TaskMessage, options: PublishOptions): Promise<boolean> {
     if (!isInstrumented()) return this.#publish(message, options);
     const { routingKey, queue } = destinationOf(this.#ports.queues(), options);
@@ -209,7 +201,7 @@ export class Sender {
   }
 
   async #publish(message: TaskMessage, options: PublishOptions): Promise<boolean> {
-    const { config, queues, producer, bindings, logger } = this.#ports;
+    const { config, queues, broker, logger } = this.#ports;
     const destination = destinationOf(queues(), options);
     const { exchange, routingKey, queue } = destination;
     const { headers, body } = message;
@@ -223,17 +215,14 @@ export class Sender {
     const envelope = await this.#envelope(message, destination, announced);
     // Declare the target queue, which binds it to its exchange in Redis. Skip a broadcast queue: each process has its
     // own, and this sender does not consume its one, so that binding would never be removed.
-    if (queue !== undefined && queue.isBroadcast !== true && !bindings().isDeclared(queue)) {
-      await bindings().declare(queue);
+    if (queue !== undefined && queue.isBroadcast !== true && !broker().bindings.isDeclared(queue)) {
+      await broker().bindings.declare(queue);
     }
-    const { place } = options;
-    const unique = this.#ports.findUnique(headers);
-    if (unique !== undefined && place !== undefined) await unique.stamp(headers);
-    const isQueued =
-      place === undefined
-        ? await producer().publish(envelope, exchange, routingKey, options.push ?? unique?.push)
-        : await this.#ports.debounced().park(envelope, place);
-    if (!isQueued && place !== undefined) return false;
+    const { divert } = options;
+    let { push } = options;
+    for (const hooks of this.#hooks) push ??= hooks.pushFor(headers);
+    const isQueued = await (divert?.(envelope) ?? broker().producer.publish(envelope, exchange, routingKey, push));
+    if (!isQueued && divert !== undefined) return false;
     if (afterTaskPublish.isListened) {
       await afterTaskPublish.send({ sender: String(task), body, headers, exchange, routingKey }, logger());
     }
@@ -247,7 +236,7 @@ export class Sender {
 
   /** Emits the `task-sent` event. Celery: AMQP.send_task_message, 5.6.3. */
   #emitSentEvent({ headers }: TaskMessage, { exchange, routingKey, queue }: Destination): void {
-    this.#ports.events().send('task-sent', {
+    this.#ports.broker().events.send('task-sent', {
       uuid: headers['id'],
       root_id: headers['root_id'],
       parent_id: headers['parent_id'],

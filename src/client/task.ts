@@ -11,16 +11,16 @@ import type { TaskSignature } from '../canvas/signature.ts';
 import type { Config } from '../config/config.ts';
 import { createRequest } from '../tasks/outcome/request.ts';
 import { rejectUnknownOptions } from '../tasks/options/send-options.ts';
-import { TaskContext, type TaskRuntime } from '../tasks/context/context.ts';
+import { createContext, type TaskRuntime } from '../tasks/context/context.ts';
 import type { TaskDefinition } from '../tasks/task.ts';
 import { callDirectly } from '../tasks/trace.ts';
 import type { Accepts, AnyKwargs, KindArgs, KindKwargs, PartialArgs, TaskKind } from '../tasks/options/typing.ts';
-import { withCallHints } from './call-hints.ts';
 import { roundTripArguments, type EagerOptions } from './eager.ts';
 import type { EagerResult } from './eager-result.ts';
 import type { AsyncResult } from '../results/async-result.ts';
 import type { SendOptions } from './send.ts';
 import { isPlainObject } from '../util/values/objects.ts';
+import { replaceMessage } from './replace-message.ts';
 
 /** Call options whose `args` and `kwargs` have the task's own argument types. */
 type WithArguments<Options, Args, Kwargs> = Omit<Options, 'args' | 'kwargs'> & {
@@ -52,10 +52,8 @@ export type TaskSignatureOptions<Args extends readonly unknown[], Kwargs = AnyKw
 export interface TaskPorts {
   readonly send: (definition: TaskDefinition, options: SendOptions) => Promise<AsyncResult>;
   readonly applyEagerly: (definition: TaskDefinition, options: EagerOptions) => Promise<EagerResult>;
-  readonly config: () => Config;
-  readonly app: () => CanvasApp;
   /** The runtime for direct calls with `task.run()`. */
-  readonly runtime: TaskRuntime;
+  readonly runtime: TaskRuntime<CanvasApp & { readonly config: Config }>;
 }
 
 /**
@@ -119,7 +117,7 @@ export class Task<
     if (definition.options.typing && definition.kind === 'function') {
       await withCallHints(definition, options, (args, kwargs) => definition.bind(args, kwargs));
     }
-    const { taskAlwaysEager, taskSerializer } = this.#ports.config();
+    const { taskAlwaysEager, taskSerializer } = this.#ports.runtime.app.config;
     if (!taskAlwaysEager) return (await this.#ports.send(definition, options)) as AsyncResult<Result>;
     const serializer = options.serializer ?? definition.options.serializer ?? taskSerializer;
     const sent = roundTripArguments((options.args ?? []) as unknown[], options.kwargs ?? {}, serializer);
@@ -149,14 +147,14 @@ export class Task<
 
   /** Creates a signature with options: `add.signature({ args: [2, 2], countdown: 10 })`. */
   signature(options: TaskSignatureOptions<Args, Kwargs> = {}): TaskSignature<readonly unknown[], Result> {
-    return signature<readonly unknown[], Result>(this.name, options, this.#ports.app());
+    return signature<readonly unknown[], Result>(this.name, options, this.#ports.runtime.app);
   }
 
   /** Creates a signature. A task with a schema takes a single object, which is sent as keyword arguments. */
   #signature<Missing extends readonly unknown[]>(args: readonly unknown[]): TaskSignature<Missing, Result> {
     const [only] = args;
     const parts = this.definition.kind === 'schema' && isPlainObject(only) ? { kwargs: only } : { args };
-    return signature<Missing, Result>(this.name, parts, this.#ports.app());
+    return signature<Missing, Result>(this.name, parts, this.#ports.runtime.app);
   }
 
   /** Creates a signature that calls the task once per item, sequentially within a single task. */
@@ -178,7 +176,7 @@ export class Task<
   async run(...args: Args): Promise<Result> {
     const { definition } = this;
     const request = createRequest({ id: randomUUID(), task: definition.name, args: [...args], calledDirectly: true });
-    const context = new TaskContext(definition, request, this.#ports.runtime);
+    const context = createContext(definition, request, this.#ports.runtime);
     return withCallHints(definition, { args }, (list) =>
       callDirectly(definition, context, [...list]),
     ) as Promise<Result>;
@@ -192,4 +190,38 @@ export class Task<
 export interface ClientTask extends TaskKind {
   /** The resulting task type. */
   readonly type: Task<KindArgs<this>, this['result'], KindKwargs<this>>;
+}
+
+interface Call {
+  readonly args?: readonly unknown[] | null;
+  readonly kwargs?: Readonly<Record<string, unknown>> | null;
+}
+
+const CONTEXT_PARAM_NAMES = /^(?:task|self|ctx|context)$/u;
+
+/**
+ * Calls `use` with the call's arguments. If it throws a TypeError and required arguments are missing, appends the
+ * likely cause to the message.
+ */
+async function withCallHints<T>(
+  { parameters, options }: TaskDefinition,
+  call: Call,
+  use: (args: readonly unknown[], kwargs: Readonly<Record<string, unknown>>) => T | Promise<T>,
+): Promise<T> {
+  const args = call.args ?? [];
+  const kwargs = call.kwargs ?? {};
+  if (!Array.isArray(args)) throw new TypeError('task args must be a list or tuple');
+  try {
+    return await use(args, kwargs);
+  } catch (error) {
+    const [first] = parameters;
+    const needed = parameters.filter(({ required }) => required).length;
+    if (!(error instanceof TypeError) || args.length + Object.keys(kwargs).length >= needed) throw error;
+    const takesContext = !options.bind && first !== undefined && CONTEXT_PARAM_NAMES.test(first.name);
+    const advice = takesContext
+      ? `only with the option bind: true is "${first.name}" the running task`
+      : `if it is optional, give it a default, at least "= undefined": TypeScript's "?" is gone at run time`;
+    replaceMessage(error, `${error.message} (${advice})`);
+    throw error;
+  }
 }

@@ -5,14 +5,14 @@ import { setTimeout } from '../util/async/timers.ts';
 import type { CoreControl } from './control/control.ts';
 import type { QueueInfo } from './control/replies.ts';
 import { destinationOf, type Destination, type Route } from './destination.ts';
+import type { Connection } from './connection.ts';
+import type { Sender, SendOptions } from './send.ts';
+import { definedOnly } from '../util/values/defined-only.ts';
 
-export interface UnservedQueuesPorts {
-  readonly queues: () => Queues;
-  readonly control: () => CoreControl;
-  /** Resolves to true if the queue contains messages. */
-  readonly hasMessages: (queue: string) => Promise<boolean>;
-  /** Applies the task's routes to its routing options. */
-  readonly routed: (task: string, route: Route) => Route;
+interface App {
+  readonly queues: Queues;
+  readonly control: CoreControl;
+  readonly sender: Sender;
 }
 
 interface Sent {
@@ -33,7 +33,8 @@ const CHECK_DELAY_MS = 2_000;
 const MAX_WATCHED = 1_000;
 
 export class UnservedQueues {
-  readonly #ports: UnservedQueuesPorts;
+  readonly #app: App;
+  readonly #broker: () => Connection;
   readonly #sent = new WeakMap<object, Sent>();
   /** The `active_queues` request in flight, shared by concurrent callers. */
   #pendingQuery: Promise<ReadonlySet<string> | null> | undefined;
@@ -43,8 +44,9 @@ export class UnservedQueues {
    */
   #watch: { readonly queues: Set<string>; readonly logger: Logger } | undefined;
 
-  constructor(ports: UnservedQueuesPorts) {
-    this.#ports = ports;
+  constructor(app: App, broker: () => Connection) {
+    this.#app = app;
+    this.#broker = broker;
   }
 
   /** Records a sent task's name and route. The entry is garbage collected with the task's result object. */
@@ -65,7 +67,7 @@ export class UnservedQueues {
     if (served?.has(queue) === true) return undefined;
     // No worker that replied consumes the queue. If the queue is empty nevertheless, a worker has taken the task and is
     // just too busy to reply (as with Python's solo pool), so give no hint.
-    if (!(await this.#ports.hasMessages(queue))) return undefined;
+    if (!(await this.#hasMessages(queue))) return undefined;
     return `it waits in queue ${queue}, which no responding worker consumes`;
   }
 
@@ -106,7 +108,7 @@ export class UnservedQueues {
    * closes, and a query after that would reopen the connections.
    */
   async #warnIfUnserved(task: string, queue: string, logger: Logger): Promise<void> {
-    const isWaiting = async (): Promise<boolean> => this.#watch !== undefined && this.#ports.hasMessages(queue);
+    const isWaiting = async (): Promise<boolean> => this.#watch !== undefined && this.#hasMessages(queue);
     if (!(await isWaiting()) || this.#watch === undefined) return;
     // `served` is null if no worker replied, not even this one. Remote control must then be disabled, so the consumers
     // are unknown and no warning is logged.
@@ -118,14 +120,20 @@ export class UnservedQueues {
     );
   }
 
+  async #hasMessages(queue: string): Promise<boolean> {
+    const { redis, settings } = this.#broker();
+    const lists = settings.prioritySteps.map((step) => settings.keys.list(queue, step));
+    return (await redis.command('EXISTS', ...lists)) !== 0;
+  }
+
   #destinationOf({ task, route }: Sent): Destination {
-    return destinationOf(this.#ports.queues(), this.#ports.routed(task, route));
+    return destinationOf(this.#app.queues, this.#app.sender.routed(task, definedOnly(route) as SendOptions));
   }
 
   async #queryConsumedQueues(): Promise<ReadonlySet<string> | null> {
     try {
       const options = { reply: true, timeout: REPLY_TIMEOUT_SECONDS };
-      const replies = await this.#ports.control().broadcast('active_queues', {}, options);
+      const replies = await this.#app.control.broadcast('active_queues', {}, options);
       const queues = replies.flatMap((reply) => Object.values(reply).flat()) as QueueInfo[];
       return replies.length === 0 ? null : new Set(queues.map(({ name }) => name));
     } finally {

@@ -4,7 +4,7 @@
  */
 import type { Backend } from '../backend/backend.ts';
 import { followCancelled } from '../canvas/follow-ups/cancelled.ts';
-import type { Celeriac } from '../app/app.ts';
+import { FEATURES, type Celeriac } from '../app/app.ts';
 import { localRuntime } from '../client/local-runtime.ts';
 import {
   CANCELLED,
@@ -68,7 +68,7 @@ export class JobFinalizer {
 
   async #finalize(id: string, end: IdleJobOutcome): Promise<void> {
     const { app, store, backend } = this.#ports;
-    const ports = { app, backend, logger: app.logger, runtime: localRuntime(app) };
+    const ports = { app, backend, logger: app.logger, runtime: localRuntime(app, FEATURES) };
     const follow: IdleJobPorts['follow'] = (task, exception, state) => followCancelled(task, exception, ports, state);
     await finishIdleJob({ store, backend, follow }, id, await store.messageIfValid(id), end);
   }

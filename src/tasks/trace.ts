@@ -24,6 +24,12 @@ import { emitPrerun } from './run-signals.ts';
 import { type TaskDefinition } from './task.ts';
 import { instrumentRun, isInstrumented } from './tracing/instruments.ts';
 
+/** What a feature's subclass of the context can add to a run. */
+export interface RunHooks {
+  /** Awaited after the handler has ended. Its result is added to the outcome of a successful run. */
+  readonly beforeOutcome?: (() => Promise<Partial<SuccessOutcome>>) | undefined;
+}
+
 /** Binds the arguments, calls the handler as the current task, and turns its result or error into an outcome. */
 export function runTask(
   definition: TaskDefinition,
@@ -46,7 +52,12 @@ function emitPrerunAndRun(
   return announced.then(() => run(definition, context, args, kwargs));
 }
 
-async function run(definition: TaskDefinition, context: TaskContext, args: Args, kwargs: Kwargs): Promise<RunOutcome> {
+async function run(
+  definition: TaskDefinition,
+  context: TaskContext & RunHooks,
+  args: Args,
+  kwargs: Kwargs,
+): Promise<RunOutcome> {
   const startedAt = performance.now();
   try {
     const returned = withMiddlewareStack(definition, context, () => bindAndRun(definition, context, args, kwargs));
@@ -55,24 +66,15 @@ async function run(definition: TaskDefinition, context: TaskContext, args: Args,
     if (context.resources !== undefined) await commit(context, value);
     const runtimeSeconds = secondsSince(startedAt);
     const outcome = { kind: 'success', value: value === undefined ? null : value, runtimeSeconds } as const;
-    if (context.jobRun !== undefined) return withTrail(context, await endJobRun(context, outcome));
-    return withTrail(context, outcome);
+    const lastStep = context.beforeOutcome;
+    return withTrail(context, lastStep === undefined ? outcome : { ...outcome, ...(await lastStep()) });
   } catch (thrown) {
     if (context.resources !== undefined) await context.resources.rollback(thrown);
     const finalError = finalErrorOf(definition, context, thrown);
     recordThrown(context, finalError);
-    await context.jobRun?.logWritten;
+    await context.beforeOutcome?.();
     return withTrail(context, outcomeOf(definition, context, finalError, secondsSince(startedAt)));
   }
-}
-
-/**
- * Waits for the job's log to be written before the outcome is reported, and marks the checkpoint for deletion if it is
- * obsolete.
- */
-async function endJobRun(context: TaskContext, outcome: SuccessOutcome): Promise<SuccessOutcome> {
-  await context.jobRun?.logWritten;
-  return context.checkpoint.clearsOnSuccess ? { ...outcome, clearsCheckpoint: true } : outcome;
 }
 
 /**

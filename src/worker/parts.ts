@@ -9,6 +9,7 @@ import { brokerSettings, type BrokerSettings } from '../broker/base/settings.ts'
 import { Channel } from '../broker/channel.ts';
 import type { Delivery } from '../broker/holding/delivery.ts';
 import type { CoreApp } from '../client/app.ts';
+import type { Feature } from '../client/feature.ts';
 import type { Config } from '../config/config.ts';
 import { IllegalStateError } from '../errors.ts';
 import type { EventDispatcher } from '../events/dispatcher.ts';
@@ -122,7 +123,7 @@ export class Parts {
   readonly #runtime: TaskRuntime<CoreApp>;
   readonly #fallbackResponder: FallbackResponder | undefined;
 
-  constructor(app: CoreApp, options: WorkerOptions, lifecycle: Lifecycle) {
+  constructor(app: CoreApp, options: WorkerOptions, features: readonly Feature[], lifecycle: Lifecycle) {
     const { config, logger } = app;
     this.#options = options;
     this.#lifecycle = lifecycle;
@@ -137,7 +138,7 @@ export class Parts {
     this.maxBodyBytes = config.celeriacMaxMessageBytes;
     this.state = new WorkerState(config);
     this.broker = brokerSettings(config, 'read');
-    this.#runtime = workerRuntime({ app, backend: () => this.backend, events: () => this.events });
+    this.#runtime = workerRuntime({ app, features, backend: () => this.backend, events: () => this.events });
     this.pool = createPool({
       ...options,
       name: options.pool,

@@ -18,6 +18,7 @@ import type { Backend } from '../backend/backend.ts';
 import { openBackend } from '../backend/open.ts';
 import { explainError } from '../broker/base/error-hints.ts';
 import type { CoreApp } from '../client/app.ts';
+import type { Feature } from '../client/feature.ts';
 import type { Config } from '../config/config.ts';
 import { WorkerShutdownError } from '../errors.ts';
 import type { Logger } from '../log.ts';
@@ -75,13 +76,13 @@ export abstract class CoreWorker {
   /** Resolves when a shutdown must stop waiting for running tasks: on a cold stop, or when a soft stop times out. */
   readonly #forceStop = deferred<unknown>();
 
-  constructor(app: CoreApp, options: WorkerOptions) {
+  constructor(app: CoreApp, options: WorkerOptions, features: readonly Feature[]) {
     this.#app = app;
     this.#options = options;
     this.#config = app.config;
     this.#logger = app.logger;
     this.nodename = options.nodename;
-    this.#parts = new Parts(app, options, {
+    this.#parts = new Parts(app, options, features, {
       signal: this.#stopController.signal,
       isStopping: () => this.isStopping,
       prepare: () => this.#prepare(),

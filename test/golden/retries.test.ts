@@ -125,27 +125,23 @@ async function retried(pair: Pair): Promise<Attempt> {
     hostname: 'w1@host',
   });
   const published: Envelope[] = [];
-  const sender = new Sender({
-    optionTable: optionTable(),
-    config: () => config,
-    queues: () => new Queues(config),
-    routes: () => new Routes(null),
-    debounced: () => undefined as never,
-    producer: () =>
-      ({
-        publish: async (sent: Envelope) => {
-          published.push(sent);
-          return true;
+  const sender = new Sender(
+    {
+      optionTable: optionTable(),
+      config: () => config,
+      queues: () => new Queues(config),
+      routes: () => new Routes(null),
+      broker: () => ({
+        producer: { publish: async (sent: Envelope) => published.push(sent) > 0 } as unknown as Producer,
+        bindings: { isDeclared: () => true } as unknown as Bindings,
+        get events(): never {
+          throw new Error('task_send_sent_event is off');
         },
-      }) as unknown as Producer,
-    bindings: () => ({ isDeclared: () => true }) as unknown as Bindings,
-    events: () => {
-      throw new Error('task_send_sent_event is off');
+      }),
+      logger: () => keepingLogger(),
     },
-    findUnique: () => undefined,
-    isRevoked: () => false,
-    logger: () => keepingLogger(),
-  });
+    [],
+  );
   const outcome = { kind: 'retry', plan: planOf(pair), cause: null, message: '', traceback: null, runtimeSeconds: 0 };
   await sendRetry(sender, config, request, outcome as RetryOutcome);
   const [sent] = published as [Envelope];

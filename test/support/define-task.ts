@@ -1,5 +1,5 @@
 import { defineTask as define, type TaskDefinition } from '../../src/tasks/task.ts';
-import { TASK_OPTIONS } from '../../src/features/task-options.ts';
+import { TASK_OPTIONS } from '../../src/app/app.ts';
 
 /** Defines a task without an app. It accepts the options of all features. */
 export function defineTask(name: unknown, options: unknown, handler: unknown): TaskDefinition {

@@ -4,7 +4,7 @@
  */
 /* oxlint-disable no-unused-vars, typescript/no-unnecessary-type-parameters -- names stand here for their types alone */
 import { z } from 'zod';
-import { TaskHandler } from '../../src/tasks/context/handler.ts';
+import { TaskHandler } from '../../src/app/task-handler.ts';
 import { defineResource } from '../../src/tasks/context/resources.ts';
 import { type TaskContext } from '../../src/tasks/context/context.ts';
 import { type TaskOptions } from '../../src/tasks/options/options.ts';

@@ -7,7 +7,7 @@ import { BrokerKeys } from '../../src/broker/base/keys.ts';
 import { aclRule } from '../../src/broker/base/error-hints.ts';
 import { camelCase, SETTING_NAMES, SETTINGS, type Row } from '../../src/config/table.ts';
 import { dumps, loads } from '../../src/protocol/serializers/json.ts';
-import { TASK_OPTIONS } from '../../src/features/task-options.ts';
+import { TASK_OPTIONS } from '../../src/app/app.ts';
 
 const root = join(import.meta.dirname, '..', '..');
 const read = (path: string): string => readFileSync(join(root, path), 'utf8');

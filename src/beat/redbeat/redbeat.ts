@@ -33,26 +33,10 @@ export interface RedBeatEntryOptions {
   readonly enabled?: boolean;
 }
 
-/**
- * Creates, reads and changes the periodic tasks of the `redbeat.RedBeatScheduler` scheduler. Works with both celeriac's
- * beat and Python's.
- * @example
- * ```ts
- * import { RedBeat } from 'celeriac';
- * import { app } from './tasks.js';
- *
- * const redbeat = new RedBeat(app);
- * await redbeat.save({ name: 'every minute', task: 'tasks.add', schedule: 60, args: [2, 2] });
- * await redbeat.close();
- * ```
- */
-export class RedBeat {
+/** The periodic tasks in Redis. The package exports it as `RedBeat`, from src/app. */
+export class CoreRedBeat {
   readonly #store: RedBeatStore;
 
-  /**
-   * The connection to Redis is opened on first use.
-   * @throws ConfigError if the settings do not contain a valid Redis URL.
-   */
   constructor(app: CoreApp) {
     const { config } = app;
     const { target, connection, keys } = redbeatSettings(config);

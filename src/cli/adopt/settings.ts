@@ -14,7 +14,7 @@ import { maskSecrets } from '../../util/values/masked-url.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import { pythonObjectsIn, type Finding, type PythonApp, type PythonTask } from './python-app.ts';
 import { examineServers } from './servers.ts';
-import { TASK_OPTIONS } from '../../features/task-options.ts';
+import { TASK_OPTIONS } from '../../app/app.ts';
 
 type Options = Readonly<Record<string, unknown>>;
 

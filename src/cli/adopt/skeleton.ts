@@ -14,7 +14,7 @@ import {
   literal,
   unusedName,
 } from './typescript.ts';
-import { TASK_OPTIONS } from '../../features/task-options.ts';
+import { TASK_OPTIONS } from '../../app/app.ts';
 
 /** The parts of a Python task that its TypeScript code must follow, as text, by the name under which a change is reported. */
 export type Outline = Readonly<Record<string, string>>;

@@ -2,8 +2,7 @@
  * Built-in maintenance tasks that can be scheduled with beat: `celery.cleanup_completed_jobs` and
  * `celery.health_check`. The names match those used by Python job managers. No counterpart in Celery.
  */
-import type { Backend } from '../../backend/backend.ts';
-import type { Config } from '../../config/config.ts';
+import type { FeatureApp } from '../../client/feature.ts';
 import { forgetOldJobs } from './store/forget.ts';
 import { jobsRedis } from './store/jobs-redis.ts';
 import { jobKeysAt } from './store/keys.ts';
@@ -13,15 +12,9 @@ import { JobStore, nowIso } from './store/store.ts';
 
 const DAY_MS = 86_400_000;
 
-export interface MaintenanceApp {
-  readonly config: Config;
-  backend(): Promise<Backend>;
-  readonly control: { inspect(): { active(): Promise<unknown> } };
-}
-
 /** Deletes the jobs with these statuses that finished more than `days` days ago, and returns their number. */
 export async function cleanupCompletedJobs(
-  app: MaintenanceApp,
+  app: FeatureApp,
   days: unknown = 7,
   statuses: unknown = ['completed'],
 ): Promise<{ readonly cleaned: number }> {
@@ -45,6 +38,6 @@ export async function cleanupCompletedJobs(
  * Returns the same reply as the Python task `celery.health_check`. The fact that it ran shows that the broker and a
  * worker are working.
  */
-export async function healthCheck(app: MaintenanceApp): Promise<object> {
+export async function healthCheck(app: FeatureApp): Promise<object> {
   return { status: 'healthy', timestamp: nowIso(), workers: await app.control.inspect().active() };
 }

@@ -6,7 +6,6 @@
 import type { KeyValue } from '../../backend/key-value.ts';
 import { ConfigError } from '../../errors.ts';
 import { dumps, loads } from '../../protocol/serializers/json.ts';
-import { STANDARD_KEYS } from '../../features/jobs/store/keys.ts';
 import type { Args } from '../arguments/binding.ts';
 import type { TaskContext } from './context.ts';
 
@@ -42,10 +41,8 @@ export function cachedRun(
     throw new ConfigError(`task "${taskName}": the cache's key names {${unknown}}, which is not one of its arguments`);
   return async (context, bound) => {
     const values = read(bound);
-    const cacheKey = STANDARD_KEYS.cache(
-      taskName,
-      key.replace(/\{(\w+)\}/gu, (_match, field: string) => toKeyPart(values[field])),
-    );
+    const filled = key.replace(/\{(\w+)\}/gu, (_match, field: string) => toKeyPart(values[field]));
+    const cacheKey = `celeriac:cache:${taskName}:${filled}`;
     let store: KeyValue | undefined;
     try {
       store = await context.values();

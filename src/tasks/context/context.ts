@@ -5,28 +5,15 @@
  *
  * One context is created per run on the hot path, so the constructor only assigns fields and everything else is created
  * lazily.
+ *
+ * features/jobs/run/context.ts adds the members for jobs, such as `checkpoint`. The core must not use them.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { type KeyValue } from '../../backend/key-value.ts';
 import { IllegalStateError } from '../../errors.ts';
-import { STANDARD_KEYS, type JobKeys } from '../../features/jobs/store/keys.ts';
-import { checkpointFromKwargs, isJobMessage } from '../../protocol/job-message.ts';
 import { type ResultTuple } from '../../protocol/result-meta.ts';
 import { requestRetry, type RetryOptions } from './request-retry.ts';
-import { Checkpoint } from '../../features/jobs/run/checkpoint.ts';
-import { JobRun } from '../../features/jobs/run/job-run.ts';
 import { type Ignore, type Retry } from '../outcome/predicates.ts';
-import {
-  processItems,
-  type CollectedResult,
-  type CollectingOptions,
-  type Each,
-  type ProcessOptions,
-  type ProcessResult,
-  type StatefulEach,
-  type StatefulOptions,
-  type StatefulResult,
-} from '../../features/jobs/run/process-items.ts';
 import { type TaskRequest } from '../outcome/request.ts';
 import { RunResources, type Resource } from './resources.ts';
 import { revokedBy } from './abort-run.ts';
@@ -47,11 +34,8 @@ export interface TaskRuntime<App = unknown> {
   updateState(request: TaskRequest, taskId: string, state: string, meta: unknown): Promise<void>;
   /** Returns the result backend's key-value store, which contains checkpoints and other job data. */
   values(): KeyValue | Promise<KeyValue>;
-  /**
-   * The Redis key names and TTLs for job data, such as checkpoints and pause flags. @defaultValue the same as in the
-   * Python job managers
-   */
-  readonly jobKeys?: JobKeys;
+  /** The class of the runs' contexts, if a feature adds members to them. */
+  readonly Context?: typeof TaskContext;
   /** Throws EncodeError when a value cannot be stored as the request's result. */
   assertStorable(request: TaskRequest, value: unknown): void;
   /** Sends a monitoring event. `fields` includes the task's `uuid`. */
@@ -119,12 +103,10 @@ export class TaskContext<App = unknown> {
   readonly #controller: AbortController;
   #logger: TaskLogger | undefined;
   #maxRetriesOfCall: number | null = null;
-  #checkpoint: Checkpoint | undefined;
   #resources: RunResources<TaskContext<App>> | undefined;
   #local: Record<string, unknown> | undefined;
   #endedBy: Error | undefined;
   #onEnd: ((reason: Error) => void) | undefined;
-  #jobRun: JobRun | undefined;
   #lastProgress: unknown = null;
   #checkSoftLimit: (() => void) | undefined;
 
@@ -160,89 +142,9 @@ export class TaskContext<App = unknown> {
     return this.#logger;
   }
 
-  /** Data that the task saves for its next run, or for the job that resumes it. */
-  get checkpoint(): Checkpoint {
-    this.#checkpoint ??= new Checkpoint(this.request.id, this.name, () => this.#runtime.values(), {
-      keys: this.#jobKeys,
-      given: () => checkpointFromKwargs(this.request.kwargs),
-    });
-    return this.#checkpoint;
-  }
-
-  /**
-   * This run's access to job features: pausing, progress checkpoints and the job log. Created on first
-   * access. @internal
-   */
-  get job(): JobRun {
-    this.#jobRun ??= new JobRun({
-      request: this.request,
-      keys: this.#jobKeys,
-      values: () => this.#runtime.values(),
-      checkpoint: this.checkpoint,
-      logger: this.logger,
-      isJobTask: this.#task.options.job === true,
-      throwIfAborted: () => this.throwIfAborted(),
-    });
-    return this.#jobRun;
-  }
-
-  /** Like {@link job}, but returns undefined instead of creating it, if the run has used no job feature. @internal */
-  get jobRun(): JobRun | undefined {
-    return this.#jobRun;
-  }
-
   /** The data of the last {@link progress} call, or null if there was none. @internal */
   get lastProgress(): unknown {
     return this.#lastProgress;
-  }
-
-  /**
-   * The job's log, available at `GET /jobs/{id}/logs`. Its lines also go to the worker's log. In tasks that are not
-   * jobs, use `logger`.
-   */
-  get log(): TaskLogger {
-    return this.job.log;
-  }
-
-  /**
-   * Stops the run and frees its worker slot if a pause was requested for the job, and returns normally otherwise. A
-   * resumed job continues from its checkpoint.
-   *
-   * @param data - saved as the checkpoint before the run stops. If omitted, the last saved checkpoint is kept.
-   * @throws Pause, which you must not catch, or `signal.reason` if the run was aborted.
-   */
-  pausePoint(data?: unknown): Promise<void> {
-    return this.job.pausePoint(data);
-  }
-
-  /**
-   * Calls `each` for every item and saves checkpoints, skipping the items that an earlier run finished. The run can be
-   * paused or aborted between items. After a crash, only the items since the last checkpoint are repeated.
-   */
-  processWithCheckpoints<Item>(
-    items: Iterable<Item>,
-    each: Each<Item>,
-    options?: ProcessOptions<Item>,
-  ): Promise<ProcessResult>;
-  processWithCheckpoints<Item, Result, State = unknown>(
-    items: Iterable<Item>,
-    each: StatefulEach<Item, Result, State>,
-    options: CollectingOptions<Item, State>,
-  ): Promise<CollectedResult<Result, State>>;
-  processWithCheckpoints<Item, State>(
-    items: Iterable<Item>,
-    each: StatefulEach<Item, unknown, State>,
-    options: StatefulOptions<Item, State>,
-  ): Promise<StatefulResult<State>>;
-  processWithCheckpoints<Item, State>(
-    items: Iterable<Item>,
-    each: StatefulEach<Item, unknown, State>,
-    options?: StatefulOptions<Item, State>,
-  ): Promise<StatefulResult<State>> {
-    const { job, checkpoint, signal } = this;
-    const progress = (current: number, total: number, message: string): Promise<void> =>
-      this.#storeProgress(current, total, message, {});
-    return processItems({ checkpoint, signal, progress, isPauseAsked: () => job.isPauseAsked() }, items, each, options);
   }
 
   /**
@@ -250,16 +152,12 @@ export class TaskContext<App = unknown> {
    * `await task.throttle('openai:gpt', '60/m')`
    */
   async throttle(key: string, rate: string | number, options: ThrottleOptions = {}): Promise<void> {
-    await waitForPermit(await this.#runtime.values(), this.#jobKeys, key, rate, options, this.signal);
+    await waitForPermit(await this.#runtime.values(), key, rate, options, this.signal);
   }
 
   /** Returns the result backend's key-value store for task data. @internal */
   values(): KeyValue | Promise<KeyValue> {
     return this.#runtime.values();
-  }
-
-  get #jobKeys(): JobKeys {
-    return this.#runtime.jobKeys ?? STANDARD_KEYS;
   }
 
   /** An object for per-run data, shared by the hooks and the handler. */
@@ -443,27 +341,6 @@ export class TaskContext<App = unknown> {
     message = '',
     extra: Readonly<Record<string, unknown>> = {},
   ): Promise<void> {
-    await this.#storeProgress(current, total, message, extra);
-    if (!this.#isJob) return;
-    if (this.#task.options.pauseOnProgress === true) await this.job.pauseAtProgress(current, total, extra);
-    await this.job.keepProgress(current, total, extra);
-  }
-
-  /**
-   * True if this run is a job (a task that can be paused and resumed). Avoids `this.job`, which would allocate a JobRun
-   * for ordinary tasks too.
-   */
-  get #isJob(): boolean {
-    const { headers, kwargs } = this.request;
-    return this.#jobRun?.isJob ?? (this.#task.options.job === true || isJobMessage(headers, kwargs));
-  }
-
-  async #storeProgress(
-    current: number,
-    total: number,
-    message: string,
-    extra: Readonly<Record<string, unknown>>,
-  ): Promise<void> {
     const percentage = total > 0 ? Math.trunc((current / total) * 100) : 0;
     // Store the percentage and the message under several field names, because the tools that display progress expect
     // different ones. The Python package celery-progress reads `percent` and `description`.
@@ -477,6 +354,16 @@ export class TaskContext<App = unknown> {
   async sendEvent(type: string, fields: Readonly<Record<string, unknown>> = {}): Promise<void> {
     await this.#runtime.sendEvent(type, { uuid: this.request.id, ...fields });
   }
+}
+
+/** Creates the context of a run, with the members that the runtime's features add. */
+export function createContext(
+  task: TaskIdentity,
+  request: TaskRequest,
+  runtime: TaskRuntime,
+  controller?: AbortController,
+): TaskContext {
+  return new (runtime.Context ?? TaskContext)(task, request, runtime, controller);
 }
 
 const running = globalSingleton('currentTask', () => new AsyncLocalStorage<TaskContext>());

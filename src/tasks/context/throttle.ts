@@ -4,7 +4,6 @@
  * applications do before calling an LLM.
  */
 import type { KeyValue } from '../../backend/key-value.ts';
-import type { JobKeys } from '../../features/jobs/store/keys.ts';
 import { TimeoutError } from '../../errors.ts';
 import { sleep } from '../../util/async/sleep.ts';
 import { readRate, invalidRateMessage } from './rate.ts';
@@ -29,7 +28,6 @@ export function parseThrottleRate(rate: string | number): { readonly limit: numb
 /** Resolves when the rate limit allows a call. Rejects if the run is aborted or the wait would exceed `maxWait`. */
 export async function waitForPermit(
   values: KeyValue,
-  keys: JobKeys,
   key: string,
   rate: string | number,
   { maxWait = Infinity, burst = 1 }: ThrottleOptions,
@@ -40,7 +38,7 @@ export async function waitForPermit(
   const until = performance.now() + maxWait * 1000;
   for (;;) {
     signal.throwIfAborted();
-    const waitMs = await values.takeTurn(keys.turns(key), burst, (perSeconds * burst) / limit);
+    const waitMs = await values.takeTurn(`celeriac:turns:${key}`, burst, (perSeconds * burst) / limit);
     if (waitMs === 0) return;
     if (performance.now() + waitMs > until)
       throw new TimeoutError(`the throttle for "${key}" allows no call within ${maxWait} s`);

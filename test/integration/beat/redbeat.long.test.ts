@@ -4,7 +4,7 @@
  */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { RedBeatKeys } from '../../../src/beat/redbeat/keys.ts';
-import { RedBeat } from '../../../src/beat/redbeat/redbeat.ts';
+import { RedBeat } from '../../../src/app/redbeat.ts';
 import { RedBeatScheduler } from '../../../src/beat/redbeat/scheduler.ts';
 import { RedBeatStore, type RawEntry } from '../../../src/beat/redbeat/store.ts';
 import { createScheduler } from '../../../src/beat/schedulers.ts';

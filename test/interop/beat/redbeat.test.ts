@@ -2,7 +2,7 @@
  * celeriac's beat and Python's RedBeat share the same keys. Each reads the other's entries, and only one of them sends.
  */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
-import { RedBeat } from '../../../src/beat/redbeat/redbeat.ts';
+import { RedBeat } from '../../../src/app/redbeat.ts';
 import { RedBeatScheduler } from '../../../src/beat/redbeat/scheduler.ts';
 import { crontab } from '../../../src/beat/schedules/crontab.ts';
 import { schedule } from '../../../src/beat/schedules/interval.ts';

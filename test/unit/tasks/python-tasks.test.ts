@@ -1,9 +1,8 @@
 /** The settings that `adopt` writes, as people may edit them. The keys of locks are compared with Python's in test/interop. */
 import { expect, test } from '@jest/globals';
-import { Celeriac } from '../../../src/app/app.ts';
+import { Celeriac, TASK_OPTIONS } from '../../../src/app/app.ts';
 import { pythonTasks } from '../../../src/tasks/python-tasks.ts';
 import { settingsWarnings } from '../../../src/worker/settings-warnings.ts';
-import { TASK_OPTIONS } from '../../../src/features/task-options.ts';
 
 test("call options override the Python decorator's options, which override the routes", () => {
   const { sender } = new Celeriac('shop', {

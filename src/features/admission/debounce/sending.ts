@@ -7,6 +7,8 @@ import type { Debounced, DebounceRequest } from './debounced.ts';
 import { ConfigError } from '../../../errors.ts';
 import type { SendOptions } from '../../../tasks/options/send-options.ts';
 import { isObjectNotArray } from '../../../util/values/objects.ts';
+import type { Revoked } from '../../../client/control/revoked.ts';
+import type { Destination } from '../../../client/destination.ts';
 
 type Debounce = NonNullable<SendOptions['debounce']>;
 
@@ -17,9 +19,9 @@ const MAX_KEY_LENGTH = 256;
 
 export interface DebouncePorts {
   readonly debounced: () => Debounced;
-  readonly queue: string;
-  /** True if this process revoked the task, even if the workers have not received the revoke yet. */
-  readonly isRevoked: (id: string) => boolean;
+  readonly destination: Destination;
+  /** The tasks that this process revoked, even if the workers have not received the revoke yet. */
+  readonly revoked: Revoked;
   /** Sends the call and returns its id. Returns null without sending if the pending call has changed. */
   readonly send: (options: SendOptions, place: DebounceRequest) => Promise<string | null>;
 }
@@ -29,11 +31,14 @@ export interface DebouncePorts {
  * @throws ConfigError if the options are invalid.
  */
 export async function sendDebounced(taskName: string, options: SendOptions, ports: DebouncePorts): Promise<string> {
+  const { exchange, routingKey: queue } = ports.destination;
+  if (exchange !== '')
+    throw new ConfigError(`task "${taskName}": debounce needs a queue, and this task goes to exchange "${exchange}"`);
   const { debounce, ...call } = options;
   const { key, wait, maxWait } = validateDebounce(taskName, debounce as Debounce, call);
-  return ports.debounced().call({ name: `${taskName}:${key}`, queue: ports.queue, wait, maxWait }, (request) => {
+  return ports.debounced().call({ name: `${taskName}:${key}`, queue, wait, maxWait }, (request) => {
     const { waiting, secondsLeft } = request;
-    if (waiting === null || ports.isRevoked(waiting.id)) {
+    if (waiting === null || ports.revoked.has(waiting.id)) {
       const anew = { ...request, waiting: waiting && { ...waiting, turn: undefined } };
       return ports.send({ ...call, taskId: randomUUID(), countdown: wait }, anew);
     }

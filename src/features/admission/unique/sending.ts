@@ -4,8 +4,8 @@
  * inherits the lock if its arguments produce the same key.
  */
 import type { Push } from '../../../broker/routing/producer.ts';
+import { SEND_UNIQUE, type OutgoingMessage } from './scripts.ts';
 import type { OnDuplicate } from '../../../tasks/options/feature-types.ts';
-import type { UniqueSends } from './sends.ts';
 import { encodeEnvelope, readBody, type Envelope } from '../../../protocol/envelope.ts';
 import { parseIso8601 } from '../../../protocol/values/iso8601.ts';
 import { SAME_KEY_HEADER } from '../../../protocol/origin.ts';
@@ -13,22 +13,18 @@ import { isIntermediateStep } from '../../../protocol/replaced-keys.ts';
 import { SENT_AT } from '../../../protocol/sent-at.ts';
 import { readTaskBody } from '../../../protocol/task-message.ts';
 import type { TaskMessage } from '../../../protocol/task-publish.ts';
-import type { RedisPort } from '../../../redis/base/port.ts';
 import type { KeyReader } from '../../../tasks/arguments/argument-key.ts';
 import { findCurrentTask } from '../../../tasks/context/context.ts';
-import type { TaskRegistry } from '../../../tasks/registry.ts';
 import type { TaskDefinition } from '../../../tasks/task.ts';
 import { uniqueReader } from './key.ts';
+import type { FeatureApp, SendingParts } from '../../../client/feature.ts';
+import { Batcher } from '../../../util/async/batcher.ts';
+import type { RedisPort } from '../../../redis/base/port.ts';
+import type { BrokerKeys } from '../../../broker/base/keys.ts';
 
 type Headers = TaskMessage['headers'];
 
-export interface UniqueSendingPorts {
-  readonly registry: TaskRegistry;
-  /** Returns the task definition with `task_annotations` applied. */
-  readonly annotate: (definition: TaskDefinition) => TaskDefinition;
-  readonly redis: () => RedisPort;
-  readonly sends: () => UniqueSends;
-}
+export type UniqueSends = Batcher<OutgoingMessage, unknown>;
 
 export interface UniqueSending {
   readonly push: Push;
@@ -54,11 +50,30 @@ const HEADERS = '"headers": {';
 /** Redis's maximum string size. */
 const MAX_STRING_BYTES = 512 * 1024 * 1024;
 
-export function uniqueSending({ registry, annotate, redis, sends }: UniqueSendingPorts): FindUnique {
+/**
+ * Creates a connection's writer of unique tasks. One script atomically pushes a message to its queue and acquires its
+ * unique key, if the key is free. The message is sent even if the key is taken; the worker that receives it decides
+ * whether it is a duplicate.
+ */
+export function uniqueSends(redis: RedisPort, keys: BrokerKeys): UniqueSends {
+  return new Batcher({
+    maxItems: 200,
+    maxBytes: 4_194_304,
+    weigh: ({ text: [head, tail = ''] }) => head.length + tail.length,
+    maxInFlight: 4,
+    run: (messages) => SEND_UNIQUE.run(redis, keys, messages),
+  });
+}
+
+export function uniqueSending(
+  app: FeatureApp,
+  { broker, configured }: SendingParts,
+  sends: () => UniqueSends,
+): FindUnique {
   const known = new WeakMap<TaskDefinition, UniqueSending>();
   const stamp = async (headers: Headers): Promise<void> => {
     if (inheritsKey(headers)) return;
-    const [seconds, microseconds] = (await redis().command('TIME')) as [string, string];
+    const [seconds, microseconds] = (await broker().redis.command('TIME')) as [string, string];
     headers[SENT_AT] = `${seconds}.${microseconds.padStart(6, '0')}`;
   };
   const pushWith =
@@ -85,9 +100,9 @@ export function uniqueSending({ registry, annotate, redis, sends }: UniqueSendin
       return true;
     };
   return (headers) => {
-    const definition = registry.find(String(headers['task']));
+    const definition = app.registry.find(String(headers['task']));
     if (definition === undefined) return undefined;
-    const annotated = annotate(definition);
+    const annotated = configured.annotate(definition);
     if (annotated.options.unique === undefined) return undefined;
     let sending = known.get(annotated);
     if (sending === undefined) {

@@ -106,12 +106,12 @@ export class JobKeys {
     return this.#own(`idempotency:${owner}:${digest}`);
   }
 
-  /** Key of a result that is cached by the task option `cache`. */
+  /** Unused, but part of the released declarations. tasks/context/caching.ts makes this key. */
   cache(taskName: string, key: string): string {
     return this.#own(`cache:${taskName}:${key}`);
   }
 
-  /** Key of a rate limiter that tasks share through `throttle` (tasks/context/throttle.ts). */
+  /** Unused, but part of the released declarations. tasks/context/throttle.ts makes this key. */
   turns(key: string): string {
     return this.#own(`turns:${key}`);
   }

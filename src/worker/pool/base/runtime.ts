@@ -3,30 +3,28 @@
  * logger. Counterpart: what Task in celery/app/task.py accesses through `self.app` and `self.backend`, 5.6.3.
  */
 import type { Backend } from '../../../backend/backend.ts';
-import { taskCanvas } from '../../../canvas/running-task.ts';
 import type { CoreApp } from '../../../client/app.ts';
-import { assertStorable } from '../../../client/local-runtime.ts';
+import { baseRuntime } from '../../../client/local-runtime.ts';
 import type { EventDispatcher } from '../../../events/dispatcher.ts';
 import { EncodeError } from '../../../errors.ts';
 import { dumps } from '../../../protocol/serializers/json.ts';
 import type { ExtendedMeta, ResultRecord } from '../../../protocol/result-meta.ts';
-import { jobKeys } from '../../../features/jobs/store/keys.ts';
 import type { TaskRuntime } from '../../../tasks/context/context.ts';
 import type { TaskRequest } from '../../../tasks/outcome/request.ts';
 import { textOrNull } from '../../../util/values/text-or-null.ts';
+import type { Feature } from '../../../client/feature.ts';
 
 export interface RuntimePorts {
   readonly app: CoreApp;
+  readonly features: readonly Feature[];
   /** Returns the result backend. @throws IllegalStateError if the worker has not been started. */
   readonly backend: () => Backend;
   readonly events: () => EventDispatcher;
 }
 
-export function workerRuntime({ app, backend, events }: RuntimePorts): TaskRuntime<CoreApp> {
+export function workerRuntime({ app, features, backend, events }: RuntimePorts): TaskRuntime<CoreApp> {
   return {
-    app,
-    canvas: taskCanvas({ app, backend }),
-    loggerWith: (fields) => app.logger.child(fields),
+    ...baseRuntime(app, features, app.config, backend),
     updateState: async (request, taskId, state, meta) => {
       const record: ResultRecord = {
         taskId,
@@ -48,8 +46,6 @@ export function workerRuntime({ app, backend, events }: RuntimePorts): TaskRunti
       }
     },
     values: () => backend().values,
-    jobKeys: jobKeys(app.config),
-    assertStorable: (request, value) => assertStorable(app, request, value),
     sendEvent: async (type, fields) => {
       // Serialize the fields only to validate them, so that a non-serializable value throws an error in the calling
       // task. The event publisher would just log the error and drop the event.

@@ -1,5 +1,5 @@
 /**
- * Entry point of a pool child: a process of the prefork pool or a thread of the threads pool. It loads the user's
+ * Main module of a pool child: a process of the prefork pool or a thread of the threads pool. It loads the user's
  * modules and then runs the tasks that the worker sends. It connects only to the worker, unless tasks open their own
  * connections. Counterpart: process_initializer of celery/concurrency/prefork.py, 5.6.3.
  *
@@ -8,8 +8,7 @@
  * current task continues. A child with a single slot is replaced afterwards.
  */
 import { deserialize } from 'node:v8';
-import { configureFrom, loadTaskModules } from '../../../client/app-source.ts';
-import { openApp } from '../../../app/open-app.ts';
+import { configureFrom, loadTaskModules, type AppSource } from '../../../client/app-source.ts';
 import type { CoreApp } from '../../../client/app.ts';
 import { flushCustomLogger } from '../../../log/flush.ts';
 import { redirectToLog } from '../../../log/redirect.ts';
@@ -35,6 +34,7 @@ import {
   runDeferredHandlers,
 } from '../../../util/system/signal-handlers.ts';
 import { withTimeout } from '../../../util/async/with-timeout.ts';
+import type { Feature } from '../../../client/feature.ts';
 
 /** Maximum time to wait for outgoing frames to be flushed before the child exits. */
 const FLUSH_TIMEOUT_MS = 1000;
@@ -54,11 +54,22 @@ let runner: ChildRunner | undefined;
 let deferredSignal: NodeJS.Signals | undefined;
 const calls = new Calls(send);
 
-port.listen((frame) => {
+/** What the child's entry point, src/app/pool-child.ts, provides. */
+interface Composition {
+  readonly openApp: (source: AppSource) => Promise<{ readonly app: CoreApp }>;
+  readonly features: readonly Feature[];
+}
+
+/** Starts to handle the worker's frames. */
+export function serveWorker(composition: Composition): void {
+  port.listen((frame) => handleFrame(frame, composition));
+}
+
+function handleFrame(frame: Frame, composition: Composition): void {
   if (isExiting) return;
   switch (frame.kind) {
     case FRAME.init:
-      void start(deserialize(Buffer.from(frame.body, 'base64')) as ChildInit);
+      void start(deserialize(Buffer.from(frame.body, 'base64')) as ChildInit, composition);
       break;
     case FRAME.reply:
       calls.handleReply(frame);
@@ -80,7 +91,8 @@ port.listen((frame) => {
     default:
       runner?.handleFrame(frame);
   }
-});
+}
+
 process.on('unhandledRejection', (reason) => handleUncaught('Unhandled rejection', reason));
 process.on('uncaughtException', (error) => handleUncaught('Uncaught exception', error));
 // Ignore SIGINT in a child process. If it is sent to all of the worker's processes, the child must not die in the
@@ -95,7 +107,7 @@ deferSignalHandlers(STOP_SIGNALS, (signal) => {
 // Ignore write errors on stdout and stderr, so that a closed pipe or a full disk does not crash the child.
 for (const stream of [process.stdout, process.stderr]) stream.on('error', () => undefined);
 
-async function start(given: ChildInit): Promise<void> {
+async function start(given: ChildInit, { openApp, features }: Composition): Promise<void> {
   const { source, nodename, name, slots, levels, taskLevels, redirect, maxMemoryKibibytes } = given;
   init = given;
   logger = new ChildLogger({ send, levels, taskLevels });
@@ -114,7 +126,7 @@ async function start(given: ChildInit): Promise<void> {
     const memory = maxMemoryKibibytes === null ? null : memoryCheck(maxMemoryKibibytes, memoryReader());
     // Every child would log the same warning about the memory limit, so only the first does (its name ends in `-1`).
     if (typeof memory?.warning === 'string' && name.endsWith('-1')) logger.warn(memory.warning);
-    const parts = { app, logger, calls };
+    const parts = { app, features, logger, calls };
     runner = new ChildRunner({
       app,
       nodename,

@@ -4,11 +4,9 @@
  * own connections, which are opened on first use.
  */
 import type { KeyValue } from '../../../backend/key-value.ts';
-import { taskCanvas } from '../../../canvas/running-task.ts';
 import type { CoreApp } from '../../../client/app.ts';
-import { assertStorable } from '../../../client/local-runtime.ts';
+import { baseRuntime } from '../../../client/local-runtime.ts';
 import { BackendError, CeleriacError, EncodeError } from '../../../errors.ts';
-import { jobKeys } from '../../../features/jobs/store/keys.ts';
 import type { Logger } from '../../../log.ts';
 import { dumps } from '../../../protocol/serializers/json.ts';
 import type { TaskRuntime } from '../../../tasks/context/context.ts';
@@ -16,6 +14,7 @@ import type { TaskRequest } from '../../../tasks/outcome/request.ts';
 import { deferred, type Deferred } from '../../../util/async/deferred.ts';
 import { FRAME, type Frame } from '../wire/frames.ts';
 import type { Call, CallError, CallReply } from '../wire/messages.ts';
+import type { Feature } from '../../../client/feature.ts';
 
 /** Sends RPC calls from the child to the worker and matches the replies to them. */
 export class Calls {
@@ -46,13 +45,14 @@ export class Calls {
 
 export interface ChildRuntimePorts {
   readonly app: CoreApp;
+  readonly features: readonly Feature[];
   readonly logger: Logger;
   readonly calls: Calls;
   /** Returns the number that identifies this task's run in messages between the child and the worker. */
   readonly runOf: (request: TaskRequest) => number;
 }
 
-export function childRuntime({ app, logger, calls, runOf }: ChildRuntimePorts): TaskRuntime<CoreApp> {
+export function childRuntime({ app, features, logger, calls, runOf }: ChildRuntimePorts): TaskRuntime<CoreApp> {
   const callValues = (method: keyof KeyValue, ...args: readonly unknown[]): Promise<unknown> =>
     calls.make({ verb: 'value', method, args });
   const values: KeyValue = {
@@ -74,12 +74,9 @@ export function childRuntime({ app, logger, calls, runOf }: ChildRuntimePorts): 
     takeTurn: async (key, limit, perSeconds) => (await callValues('takeTurn', key, limit, perSeconds)) as number,
   };
   return {
-    app,
-    canvas: taskCanvas({ app, backend: () => app.backend() }),
+    ...baseRuntime(app, features, app.config),
     loggerWith: (fields) => logger.child(fields),
     values: () => values,
-    jobKeys: jobKeys(app.config),
-    assertStorable: (request, value) => assertStorable(app, request, value),
     updateState: async (request, taskId, state, meta) => {
       const call: Call = { verb: 'state', run: runOf(request), taskId, state, children: request.children ?? [] };
       await calls.make(call, dumps(meta));

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
 import type { EnteringCall, UniqueCall } from '../../../../src/features/admission/unique/scripts.ts';
 import type { OnDuplicate } from '../../../../src/tasks/options/feature-types.ts';
-import { uniqueSends, type UniqueSends } from '../../../../src/features/admission/unique/sends.ts';
+import { uniqueSends, type UniqueSends } from '../../../../src/features/admission/unique/sending.ts';
 import { blockerOf, takenKeys, Uniques } from '../../../../src/features/admission/unique/uniques.ts';
 import type { RedisPort } from '../../../../src/redis/base/port.ts';
 import { testPort } from '../../../support/channel.ts';

@@ -4,7 +4,7 @@ import { resolveTaskOptions } from '../../../../src/tasks/options/table.ts';
 import { parseLimitConfig } from '../../../../src/features/admission/limits/options.ts';
 import { parseRate, readRate } from '../../../../src/tasks/context/rate.ts';
 import { parseThrottleRate } from '../../../../src/tasks/context/throttle.ts';
-import { TASK_OPTIONS } from '../../../../src/features/task-options.ts';
+import { TASK_OPTIONS } from '../../../../src/app/app.ts';
 
 // The expected values come from `rate()` in Celery 5.7.
 test.each<[rate: unknown, perSecond: number]>([

@@ -1,7 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
 import { ConfigError } from '../../../../src/errors.ts';
 import { resolveTaskOptions } from '../../../../src/tasks/options/table.ts';
-import { TASK_OPTIONS } from '../../../../src/features/task-options.ts';
+import { TASK_OPTIONS } from '../../../../src/app/app.ts';
 
 test("omitted task options get Celery's defaults, or stay undefined if a setting supplies them", () => {
   expect(resolveTaskOptions('tasks.t', {}, TASK_OPTIONS)).toEqual({

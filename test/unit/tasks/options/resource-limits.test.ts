@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { memoryLimitWarning, parseMemory } from '../../../../src/tasks/options/resource-limits.ts';
 import { resolveTaskOptions } from '../../../../src/tasks/options/table.ts';
-import { TASK_OPTIONS } from '../../../../src/features/task-options.ts';
+import { TASK_OPTIONS } from '../../../../src/app/app.ts';
 
 test.each([
   [256, 256],

@@ -1,0 +1,55 @@
+/** Attaches unique tasks and debounce to sending. Limits need nothing from a sender. */
+import type { Connection } from '../../client/connection.ts';
+import type { Feature } from '../../client/feature.ts';
+import { REPLACED_KEYS_HEADER, replacedKeysAfter } from '../../protocol/replaced-keys.ts';
+import { Debounced } from './debounce/debounced.ts';
+import { sendDebounced } from './debounce/sending.ts';
+import { uniqueReader } from './unique/key.ts';
+import { uniqueSending, uniqueSends } from './unique/sending.ts';
+import { ADMISSION_OPTIONS } from './options.ts';
+
+export const admission: Feature = {
+  options: ADMISSION_OPTIONS,
+
+  sending(app, parts) {
+    const debounced = perConnection(parts.broker, ({ sends, settings }) => new Debounced(sends, settings));
+    const writer = perConnection(parts.broker, ({ sends, settings, writers }) => {
+      const created = uniqueSends(sends, settings.keys);
+      writers.push(created);
+      return created;
+    });
+    const findUnique = uniqueSending(app, parts, writer);
+    return {
+      pushFor: (headers) => findUnique(headers)?.push,
+      send(taskName, options, next) {
+        if (options.debounce === undefined) return undefined;
+        return sendDebounced(taskName, options, {
+          debounced,
+          destination: app.sender.destinationOf(taskName, options),
+          revoked: parts.revoked,
+          send: (call, place) =>
+            next(taskName, call, async (envelope) => {
+              await findUnique(envelope.headers)?.stamp(envelope.headers);
+              return debounced().park(envelope, place);
+            }),
+        });
+      },
+    };
+  },
+
+  replacementHeaders({ id, headers, args, kwargs }, definition) {
+    const key = definition?.options.unique === undefined ? null : uniqueReader(definition)(args, kwargs);
+    const keys = replacedKeysAfter(headers, id, typeof key === 'string' ? key : null);
+    return keys.length === 0 ? undefined : { [REPLACED_KEYS_HEADER]: keys };
+  },
+};
+
+/** Returns a getter for an object that is created once for each connection. */
+function perConnection<T>(current: () => Connection, create: (connection: Connection) => T): () => T {
+  let last: { readonly connection: Connection; readonly value: T } | undefined;
+  return () => {
+    const connection = current();
+    if (last?.connection !== connection) last = { connection, value: create(connection) };
+    return last.value;
+  };
+}

@@ -1,0 +1,30 @@
+/** Attaches jobs to the app and to the runs of tasks. */
+import type { Feature } from '../../client/feature.ts';
+import { METADATA_HEADER, resumedIds, RESUMES_HEADER } from '../../protocol/job-message.ts';
+import { cleanupCompletedJobs, healthCheck } from './maintenance.ts';
+import { JobContext } from './run/context.ts';
+import { jobKeys } from './store/keys.ts';
+import { JOB_OPTIONS } from './options.ts';
+
+export const jobs: Feature = {
+  options: JOB_OPTIONS,
+
+  tasks: (app) => [
+    {
+      name: 'celery.cleanup_completed_jobs',
+      params: ['days?', 'statuses?'],
+      run: (days, statuses) => cleanupCompletedJobs(app, days, statuses),
+    },
+    { name: 'celery.health_check', params: [], run: () => healthCheck(app) },
+  ],
+
+  runtime: (config) => ({ Context: JobContext, ...(config && { jobKeys: jobKeys(config) }) }),
+
+  // A resumed job also stores its outcome under the ids of the jobs that it resumed, because callers wait for those. The
+  // task that takes over its id must do the same, so it becomes a job too.
+  heirHeaders({ headers }, own) {
+    const resumed = resumedIds(headers);
+    if (resumed.length === 0) return undefined;
+    return { [METADATA_HEADER]: headers[METADATA_HEADER] ?? {}, ...own, [RESUMES_HEADER]: resumed };
+  },
+};
