@@ -1,10 +1,10 @@
 /** Follows docs/start/django.md in a new Django project that keeps its results in SQLite. */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { expect, test } from '@jest/globals';
 import { readFileSync } from 'node:fs';
 import { delimiter, dirname, join } from 'node:path';
 import { COMMAND, Project, type Ended } from '../../support/adopting.ts';
-import { findPython, killLeftovers, launch, type CeleryVersion } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { useRedis } from '../../support/fixture.ts';
+import { findPython, launch, type CeleryVersion } from '../../support/processes.ts';
 
 const page = readFileSync(join(import.meta.dirname, '..', '..', '..', 'docs', 'start', 'django.md'), 'utf8');
 const blocks = [...page.matchAll(/^```\w+\n([^]*?)^```/gmu)].map(([, code = '']) => code);
@@ -24,21 +24,10 @@ app.config_from_object("django.conf:settings", namespace="CELERY")
 app.autodiscover_tasks()
 `;
 
-let server: TestRedis;
-const projects: Project[] = [];
-beforeAll(async () => {
-  server = await testRedis();
-});
-afterAll(async () => {
-  await killLeftovers();
-  await server.stop();
-  for (const project of projects) project.remove();
-});
+const server = useRedis();
 
 function activeProject(python: string): Project {
-  const project = new Project({ PATH: `${dirname(python)}${delimiter}${process.env['PATH'] ?? ''}` });
-  projects.push(project);
-  return project;
+  return new Project({ PATH: `${dirname(python)}${delimiter}${process.env['PATH'] ?? ''}` });
 }
 
 const inShell = (line: string): string => line.replace('npx celeriac', `"${process.execPath}" "${COMMAND}"`);

@@ -1,5 +1,5 @@
 /** The files that `celeriac adopt` generates from a real Celery app, and those it leaves alone. It needs no Redis. */
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { beforeAll, describe, expect, test } from '@jest/globals';
 import { existsSync, readdirSync, rmSync } from 'node:fs';
 import ts from 'typescript';
 import { adoptedApp, Project, type Ended } from '../../support/adopting.ts';
@@ -11,7 +11,6 @@ const project = new Project({
   STORE_LOCKS: 'redis://127.0.0.1:1/2',
   STORE_TLS: '1',
 });
-afterAll(() => project.remove());
 
 const adopt = (words: readonly string[], version: CeleryVersion = 'today', env = {}): Promise<Ended> =>
   project.celeriac(['adopt', ...words, '--python', findPython(version) as string], env);

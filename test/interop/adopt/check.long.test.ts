@@ -1,5 +1,5 @@
 /** `celeriac adopt --check` fails while a migrated task lags behind its Python task, and passes if nothing changed. */
-import { afterEach, describe, expect, test } from '@jest/globals';
+import { describe, expect, test } from '@jest/globals';
 import { existsSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { adoptedApp, COMMAND, Project, type Ended } from '../../support/adopting.ts';
@@ -11,7 +11,6 @@ const RELEASE = 'a1af68a';
 const withRelease = (await whyNotReleased(RELEASE)) === undefined ? test : test.skip;
 
 let project: Project;
-afterEach(() => project.remove());
 
 function writeApp(code: string): void {
   project.write(

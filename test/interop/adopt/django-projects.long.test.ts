@@ -2,19 +2,14 @@
  * Values that are typical of Django projects: a record's primary key as task id, and settings that are strings from
  * environment variables.
  */
-import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
+import { expect, test } from '@jest/globals';
 import { resolveConfig } from '../../../src/config/config.ts';
 import { loadSettings } from '../../../src/config/load.ts';
 import { Project } from '../../support/adopting.ts';
-import { findPython, killLeftovers, python, startPythonWorker, startWorker } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { useRedis } from '../../support/fixture.ts';
+import { findPython, python, startPythonWorker, startWorker } from '../../support/processes.ts';
 
-let redis: TestRedis;
-beforeAll(async () => {
-  redis = await testRedis();
-});
-afterEach(killLeftovers);
-afterAll(() => redis.stop());
+const redis = useRedis();
 
 test('a Python client that uses UUID objects as task ids gets results and errors, and can revoke tasks', async () => {
   const broker = redis.freshDb();
@@ -62,14 +57,10 @@ test('a worker accepts time limits sent as strings and a boolean option sent as 
 
 async function takenOver(app: string): Promise<unknown> {
   const project = new Project();
-  try {
-    project.write('shop/__init__.py', app);
-    project.write('shop/mails.py', '');
-    await project.celeriac(['adopt', 'shop', '--python', findPython() as string]);
-    return loadSettings(project.path('settings.json'));
-  } finally {
-    project.remove();
-  }
+  project.write('shop/__init__.py', app);
+  project.write('shop/mails.py', '');
+  await project.celeriac(['adopt', 'shop', '--python', findPython() as string]);
+  return loadSettings(project.path('settings.json'));
 }
 
 test('adopt imports Django settings under new and old names, and interprets them as Celery does', async () => {

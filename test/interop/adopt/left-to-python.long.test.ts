@@ -1,8 +1,5 @@
 /** Messages that only Python can run, although their `task` header does not say so, are left to it on a shared queue. */
-import { afterAll, afterEach, beforeAll, beforeEach, expect, jest, test } from '@jest/globals';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { beforeEach, expect, jest, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { Channel } from '../../../src/broker/channel.ts';
 import { examine } from '../../../src/cli/doctor/examine.ts';
@@ -10,44 +7,36 @@ import type { Settings } from '../../../src/config/config.ts';
 import { Celeriac, xmap } from '../../../src/index.ts';
 import { startTestWorker } from '../../../src/testing/index.ts';
 import { deferred } from '../../../src/util/async/deferred.ts';
-import { findPython, killLeftovers, python, startPythonWorker } from '../../support/processes.ts';
+import { autoClose, onCleanup, tempFolder, useRedis } from '../../support/fixture.ts';
+import { findPython, python, startPythonWorker } from '../../support/processes.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
 const ADOPTED = { celeriacPythonQueues: { celery: ['tasks.add', 'tasks.echo'], node: ['tasks.echo'] } };
 const PICKLE = { task_serializer: 'pickle', accept_content: ['json', 'pickle'] };
 const keys = new BrokerKeys();
 const leaveToOthers = jest.spyOn(Channel.prototype, 'leaveToOthers');
-let server: TestRedis;
+const server = useRedis();
 let urls: { broker: string; backend: string };
 let log: string[];
 let app: Celeriac;
-const workers: { stop(): Promise<unknown> }[] = [];
 
-beforeAll(async () => {
-  server = await testRedis();
-});
 beforeEach(() => {
   const url = server.freshDb();
   urls = { broker: url, backend: url };
   log = [];
   leaveToOthers.mockClear();
 });
-afterEach(async () => {
-  await killLeftovers();
-  for (const worker of workers.splice(0)) await worker.stop();
-  await app.close();
-});
-afterAll(() => server.stop());
 
 /** Starts a worker to which `tasks.echo` has moved. Only Python has `tasks.add`. */
 async function startNode(settings: Settings = ADOPTED, queues = ['celery']): Promise<void> {
   const { accept_content: acceptContent } = PICKLE;
-  app = new Celeriac('shop', { brokerUrl: urls.broker, resultBackend: urls.backend, acceptContent, ...settings });
+  app = autoClose(
+    new Celeriac('shop', { brokerUrl: urls.broker, resultBackend: urls.backend, acceptContent, ...settings }),
+  );
   app.configure({ logger: keepingLogger(log) });
   app.task('tasks.echo', (value: unknown) => `node: ${String(value)}`);
-  workers.push(await startTestWorker(app, { queues, hostname: 'node@h' }));
+  autoClose(await startTestWorker(app, { queues, hostname: 'node@h' }));
 }
 
 const startPython = (settings = {}) => startPythonWorker(urls, { settings, env: { C_FORCE_ROOT: '1' } });
@@ -109,13 +98,12 @@ test('chunks wait for Python in the default queue, even if their task is routed 
 const withSqlAlchemy = findPython('5.6') === undefined ? test.skip : test;
 
 withSqlAlchemy('a chord with a Python-only body is left for Python to unlock, which preserves its floats', async () => {
-  const folder = mkdtempSync(join(tmpdir(), 'celeriac-chord-'));
+  const folder = tempFolder();
   urls.backend = `db+sqlite:///${folder}/results.db`;
   const run = (code: string): Promise<unknown> => python(urls, `from celery import chain, chord\n${code}`, {}, '5.6');
   const body = 'chain(add.s([2.0]), add.s([3.0]))';
   const id = await run(`result = chord([echo.s(1)], ${body}).delay()\nresult.state\nprint(json.dumps(result.id))`);
   await startNode({ ...ADOPTED, celeriacDatabaseResultFormat: 'pickle' });
-  workers.push({ stop: async () => rmSync(folder, { recursive: true }) });
   await expectLeft(1);
 
   await startPythonWorker(urls, { celery: '5.6' });
@@ -170,12 +158,12 @@ test('a map left for Python does not block later tasks of an ordered queue', asy
 
 test("a worker that gets an unknown task's map from a wait list requeues it and releases its permit", async () => {
   const settings = { ...ADOPTED, celeriacQueueLimits: { celery: { concurrency: 1 } } };
-  const other = new Celeriac('other', { brokerUrl: urls.broker, resultBackend: urls.backend, ...settings });
+  const other = autoClose(new Celeriac('other', { brokerUrl: urls.broker, resultBackend: urls.backend, ...settings }));
   const [started, gate] = [deferred<undefined>(), deferred<undefined>()];
   other.configure({ logger: keepingLogger() });
   other.task('tasks.add', () => (started.resolve(undefined), gate.promise));
-  const first = await startTestWorker(other, { hostname: 'other@h' });
-  workers.push(first, { stop: () => other.close() });
+  const first = autoClose(await startTestWorker(other, { hostname: 'other@h' }));
+  onCleanup(() => gate.resolve(undefined));
   await other.sendTask('tasks.add');
   await started.promise;
   await xmap(other.signature('tasks.add'), [1]).applyAsync();

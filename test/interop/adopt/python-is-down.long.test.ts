@@ -1,49 +1,39 @@
 /** A Python app's tasks wait for its workers, however long those are down, and the diagnostics report this. */
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { beforeEach, expect, test } from '@jest/globals';
 import { join } from 'node:path';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { examine } from '../../../src/cli/doctor/examine.ts';
 import type { Settings } from '../../../src/config/config.ts';
 import { Broadcast, Celeriac, startWorker, type AsyncResult } from '../../../src/index.ts';
 import { startTestWorker } from '../../../src/testing/index.ts';
-import { findPython, killLeftovers, launch, type RunningWorker } from '../../support/processes.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
+import { findPython, launch, type RunningWorker } from '../../support/processes.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
 const PYTHONPATH = join(import.meta.dirname, '..', '..', 'support', 'python');
 const ADOPTED = { celeriacPythonQueues: { celery: ['py.only'] } };
 const keys = new BrokerKeys();
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let client: Celeriac;
 let log: string[];
-const workers: { stop(): Promise<unknown> }[] = [];
 
-beforeAll(async () => {
-  server = await testRedis();
-});
 beforeEach(() => {
   url = server.freshDb();
   log = [];
   client = newApp({});
 });
-afterEach(async () => {
-  await killLeftovers();
-  for (const worker of workers.splice(0)) await worker.stop();
-  await client.close();
-});
-afterAll(() => server.stop());
 
 function newApp(settings: Settings): Celeriac {
-  const app = new Celeriac('shop', { brokerUrl: url, resultBackend: url, ...settings });
+  const app = autoClose(new Celeriac('shop', { brokerUrl: url, resultBackend: url, ...settings }));
   app.configure({ logger: keepingLogger(log) });
   return app;
 }
 
 /** A worker without the grace period, so that only the rule under test keeps a task from failing. */
 async function startNode(settings: Settings, queues: string[]): Promise<void> {
-  workers.push(await startTestWorker(newApp(settings), { queues, hostname: `node${workers.length}@h` }));
+  autoClose(await startTestWorker(newApp(settings), { queues, hostname: 'node0@h' }));
 }
 
 const startPython = (queues: string): Promise<RunningWorker> =>
@@ -66,7 +56,6 @@ test('a known Python task waits in the queue that Python routes it to, and fails
   await until('the log says why it waits', () => waits('celery').length > 0);
 
   const adopted = newApp(ADOPTED);
-  workers.push({ stop: () => adopted.close() });
   expect(await adopted.why(waiting.id)).toMatchObject({
     waitsFor: { kind: 'consumer', needs: 'python' },
     summary: expect.stringContaining('waits for a Python worker: it is not registered on node0@h'),
@@ -103,7 +92,6 @@ test('doctor counts the calls that wait for Python, by task name', async () => {
   await startNode(settings, ['celery']);
   await until('both tasks are skipped', () => waits('celery').length === 2);
   const adopted = newApp(settings);
-  workers.push({ stop: () => adopted.close() });
   expect((await examine(adopted, 2)).map(({ text }) => text)).toContainEqual(
     expect.stringContaining('3 tasks wait for a Python worker (2 of py.b, 1 of py.a)'),
   );
@@ -118,7 +106,6 @@ test('a worker drops its copy of a broadcast Python task without storing a failu
   const settings = { celeriacPythonQueues: { news: ['py.only'] }, taskQueues: [new Broadcast('news')] };
   await startNode(settings, ['news']);
   const sender = newApp(settings);
-  workers.push({ stop: () => sender.close() });
   const listed = await sender.sendTask('py.only', { queue: 'news' });
   await fails(await sender.sendTask('nobody.knows', { queue: 'news' }));
   expect(await listed.state()).toBe('PENDING');
@@ -127,14 +114,14 @@ test('a worker drops its copy of a broadcast Python task without storing a failu
 test('a new worker leaves unknown tasks to a peer that starts after it, and fails the rest after 15 s', async () => {
   const [theirs, unknown] = [await client.sendTask('late.task'), await client.sendTask('nobody.knows')];
   const startedAt = performance.now();
-  workers.push(await startWorker(newApp({}), { hostname: 'first@h' }));
+  autoClose(await startWorker(newApp({}), { hostname: 'first@h' }));
   await until(
     'the first worker has asked its peers',
     async () => (await client.broker.command('EXISTS', keys.workers('celery'))) === 1,
   );
   const late = newApp({});
   late.task('late.task', () => 'ran');
-  workers.push(await startWorker(late, { hostname: 'late@h' }));
+  autoClose(await startWorker(late, { hostname: 'late@h' }));
   expect(await theirs.get({ timeout: 60 })).toBe('ran');
   await fails(unknown);
   expect(performance.now() - startedAt).toBeGreaterThanOrEqual(15_000);

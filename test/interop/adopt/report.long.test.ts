@@ -1,5 +1,5 @@
 /** The report of `celeriac adopt` on routes, and on Python code that does not run for a migrated task. */
-import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { beforeEach, describe, expect, test } from '@jest/globals';
 import { Project } from '../../support/adopting.ts';
 import { findPython, type CeleryVersion } from '../../support/processes.ts';
 
@@ -11,7 +11,6 @@ django.setup()`;
 
 let project: Project;
 beforeEach(() => void (project = new Project()));
-afterEach(() => project.remove());
 
 async function adopt(code: string, tasks: readonly string[] = [], version: CeleryVersion = 'today'): Promise<string> {
   project.write('shop.py', `${code}\n`);

@@ -1,5 +1,5 @@
 /** How `celeriac adopt` translates the settings of database and cache result backends. It opens no connections. */
-import { afterAll, expect, test } from '@jest/globals';
+import { expect, test } from '@jest/globals';
 import { adopt } from '../../../src/cli/adopt/settings.ts';
 import { inspectPythonApp } from '../../../src/cli/adopt/python-app.ts';
 import { isBlocker } from '../../../src/cli/adopt/report.ts';
@@ -8,7 +8,6 @@ import { findPython } from '../../support/processes.ts';
 
 const project = new Project();
 process.env['PYTHONPATH'] = project.folder;
-afterAll(() => project.remove());
 
 function adopted(django: string, backend: string, more = ''): Record<string, unknown> {
   project.write(

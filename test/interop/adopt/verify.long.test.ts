@@ -1,5 +1,5 @@
 /** `celeriac adopt --verify` on projects that work and on projects that do not, with real Python and Redis. */
-import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
+import { describe, expect, test } from '@jest/globals';
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseRedisTarget } from '../../../src/redis/address/url.ts';
@@ -8,23 +8,16 @@ import { openSubscriber } from '../../../src/redis/connection/subscriber.ts';
 import { Project, type Ended } from '../../support/adopting.ts';
 import { testPort } from '../../support/channel.ts';
 import { TestCluster } from '../../support/cluster.ts';
+import { autoClose, onCleanup, useRedis } from '../../support/fixture.ts';
 import { findPython, type CeleryVersion } from '../../support/processes.ts';
-import { ask, freePort, startServer, testRedis, type TestRedis } from '../../support/redis.ts';
+import { ask, freePort, startServer } from '../../support/redis.ts';
 import { script } from '../../support/scripts.ts';
 import { until } from '../../support/until.ts';
 
 const { startDatabase } = await script('bootstrap/databases');
 const { silentLog } = await script('bootstrap/log');
 
-let server: TestRedis;
-const cleanups: (() => unknown)[] = [];
-beforeAll(async () => {
-  server = await testRedis();
-});
-afterEach(async () => {
-  for (const cleanup of cleanups.splice(0)) await cleanup();
-});
-afterAll(() => server.stop());
+const server = useRedis();
 
 /** A project whose Python app is the module `shop`, with a Redis database of its own in `URL`. */
 class Shop extends Project {
@@ -36,10 +29,6 @@ class Shop extends Project {
     super();
     this.#python = findPython(version) as string;
     this.write('shop.py', `from celery import Celery\nURL = '${this.url}'\n${app}\n`);
-    cleanups.push(
-      () => this.redis.close(),
-      () => this.remove(),
-    );
   }
 
   adopt(...flags: string[]): Promise<Ended> {
@@ -141,7 +130,7 @@ describe('a correctly configured project', () => {
       ]);
       const before = await shop.contentsOfRedis();
       const subscriber = openSubscriber(parseRedisTarget(shop.url));
-      cleanups.push(() => subscriber.destroy());
+      onCleanup(() => subscriber.destroy());
       const channels: string[] = [];
       subscriber.onMessage((channel) => void channels.push(channel));
       await subscriber.psubscribe('shop:*');
@@ -240,8 +229,7 @@ app.conf.update(task_serializer='own', result_serializer='own', accept_content=[
 
 describe('MariaDB, Sentinel and Redis Cluster', () => {
   test('--verify passes with MariaDB in local time, for django-db and db+', async () => {
-    const mariadb = await startDatabase('mariadb', { port: await freePort(), log: silentLog });
-    cleanups.push(() => mariadb.stop());
+    const mariadb = autoClose(await startDatabase('mariadb', { port: await freePort(), log: silentLog }));
     const url = await mariadb.create('shop');
     const { username, password, port } = new URL(url);
     const driver = 'import pymysql\npymysql.version_info = (2, 2, 1)\npymysql.install_as_MySQLdb()';
@@ -269,10 +257,6 @@ describe('MariaDB, Sentinel and Redis Cluster', () => {
     const monitor = `sentinel monitor shop 127.0.0.1 ${master.port} 1\nsentinel auth-pass shop hunter2`;
     writeFileSync(configuration, `requirepass hunter3\n${monitor}\n`);
     const sentinel = await startServer([], { first: [configuration, '--sentinel'] });
-    cleanups.push(
-      () => sentinel.stop(),
-      () => master.stop(),
-    );
     const url = Array(2).fill(`sentinel://:hunter2@127.0.0.1:${sentinel.port}/1`).join(';');
     const shop = new Shop(`app = Celery('shop', broker='${url}', backend='${url}')
 app.conf.broker_transport_options = app.conf.result_backend_transport_options = ${JSON.stringify(options)}`);
@@ -293,7 +277,6 @@ app.conf.broker_transport_options = app.conf.result_backend_transport_options = 
 
   test('--verify passes with Redis Cluster if Python connects to the owner of the hash slot', async () => {
     const cluster = await TestCluster.start(2, 0);
-    cleanups.push(() => cluster.stop());
     const [owner, other] = [await cluster.owner('{shop}'), await cluster.otherPrimary('{shop}')];
     const shop = new Shop(`app = Celery('shop', broker='${owner.url}', backend='${owner.url}')
 app.conf.broker_transport_options = app.conf.result_backend_transport_options = {'global_keyprefix': '{shop}:'}`);

@@ -1,4 +1,4 @@
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
+import { beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { MetaCodec } from '../../../src/backend/meta-codec.ts';
 import type { RedisBackend } from '../../../src/backend/redis/redis-backend.ts';
 import { shouldStore } from '../../../src/backend/should-store.ts';
@@ -6,18 +6,14 @@ import { resultCompressor } from '../../../src/protocol/compression/result-compr
 import type { ResultRecord } from '../../../src/protocol/result-meta.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { Harness, until } from '../../integration/backend/harness.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { onCleanup, useRedis } from '../../support/fixture.ts';
 import { Peer } from './peer.ts';
 
 // A Python with celery[redis] 5.6, msgpack and pyyaml.
 const python = process.env['CELERIAC_TEST_PYTHON'] ?? '';
 const withPython = python === '' ? describe.skip : describe;
 
-let server: TestRedis;
-beforeAll(async () => {
-  server = await testRedis();
-});
-afterAll(() => server.stop());
+const server = useRedis();
 
 interface Seen {
   state: string;
@@ -54,13 +50,12 @@ withPython.each(['json', 'yaml', 'msgpack'])(
       url = server.freshDb();
       peer = await Peer.start(python, url, serializer);
     });
-    afterAll(() => peer.stop());
     beforeEach(() => {
       harness = new Harness();
+      onCleanup(() => harness.closeAll());
       redis = harness.redis(url);
       backend = harness.backend(url, { meta: { serializer, extended: true } }).backend;
     });
-    afterEach(() => harness.closeAll());
 
     const read = (task_id: string): Promise<Seen> => peer.ask<Seen>('read', { task_id });
 
@@ -223,6 +218,7 @@ withPython('a backend shared with Celery 5.7 with result_compression (needs CELE
       const url = server.freshDb();
       const peer = await Peer.start(python, url, 'json', name);
       const harness = new Harness();
+      onCleanup(() => harness.closeAll());
       const compress = await resultCompressor('gzip');
       const { backend } = harness.backend(url, { meta: { compress } });
       const redis = harness.redis(url);
@@ -243,8 +239,6 @@ withPython('a backend shared with Celery 5.7 with result_compression (needs CELE
         [1, 'a', 'SUCCESS', 'theirs'],
         [1, 'b', 'SUCCESS', 'ours'],
       ]);
-      await harness.closeAll();
-      await peer.stop();
     },
   );
 });

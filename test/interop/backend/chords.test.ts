@@ -3,13 +3,13 @@
  * different result each time. Each part must count once, and each body must be sent once.
  */
 import { randomUUID } from 'node:crypto';
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { beforeAll, describe, expect, test } from '@jest/globals';
 import { Celeriac, chord } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
-import { findPython, killLeftovers, startPythonWorker, startWorker } from '../../support/processes.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
+import { findPython, startPythonWorker, startWorker } from '../../support/processes.ts';
 import { seededRandom } from '../../support/random.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
 const ifPython = findPython() === undefined ? describe.skip : describe;
@@ -25,22 +25,15 @@ interface Message {
 }
 
 ifPython(`chords shared by Python and celeriac workers (seed ${seed})`, () => {
-  let redis: TestRedis;
+  const redis = useRedis();
   let port: RedisPort;
   let app: Celeriac;
   let broker: string;
 
-  beforeAll(async () => {
-    redis = await testRedis();
+  beforeAll(() => {
     broker = redis.freshDb();
     port = testPort(broker);
-    app = new Celeriac('chords', { brokerUrl: broker, resultBackend: broker });
-  });
-  afterAll(async () => {
-    await killLeftovers();
-    await app.close();
-    await port.close();
-    await redis.stop();
+    app = autoClose(new Celeriac('chords', { brokerUrl: broker, resultBackend: broker }));
   });
 
   const bodyOf = (message: Message): unknown[] =>

@@ -1,5 +1,5 @@
 /** Results in databases as teams really run them: local times, old character sets, long transactions, mixed versions. */
-import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
+import { beforeAll, describe, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
 import { copyFileSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
@@ -10,8 +10,8 @@ import { Statement } from '../../../src/backend/sql/statement.ts';
 import { parseDatabaseUrl } from '../../../src/backend/sql/url.ts';
 import { driverOf } from '../../../src/backend/tables/open-tables.ts';
 import { chord } from '../../../src/index.ts';
-import { killLeftovers } from '../../support/processes.ts';
-import { freePort, testRedis, type TestRedis } from '../../support/redis.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
+import { freePort } from '../../support/redis.ts';
 import { script, type DatabaseServer } from '../../support/scripts.ts';
 import { until } from '../../support/until.ts';
 import { endedParts, FAILURE, record } from './contract.ts';
@@ -25,30 +25,20 @@ const { silentLog } = await script('bootstrap/log');
 const ZONE = 'America/Chicago';
 const HOUR = 3_600_000;
 
-let redis: TestRedis;
-const sessions: Session[] = [];
-beforeAll(async () => {
-  redis = await testRedis();
-});
-afterEach(async () => {
-  for (const session of sessions.splice(0)) session.close();
-  await killLeftovers();
-});
-afterAll(() => redis.stop());
+const redis = useRedis();
 
 /** Opens a connection for SQL, which is closed after the test. */
 function connect(url: string): (text: string) => Promise<readonly Row[]> {
-  const session = new Session(driverOf(parseDatabaseUrl(url, 'test')), 1000);
-  sessions.push(session);
+  const session = autoClose(new Session(driverOf(parseDatabaseUrl(url, 'test')), 1000));
   return async (text) => (await session.run((query) => query(new Statement([text], [])))).rows;
 }
 
 describe.each(['postgresql', 'mariadb', 'sqlite'] as const)('%s', (engine) => {
   let server: DatabaseServer | undefined;
   beforeAll(async () => {
-    if (engine !== 'sqlite') server = await startDatabase(engine, { port: await freePort(), log: silentLog });
+    if (engine !== 'sqlite')
+      server = autoClose(await startDatabase(engine, { port: await freePort(), log: silentLog }));
   });
-  afterAll(() => server?.stop());
 
   if (engine === 'postgresql') {
     test('a login with a missing role is classified as denied access, so that the result is not discarded', async () => {
@@ -93,7 +83,6 @@ app.backend.mark_as_done('python', 'a\\\\b é')
 app.GroupResult('python', []).save()`);
       backend = await open();
     });
-    afterAll(() => site.close());
 
     test("timestamps are written in the same time zone as Python's, and read back correctly", async () => {
       await backend.store(record('node', 'SUCCESS'));
@@ -223,13 +212,12 @@ app.GroupResult('python', []).save()`);
     }
 
     test('a worker keeps storing results after a migration drops a column', async () => {
-      const worker = await site.startWorker({ settings: stated });
+      autoClose(await site.startWorker({ settings: stated }));
       const echo = async (): Promise<unknown> =>
         (await calling(site.app())('node.echo', 1).applyAsync()).get({ timeout: 60 });
       expect(await echo()).toBe(1);
       await connect(site.database)(`ALTER TABLE ${tasks} DROP COLUMN ${isDjango ? 'task_kwargs' : 'queue'}`);
       expect(await echo()).toBe(1);
-      await worker.stop();
     });
 
     if (engine === 'sqlite') {
@@ -263,7 +251,6 @@ app.backend.mark_as_done('plain', {Status.PAID: [Point(1, Status.PAID), mark_saf
 app.backend.mark_as_done('path', pathlib.PurePosixPath('a'))
 app.backend.store_result('running', {'at': pathlib.PurePosixPath('a')}, 'PROGRESS')`);
   });
-  afterAll(() => site.close());
 
   test('a chord unpickles plain values, tolerates unreadable progress, and fails on an unreadable result', async () => {
     const app = site.app();
@@ -292,7 +279,6 @@ test('Celery 5.7 reads the results and groups that are pickled for Celery 5.6', 
   const program = `part = app.GroupResult.restore('group').results[0]
 print(json.dumps([part.result, [child.id for child in part.children]]))`;
   expect(await site.python(program)).toEqual([{ a: 1 }, ['child']]);
-  await site.close();
 });
 
 test('errbacks run even if the database refuses to store the failure', async () => {
@@ -306,5 +292,4 @@ test('errbacks run even if the database refuses to store the failure', async () 
   await s('node.fail', 'no').set({ linkError: errback }).applyAsync();
   expect(await app.asyncResult('errback').get({ timeout: 60 })).toBe('ran');
   await until('the log names the cause', () => worker.output().includes('(FAILURE) not stored: no failures'));
-  await site.close();
 });

@@ -12,6 +12,7 @@ import { SEND_RERUN } from '../../../src/features/history/scripts.ts';
 import { chord } from '../../../src/index.ts';
 import { decodeEnvelope } from '../../../src/protocol/envelope.ts';
 import { toWireException } from '../../../src/protocol/exceptions.ts';
+import { autoClose } from '../../support/fixture.ts';
 import { calls, Proxy, type Instant } from '../../support/proxy.ts';
 import { until } from '../../support/until.ts';
 import { endedParts, record } from './contract.ts';
@@ -73,8 +74,6 @@ export function inDatabase(site: () => Site): void {
       [[1, 2], {}, {}],
     ]);
     expect(await backend.fetch(id)).toMatchObject({ status: 'PENDING' });
-    await client.close();
-    await proxy.close();
   });
 
   test('a result is stored despite an overlong task name or a NUL in its traceback', async () => {
@@ -138,10 +137,9 @@ export function killedAtTheBody(site: () => Site, instants: readonly Instant[]):
       await held;
       await victim.kill();
       await proxy.close();
-      const survivor = await site().startWorker({ settings: LATE });
+      autoClose(await site().startWorker({ settings: LATE }));
       expect(await result.get({ timeout: 90 })).toEqual([1, 2]);
       if (instant === 'command') expect(readFileSync(file, 'utf8')).toBe('[1,2]\n');
-      await survivor.stop();
     },
   );
 }

@@ -3,6 +3,7 @@ import { spawn, type ChildProcessWithoutNullStreams } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface, type Interface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
+import { autoClose } from '../../support/fixture.ts';
 
 export class Peer {
   readonly #child: ChildProcessWithoutNullStreams;
@@ -19,7 +20,7 @@ export class Peer {
   }
 
   static async start(python: string, url: string, serializer: string, compression?: string): Promise<Peer> {
-    const peer = new Peer(python, [url, serializer, ...(compression === undefined ? [] : [compression])]);
+    const peer = autoClose(new Peer(python, [url, serializer, ...(compression === undefined ? [] : [compression])]));
     if ((await peer.#line()) !== 'ready') throw new Error(`the Python peer did not start: ${peer.#errors}`);
     return peer;
   }

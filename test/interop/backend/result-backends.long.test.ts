@@ -2,15 +2,16 @@
  * Results in a real PostgreSQL and MariaDB, including crashes of the server. Also covers the combinations that
  * result-backends.test.ts leaves out.
  */
-import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
+import { beforeAll, describe, expect, test } from '@jest/globals';
 import { execFileSync } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { BackendError } from '../../../src/errors.ts';
 import { chord } from '../../../src/index.ts';
-import { killLeftovers, type CeleryVersion } from '../../support/processes.ts';
-import { freePort, testRedis, type TestRedis } from '../../support/redis.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
+import type { CeleryVersion } from '../../support/processes.ts';
+import { freePort } from '../../support/redis.ts';
 import { script, type DatabaseServer } from '../../support/scripts.ts';
 import { until } from '../../support/until.ts';
 import { backendContract, record } from './contract.ts';
@@ -21,12 +22,7 @@ import { calling, worksWithPython } from './with-python.ts';
 const { startDatabase } = await script('bootstrap/databases');
 const { silentLog } = await script('bootstrap/log');
 
-let redis: TestRedis;
-beforeAll(async () => {
-  redis = await testRedis();
-});
-afterEach(killLeftovers);
-afterAll(() => redis.stop());
+const redis = useRedis();
 
 type Pair = [Kind, CeleryVersion];
 
@@ -48,9 +44,8 @@ describe.each<['postgresql' | 'mariadb', Pair[]]>([
 ])('%s', (engine, pairs) => {
   let server: DatabaseServer;
   beforeAll(async () => {
-    server = await startDatabase(engine, { port: await freePort(), log: silentLog });
+    server = autoClose(await startDatabase(engine, { port: await freePort(), log: silentLog }));
   });
-  afterAll(() => server.stop());
 
   describe.each(pairs)('%s with Celery %s', (kind, celery) => {
     let site: Site;
@@ -58,7 +53,6 @@ describe.each<['postgresql' | 'mariadb', Pair[]]>([
       const database = await server.create(kind.replace(/\W/u, '_'));
       site = await new Site({ redis, kind, celery, database }).migrate();
     });
-    afterAll(() => site.close());
 
     backendContract(kind, () => site);
     inDatabase(() => site);
@@ -125,7 +119,6 @@ describe.each<['postgresql' | 'mariadb', Pair[]]>([
     }).migrate();
     await (await site.app().backend()).store(record('a', 'SUCCESS', { b: [1] }));
     expect(await site.python("print(json.dumps(app.AsyncResult('a').get()))")).toEqual({ b: [1] });
-    await site.close();
   });
 
   test("the URL's sslmode and sslrootcert control TLS and certificate verification", async () => {
@@ -155,7 +148,6 @@ describe.each<['postgresql' | 'mariadb', Pair[]]>([
       const answers = await Promise.all([...queries, `sslmode=verify-full&sslrootcert=${served.file}`].map(connects));
       expect(answers).toEqual([true, false, served === own, true, served === own]);
     }
-    await site.close();
   });
 });
 
@@ -167,7 +159,6 @@ describe.each<Pair>([
   beforeAll(async () => {
     site = await new Site({ redis, kind, celery }).migrate();
   });
-  afterAll(() => site.close());
 
   worksWithPython(() => site, { pool: 'prefork' });
 });
@@ -181,5 +172,4 @@ test.each(['msgpack', 'yaml', 'pickle'])('django-db stores results in %s as Pyth
 print(json.dumps(app.AsyncResult('ours').get()))`;
   expect(await site.python(program)).toEqual({ a: [1, 'é'] });
   expect(await backend.fetch('theirs')).toMatchObject({ result: { exc_type: 'ValueError', exc_message: ['no'] } });
-  await site.close();
 });

@@ -2,13 +2,13 @@
  * Tests every result backend against the contract and with a real Django project, on SQLite and Redis. Database servers
  * are covered in result-backends.long.test.ts.
  */
-import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
+import { beforeAll, describe, expect, test } from '@jest/globals';
 import { openBackend } from '../../../src/backend/open.ts';
 import { otherBackendFindings } from '../../../src/cli/doctor/other-backend.ts';
 import { JobManager } from '../../../src/index.ts';
 import { serve } from '../../../src/manager/api/server.ts';
-import { killLeftovers, type CeleryVersion } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
+import type { CeleryVersion } from '../../support/processes.ts';
 import { until } from '../../support/until.ts';
 import { recordingLogger } from '../../unit/backend/recording-logger.ts';
 import { backendContract, record } from './contract.ts';
@@ -16,12 +16,7 @@ import { djangoChords, inDatabase, killedAtTheBody } from './database.ts';
 import { Site, type Kind } from './site.ts';
 import { worksWithPython } from './with-python.ts';
 
-let redis: TestRedis;
-beforeAll(async () => {
-  redis = await testRedis();
-});
-afterEach(killLeftovers);
-afterAll(() => redis.stop());
+const redis = useRedis();
 
 describe.each<[Kind, CeleryVersion]>([
   ['redis', 'today'],
@@ -33,7 +28,6 @@ describe.each<[Kind, CeleryVersion]>([
   beforeAll(async () => {
     site = await new Site({ redis, kind, celery }).migrate();
   });
-  afterAll(() => site.close());
 
   backendContract(kind, () => site);
   test('history.workflow() works even if the backend does not count chord parts', async () => {
@@ -66,12 +60,11 @@ test("a worker refuses to start without Django's tables, and suggests the migrat
     /no such table: django_celery_results_taskresult; apply .*`python manage\.py migrate/u,
   );
   expect(worker.output()).not.toMatch(/^\s+at /mu);
-  await site.close();
 });
 
 test("until Python creates SQLAlchemy's tables, tasks read as PENDING and results are buffered", async () => {
   const site = new Site({ redis, kind: 'db+' });
-  const backend = await openOwn(site);
+  const backend = autoClose(await openOwn(site));
   expect(await backend.fetch('a')).toMatchObject({ status: 'PENDING' });
   const storing = backend.store(record('a', 'SUCCESS', 1));
   await until('the log says why', () =>
@@ -79,14 +72,12 @@ test("until Python creates SQLAlchemy's tables, tasks read as PENDING and result
   );
   expect(await site.python("print(app.AsyncResult('a').get(timeout=60, interval=0.05))")).toBe(1);
   await storing;
-  await backend.close();
-  await site.close();
 });
 
 test('the manager starts with a database backend, and its job routes return 501', async () => {
   const site = new Site({ redis, kind: 'django-db' });
   const manager = new JobManager(site.app({ celeriac_manager_open_access: true }));
-  const server = await serve(manager, { port: 0 });
+  const server = autoClose(await serve(manager, { port: 0 }));
   const ask = (path: string): Promise<Response> => fetch(`${server.url}/api/v1/${path}`);
   for (const path of ['health-check/redis', 'queues', 'metrics']) expect((await ask(path)).status).toBe(200);
   for (const path of ['jobs', 'jobs/1/status']) {
@@ -94,5 +85,4 @@ test('the manager starts with a database backend, and its job routes return 501'
   }
   await server.stop();
   await expect(manager.getJob('1')).rejects.toThrow('jobs require a Redis result backend');
-  await site.close();
 });

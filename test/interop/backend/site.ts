@@ -1,10 +1,9 @@
 /** The Django project of test/support/python/django_site with one result backend, and what celeriac needs to join it. */
 import { execFile } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { Celeriac } from '../../../src/index.ts';
+import { autoClose, tempFolder } from '../../support/fixture.ts';
 import {
   findPython,
   launch,
@@ -38,14 +37,13 @@ export class Site {
   readonly kind: Kind;
   readonly broker: string;
   readonly database: string;
-  readonly folder = mkdtempSync(join(tmpdir(), 'celeriac-site-'));
+  readonly folder = tempFolder();
   /** The log of the apps that `app()` creates. */
   readonly log: LogLine[] = [];
   /** The settings for celeriac. */
   readonly settings: Settings;
   readonly #celery: CeleryVersion;
   readonly #env: NodeJS.ProcessEnv;
-  readonly #apps: Celeriac[] = [];
 
   constructor({ redis, kind, celery = 'today', database, settings, django = {} }: SiteOptions) {
     this.kind = kind;
@@ -119,17 +117,11 @@ export class Site {
     return startWorker({ broker }, { app, args: all, settings: { ...this.settings, ...settings }, awaitReady });
   }
 
-  /** A client in this process, closed with the site. */
+  /** Creates a client in this process. */
   app(settings: Settings = {}): Celeriac {
-    const app = new Celeriac('site', { broker_url: this.broker, ...this.settings, ...settings });
+    const app = autoClose(new Celeriac('site', { broker_url: this.broker, ...this.settings, ...settings }));
     app.configure({ logger: recordingLogger(this.log) });
-    this.#apps.push(app);
     return app;
-  }
-
-  async close(): Promise<void> {
-    await Promise.all(this.#apps.splice(0).map((app) => app.close()));
-    rmSync(this.folder, { recursive: true, force: true });
   }
 
   async #run(args: readonly string[]): Promise<string> {

@@ -12,7 +12,7 @@ export const calling =
 
 export function worksWithPython(site: () => Site, { withFlower = false, pool = 'async' } = {}): void {
   test('clients and workers of both languages share results, groups and chords', async () => {
-    const workers = await Promise.all([
+    await Promise.all([
       site().startWorker({ args: pool === 'async' ? [] : ['-P', pool, '-c', '3'] }),
       site().startPythonWorker(),
     ]);
@@ -82,6 +82,5 @@ export function worksWithPython(site: () => Site, { withFlower = false, pool = '
       const shown = await fetch(`${flower}/api/task/result/${ours.results[0]?.id}`);
       expect(await shown.json()).toMatchObject({ state: 'SUCCESS', result: 1 });
     }
-    await Promise.all(workers.map((worker) => worker.kill()));
   });
 }

@@ -1,39 +1,23 @@
 /** `celeriac beat` and `worker -B` as processes, with Python workers and clients. */
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { beforeEach, expect, test } from '@jest/globals';
 import { execFileSync } from 'node:child_process';
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { readEntries } from '../../../src/beat/entries.ts';
 import { Celeriac, crontab } from '../../../src/index.ts';
 import { toWireOptions } from '../../../src/tasks/options/send-options.ts';
-import {
-  findPython,
-  killLeftovers,
-  launch,
-  startPythonWorker,
-  startWorker,
-  type RunningWorker,
-} from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { tempFolder, useRedis } from '../../support/fixture.ts';
+import { findPython, launch, startPythonWorker, startWorker, type RunningWorker } from '../../support/processes.ts';
 import { until } from '../../support/until.ts';
 
 const root = join(import.meta.dirname, '..', '..', '..');
 
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let folder: string;
-beforeAll(async () => {
-  server = await testRedis();
-});
-afterAll(() => server.stop());
 beforeEach(() => {
   url = server.freshDb();
-  folder = mkdtempSync(join(tmpdir(), 'celeriac-beat-'));
-});
-afterEach(async () => {
-  await killLeftovers();
-  rmSync(folder, { recursive: true });
+  folder = tempFolder();
 });
 
 /** Returns a schedule whose task appends a line to a file on each run. */

@@ -1,7 +1,7 @@
 /**
  * celeriac's beat and Python's RedBeat share the same keys. Each reads the other's entries, and only one of them sends.
  */
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { beforeEach, expect, test } from '@jest/globals';
 import { RedBeat } from '../../../src/app/redbeat.ts';
 import { RedBeatScheduler } from '../../../src/beat/redbeat/scheduler.ts';
 import { crontab } from '../../../src/beat/schedules/crontab.ts';
@@ -10,39 +10,32 @@ import { Beat } from '../../../src/beat/service.ts';
 import { Celeriac } from '../../../src/app/app.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
-import { killLeftovers, python, startPythonBeat } from '../../support/processes.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
+import { python, startPythonBeat } from '../../support/processes.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
 const LOCK = 'redbeat::lock';
 
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let redis: RedisPort;
 let log: string[];
 let app: Celeriac;
 
-beforeAll(async () => {
-  server = await testRedis();
-});
-afterAll(() => server.stop());
 beforeEach(() => {
   url = server.freshDb();
   redis = testPort(url);
   log = [];
-  app = new Celeriac('beat', {
-    brokerUrl: url,
-    timezone: 'Europe/Rome',
-    redbeatLockTimeout: 3600,
-    beatSchedule: { a: { task: 'tasks.add', schedule: 1, args: [1, 2] } },
-  });
+  app = autoClose(
+    new Celeriac('beat', {
+      brokerUrl: url,
+      timezone: 'Europe/Rome',
+      redbeatLockTimeout: 3600,
+      beatSchedule: { a: { task: 'tasks.add', schedule: 1, args: [1, 2] } },
+    }),
+  );
   app.configure({ logger: keepingLogger(log), env: {} });
-});
-afterEach(async () => {
-  await killLeftovers();
-  await app.close();
-  await redis.close();
 });
 
 const settings = (): Record<string, unknown> => ({
@@ -54,7 +47,7 @@ const settings = (): Record<string, unknown> => ({
 });
 
 test("celeriac and Python's RedBeat store entries identically, and read each other's", async () => {
-  const redbeat = new RedBeat(app);
+  const redbeat = autoClose(new RedBeat(app));
   const day = new Date(Date.UTC(2026, 6, 1, 8, 30));
   const options = { queue: 'q', timeLimit: 30, expires: 60 };
   await redbeat.save({ name: 'ours', task: 'tasks.add', schedule: schedule(90), args: [1, 'ü'], options });
@@ -96,7 +89,6 @@ print(json.dumps({
   const theirs = await redbeat.load('theirs');
   expect(theirs).toMatchObject({ args: [day], options: { queue: 'q', timeLimit: 30 }, zone: 'Europe/Rome' });
   expect(String(theirs?.schedule)).toBe('<crontab: */5 1,2 * * * (m/h/dM/MY/d)>');
-  await redbeat.close();
 });
 
 test("only one of celeriac's and Python's beats sends, and the other takes over after a crash or a stop", async () => {
@@ -108,7 +100,7 @@ test("only one of celeriac's and Python's beats sends, and the other takes over 
   const first = await startPythonBeat({ broker: url }, { settings: settings() });
   await sendsOn('Python');
 
-  const beat = new Beat(app, new RedBeatScheduler(app));
+  const beat = autoClose(new Beat(app, new RedBeatScheduler(app)));
   const running = beat.run();
   await until('ours waits', () => log.includes(`INFO beat: another beat holds the lock ${LOCK}; waiting for it`));
   await first.kill();

@@ -2,15 +2,15 @@
  * Bindings survive next to kombu 5.7, which deletes binding tables that are not refreshed, and are recreated if they
  * are lost.
  */
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { beforeEach, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import type { QueueDeclaration } from '../../../src/broker/routing/queue.ts';
 import { ReplyQueue } from '../../../src/broker/control/reply-queue.ts';
 import { Celeriac } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testChannel, testPort, type TestChannel } from '../../support/channel.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 import { python } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
 const keys = new BrokerKeys();
@@ -19,31 +19,19 @@ const TABLE = keys.binding('jobs');
 const MAILBOX = [keys.binding('celery.pidbox'), '\x06\x16\x06\x16js@h.celery.pidbox'] as const;
 const QUEUES = { node: { exchange: 'jobs', exchange_type: 'topic', routing_key: 'node.*' }, celery: {} };
 
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let redis: RedisPort;
 let client: Celeriac;
-let opened: TestChannel | undefined;
 
-beforeAll(async () => {
-  server = await testRedis();
-});
 beforeEach(() => {
   url = server.freshDb();
   redis = testPort(url);
-  client = new Celeriac('client', { broker_url: url, task_queues: QUEUES });
+  client = autoClose(new Celeriac('client', { broker_url: url, task_queues: QUEUES }));
 });
-afterEach(async () => {
-  await opened?.channel.stopTaking();
-  await opened?.channel.leave();
-  opened = undefined;
-  await client.close();
-  await redis.close();
-});
-afterAll(() => server.stop());
 
 async function consume(): Promise<TestChannel> {
-  opened = testChannel(url, { queues: [JOBS], bindings: [MAILBOX] });
+  const opened = testChannel(url, { queues: [JOBS], bindings: [MAILBOX] });
   await opened.channel.start();
   return opened;
 }
@@ -71,7 +59,7 @@ test("celeriac's binding survives when kombu 5.7 sweeps expired bindings of the 
 
 test("control and reply queues extend their exchange's binding deadline by an hour, as in kombu 5.7", async () => {
   await consume();
-  const replies = new ReplyQueue({ exchange: 'reply.celery.pidbox', keys, redis, blocking: redis });
+  const replies = autoClose(new ReplyQueue({ exchange: 'reply.celery.pidbox', keys, redis, blocking: redis }));
   await replies.open();
   const deadlines = (await redis.command('ZRANGE', keys.bindingDeadlines, 0, -1, 'WITHSCORES')) as string[];
   expect(deadlines.filter((_item, i) => i % 2 === 0).toSorted()).toEqual(['celery.pidbox', 'reply.celery.pidbox']);
@@ -81,7 +69,6 @@ test("control and reply queues extend their exchange's binding deadline by an ho
   expect(await redis.command('EXISTS', keys.permanentBinding('celery.pidbox'))).toBe(0);
   expect(await python({ broker: url }, SWEEP.replace('!= SPARED', "== b'jobs'"))).toBe(1);
   expect(await redis.command('SMEMBERS', MAILBOX[0])).toEqual([MAILBOX[1]]);
-  await replies.close();
 });
 
 test.each([

@@ -1,21 +1,20 @@
 /** A broadcast message runs on every worker, both celeriac and Python. */
 import { afterAll, beforeAll, beforeEach, expect, test } from '@jest/globals';
-import { existsSync, mkdtempSync, readFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { SEPARATOR } from '../../../src/broker/base/keys.ts';
 import { Broadcast, Celeriac, type SendOptions } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
+import { autoClose, tempFolder, useRedis } from '../../support/fixture.ts';
 import { untilHearing } from '../../support/hearing.ts';
 import { python, startPythonWorker, startWorker, type RunningWorker } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
 /** A fanout exchange without `Broadcast`. Celery's clients declare it, and therefore publish to it. */
 const QUEUES = { celery: {}, all: { exchange: 'everybody', exchange_type: 'fanout' } };
 
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let redis: RedisPort;
 let ours: RunningWorker[];
@@ -26,14 +25,15 @@ let file: string;
 const expectedRuns = new Map<string, number>();
 
 beforeAll(async () => {
-  server = await testRedis();
   url = server.freshDb();
   redis = testPort(url);
-  client = new Celeriac('client', {
-    broker_url: url,
-    result_backend: url,
-    task_queues: { ...QUEUES, news: new Broadcast('news') },
-  });
+  client = autoClose(
+    new Celeriac('client', {
+      broker_url: url,
+      result_backend: url,
+      task_queues: { ...QUEUES, news: new Broadcast('news') },
+    }),
+  );
   const env = { INTEROP_BROADCAST: 'news' };
   [theirs, ...ours] = await Promise.all([
     startPythonWorker({ broker: url }, { app: 'broadcast_app', args: ['-P', 'solo'] }),
@@ -44,7 +44,6 @@ beforeAll(async () => {
   await untilHearing(client, theirs);
 });
 afterAll(async () => {
-  await client.close();
   for (const worker of [...ours, theirs]) {
     expect(await worker.stop()).toBe(0);
     expect(worker.output()).not.toMatch(/CRITICAL|Unrecoverable|Traceback/);
@@ -53,11 +52,9 @@ afterAll(async () => {
   for (const [marks, count] of expectedRuns) expect(runs(marks)).toBe(count);
   // As in kombu, a broadcast queue and its binding are deleted when the worker stops.
   expect(await redis.command('EXISTS', '_kombu.binding.news')).toBe(0);
-  await redis.close();
-  await server.stop();
 });
 beforeEach(() => {
-  file = join(mkdtempSync(join(tmpdir(), 'celeriac-broadcast-')), 'ran');
+  file = join(tempFolder(), 'ran');
 });
 
 const runs = (marks = file): number => (existsSync(marks) ? readFileSync(marks, 'utf8').trim().split('\n').length : 0);

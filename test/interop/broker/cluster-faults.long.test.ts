@@ -2,13 +2,12 @@
  * Three shards with a replica each, two workers, and continuous producers in both languages, while the hash slot
  * changes owner in every possible way. `npm run test:servers` runs this on each version of Redis and on Valkey.
  */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { beforeAll, expect, test } from '@jest/globals';
 import { join } from 'node:path';
 import { Celeriac, chord } from '../../../src/index.ts';
 import { TestCluster } from '../../support/cluster.ts';
-import { findPython, killLeftovers, launch, startWorker, type RunningWorker } from '../../support/processes.ts';
+import { autoClose, onCleanup, tempFolder } from '../../support/fixture.ts';
+import { findPython, launch, startWorker, type RunningWorker } from '../../support/processes.ts';
 import { freePort } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
@@ -70,7 +69,7 @@ beforeAll(async () => {
   cluster = await TestCluster.start(3, 1);
   // The only seed is the first owner, which is a replica later and then dies.
   const { url } = await cluster.owner(PREFIX);
-  app = new Celeriac('production', { brokerUrl: url, resultBackend: url, ...settings });
+  app = autoClose(new Celeriac('production', { brokerUrl: url, resultBackend: url, ...settings }));
   workers = await Promise.all(
     ['a', 'b'].map((name) => startWorker({ broker: url }, { app: module, settings, args: ['-n', `${name}@h`] })),
   );
@@ -78,17 +77,12 @@ beforeAll(async () => {
   const ports = cluster.nodes.map(({ port }) => String(port));
   python = await launch(findPython() as string, [producer, PREFIX, ...ports], process.env, /^sent /m);
   sending = sendUntilEnough();
-});
-afterAll(async () => {
-  enough.abort();
-  await killLeftovers();
-  await app.close();
-  await cluster.stop();
+  onCleanup(() => enough.abort());
 });
 
 test('Flower sees the workers and their tasks when connected to the owner of the hash slot', async () => {
   const [{ url }, port] = await Promise.all([cluster.owner(PREFIX), freePort()]);
-  const folder = await mkdtemp(join(tmpdir(), 'celeriac-stub-'));
+  const folder = tempFolder();
   const env = {
     ...process.env,
     PYTHONPATH: folder,
@@ -100,7 +94,7 @@ test('Flower sees the workers and their tasks when connected to the owner of the
   const stub = ['dist/cli/main.js', '-A', module, 'python-stub', '-o', join(folder, 'stub.py')];
   expect(await (await launch(process.execPath, stub, env, null)).ended).toBe(0);
   const args = ['-m', 'celery', '-A', 'stub', 'flower', `--port=${port}`, '--address=127.0.0.1'];
-  const flower = await launch(findPython() as string, args, env, null);
+  await launch(findPython() as string, args, env, null);
   const shows = async (path: string, text: string): Promise<boolean> =>
     fetch(`http://127.0.0.1:${port}/api/${path}`).then(
       async (response) => (await response.text()).includes(text),
@@ -109,8 +103,6 @@ test('Flower sees the workers and their tasks when connected to the owner of the
   await until('the workers', () => shows('workers?status=1', 'a@h'), 180_000);
   await until('a task', () => shows('tasks?state=SUCCESS&limit=1', 'tasks.'));
   expect(await shows('queues/length', '"celery"')).toBe(true);
-  await flower.kill();
-  await rm(folder, { recursive: true });
 });
 
 test.each([

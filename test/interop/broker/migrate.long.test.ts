@@ -1,24 +1,16 @@
 /** `celeriac migrate` sends the same messages as `celery migrate`, and a Python worker runs them. */
-import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
+import { expect, test } from '@jest/globals';
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { testPort } from '../../support/channel.ts';
-import { findPython, killLeftovers, python, startPythonWorker } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
+import { findPython, python, startPythonWorker } from '../../support/processes.ts';
 
 const main = join(import.meta.dirname, '..', '..', '..', 'dist', 'cli', 'main.js');
 const keys = new BrokerKeys();
-let server: TestRedis;
-
-beforeAll(async () => {
-  server = await testRedis();
-});
-afterEach(killLeftovers);
-afterAll(async () => {
-  await server.stop();
-});
+const server = useRedis();
 
 const run = promisify(execFile);
 const SEND = `
@@ -31,7 +23,6 @@ print(json.dumps(ids))`;
 async function messagesAt(url: string): Promise<unknown[]> {
   const redis = testPort(url);
   const lists = await redis.pipeline([0, 3, 6, 9].map((step) => ['LRANGE', keys.list('celery', step), 0, -1] as const));
-  await redis.close();
   return (lists as string[][]).map((list) =>
     list.map((raw) => {
       const message = JSON.parse(raw) as { properties: Record<string, unknown> };
@@ -66,8 +57,7 @@ test('celeriac migrate writes the same messages as celery migrate, and a Python 
   expect(await messagesAt(ours)).toEqual(await messagesAt(theirs));
 
   // Without C_FORCE_ROOT, a Python worker refuses pickle if the tests run as root.
-  const worker = await startPythonWorker({ broker: ours }, { settings: accept, env: { C_FORCE_ROOT: 'true' } });
+  autoClose(await startPythonWorker({ broker: ours }, { settings: accept, env: { C_FORCE_ROOT: 'true' } }));
   const results = `print(json.dumps([str(app.AsyncResult(id).get(timeout=60)) for id in ${JSON.stringify(ids)}]))`;
   expect(await python({ broker: ours }, results, accept)).toEqual(['2', '3', '4', '5', 'hé', "b'x'"]);
-  await worker.stop();
 });

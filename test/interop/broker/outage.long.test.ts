@@ -3,21 +3,15 @@
  * takes run once. Tasks that Python held when a connection broke run again, and Python may lose the message that it was
  * just taking.
  */
-import { afterEach, beforeEach, expect, test } from '@jest/globals';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { beforeEach, expect, test } from '@jest/globals';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ACK } from '../../../src/broker/holding/scripts.ts';
 import { Celeriac } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
-import {
-  findPython,
-  killLeftovers,
-  startPythonWorker,
-  startWorker,
-  type RunningWorker,
-} from '../../support/processes.ts';
+import { autoClose, tempFolder } from '../../support/fixture.ts';
+import { findPython, startPythonWorker, startWorker, type RunningWorker } from '../../support/processes.ts';
 import { calls, Proxy } from '../../support/proxy.ts';
 import { freePort, startServer, type TestServer } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
@@ -41,20 +35,13 @@ let redis: RedisPort;
 let client: Celeriac;
 
 beforeEach(async () => {
-  folder = mkdtempSync(join(tmpdir(), 'celeriac-'));
+  folder = tempFolder();
   marks = join(folder, 'marks');
   writeFileSync(marks, '');
   port = await freePort();
   server = await start();
   redis = testPort(server.url);
-  client = new Celeriac('client', { brokerUrl: server.url, resultBackend: server.url });
-});
-afterEach(async () => {
-  await killLeftovers();
-  await client.close();
-  await redis.close();
-  await server.stop();
-  rmSync(folder, { recursive: true });
+  client = autoClose(new Celeriac('client', { brokerUrl: server.url, resultBackend: server.url }));
 });
 
 function start(): Promise<TestServer> {
@@ -140,19 +127,15 @@ test('a task runs exactly once if Redis restarts before the reply to its early a
   const id = 'early.';
   await client.sendTask('tasks.mark', { args: [marks, id], taskId: id });
   const proxy = await Proxy.start(server.url);
-  try {
-    const unanswered = proxy.hold('reply', (command) => calls(ACK)(command) || command[1] === ACK.lua);
-    const node = await startWorker({ broker: proxy.url }, { settings, awaitReady: false });
-    await unanswered;
-    expect(await redis.command('EXISTS', 'unacked', 'unacked_index', 'celery')).toBe(0);
-    expect(runs().size).toBe(0);
-    await server.kill();
-    server = await start();
-    expect(await client.asyncResult(id).get({ timeout: 60 })).toBe(id);
-    expect(await node.stop()).toBe(0);
-    expect(notRunOnce([id], node)).toEqual([]);
-    expect(await redis.command('EXISTS', 'unacked', 'unacked_index', 'celery')).toBe(0);
-  } finally {
-    await proxy.close();
-  }
+  const unanswered = proxy.hold('reply', (command) => calls(ACK)(command) || command[1] === ACK.lua);
+  const node = await startWorker({ broker: proxy.url }, { settings, awaitReady: false });
+  await unanswered;
+  expect(await redis.command('EXISTS', 'unacked', 'unacked_index', 'celery')).toBe(0);
+  expect(runs().size).toBe(0);
+  await server.kill();
+  server = await start();
+  expect(await client.asyncResult(id).get({ timeout: 60 })).toBe(id);
+  expect(await node.stop()).toBe(0);
+  expect(notRunOnce([id], node)).toEqual([]);
+  expect(await redis.command('EXISTS', 'unacked', 'unacked_index', 'celery')).toBe(0);
 });

@@ -3,7 +3,7 @@
  * and delivery_info. Each case has its own Python process, because kombu shares declarations between the apps of a
  * process.
  */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Settings } from '../../../src/config/config.ts';
 import { Celeriac, type SendOptions } from '../../../src/index.ts';
@@ -11,28 +11,22 @@ import type { RedisPort, SubscriberPort } from '../../../src/redis/base/port.ts'
 import { openSubscriber } from '../../../src/redis/connection/subscriber.ts';
 import { parseRedisTarget } from '../../../src/redis/address/url.ts';
 import { testPort } from '../../support/channel.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 import { python } from '../../support/processes.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let redis: RedisPort;
 let subscriber: SubscriberPort;
 const published: { channel: string; text: string }[] = [];
 
 beforeAll(async () => {
-  server = await testRedis();
   url = server.freshDb();
   redis = testPort(url);
-  subscriber = openSubscriber(parseRedisTarget(url));
+  subscriber = autoClose(openSubscriber(parseRedisTarget(url)));
   subscriber.onMessage((channel, payload) => published.push({ channel, text: payload.toString() }));
   await subscriber.psubscribe('*');
-});
-afterAll(async () => {
-  await subscriber.close();
-  await redis.close();
-  await server.stop();
 });
 
 interface Written {
@@ -83,13 +77,9 @@ function toOptions({ routing_key, delivery_mode, ...rest }: Send): SendOptions {
 }
 
 async function fromTypeScript(settings: Settings, sends: readonly Send[]): Promise<void> {
-  const app = new Celeriac('client', { broker_url: url, result_backend: null, ...settings });
+  const app = autoClose(new Celeriac('client', { broker_url: url, result_backend: null, ...settings }));
   app.configure({ logger: keepingLogger() });
-  try {
-    for (const [i, send] of sends.entries()) await app.sendTask('tasks.add', { ...toOptions(send), taskId: `s${i}` });
-  } finally {
-    await app.close();
-  }
+  for (const [i, send] of sends.entries()) await app.sendTask('tasks.add', { ...toOptions(send), taskId: `s${i}` });
 }
 
 function fromPython(settings: Record<string, unknown>, queues: string | undefined, sends: readonly Send[]) {

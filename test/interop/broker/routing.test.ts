@@ -3,8 +3,8 @@ import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { Celeriac, ConfigError, type SendOptions } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 import { python, startPythonWorker, startWorker, type RunningWorker } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 
 const SETTINGS = {
   task_queues: {
@@ -16,7 +16,7 @@ const SETTINGS = {
   worker_direct: true,
 };
 
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let redis: RedisPort;
 let ours: RunningWorker;
@@ -24,24 +24,20 @@ let theirs: RunningWorker;
 let client: Celeriac;
 
 beforeAll(async () => {
-  server = await testRedis();
   url = server.freshDb();
   redis = testPort(url);
-  client = new Celeriac('client', { broker_url: url, result_backend: url, ...SETTINGS });
+  client = autoClose(new Celeriac('client', { broker_url: url, result_backend: url, ...SETTINGS }));
   [ours, theirs] = await Promise.all([
     startWorker({ broker: url }, { settings: SETTINGS, args: ['-Q', 'video,mails'] }),
     startPythonWorker({ broker: url }, { settings: SETTINGS, args: ['-P', 'solo', '-X', 'video,mails'] }),
   ]);
 });
 afterAll(async () => {
-  await client.close();
   for (const worker of [ours, theirs]) {
     expect(await worker.stop()).toBe(0);
     expect(worker.output()).not.toMatch(/CRITICAL|Unrecoverable|Traceback/);
   }
   expect(await redis.command('EXISTS', 'unacked', 'unacked_index')).toBe(0);
-  await redis.close();
-  await server.stop();
 });
 
 /** The routing options of each case, and the worker that must receive it. */
@@ -111,7 +107,6 @@ test('celeriac and Python workers write identical bindings for their queues', as
       if (!/pidbox|celeryev/.test(key)) found[key] = ((await port.command('SMEMBERS', key)) as string[]).sort();
     }
     await worker.stop();
-    await port.close();
     return found;
   };
   const args = ['-n', 'same@host', '-Q', 'video,audio,mails,missing', '-X', 'audio'];
@@ -129,8 +124,7 @@ test('worker and client reject an unknown queue if task_create_missing_queues is
   expect(worker.output()).toContain(
     'Error: unknown queue "mail" (known: celery, video, audio, mails), did you mean "mails"? Add it to task_queues, or set task_create_missing_queues to true',
   );
-  const app = new Celeriac('strict', { broker_url: url, ...strict });
+  const app = autoClose(new Celeriac('strict', { broker_url: url, ...strict }));
   await expect(app.sendTask('tasks.who', { queue: 'mail' })).rejects.toBeInstanceOf(ConfigError);
-  await app.close();
   expect(await redis.command('EXISTS', 'mail')).toBe(0);
 });

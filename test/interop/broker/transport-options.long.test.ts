@@ -1,25 +1,17 @@
 /** Options of kombu's Redis transport that change key names. Python and celeriac must interpret them identically. */
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
-import { mkdtempSync, readFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { describe, expect, test } from '@jest/globals';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Celeriac } from '../../../src/index.ts';
 import { testPort } from '../../support/channel.ts';
+import { autoClose, tempFolder, useRedis } from '../../support/fixture.ts';
 import { python, startPythonWorker, startWorker } from '../../support/processes.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
-let server: TestRedis;
+const server = useRedis();
 
-beforeAll(async () => {
-  server = await testRedis();
-});
-afterAll(async () => {
-  await server.stop();
-});
-
-const freshFile = (): string => join(mkdtempSync(join(tmpdir(), 'celeriac-options-')), 'lines');
+const freshFile = (): string => join(tempFolder(), 'lines');
 
 async function linesOf(file: string, count: number): Promise<string[]> {
   let lines: string[] = [];
@@ -42,7 +34,7 @@ test('global_keyprefix prefixes every key, and tasks, results, broadcasts and co
     result_backend_transport_options: { global_keyprefix: 'pre-' },
     task_queues: { celery: {}, theirs: {}, all: { exchange: 'all', exchange_type: 'fanout' } },
   };
-  const client = new Celeriac('client', { broker_url: url, result_backend: url, ...settings });
+  const client = autoClose(new Celeriac('client', { broker_url: url, result_backend: url, ...settings }));
   const workers = await Promise.all([
     startWorker({ broker: url }, { settings, args: ['-Q', 'celery,all'] }),
     startPythonWorker({ broker: url }, { settings, args: ['-P', 'solo', '-Q', 'theirs,all'] }),
@@ -63,8 +55,6 @@ print(json.dumps(hosts))`;
   expect(keys).toContain('pre-_kombu.binding.all');
   expect(keys.filter((key) => !key.startsWith('pre-'))).toEqual([]);
   for (const worker of workers) expect(await worker.stop()).toBe(0);
-  await client.close();
-  await redis.close();
 });
 
 describe('priority_steps and sep', () => {
@@ -84,12 +74,11 @@ for priority in ${JSON.stringify(priorities)}:
     const worker = await startWorker({ broker: url }, { settings, args: ['-P', 'solo'] });
     expect(await linesOf(file, 4)).toEqual(['0', '4', '9', '5']);
     expect(await worker.stop()).toBe(0);
-    await redis.close();
   });
 
   test("a Python worker runs a celeriac client's tasks in the order of the priority steps", async () => {
     const url = server.freshDb();
-    const client = new Celeriac('client', { broker_url: url, result_backend: url, ...settings });
+    const client = autoClose(new Celeriac('client', { broker_url: url, result_backend: url, ...settings }));
     const file = freshFile();
     for (const priority of priorities) {
       await client.sendTask('tasks.mark', { args: [file, String(priority)], priority });
@@ -97,7 +86,6 @@ for priority in ${JSON.stringify(priorities)}:
     const worker = await startPythonWorker({ broker: url }, { settings });
     expect(await linesOf(file, 4)).toEqual(['0', '4', '9', '5']);
     expect(await worker.stop()).toBe(0);
-    await client.close();
   });
 });
 
@@ -109,7 +97,7 @@ test.each([
 ])('queue_order_strategy %s: a celeriac worker runs %j', async (strategy, order) => {
   const url = server.freshDb();
   const settings = { broker_transport_options: { queue_order_strategy: strategy } };
-  const client = new Celeriac('client', { broker_url: url, result_backend: url });
+  const client = autoClose(new Celeriac('client', { broker_url: url, result_backend: url }));
   const file = freshFile();
   for (const queue of ['a', 'b']) {
     for (const number of [1, 2, 3]) {
@@ -124,7 +112,6 @@ test.each([
   // With round_robin, either queue may come first.
   expect(strategy === 'round_robin' && ran[0] === 'a1' ? ran.map(swapped) : ran).toEqual(order);
   expect(await worker.stop()).toBe(0);
-  await client.close();
 });
 
 const swapped = (line: string): string => (line.startsWith('a') ? 'b' : 'a') + line.slice(1);
@@ -134,12 +121,14 @@ test('an unroutable message goes to deadletter_queue if that is set, and is othe
   const redis = testPort(url);
   const log: string[] = [];
   const send = async (options: Record<string, unknown>, route: { exchange: string; routingKey: string }) => {
-    const client = new Celeriac('client', {
-      broker_url: url,
-      result_backend: url,
-      task_queues: { celery: {}, m: { exchange: 'media', exchange_type: 'topic', routing_key: 'video.#' } },
-      broker_transport_options: options,
-    });
+    const client = autoClose(
+      new Celeriac('client', {
+        broker_url: url,
+        result_backend: url,
+        task_queues: { celery: {}, m: { exchange: 'media', exchange_type: 'topic', routing_key: 'video.#' } },
+        broker_transport_options: options,
+      }),
+    );
     client.configure({ logger: keepingLogger(log) });
     await client.sendTask('tasks.add', { taskId: 'lost', ...route });
     await client.close();
@@ -153,5 +142,4 @@ test('an unroutable message goes to deadletter_queue if that is set, and is othe
   await send({ deadletter_queue: 'dead' }, { exchange: 'unknown', routingKey: 'k' });
   expect(log).toHaveLength(1);
   expect(await redis.command('LLEN', 'dead')).toBe(2);
-  await redis.close();
 });

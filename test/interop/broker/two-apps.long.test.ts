@@ -1,48 +1,31 @@
 /** Two apps share one database by `global_keyprefix`, with the same queue and worker names: neither sees the other. */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { Celeriac } from '../../../src/index.ts';
-import {
-  findPython,
-  killLeftovers,
-  python,
-  startPythonWorker,
-  startWorker,
-  type RunningWorker,
-} from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
+import { findPython, python, startPythonWorker, startWorker } from '../../support/processes.ts';
 
 const run = findPython() === undefined ? test.skip : test;
 
 interface App {
   readonly settings: Record<string, unknown>;
-  readonly workers: readonly RunningWorker[];
   readonly client: Celeriac;
 }
 
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let apps: App[] = [];
 
 async function open(prefix: string): Promise<App> {
   const options = { global_keyprefix: prefix };
   const settings = { broker_transport_options: options, result_backend_transport_options: options };
-  const workers = await Promise.all([
-    startWorker({ broker: url }, { settings }),
-    startPythonWorker({ broker: url }, { settings }),
-  ]);
-  return { settings, workers, client: new Celeriac('client', { broker_url: url, result_backend: url, ...settings }) };
+  await Promise.all([startWorker({ broker: url }, { settings }), startPythonWorker({ broker: url }, { settings })]);
+  return { settings, client: autoClose(new Celeriac('client', { broker_url: url, result_backend: url, ...settings })) };
 }
 
 beforeAll(async () => {
-  server = await testRedis();
   url = server.freshDb();
   // One prefix begins with the other.
   if (findPython() !== undefined) apps = await Promise.all(['shop', 'shop2'].map(open));
-});
-afterAll(async () => {
-  await killLeftovers();
-  await Promise.all(apps.map(({ client }) => client.close()));
-  await server.stop();
 });
 
 run("apps with different key prefixes do not see each other's messages, results or remote commands", async () => {

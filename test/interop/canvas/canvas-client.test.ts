@@ -21,8 +21,8 @@ import {
 } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 import { launch, findPython, startPythonWorker, startWorker, type RunningWorker } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
 const GET = { timeout: 60 };
@@ -31,17 +31,16 @@ const mixedApp = join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'canv
 describe.each(['a Python worker', 'a Python and a celeriac worker'])(
   'canvases of a TypeScript client on %s',
   (members) => {
-    let server: TestRedis;
+    const server = useRedis();
     let url: string;
     let redis: RedisPort;
     let app: Celeriac;
     let workers: RunningWorker[];
 
     beforeAll(async () => {
-      server = await testRedis();
       url = server.freshDb();
       redis = testPort(url);
-      app = new Celeriac('client', { brokerUrl: url, resultBackend: url });
+      app = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
       const start = [
         startPythonWorker(
           { broker: url },
@@ -53,13 +52,10 @@ describe.each(['a Python worker', 'a Python and a celeriac worker'])(
     });
 
     afterAll(async () => {
-      await app.close();
       for (const worker of workers) {
         expect(await worker.stop()).toBe(0);
         expect(worker.output()).not.toMatch(/CRITICAL|Unrecoverable/);
       }
-      await redis.close();
-      await server.stop();
     });
 
     const s = (task: string, ...args: unknown[]): TaskSignature => app.signature(`c.${task}`, { args });

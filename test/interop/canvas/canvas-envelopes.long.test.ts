@@ -2,35 +2,28 @@
  * Builds random canvases in Python and in TypeScript. Both must produce the same JSON before and after freezing, the
  * same messages, the same data in Redis and the same result tree.
  */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { Celeriac } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { normalised, isSentOtherwise, sentByCelery, sentByUs } from '../../support/canvas-answers.ts';
 import { canvasCases } from '../../support/canvas-specs.ts';
 import { testPort } from '../../support/channel.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 import { findPython } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 
 const SEED = Number(process.env['CANVAS_SEED'] ?? 20261122);
 const COUNT = Number(process.env['CANVAS_CASES'] ?? 200);
 
-let server: TestRedis;
+const server = useRedis();
 let redis: RedisPort;
 let app: Celeriac;
 
-beforeAll(async () => {
-  server = await testRedis();
+beforeAll(() => {
   const url = server.freshDb();
   redis = testPort(url);
-  app = new Celeriac('canvas_app', { brokerUrl: url, resultBackend: url });
+  app = autoClose(new Celeriac('canvas_app', { brokerUrl: url, resultBackend: url }));
   app.task('t.a', { params: ['*args', '**kwargs'] }, (args: unknown[]) => args);
   app.task('t.b', { params: ['*args', '**kwargs'], priority: 5, queue: 'b' }, (args: unknown[]) => args);
-});
-
-afterAll(async () => {
-  await app.close();
-  await redis.close();
-  await server.stop();
 });
 
 test('celeriac builds and sends random canvases exactly as Celery does', async () => {

@@ -1,27 +1,24 @@
 /** Random canvases produce the same results, whether Celery 5.7, Celery 5.6 or celeriac builds them or runs them. */
-import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { Celeriac } from '../../../src/index.ts';
 import { resultFromTuple } from '../../../src/results/read-tuple.ts';
-import { startTestWorker, type TestWorker } from '../../../src/testing/index.ts';
+import { startTestWorker } from '../../../src/testing/index.ts';
 import { isSentOtherwise, sentByCelery } from '../../support/canvas-answers.ts';
 import { build, canvasCases, send, type CanvasCase } from '../../support/canvas-specs.ts';
-import { findPython, killLeftovers, startPythonWorker, type CeleryVersion } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
+import { findPython, startPythonWorker, type CeleryVersion } from '../../support/processes.ts';
 
 const SEED = Number(process.env['CANVAS_SEED'] ?? 20261217);
 const COUNT = 25;
 const QUEUES = ['celery', 'b', 'q2', 'q3'];
 const TIMEOUT = { timeout: 30 };
 
-let server: TestRedis;
+const server = useRedis();
 let cases: readonly CanvasCase[];
 let expected: readonly unknown[];
-let worker: TestWorker | undefined;
-const apps: Celeriac[] = [];
 
 /** Builds and runs the canvases with celeriac alone, to get the expected results. */
 beforeAll(async () => {
-  server = await testRedis();
   // A task that is a group of chunks has a result that Celery itself cannot store.
   const some = canvasCases(COUNT * 3, SEED)
     .map(runnable)
@@ -30,20 +27,9 @@ beforeAll(async () => {
   cases = some.filter((_, at) => theirs[at]?.error === undefined && !isSentOtherwise(theirs[at] ?? {})).slice(0, COUNT);
   expect(cases).toHaveLength(COUNT);
   const app = appOn(server.freshDb());
-  worker = await startTestWorker(app, { concurrency: 4, queues: QUEUES });
+  autoClose(await startTestWorker(app, { concurrency: 4, queues: QUEUES }));
   expected = await resultsOf(app);
 }, 120_000);
-
-afterEach(async () => {
-  await worker?.stop();
-  worker = undefined;
-  await killLeftovers();
-});
-
-afterAll(async () => {
-  await Promise.all(apps.map((app) => app.close()));
-  await server.stop();
-});
 
 test.each<CeleryVersion>(['today', '5.6'])(
   'Celery (%s) returns the expected results for random canvases that celeriac builds',
@@ -66,7 +52,7 @@ test.each<CeleryVersion>(['today', '5.6'])(
     if (python === undefined) return;
     const url = server.freshDb();
     const app = appOn(url);
-    worker = await startTestWorker(app, { concurrency: 4, queues: QUEUES });
+    autoClose(await startTestWorker(app, { concurrency: 4, queues: QUEUES }));
     const sent = await sentByCelery(python, url, cases, { CANVAS_SEND_ONLY: '1' });
     // Celery 5.6 cannot build some of the canvases.
     const composed = sent.flatMap(({ error, result }, at) => (error === undefined ? [{ at, result }] : []));
@@ -78,8 +64,7 @@ test.each<CeleryVersion>(['today', '5.6'])(
 );
 
 function appOn(url: string): Celeriac {
-  const app = new Celeriac('canvas_app', { brokerUrl: url, resultBackend: url });
-  apps.push(app);
+  const app = autoClose(new Celeriac('canvas_app', { brokerUrl: url, resultBackend: url }));
   app.task('t.a', { params: ['*args', '**kwargs'] }, (args: unknown[]) => args);
   app.task('t.b', { params: ['*args', '**kwargs'], priority: 5, queue: 'b' }, (args: unknown[]) => args);
   return app;

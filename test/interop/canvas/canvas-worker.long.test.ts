@@ -2,16 +2,11 @@
  * Canvases from a Python producer, run by Python and celeriac workers together. The worker that finishes the last part
  * continues the canvas.
  */
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
-import { python, startPythonWorker, startWorker, type RunningWorker } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { beforeAll, describe, expect, test } from '@jest/globals';
+import { autoClose, useRedis } from '../../support/fixture.ts';
+import { python, startPythonWorker, startWorker } from '../../support/processes.ts';
 
-let server: TestRedis;
-
-beforeAll(async () => {
-  server = await testRedis();
-});
-afterAll(() => server.stop());
+const server = useRedis();
 
 const imports = 'from celery import chain, chord, group\n';
 
@@ -42,17 +37,10 @@ async function run(url: string, program: string): Promise<unknown> {
 
 describe('a Python worker and a celeriac worker on one queue', () => {
   let url: string;
-  let workers: RunningWorker[];
 
   beforeAll(async () => {
     url = server.freshDb();
-    workers = await Promise.all([
-      startWorker({ broker: url }, { args: ['-c', '1'] }),
-      startPythonWorker({ broker: url }),
-    ]);
-  });
-  afterAll(async () => {
-    for (const worker of workers) await worker.stop();
+    await Promise.all([startWorker({ broker: url }, { args: ['-c', '1'] }), startPythonWorker({ broker: url })]);
   });
 
   test.each(canvases)('%s returns the expected result', async (_, program, result) => {
@@ -88,14 +76,10 @@ print(json.dumps(told))`;
 
 describe('a celeriac worker with the prefork pool', () => {
   let url: string;
-  let worker: RunningWorker;
 
   beforeAll(async () => {
     url = server.freshDb();
-    worker = await startWorker({ broker: url }, { args: ['-P', 'prefork', '-c', '2'] });
-  });
-  afterAll(async () => {
-    await worker.stop();
+    autoClose(await startWorker({ broker: url }, { args: ['-P', 'prefork', '-c', '2'] }));
   });
 
   test.each(canvases)('%s returns the expected result', async (_, program, result) => {

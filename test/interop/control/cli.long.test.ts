@@ -1,10 +1,10 @@
 /** celeriac's and Celery's commands have the same output and exit codes, and each sees the other's changes. */
-import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
+import { beforeAll, describe, expect, test } from '@jest/globals';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { tempFolder, useRedis } from '../../support/fixture.ts';
 import { closedGate } from '../../support/gate.ts';
 import {
   findPython,
@@ -13,7 +13,6 @@ import {
   startWorker,
   type RunningWorker,
 } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
 const root = join(import.meta.dirname, '..', '..', '..');
@@ -30,22 +29,13 @@ interface Ran {
   readonly stderr: string;
 }
 
-let server: TestRedis;
+const server = useRedis();
 let broker: string;
 let folder: string;
-const workers: RunningWorker[] = [];
 
-beforeAll(async () => {
-  server = await testRedis();
+beforeAll(() => {
   broker = server.freshDb();
-  folder = mkdtempSync(join(tmpdir(), 'celeriac-cli-'));
-});
-afterEach(async () => {
-  for (const worker of workers.splice(0)) if (worker.child.exitCode === null) await worker.kill();
-});
-afterAll(async () => {
-  await server.stop();
-  rmSync(folder, { recursive: true });
+  folder = tempFolder();
 });
 
 async function run(
@@ -73,10 +63,8 @@ async function run(
   return { code, stdout, stderr };
 }
 
-async function worker(options: Parameters<typeof startWorker>[1] = {}): Promise<RunningWorker> {
-  const started = await startWorker({ broker }, options);
-  workers.push(started);
-  return started;
+function worker(options: Parameters<typeof startWorker>[1] = {}): Promise<RunningWorker> {
+  return startWorker({ broker }, options);
 }
 
 const ID = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}\n$/u;
@@ -187,7 +175,6 @@ describe('the worker as a process', () => {
       const said: unknown[] = [];
       for (const start of [() => worker(), () => startPythonWorker({ broker }, { args: ['-P', 'solo'] })]) {
         const started = await start();
-        workers.push(started);
         for (const signal of signals) await started.kill(signal);
         const code = await started.ended;
         const words = started

@@ -1,32 +1,26 @@
 /** `why` and `queues` beside real Python workers. */
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { beforeAll, describe, expect, test } from '@jest/globals';
 import { Celeriac, type Whereabouts } from '../../../src/index.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 import { closedGate } from '../../support/gate.ts';
-import { findPython, killLeftovers, python, startPythonWorker } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { findPython, python, startPythonWorker } from '../../support/processes.ts';
 import { until } from '../../support/until.ts';
 
 const patient = { timeout: 10 };
 
 (findPython() === undefined ? describe.skip : describe)('with Python workers', () => {
-  let server: TestRedis;
+  const server = useRedis();
   let url: string;
   let app: Celeriac;
 
   beforeAll(async () => {
-    server = await testRedis();
     url = server.freshDb();
-    app = new Celeriac('operations', { brokerUrl: url, resultBackend: url });
+    app = autoClose(new Celeriac('operations', { brokerUrl: url, resultBackend: url }));
     const args = (name: string, queue: string): string[] => ['-P', 'threads', '-c', '1', '-n', name, '-Q', queue];
     await Promise.all([
       startPythonWorker({ broker: url }, { args: args('mails@py', 'mails'), celery: '5.6' }),
       startPythonWorker({ broker: url }, { args: args('other@py', 'other') }),
     ]);
-  });
-  afterAll(async () => {
-    await killLeftovers();
-    await app.close();
-    await server.stop();
   });
 
   async function settled(id: string, place: string): Promise<Whereabouts> {

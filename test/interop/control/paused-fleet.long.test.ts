@@ -2,23 +2,22 @@
  * Python job managers that are unaware of celeriac pause jobs at random times, and resume them before or after they
  * have stopped, while workers are killed. No item is lost, and an item is repeated only if its worker died.
  */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
-import { rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { inspect } from 'node:util';
 import { Celeriac } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
-import { killLeftovers, python, startWorker, type RunningWorker } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { autoClose, tempFolder, useRedis } from '../../support/fixture.ts';
+import { python, startWorker, type RunningWorker } from '../../support/processes.ts';
 import { until } from '../../support/until.ts';
 
 const JOBS = 200;
 const ITEMS = 8;
 const dist = join(import.meta.dirname, '..', '..', '..', 'dist', 'index.js');
-const module = join(tmpdir(), `celeriac-fleet-${randomUUID()}.mjs`);
+const module = join(tempFolder(), 'app.mjs');
 
 /** The task records each item with the worker's pid. One item of each job is slow. */
 const SOURCE = `
@@ -36,7 +35,7 @@ app.task('fleet.rows', { bind: true }, async (task, name, count) => {
 });
 `;
 
-let redis: TestRedis;
+const redis = useRedis();
 let url: string;
 let port: RedisPort;
 /** Every worker that was started, including the killed ones. */
@@ -47,7 +46,7 @@ const startOne = (...pool: readonly string[]): Promise<RunningWorker> =>
 
 /** Describes the jobs that have had these ids: their keys in Redis, the answer of `why`, and the workers' log lines. */
 async function explain(jobs: readonly (readonly string[])[]): Promise<string> {
-  const client = new Celeriac('fleet', { brokerUrl: url, resultBackend: url });
+  const client = autoClose(new Celeriac('fleet', { brokerUrl: url, resultBackend: url }));
   const stateOf = async (id: string): Promise<object> => ({
     id,
     result: await port.command('GET', `celery-task-meta-${id}`),
@@ -64,23 +63,14 @@ async function explain(jobs: readonly (readonly string[])[]): Promise<string> {
       ...lines.filter((line) => ids.some((id) => line.includes(id))),
     ]),
   );
-  await client.close();
   return reports.flat().join('\n');
 }
 
 beforeAll(async () => {
   await writeFile(module, SOURCE);
-  redis = await testRedis();
   url = redis.freshDb();
   port = testPort(url);
   workers.push(...(await Promise.all([startOne(), startOne('-P', 'threads', '-c', '8')])));
-});
-
-afterAll(async () => {
-  await killLeftovers();
-  await port.close();
-  await redis.stop();
-  await rm(module, { force: true });
 });
 
 test(`${JOBS} jobs that are paused and resumed while workers die process every item, and repeat one only after a crash`, async () => {
@@ -97,8 +87,9 @@ test(`${JOBS} jobs that are paused and resumed while workers die process every i
     const worker = workers[index] as RunningWorker;
     killed.add(String(worker.pid));
     await worker.kill();
+    // The worker must not have exited by itself before the kill.
+    expect(worker.child.signalCode).toBe('SIGKILL');
     workers.push(await startOne());
-    expect(killed.size).toBe(index + 1);
   }
   const jobs = await steering;
   const resultOf = async (id: string): Promise<unknown> => {

@@ -2,12 +2,12 @@
  * Compares the output and exit codes of `celeriac status`, `inspect` and `control` with Celery's, against the same
  * Python worker. Also compares the two control clients.
  */
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { beforeAll, describe, expect, test } from '@jest/globals';
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { Celeriac } from '../../../src/app/app.ts';
-import { findPython, python, startPythonWorker, type RunningWorker } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
+import { findPython, python, startPythonWorker } from '../../support/processes.ts';
 
 const root = join(import.meta.dirname, '..', '..', '..');
 const ours = [process.execPath, join(root, 'dist', 'cli', 'main.js'), '-A', 'test/fixtures/apps/interop.mjs'];
@@ -18,20 +18,16 @@ interface Ran {
   readonly stderr: string;
 }
 
-let server: TestRedis;
+const server = useRedis();
 let broker: string;
-let worker: RunningWorker;
 let node: string;
 
 beforeAll(async () => {
-  server = await testRedis();
   broker = server.freshDb();
-  worker = await startPythonWorker({ broker }, { args: ['-c', '1'], settings: { task_default_rate_limit: '7/m' } });
+  const worker = autoClose(
+    await startPythonWorker({ broker }, { args: ['-c', '1'], settings: { task_default_rate_limit: '7/m' } }),
+  );
   node = /(python@\S+) ready/u.exec(worker.output())?.[1] ?? '';
-});
-afterAll(async () => {
-  await worker.stop();
-  await server.stop();
 });
 
 function run(command: readonly string[], args: readonly string[], env: NodeJS.ProcessEnv = {}): Promise<Ran> {
@@ -137,30 +133,26 @@ describe('remote control commands', () => {
 
 describe('the control client', () => {
   test("celeriac's and Celery's clients get identical replies from a Python worker", async () => {
-    const app = new Celeriac('beside', { brokerUrl: broker });
-    try {
-      const inspect = app.control.inspect({ destination: [node], timeout: 60 });
-      const mine = await Promise.all([
-        inspect.ping(),
-        inspect.registered(),
-        inspect.activeQueues(),
-        inspect.conf(),
-        inspect.queryTask('no-such-id'),
-        inspect.scheduled(),
-        inspect.reserved(),
-        app.control.rateLimit('tasks.echo', '7/m', { destination: [node], reply: true, timeout: 60 }),
-        app.control.broadcast('no_such_command', {}, { destination: [node], reply: true, timeout: 60 }),
-      ]);
-      const python_ = await python(
-        { broker },
-        `i = app.control.inspect(destination=[${JSON.stringify(node)}], timeout=60)
+    const app = autoClose(new Celeriac('beside', { brokerUrl: broker }));
+    const inspect = app.control.inspect({ destination: [node], timeout: 60 });
+    const mine = await Promise.all([
+      inspect.ping(),
+      inspect.registered(),
+      inspect.activeQueues(),
+      inspect.conf(),
+      inspect.queryTask('no-such-id'),
+      inspect.scheduled(),
+      inspect.reserved(),
+      app.control.rateLimit('tasks.echo', '7/m', { destination: [node], reply: true, timeout: 60 }),
+      app.control.broadcast('no_such_command', {}, { destination: [node], reply: true, timeout: 60 }),
+    ]);
+    const python_ = await python(
+      { broker },
+      `i = app.control.inspect(destination=[${JSON.stringify(node)}], timeout=60)
 d = dict(destination=[${JSON.stringify(node)}], reply=True, timeout=60)
 print(json.dumps([i.ping(), i.registered(), i.active_queues(), i.conf(), i.query_task('no-such-id'), i.scheduled(),
   i.reserved(), app.control.rate_limit('tasks.echo', '7/m', **d), app.control.broadcast('no_such_command', **d)]))`,
-      );
-      expect(mine).toEqual(python_);
-    } finally {
-      await app.close();
-    }
+    );
+    expect(mine).toEqual(python_);
   });
 });

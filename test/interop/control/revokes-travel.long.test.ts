@@ -2,26 +2,19 @@
  * A starting worker learns revoked ids through mingle, from Python to celeriac and back, without celeriac's revoke
  * store in Redis.
  */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
 import { Celeriac } from '../../../src/app/app.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 import { startMingled, untilHearing } from '../../support/hearing.ts';
-import { killLeftovers, findPython, launch, startWorker, type RunningWorker } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { findPython, launch, startWorker, type RunningWorker } from '../../support/processes.ts';
 import { until } from '../../support/until.ts';
 
-let redis: TestRedis;
-beforeAll(async () => {
-  redis = await testRedis();
-});
-afterAll(async () => {
-  await killLeftovers();
-  await redis.stop();
-});
+const redis = useRedis();
 
 test('mingle passes revoked ids from a Python worker to a celeriac worker, and back', async () => {
   const broker = redis.freshDb();
-  const app = new Celeriac('revoking', { brokerUrl: broker, resultBackend: broker });
+  const app = autoClose(new Celeriac('revoking', { brokerUrl: broker, resultBackend: broker }));
   const env = {
     ...process.env,
     INTEROP_BROKER: broker,
@@ -56,5 +49,4 @@ test('mingle passes revoked ids from a Python worker to a celeriac worker, and b
   const second = await startMingled(() => startPython('second'));
   await isDiscarded(toOurs, 'second', second);
   await isDiscarded(toPython, 'second', second);
-  await app.close();
 });

@@ -3,26 +3,24 @@
  * when run with one worker that has all their tasks. Python examples compile, and all settings and command options
  * exist.
  */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { execFile } from 'node:child_process';
-import { rmSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { promisify } from 'node:util';
 import ts from 'typescript';
 import { parseAllDocuments } from 'yaml';
 import { createProgram } from '../../../src/cli/program.ts';
 import { isTest, isTracing, writeExamples, type Example } from '../../support/examples.ts';
-import { keepForFile } from '../../support/fixture.ts';
-import { findPython, startWorker, type RunningWorker } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
+import { findPython, startWorker } from '../../support/processes.ts';
 
 const run = promisify(execFile);
 const databases = new Map<string, string>();
-let server: TestRedis;
+const server = useRedis();
 let folder: string;
 let modules: Example[];
 let others: Example[];
-let worker: RunningWorker | undefined;
 
 /** Maps each URL in the docs to one test database, so that the examples and the worker share it. */
 function urlOf(url: string): string {
@@ -31,17 +29,11 @@ function urlOf(url: string): string {
   return known;
 }
 
-beforeAll(async () => {
-  server = await testRedis();
+beforeAll(() => {
   const written = writeExamples(urlOf);
   folder = written.folder;
   modules = written.examples.filter(({ language }) => language === 'ts' || language === 'js');
   others = written.examples.filter((example) => !modules.includes(example));
-});
-afterAll(async () => {
-  await worker?.stop();
-  await server.stop();
-  rmSync(folder, { recursive: true, force: true });
 });
 
 test('the TypeScript and JavaScript examples in the docs compile', () => {
@@ -78,7 +70,7 @@ test('the examples in the docs run and print what their comments say', async () 
   // An example's own settings override these variables.
   const env = { ...process.env, REDIS_URL: broker, REDIS_BACKEND_URL: backend, NODE_OPTIONS: '' };
   const options = { cwd: folder, env, timeout: 120_000 };
-  worker = await keepForFile(() => startWorker({ broker, backend }, { app: join(folder, 'all.ts'), env }));
+  autoClose(await startWorker({ broker, backend }, { app: join(folder, 'all.ts'), env }));
 
   const { stdout } = await run(process.execPath, ['--import', 'tsx', 'run.mjs'], options);
   const printed = JSON.parse(stdout) as Record<string, string[]>;
@@ -97,7 +89,6 @@ test("the tracing examples attach a worker's spans to the traces of TypeScript a
   const send =
     "import { add, app } from './readme/tasks.ts';\nawait (await add.delay(2, 2)).get();\nawait app.close();";
   writeFileSync(join(folder, 'send.mjs'), send);
-  await worker?.stop();
   const app = join(folder, 'readme', 'tasks.ts');
   const traced = await startWorker(
     { broker: urlOf('redis://localhost:6379/0') },

@@ -2,17 +2,17 @@
  * The first day: celeriac is installed from a fresh clone into empty projects, in each documented way. The first test runs
  * the commands of docs/start/getting-started.md, which build the clone. The others share that build, and need that test.
  */
-import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { build } from 'esbuild';
-import { Redis } from 'ioredis';
 import { execFile } from 'node:child_process';
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { Celeriac } from '../../../src/index.ts';
-import { killLeftovers, launch, type RunningWorker } from '../../support/processes.ts';
-import { freePort, testRedis, type TestRedis } from '../../support/redis.ts';
+import { testPort } from '../../support/channel.ts';
+import { autoClose, tempFolder, useRedis } from '../../support/fixture.ts';
+import { launch, type RunningWorker } from '../../support/processes.ts';
+import { freePort } from '../../support/redis.ts';
 import { startSentrySink } from '../../support/sentry-sink.ts';
 import { until } from '../../support/until.ts';
 
@@ -31,15 +31,14 @@ const INSTALL_MS = 900_000;
 const APP = 'own-packages.mjs';
 
 const root = join(import.meta.dirname, '..', '..', '..');
-const folder = mkdtempSync(join(tmpdir(), 'celeriac-start-'));
+const folder = tempFolder();
 const [origin, clone, shop] = [join(folder, 'origin'), join(folder, 'celeriac'), join(folder, 'shop')];
 const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as { version: string };
 const tarball = join(clone, `celeriac-${version}.tgz`);
-let server: TestRedis;
+const server = useRedis();
 let broker: string;
 
 beforeAll(async () => {
-  server = await testRedis();
   broker = server.freshDb();
   // A repository of the work tree's files, so that changes are tested before they are committed.
   const files = await shell(root, 'git ls-files -z --cached --others --exclude-standard');
@@ -49,11 +48,6 @@ beforeAll(async () => {
   await shell(origin, `git init -q && git add --all --force && ${commit}`);
   await shell(folder, 'git clone -q origin celeriac');
 }, INSTALL_MS);
-afterEach(killLeftovers);
-afterAll(async () => {
-  await server.stop();
-  rmSync(folder, { recursive: true, force: true });
-});
 
 /** A user's environment, without what npm and jest pass on. The variables override the Redis in the page's files. */
 function environment(): NodeJS.ProcessEnv {
@@ -97,27 +91,22 @@ async function expectOwnPackages(
   { command = join(project, 'node_modules', '.bin', 'celeriac'), app = APP, pool = 'async' } = {},
 ): Promise<void> {
   const [sink, port, url] = [await startSentrySink(), await freePort(), server.freshDb()];
-  const client = new Celeriac('client', { brokerUrl: url });
-  try {
-    const worker = await start(
-      folder,
-      `${command} -A ${join(project, app)} worker -l info -P ${pool} -c 1 --metrics-port ${port}`,
-      { SINK_DSN: sink.dsn, CELERY_BROKER_URL: url, CELERY_RESULT_BACKEND: `db+sqlite:///${project}/results.db` },
-    );
-    const users = ['ann', 'bob', 'cy'];
-    for (const user of users) await client.sendTask('pay', { kwargs: { user, price: '9.90' } });
-    await until('all tasks have failed', () => worker.output().match(/raised unexpected/g)?.length === users.length);
-    expect(await (await fetch(`http://127.0.0.1:${port}/metrics`)).text()).toContain('\nshop_starts_total 1\n');
-    expect(await worker.stop()).toBe(0);
+  const client = autoClose(new Celeriac('client', { brokerUrl: url }));
+  const worker = await start(
+    folder,
+    `${command} -A ${join(project, app)} worker -l info -P ${pool} -c 1 --metrics-port ${port}`,
+    { SINK_DSN: sink.dsn, CELERY_BROKER_URL: url, CELERY_RESULT_BACKEND: `db+sqlite:///${project}/results.db` },
+  );
+  const users = ['ann', 'bob', 'cy'];
+  for (const user of users) await client.sendTask('pay', { kwargs: { user, price: '9.90' } });
+  await until('all tasks have failed', () => worker.output().match(/raised unexpected/g)?.length === users.length);
+  expect(await (await fetch(`http://127.0.0.1:${port}/metrics`)).text()).toContain('\nshop_starts_total 1\n');
+  expect(await worker.stop()).toBe(0);
 
-    const errors = sink.errors.map(({ user, exception }) => `${user?.id}: ${exception.values[0]?.value}`);
-    expect(errors.sort()).toEqual(users.map((user) => `${user}: 9.90 declined`));
-    expect(worker.output()).not.toMatch(/found no/);
-    expect(new Set(worker.output().match(/(?<=loaded libsql@)\S+/g))).toEqual(new Set([OWN_VERSIONS.libsql]));
-  } finally {
-    await client.close();
-    sink.stop();
-  }
+  const errors = sink.errors.map(({ user, exception }) => `${user?.id}: ${exception.values[0]?.value}`);
+  expect(errors.sort()).toEqual(users.map((user) => `${user}: 9.90 declined`));
+  expect(worker.output()).not.toMatch(/found no/);
+  expect(new Set(worker.output().match(/(?<=loaded libsql@)\S+/g))).toEqual(new Set([OWN_VERSIONS.libsql]));
 }
 
 test(
@@ -199,9 +188,8 @@ test(
     const outfile = join(folder, 'sender.cjs');
     await build({ stdin: { contents, resolveDir: project }, outfile, bundle: true, platform: 'node' });
     const sink = await startSentrySink();
-    await shell(folder, `node sender.cjs ${sink.dsn}`).finally(() => sink.stop());
-    const redis = new Redis(broker);
-    expect(await redis.lindex('bundled', 0).finally(() => redis.disconnect())).toContain('sentry-trace');
+    await shell(folder, `node sender.cjs ${sink.dsn}`);
+    expect(await testPort(broker).command('LINDEX', 'bundled', 0)).toContain('sentry-trace');
   },
   INSTALL_MS,
 );

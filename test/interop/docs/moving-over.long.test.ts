@@ -1,9 +1,9 @@
 /** Python producers shift tasks and jobs from Python workers to celeriac workers and back, as the docs describe. */
-import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
+import { expect, test } from '@jest/globals';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { killLeftovers, python, startPythonWorker, startWorker } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { useRedis } from '../../support/fixture.ts';
+import { python, startPythonWorker, startWorker } from '../../support/processes.ts';
 
 function example(page: string): string {
   const text = readFileSync(join(import.meta.dirname, '..', '..', '..', 'docs', page), 'utf8');
@@ -13,12 +13,7 @@ function example(page: string): string {
   return code;
 }
 
-let redis: TestRedis;
-beforeAll(async () => {
-  redis = await testRedis();
-});
-afterEach(killLeftovers);
-afterAll(() => redis.stop());
+const redis = useRedis();
 
 test("the documented router splits jobs by type and percentage, keeps a resumed job's queue, and allows a rollback to Python", async () => {
   const broker = redis.freshDb();

@@ -1,12 +1,11 @@
 /** Runs the README's worker and its Python caller as printed. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { execFile } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { tempFolder, useRedis } from '../../support/fixture.ts';
 import { findPython, startWorker, type RunningWorker } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 
 const root = join(import.meta.dirname, '..', '..', '..');
 const readme = readFileSync(join(root, 'README.md'), 'utf8');
@@ -17,15 +16,14 @@ const block = (language: string): string => {
 };
 const linesOf = (code: string): number => code.split('\n').filter((line) => line.trim() !== '').length;
 
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let project: string;
 let worker: RunningWorker;
 
 beforeAll(async () => {
-  server = await testRedis();
   url = server.freshDb();
-  project = mkdtempSync(join(tmpdir(), 'celeriac-readme-'));
+  project = tempFolder();
   mkdirSync(join(project, 'node_modules'));
   symlinkSync(root, join(project, 'node_modules', 'celeriac'), 'dir');
   symlinkSync(join(root, 'node_modules', 'tsx'), join(project, 'node_modules', 'tsx'), 'dir');
@@ -39,8 +37,6 @@ beforeAll(async () => {
 });
 afterAll(async () => {
   expect(await worker.stop()).toBe(0);
-  await server.stop();
-  rmSync(project, { recursive: true, force: true });
 });
 
 test("the README's worker has at most 14 lines, and its Python caller at most 6", () => {

@@ -1,24 +1,23 @@
 /** The samples that need more than Redis, as the documents print them: with a real NestJS, and with PostgreSQL. */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { execFile } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import ts from 'typescript';
-import { freePort, testRedis, type TestRedis } from '../../support/redis.ts';
+import { autoClose, tempFolder, useRedis } from '../../support/fixture.ts';
+import { freePort } from '../../support/redis.ts';
 import { keptLog, script } from '../../support/scripts.ts';
 
 const root = join(import.meta.dirname, '..', '..', '..');
 const packages = join(root, 'test', 'fixtures', 'samples');
 
-let redis: TestRedis;
+const redis = useRedis();
 let folder: string;
 
 beforeAll(async () => {
   await (await script('bootstrap/node-modules')).ensureNodeModules({ log: keptLog(), folder: packages });
-  redis = await testRedis();
-  folder = mkdtempSync(join(tmpdir(), 'celeriac-samples-'));
+  folder = tempFolder();
   mkdirSync(join(folder, 'node_modules'));
   const link = (name: string, to: string): void => symlinkSync(to, join(folder, 'node_modules', name), 'dir');
   link('celeriac', root);
@@ -45,10 +44,6 @@ beforeAll(async () => {
   const faults = [...ts.getPreEmitDiagnostics(program), ...program.emit().diagnostics];
   expect(faults.map(({ messageText }) => ts.flattenDiagnosticMessageText(messageText, '\n'))).toEqual([]);
 }, 600_000);
-afterAll(async () => {
-  await redis.stop();
-  rmSync(folder, { recursive: true });
-});
 
 /** Writes the code block that begins with the name of a file into that file. */
 function copySample(page: string, name: string): string {
@@ -80,15 +75,11 @@ test('in the NestJS example, concurrent tasks each get their own request-scoped 
 
 test('in the transaction example, an error in the handler or the commit fails the task and rolls back', async () => {
   const { startDatabase } = await script('bootstrap/databases');
-  const server = await startDatabase('postgresql', { port: await freePort(), log: keptLog() });
-  try {
-    const { hostname, port, username, password } = new URL(await server.create('shop'));
-    const login = { PGUSER: username, PGPASSWORD: decodeURIComponent(password) };
-    const printed = await output(ORDERS, { PGHOST: hostname, PGPORT: port, PGDATABASE: 'shop', ...login });
-    expect(printed).toEqual([['A1', 'check', 'unique'], [{ id: 'A1', items: 3 }]]);
-  } finally {
-    await server.stop();
-  }
+  const server = autoClose(await startDatabase('postgresql', { port: await freePort(), log: keptLog() }));
+  const { hostname, port, username, password } = new URL(await server.create('shop'));
+  const login = { PGUSER: username, PGPASSWORD: decodeURIComponent(password) };
+  const printed = await output(ORDERS, { PGHOST: hostname, PGPORT: port, PGDATABASE: 'shop', ...login });
+  expect(printed).toEqual([['A1', 'check', 'unique'], [{ id: 'A1', items: 3 }]]);
 }, 600_000);
 
 /** The second order fails in a statement, and the third at its commit. */

@@ -1,18 +1,15 @@
 /** How the example matchbot reads the files that customers send. */
-import { afterAll, describe, expect, test } from '@jest/globals';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { describe, expect, test } from '@jest/globals';
+import { writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { runTask } from 'celeriac/testing';
 import type { Table } from '../../../examples/matchbot/tables/table.ts';
+import { tempFolder } from '../../support/fixture.ts';
 import { keptLog, script } from '../../support/scripts.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'matchbot-files-'));
+const folder = tempFolder();
 process.env['MATCHBOT_REPORTS'] = folder;
-afterAll(() => {
-  rmSync(folder, { recursive: true });
-});
 
 await (await script('example/packages')).installExample('matchbot', keptLog());
 const { readTable } = await import('../../../examples/matchbot/tasks/read-table.ts');

@@ -1,16 +1,16 @@
 /** Runs the matchbot example end to end, then tests its parts with unexpected input and misbehaving services. */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { createRequire } from 'node:module';
 import { createServer as createTcpServer, type AddressInfo, type Server } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { runTask } from 'celeriac/testing';
 import { modelFile } from '../../../examples/matchbot/embeddings/files.ts';
+import { autoClose, tempFolder } from '../../support/fixture.ts';
 import { keptLog, script } from '../../support/scripts.ts';
 import { startSentrySink } from '../../support/sentry-sink.ts';
 
@@ -32,7 +32,7 @@ const sentry = await startSentrySink();
 
 /** Resolves to `host:port`. */
 async function listen(server: Server): Promise<string> {
-  await once(server.listen(0, '127.0.0.1'), 'listening');
+  await once(autoClose(server).listen(0, '127.0.0.1'), 'listening');
   return `127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
@@ -40,7 +40,7 @@ let folder: string;
 const filesIn = (name: string): string[] => readdirSync(join(folder, name)).map((file) => join(folder, name, file));
 let printed: string;
 beforeAll(async () => {
-  folder = mkdtempSync(join(tmpdir(), 'matchbot-test-'));
+  folder = tempFolder();
   const words = ['scripts/example/main.mjs', 'matchbot', '--once', '--no-build'];
   const env = {
     ...process.env,
@@ -50,10 +50,6 @@ beforeAll(async () => {
     SENTRY_DSN: sentry.dsn,
   };
   ({ stdout: printed } = await promisify(execFile)(process.execPath, words, { cwd: root, env }));
-});
-afterAll(() => {
-  sentry.stop();
-  rmSync(folder, { recursive: true });
 });
 
 (missing === '' ? test : test.skip)(`orders are matched by meaning${missing}`, () => {
@@ -105,7 +101,7 @@ test('matchbot matches orders by spelling while the model is unavailable', async
         { rows: [{ item: 'Stapler' }, { item: 'Printer paper A4' }], leftOut: [] },
       ],
     ],
-  }).finally(() => model.close());
+  });
   expect(result).toMatchObject({
     rows: [{ item: 'papr printer A4', article: { name: 'Printer paper A4', by: 'spelling' } }],
   });
@@ -117,15 +113,11 @@ test('sendEmail retries after a temporary SMTP error, and fails after a permanen
   let greeting = '421 try again later';
   const server = createTcpServer((socket) => socket.on('error', () => undefined).end(`${greeting}\r\n`));
   process.env['SMTP_URL'] = `smtp://${await listen(server)}`;
-  try {
-    expect(await runTask(sendEmail, { args: [report, 'sales@example.com'] })).toMatchObject({
-      outcome: { kind: 'retry' },
-    });
-    greeting = '554 no service';
-    expect(await runTask(sendEmail, { args: [report, 'sales@example.com'] })).toMatchObject({
-      outcome: { kind: 'failure' },
-    });
-  } finally {
-    server.close();
-  }
+  expect(await runTask(sendEmail, { args: [report, 'sales@example.com'] })).toMatchObject({
+    outcome: { kind: 'retry' },
+  });
+  greeting = '554 no service';
+  expect(await runTask(sendEmail, { args: [report, 'sales@example.com'] })).toMatchObject({
+    outcome: { kind: 'failure' },
+  });
 });

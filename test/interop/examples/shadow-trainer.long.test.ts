@@ -2,15 +2,14 @@
  * Runs the shadow-trainer example end to end. It needs ffmpeg, which is downloaded if missing. Without it, the tests
  * are skipped.
  */
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { describe, expect, test } from '@jest/globals';
 import { execFile } from 'node:child_process';
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { runTask } from 'celeriac/testing';
 import { Celeriac, JobManager } from '../../../src/index.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { autoClose, tempFolder, useRedis } from '../../support/fixture.ts';
 import { keptLog, script } from '../../support/scripts.ts';
 
 const root = join(import.meta.dirname, '..', '..', '..');
@@ -23,11 +22,7 @@ const missing = await programFolders(['ffmpeg'], keptLog()).then(
 );
 
 (missing === '' ? describe : describe.skip)(`shadow-trainer${missing}`, () => {
-  let server: TestRedis;
-  beforeAll(async () => {
-    server = await testRedis();
-  });
-  afterAll(() => server.stop());
+  const server = useRedis();
 
   test("both job managers produce the same video, and each job's record shows its outcome", async () => {
     const words = ['scripts/example/main.mjs', 'shadow-trainer', '--once', '--no-build'];
@@ -39,26 +34,23 @@ const missing = await programFolders(['ffmpeg'], keptLog()).then(
     rmSync(folder, { recursive: true });
 
     const [broker, backend] = [0, 1].map((database) => server.url.replace(/\d+$/, String(database)));
-    const app = new Celeriac('reader', { brokerUrl: broker, resultBackend: backend });
-    const manager = new JobManager(app);
+    const app = autoClose(new Celeriac('reader', { brokerUrl: broker, resultBackend: backend }));
+    const manager = autoClose(new JobManager(app));
     const { jobs } = await manager.listJobs();
     expect(jobs).toMatchObject([
       { status: 'failed', error: { type: 'SoftTimeLimitExceeded' }, metadata: { original_filename: 'run.mp4' } },
       { status: 'completed', result: { frames: 250 }, metadata: { original_filename: 'run.mp4' } },
     ]);
     expect(await manager.getJobLogs(jobs[1]?.jobId as string)).toMatchObject([{ message: 'rendered' }]);
-    await manager.close();
-    await app.close();
   });
 
   test('a failed video task deletes its partial output', async () => {
-    const folder = mkdtempSync(join(tmpdir(), 'shadow-trainer-'));
+    const folder = tempFolder();
     const [input, output] = [join(folder, 'notes.txt'), join(folder, 'half.mp4')];
     writeFileSync(input, 'no video');
     writeFileSync(output, 'half a video');
     const { outcome } = await runTask(processVideo, { args: [{ input_path: input, output_path: output }] });
     expect(outcome.kind).toBe('failure');
     expect(existsSync(output)).toBe(false);
-    rmSync(folder, { recursive: true });
   });
 });

@@ -2,15 +2,16 @@
  * Each number of the console opens exactly the tasks that it counts. The data has what makes counts and lists differ: reruns,
  * retries, a replacement, tasks in a Python worker's memory, keys that contain each other, and two workers with one name.
  */
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { beforeAll, describe, expect, test } from '@jest/globals';
 import { join } from 'node:path';
 import type { Page } from 'playwright-core';
 import { brokerSettings } from '../../../src/broker/base/settings.ts';
 import { HistoryKeys } from '../../../src/features/history/keys.ts';
 import { Celeriac } from '../../../src/index.ts';
 import { hasChromium, Operator, yes } from '../../support/console.ts';
-import { killLeftovers, launch, startPythonWorker, startWorker } from '../../support/processes.ts';
-import { freePort, testRedis, type TestRedis } from '../../support/redis.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
+import { launch, startPythonWorker, startWorker } from '../../support/processes.ts';
+import { freePort } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
 const root = join(import.meta.dirname, '..', '..', '..');
@@ -47,7 +48,7 @@ async function listedIn(page: Page): Promise<number> {
 }
 
 (hasChromium ? describe : describe.skip)('counts in the console', () => {
-  let redis: TestRedis;
+  const redis = useRedis();
   let app: Celeriac;
   let operator: Operator;
   const followed = new Set<string>();
@@ -63,9 +64,8 @@ async function listedIn(page: Page): Promise<number> {
     until(`${total} steps ${step}`, async () => (await app.history.list({ step })).totalSteps === total);
 
   beforeAll(async () => {
-    redis = await testRedis();
     const [broker, port] = [redis.freshDb(), String(await freePort())];
-    app = new Celeriac('client', { brokerUrl: broker, resultBackend: broker, taskSendSentEvent: true });
+    app = autoClose(new Celeriac('client', { brokerUrl: broker, resultBackend: broker, taskSendSentEvent: true }));
     const manager = [join(root, 'dist', 'cli', 'main.js'), '-b', broker, '--result-backend', broker, 'manager'];
     const python = ['-E', '-n', 'celery@shop-2', '-Q', 'legacy', '-P', 'threads', '-c', '1'];
     const env = { SHOP_HANGS: '1' };
@@ -78,11 +78,6 @@ async function listedIn(page: Page): Promise<number> {
     ]);
     await until('the manager to record', async () => (await app.history.coverage()).isRecording);
     await fill();
-  });
-
-  afterAll(async () => {
-    await Promise.all([operator.browser.close(), killLeftovers(), app.close()]);
-    await redis.stop();
   });
 
   async function fill(): Promise<void> {

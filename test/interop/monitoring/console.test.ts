@@ -3,7 +3,7 @@
  * every action does what it says. It is mounted under a prefix of another Express app. `npm run screenshots` runs this file
  * and saves the pictures. Without a Chromium on the PATH the tests count as skipped.
  */
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { beforeAll, describe, expect, test } from '@jest/globals';
 import express from 'express';
 import { once } from 'node:events';
 import type { Server } from 'node:http';
@@ -15,20 +15,20 @@ import { mountManager, type MountedManager } from '../../../src/express/index.ts
 import { Celeriac, chord, crontab, JobManager, RedBeat } from '../../../src/index.ts';
 import { settingReference } from '../../../src/manager/api/setting-reference.ts';
 import { hasChromium, Operator, SCREENSHOTS, yes } from '../../support/console.ts';
+import { autoClose, onCleanup, useRedis } from '../../support/fixture.ts';
 import { API_KEYS } from '../../support/job-api.ts';
-import { killLeftovers, startPythonWorker, startWorker, type RunningWorker } from '../../support/processes.ts';
+import { startPythonWorker, startWorker, type RunningWorker } from '../../support/processes.ts';
 import { Proxy } from '../../support/proxy.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
-import { freePort, testRedis, type TestRedis } from '../../support/redis.ts';
+import { freePort } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
 const HOSTILE = '<img src=x onerror=alert(1)>';
 
 (hasChromium ? describe : describe.skip)('the console', () => {
-  let redis: TestRedis;
+  const redis = useRedis();
   let proxy: Proxy;
   let app: Celeriac;
-  let managerApp: Celeriac;
   let mounted: MountedManager;
   let server: Server;
   let port: number;
@@ -52,20 +52,25 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
   }
 
   beforeAll(async () => {
-    redis = await testRedis();
     const broker = redis.freshDb();
     proxy = await Proxy.start(broker);
     const beatScheduler = 'redbeat.RedBeatScheduler';
-    app = new Celeriac('client', { brokerUrl: broker, resultBackend: broker, taskSendSentEvent: true, beatScheduler });
-    managerApp = new Celeriac('manager', {
-      brokerUrl: proxy.url,
-      resultBackend: proxy.url,
-      celeriacManagerApiKeys: API_KEYS,
-      beatScheduler,
-    });
+    app = autoClose(
+      new Celeriac('client', { brokerUrl: broker, resultBackend: broker, taskSendSentEvent: true, beatScheduler }),
+    );
+    const managerApp = autoClose(
+      new Celeriac('manager', {
+        brokerUrl: proxy.url,
+        resultBackend: proxy.url,
+        celeriacManagerApiKeys: API_KEYS,
+        beatScheduler,
+      }),
+    );
     managerApp.configure({ logger: keepingLogger([]) });
-    [jobs, redbeat, port] = [new JobManager(app), new RedBeat(app), await freePort()];
-    mounted = await mountManager(managerApp);
+    [jobs, redbeat, port] = [autoClose(new JobManager(app)), autoClose(new RedBeat(app)), await freePort()];
+    mounted = autoClose(await mountManager(managerApp));
+    await listen();
+    onCleanup(stopListening);
     const fixture = join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'console.mjs');
     [python, operator] = await Promise.all([
       startPythonWorker(
@@ -77,18 +82,9 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
       ),
       Operator.start(home()),
       startWorker({ broker }, { app: fixture, args: ['-E', '-n', 'celeriac@shop-1'] }),
-      listen(),
     ]);
     await fill();
     ({ page } = operator);
-  });
-
-  afterAll(async () => {
-    await operator.browser.close();
-    await Promise.all([stopListening(), mounted.close(), killLeftovers()]);
-    await Promise.all([jobs.close(), redbeat.close(), app.close(), managerApp.close()]);
-    await proxy.close();
-    await redis.stop();
   });
 
   async function fill(): Promise<void> {

@@ -2,26 +2,23 @@
  * Compares `celeriac events` with `celery events` on the same Python worker, and tests the live view in a real
  * terminal.
  */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { execFileSync } from 'node:child_process';
-import { writeFileSync, mkdtempSync, readFileSync, existsSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync, readFileSync, existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { Celeriac } from '../../../src/app/app.ts';
-import { findPython, killLeftovers, launch, startPythonWorker, type RunningWorker } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { autoClose, tempFolder, useRedis } from '../../support/fixture.ts';
+import { findPython, launch, startPythonWorker, type RunningWorker } from '../../support/processes.ts';
 import { until } from '../../support/until.ts';
 
 const root = join(import.meta.dirname, '..', '..', '..');
 const main = join(root, 'dist', 'cli', 'main.js');
-let server: TestRedis;
+const server = useRedis();
 let broker: string;
-let worker: RunningWorker;
 let app: Celeriac;
 let env: NodeJS.ProcessEnv;
 
 beforeAll(async () => {
-  server = await testRedis();
   broker = server.freshDb();
   env = {
     ...process.env,
@@ -29,14 +26,8 @@ beforeAll(async () => {
     INTEROP_BACKEND: broker,
     PYTHONPATH: join(root, 'test', 'support', 'python'),
   };
-  worker = await startPythonWorker({ broker }, { args: ['-P', 'solo', '-E'] });
-  app = new Celeriac('events', { brokerUrl: broker, resultBackend: broker });
-});
-afterAll(async () => {
-  await app.close();
-  await worker.stop();
-  await killLeftovers();
-  await server.stop();
+  await startPythonWorker({ broker }, { args: ['-P', 'solo', '-E'] });
+  app = autoClose(new Celeriac('events', { brokerUrl: broker, resultBackend: broker }));
 });
 
 /** Rewrites Celery's output to one line per event, escaping line breaks as `\x0a` like celeriac. */
@@ -87,11 +78,10 @@ test('events --dump prints the same lines as Celery, and the raw events with --j
   );
   expect(await ours.stop()).toBe(0);
   expect(await json.stop()).toBe(0);
-  await theirs.kill();
 });
 
 test('events --camera periodically calls a function with the cluster state', async () => {
-  const folder = mkdtempSync(join(tmpdir(), 'celeriac-camera-'));
+  const folder = tempFolder();
   const [camera, film] = [join(folder, 'camera.mjs'), join(folder, 'film')];
   writeFileSync(
     camera,
@@ -104,11 +94,10 @@ test('events --camera periodically calls a function with the cluster state', asy
   await (await app.sendTask('tasks.add', { args: [1, 1] })).get({ timeout: 60 });
   await until('a picture of the task', () => readFileSync(film, 'utf8').includes(' 1\n'));
   expect(await shooting.stop()).toBe(0);
-  rmSync(folder, { recursive: true });
 });
 
 test('events --camera --detach runs in the background until SIGTERM', async () => {
-  const folder = mkdtempSync(join(tmpdir(), 'celeriac-camera-'));
+  const folder = tempFolder();
   const [camera, film, pidfile] = [join(folder, 'camera.mjs'), join(folder, 'film'), join(folder, 'pid')];
   writeFileSync(
     camera,
@@ -120,7 +109,6 @@ test('events --camera --detach runs in the background until SIGTERM', async () =
   await until('a picture', () => existsSync(film));
   process.kill(Number(readFileSync(pidfile, 'utf8')), 'SIGTERM');
   await until('its end', () => !existsSync(pidfile));
-  rmSync(folder, { recursive: true });
 });
 
 test('the live view shows workers and tasks, handles key presses, and restores the terminal on exit', async () => {

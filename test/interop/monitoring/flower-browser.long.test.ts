@@ -2,19 +2,18 @@
  * Flower's pages in a real browser: they show the worker and its tasks, and each button does what it says. Runs where a
  * Chromium is on the PATH (Debian's package `chromium`) and is counted as skipped elsewhere; flower.test.ts needs none.
  */
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { beforeAll, describe, expect, test } from '@jest/globals';
 import { chromium, type Browser, type Page } from 'playwright-core';
 import { Celeriac } from '../../../src/app/app.ts';
 import { executablePath } from '../../support/chromium.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 import { startWithFlower, type WatchedWorker } from '../../support/flower.ts';
-import { killLeftovers } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
 const inBrowser = executablePath === undefined ? describe.skip : describe;
 
 inBrowser('in a browser (skipped where there is no Chromium on the PATH)', () => {
-  let redis: TestRedis;
+  const redis = useRedis();
   let app: Celeriac;
   let watched: WatchedWorker;
   let browser: Browser;
@@ -22,23 +21,14 @@ inBrowser('in a browser (skipped where there is no Chromium on the PATH)', () =>
   const troubles: string[] = [];
 
   beforeAll(async () => {
-    redis = await testRedis();
     const broker = redis.freshDb();
-    app = new Celeriac('watched', { brokerUrl: broker, resultBackend: broker });
+    app = autoClose(new Celeriac('watched', { brokerUrl: broker, resultBackend: broker }));
     watched = await startWithFlower(app, broker);
     // Chromium needs --no-sandbox to run as root. It only loads Flower here.
-    browser = await chromium.launch({ executablePath: executablePath ?? '', args: ['--no-sandbox'] });
+    browser = autoClose(await chromium.launch({ executablePath: executablePath ?? '', args: ['--no-sandbox'] }));
     page = await browser.newPage();
     page.setDefaultTimeout(60_000);
     page.on('pageerror', ({ message }) => troubles.push(message));
-  });
-  afterAll(async () => {
-    await browser.close();
-    // npm forwards SIGTERM to Flower.
-    await watched.flower.stop();
-    await app.close();
-    await killLeftovers();
-    await redis.stop();
   });
 
   const open = (path: string): Promise<unknown> => page.goto(watched.base + path);

@@ -2,15 +2,15 @@
  * The real Flower, started by `npm run flower`, monitors and controls a celeriac worker. Covers each feature through
  * its API and its pages. docs/run/monitoring.md lists the requests that Flower makes.
  */
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { beforeAll, describe, expect, test } from '@jest/globals';
 import { Celeriac } from '../../../src/app/app.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 import { closedGate } from '../../support/gate.ts';
 import { startWithFlower } from '../../support/flower.ts';
-import { killLeftovers, type RunningWorker } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import type { RunningWorker } from '../../support/processes.ts';
 import { until } from '../../support/until.ts';
 
-let server: TestRedis;
+const server = useRedis();
 let broker: string;
 let worker: RunningWorker;
 let flower: RunningWorker;
@@ -21,17 +21,9 @@ let base: string;
 type Json = Readonly<Record<string, unknown>>;
 
 beforeAll(async () => {
-  server = await testRedis();
   broker = server.freshDb();
-  app = new Celeriac('watched', { brokerUrl: broker, resultBackend: broker });
+  app = autoClose(new Celeriac('watched', { brokerUrl: broker, resultBackend: broker }));
   ({ worker, node, flower, base } = await startWithFlower(app, broker));
-});
-afterAll(async () => {
-  // npm forwards SIGTERM to Flower.
-  await flower.stop();
-  await app.close();
-  await killLeftovers();
-  await server.stop();
 });
 
 async function page(path: string): Promise<string> {

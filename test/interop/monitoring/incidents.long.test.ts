@@ -2,9 +2,8 @@
  * Eight common incidents, each answered in Chromium within three clicks from the overview, for a celeriac worker and a
  * Python worker. The manager has no app module, and Python sends all tasks.
  */
-import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { afterEach, beforeAll, describe, expect, test } from '@jest/globals';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { HistoryKeys } from '../../../src/features/history/keys.ts';
@@ -14,15 +13,9 @@ import { bucketAt } from '../../../src/features/history/statistics/table.ts';
 import { Celeriac, RedBeat } from '../../../src/index.ts';
 import { COMMAND } from '../../support/commands.ts';
 import { hasChromium, Operator, yes } from '../../support/console.ts';
-import {
-  killLeftovers,
-  launch,
-  python,
-  startPythonBeat,
-  startPythonWorker,
-  startWorker,
-} from '../../support/processes.ts';
-import { freePort, testRedis, type TestRedis } from '../../support/redis.ts';
+import { autoClose, tempFolder, useRedis } from '../../support/fixture.ts';
+import { launch, python, startPythonBeat, startPythonWorker, startWorker } from '../../support/processes.ts';
+import { freePort } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
 const root = join(import.meta.dirname, '..', '..', '..');
@@ -31,7 +24,7 @@ const REDBEAT = 'redbeat.RedBeatScheduler';
 /** The queues of the celeriac worker and of the Python worker. */
 const QUEUES = ['node', 'python'];
 
-let redis: TestRedis;
+const redis = useRedis();
 let broker: string;
 let app: Celeriac;
 let operator: Operator;
@@ -39,9 +32,9 @@ let folder: string;
 let pythonSettings: Record<string, unknown>;
 
 async function start(settings: Record<string, unknown>, managerEnv: NodeJS.ProcessEnv): Promise<void> {
-  [redis, folder, pythonSettings] = [await testRedis(), mkdtempSync(join(tmpdir(), 'incidents-')), settings];
+  [folder, pythonSettings] = [tempFolder(), settings];
   broker = redis.freshDb();
-  app = new Celeriac('client', { brokerUrl: broker, resultBackend: broker, beatScheduler: REDBEAT });
+  app = autoClose(new Celeriac('client', { brokerUrl: broker, resultBackend: broker, beatScheduler: REDBEAT }));
   const port = String(await freePort());
   const command = ['-b', broker, '--result-backend', broker, 'manager', '--open-access', '--port', port];
   [operator] = await Promise.all([
@@ -49,12 +42,6 @@ async function start(settings: Record<string, unknown>, managerEnv: NodeJS.Proce
     launch(process.execPath, [join(root, 'dist', 'cli', 'main.js'), ...command], managerEnv, /manager ready/u),
   ]);
   await until('the manager to record', async () => (await app.history.coverage()).isRecording);
-}
-
-async function stop(): Promise<void> {
-  await Promise.all([operator.browser.close(), killLeftovers(), app.close()]);
-  await redis.stop();
-  rmSync(folder, { recursive: true });
 }
 
 const nodeWorker = (name: string, queue: string, more: Parameters<typeof startWorker>[1] = {}) =>
@@ -116,7 +103,6 @@ const sendPhotos = (count: number): Promise<unknown> =>
     expect(operator.clicks).toBeLessThanOrEqual(3);
     expect(operator.troubles).toEqual([]);
   });
-  afterAll(stop);
 
   test('the errors page groups failures by type and origin, and reruns a whole group or a selection', async () => {
     const gate = join(folder, 'fixed');
@@ -373,7 +359,7 @@ const sendPhotos = (count: number): Promise<unknown> =>
   });
 
   test("the schedules page shows an overdue entry, and reports no running beat until Python's beat starts", async () => {
-    const redbeat = new RedBeat(app);
+    const redbeat = autoClose(new RedBeat(app));
     await redbeat.save({
       name: 'digest',
       task: 'mails.send',
@@ -382,7 +368,6 @@ const sendPhotos = (count: number): Promise<unknown> =>
       options: { queue: 'node' },
     });
     await redbeat.reschedule('digest', new Date(Date.now() - 2 * 3_600_000));
-    await redbeat.close();
     // This is what a beat leaves if it sends the entry and then dies.
     const meta = JSON.parse((await app.broker.command('HGET', 'redbeat:digest', 'meta')) as string) as object;
     await app.broker.command('HSET', 'redbeat:digest', 'meta', JSON.stringify({ ...meta, total_run_count: 1 }));
@@ -405,7 +390,6 @@ const sendPhotos = (count: number): Promise<unknown> =>
     await start({}, { CELERIAC_PYTHON_BEAT_SCHEDULE: JSON.stringify(schedule) });
     await pythonWorker('python@plain', 'python', ['-P', 'prefork', '-c', '1']);
   });
-  afterAll(stop);
 
   test('the workers page flags a worker that sends no events, and an admin enables them and resizes its pool', async () => {
     await operator.open('workers');

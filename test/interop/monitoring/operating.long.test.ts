@@ -1,42 +1,33 @@
 /** An operator's actions through the API and the CLI, with real workers, on a manager that has no app module. */
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { z } from 'zod';
 import { Celeriac } from '../../../src/index.ts';
 import type * as documents from '../../../src/manager/api/documents.ts';
+import { autoClose, tempFolder, useRedis } from '../../support/fixture.ts';
 import { API_KEYS, keyOf } from '../../support/job-api.ts';
-import { killLeftovers, launch, python, startPythonWorker, startWorker } from '../../support/processes.ts';
-import { freePort, testRedis, type TestRedis } from '../../support/redis.ts';
+import { launch, python, startPythonWorker, startWorker } from '../../support/processes.ts';
+import { freePort } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
 const root = join(import.meta.dirname, '..', '..', '..');
 const MAIN = join(root, 'dist', 'cli', 'main.js');
 const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('CELERIAC_TEST_')));
-const folder = mkdtempSync(join(tmpdir(), 'operating-'));
+const folder = tempFolder();
 
-let redis: TestRedis;
+const redis = useRedis();
 let broker: string;
 let app: Celeriac;
 let port: number;
 
-beforeAll(async () => {
-  redis = await testRedis();
+beforeAll(() => {
   const settings = { celeriac_manager_api_keys: API_KEYS, celeriac_manager_tasks: ['tasks.*'] };
   writeFileSync(join(folder, 'settings.json'), JSON.stringify(settings));
 });
 beforeEach(() => {
   broker = redis.freshDb();
-  app = new Celeriac('client', { brokerUrl: broker, resultBackend: broker });
-});
-afterEach(async () => {
-  await killLeftovers();
-  await app.close();
-});
-afterAll(async () => {
-  rmSync(folder, { recursive: true });
-  await redis.stop();
+  app = autoClose(new Celeriac('client', { brokerUrl: broker, resultBackend: broker }));
 });
 
 const celeriac = (args: readonly string[], ready: RegExp | null) =>

@@ -1,14 +1,14 @@
 /** The history after an operator has revoked, rerun or sent a task for a Python worker. */
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { beforeAll, describe, expect, test } from '@jest/globals';
 import type { Warning } from '../../../src/manager/api/context.ts';
+import { useRedis } from '../../support/fixture.ts';
 import { closedGate } from '../../support/gate.ts';
 import { keyOf, startJobApi, type JobApi } from '../../support/job-api.ts';
-import { findPython, killLeftovers, python, startPythonWorker, type RunningWorker } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { findPython, python, startPythonWorker, type RunningWorker } from '../../support/processes.ts';
 import { until } from '../../support/until.ts';
 
 (findPython() === undefined ? describe.skip : describe)('with a manager and Python workers', () => {
-  let server: TestRedis;
+  const server = useRedis();
   let url: string;
   let api: JobApi;
   let worker: RunningWorker;
@@ -26,16 +26,10 @@ import { until } from '../../support/until.ts';
     until(`${id} to be ${state}`, async () => (await api.app.history.past()).task(id)?.state === state, 90_000);
 
   beforeAll(async () => {
-    server = await testRedis();
     url = server.freshDb();
     api = await startJobApi(url);
     worker = await start('first@python');
   }, 180_000);
-  afterAll(async () => {
-    await killLeftovers();
-    await api.stop();
-    await server.stop();
-  });
 
   test('a task that was revoked while queued is not reported as expired', async () => {
     const { control, history } = api.app;

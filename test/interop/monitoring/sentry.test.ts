@@ -1,22 +1,22 @@
 /** With the real SDKs of both languages, the same producers give the same errors, users, traces and check-ins with either worker. */
-import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, beforeEach, expect, test } from '@jest/globals';
 import * as Sentry from '@sentry/node';
 import { join } from 'node:path';
 import { EntrySender } from '../../../src/beat/send.ts';
 import { Celeriac, crontab, schedule } from '../../../src/index.ts';
 import { celeryIntegration } from '../../../src/sentry/index.ts';
-import { killLeftovers, python, startPythonWorker, startWorker } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { autoClose, onCleanup, useRedis } from '../../support/fixture.ts';
+import { python, startPythonWorker, startWorker } from '../../support/processes.ts';
 import { startSentrySink, type SentrySink } from '../../support/sentry-sink.ts';
 import { until } from '../../support/until.ts';
 
 const APP = join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'sentry.mjs');
 
-let redis: TestRedis;
+const redis = useRedis();
 let sink: SentrySink;
 
 beforeAll(async () => {
-  [redis, sink] = await Promise.all([testRedis(), startSentrySink()]);
+  sink = await startSentrySink();
   const integration = celeryIntegration({ monitorBeatTasks: true, excludeBeatTasks: [/^quiet/u] });
   Sentry.init({
     dsn: sink.dsn,
@@ -25,15 +25,10 @@ beforeAll(async () => {
     enableRuntimeChannelInjection: false,
     integrations: [integration],
   });
+  onCleanup(() => Sentry.close());
 });
-afterEach(async () => {
-  await killLeftovers();
+beforeEach(() => {
   for (const items of [sink.errors, sink.spans, sink.checkIns]) items.length = 0;
-});
-afterAll(async () => {
-  await Sentry.close();
-  sink.stop();
-  await redis.stop();
 });
 
 /** Sends each call in a trace of its own, and prints the ids of the traces with their names. */
@@ -61,7 +56,7 @@ print(json.dumps(traces))`;
 
 /** Sends from this process, as a client and as beat. @returns the id of the client's trace */
 async function produceHere(url: string): Promise<string> {
-  const app = new Celeriac('client', { brokerUrl: url });
+  const app = autoClose(new Celeriac('client', { brokerUrl: url }));
   const beat = new EntrySender(app);
   const entry = { task: 'echo', args: [1], kwargs: {}, options: {} };
   await beat.send({ ...entry, name: 'node-ok', schedule: crontab({ minute: '*/5' }) });

@@ -1,19 +1,16 @@
 /** The history's summaries over HTTP, with a celeriac worker and a Python worker that have Celery's default settings. */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { execFile, spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { beforeAll, expect, test } from '@jest/globals';
+import { execFile } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import type { z } from 'zod';
 import { Celeriac } from '../../../src/index.ts';
 import * as documents from '../../../src/manager/api/documents.ts';
-import { keepForFile } from '../../support/fixture.ts';
+import { autoClose, keepForFile, tempFolder, useRedis } from '../../support/fixture.ts';
 import { keyOf, startJobApi, type JobApi } from '../../support/job-api.ts';
-import { killLeftovers, startPythonWorker, startWorker } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { launch, startPythonWorker, startWorker } from '../../support/processes.ts';
 import { releasedCheckout, whyNotReleased } from '../../support/released.ts';
 import { until } from '../../support/until.ts';
 
@@ -21,7 +18,7 @@ const SHOP = join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'console.
 const MAX_TASKS = 40;
 const SETTINGS = { celeriacHistoryMaxTasks: MAX_TASKS, celeriacSecretNames: ['iban'] };
 
-let redis: TestRedis;
+const redis = useRedis();
 let broker: string;
 let api: JobApi;
 let client: Celeriac;
@@ -29,10 +26,9 @@ let client: Celeriac;
 let reporting: Celeriac;
 
 beforeAll(async () => {
-  redis = await testRedis();
   broker = redis.freshDb();
-  client = new Celeriac('client', { brokerUrl: broker, resultBackend: broker });
-  reporting = new Celeriac('client', { brokerUrl: broker, resultBackend: broker, taskSendSentEvent: true });
+  client = autoClose(new Celeriac('client', { brokerUrl: broker, resultBackend: broker }));
+  reporting = autoClose(new Celeriac('client', { brokerUrl: broker, resultBackend: broker, taskSendSentEvent: true }));
   api = await startJobApi(broker, SETTINGS);
   await Promise.all([
     startWorker({ broker }, { app: SHOP, args: ['-E', '-Q', 'mails', '-n', 'node@shop'] }),
@@ -42,11 +38,6 @@ beforeAll(async () => {
     ),
   ]);
   await whenRecording();
-});
-
-afterAll(async () => {
-  await Promise.all([api.stop(), client.close(), reporting.close(), killLeftovers()]);
-  await redis.stop();
 });
 
 async function get<Schema extends z.ZodType>(schema: Schema, path: string): Promise<z.output<Schema>> {
@@ -201,7 +192,7 @@ const isReleased = (await whyNotReleased('a1af68a')) === undefined;
   'managers of an earlier release and of this one take over history recording from each other',
   async () => {
     const checkout = await releasedCheckout('a1af68a');
-    const folder = mkdtempSync(join(tmpdir(), 'celeriac-'));
+    const folder = tempFolder();
     writeFileSync(
       join(folder, 'app.mjs'),
       `import { Celeriac } from ${JSON.stringify(join(checkout, 'dist', 'index.js'))};
@@ -212,27 +203,20 @@ const isReleased = (await whyNotReleased('a1af68a')) === undefined;
     // A burst of MAX_TASKS successes can trim the events that name those tasks. A single task keeps its name.
     await run(client, 'mails.send', 'mails', [['ann']]);
     await api.stop();
-    const old = spawn(process.execPath, [...main, 'manager', '--open-access', '--port', '0'], { env, stdio: 'ignore' });
-    const ended = once(old, 'exit');
-    let id = '';
-    try {
-      await until('the old manager to record', async () => {
-        const sent = await client.sendTask('tasks.echo', { args: [1], queue: 'legacy' });
-        await sent.get({ timeout: 60 });
-        await sleep(300);
-        return (await client.history.get(sent.id)) !== null;
-      });
-      ({ id } = await client.sendTask('tasks.add', { args: [{ Cookie: 'hunter2' }, 1], queue: 'legacy' }));
-      await until('the failure', async () => (await client.history.get(id))?.state === 'FAILURE');
-      const { stdout } = await promisify(execFile)(process.execPath, [...main, 'tasks', 'list', '--json'], { env });
-      expect(stdout).toMatch(/hunter2.*mails\.send/su);
-      expect(stdout).toMatch(/hunter2.*sent to ann/su);
-    } finally {
-      old.kill();
-      await ended;
-      rmSync(folder, { recursive: true });
-      api = await keepForFile(() => startJobApi(broker, SETTINGS));
-    }
+    const old = await launch(process.execPath, [...main, 'manager', '--open-access', '--port', '0'], env, null);
+    await until('the old manager to record', async () => {
+      const sent = await client.sendTask('tasks.echo', { args: [1], queue: 'legacy' });
+      await sent.get({ timeout: 60 });
+      await sleep(300);
+      return (await client.history.get(sent.id)) !== null;
+    });
+    const { id } = await client.sendTask('tasks.add', { args: [{ Cookie: 'hunter2' }, 1], queue: 'legacy' });
+    await until('the failure', async () => (await client.history.get(id))?.state === 'FAILURE');
+    const { stdout } = await promisify(execFile)(process.execPath, [...main, 'tasks', 'list', '--json'], { env });
+    expect(stdout).toMatch(/hunter2.*mails\.send/su);
+    expect(stdout).toMatch(/hunter2.*sent to ann/su);
+    await old.stop();
+    api = await keepForFile(() => startJobApi(broker, SETTINGS));
     await whenRecording();
     expect((await list('search=hunter2')).total).toBe(0);
     for (let round = 0; round < 3; round += 1) await run(client, 'mails.send', 'mails', times(MAX_TASKS, 'ann'));

@@ -3,22 +3,14 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { beforeAll, describe, expect, test } from '@jest/globals';
 import type { z } from 'zod';
 import { Celeriac } from '../../../src/index.ts';
 import type * as documents from '../../../src/manager/api/documents.ts';
-import { keepForFile } from '../../support/fixture.ts';
+import { autoClose, keepForFile, useRedis } from '../../support/fixture.ts';
 import { closedGate } from '../../support/gate.ts';
 import { keyOf, startJobApi, type JobApi } from '../../support/job-api.ts';
-import {
-  findPython,
-  killLeftovers,
-  python,
-  startPythonWorker,
-  startWorker,
-  type RunningWorker,
-} from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { findPython, python, startPythonWorker, startWorker, type RunningWorker } from '../../support/processes.ts';
 import { until } from '../../support/until.ts';
 
 type Document<Name extends keyof typeof documents> = z.output<(typeof documents)[Name]>;
@@ -27,8 +19,9 @@ const root = join(import.meta.dirname, '..', '..', '..');
 const LANGUAGES = ['node', 'python'] as const;
 type Language = (typeof LANGUAGES)[number];
 
+const server = useRedis();
+
 (findPython() === undefined ? describe.skip : describe)('with a manager and workers of both languages', () => {
-  let server: TestRedis;
   let url: string;
   let app: Celeriac;
   let api: JobApi;
@@ -100,19 +93,13 @@ print('null')`,
   }
 
   beforeAll(async () => {
-    server = await testRedis();
     url = server.freshDb();
-    app = new Celeriac('incidents', { brokerUrl: url, resultBackend: url });
+    app = autoClose(new Celeriac('incidents', { brokerUrl: url, resultBackend: url }));
     api = await startJobApi(url);
     const [node, py] = await Promise.all([start('node'), start('python')]);
     workers = { node, python: py };
     await listed(await send('tasks.echo', 'main@node', [0]), 'SUCCESS');
   }, 180_000);
-  afterAll(async () => {
-    await killLeftovers();
-    await Promise.all([api.stop(), app.close()]);
-    await server.stop();
-  });
 
   test('the task list, task page and why agree on ignored, replaced and resultless tasks, and timestamps are correct', async () => {
     await Promise.all(
@@ -375,9 +362,8 @@ print('null')`,
 
   test('a step that Python has marked as failed without running it cannot be rerun', async () => {
     const args = ['-E', '-n', 'extended@python', '-Q', 'extended', '-P', 'threads'];
-    const worker = await startPythonWorker(
-      { broker: url },
-      { app: 'incidents_app', args, settings: { result_extended: true } },
+    autoClose(
+      await startPythonWorker({ broker: url }, { app: 'incidents_app', args, settings: { result_extended: true } }),
     );
     await python(
       { broker: url },
@@ -389,7 +375,6 @@ print('null')`,
     await until('the later step', async () => (await app.asyncResult('receipt').state()) === 'FAILURE');
     await expect(app.history.rerun('receipt')).rejects.toThrow(/never ran.*See task charge,/u);
     expect(await app.history.rerun('charge', { dryRun: true })).toMatchObject({ taskName: 'tasks.fail' });
-    await worker.stop();
   }, 180_000);
 
   test('the history reconciles the state of a task that finishes while no manager is running', async () => {

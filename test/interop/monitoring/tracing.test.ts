@@ -2,12 +2,11 @@
  * One trace runs from a Python producer with OpenTelemetry's instrumentation, through a celeriac task, to the Python
  * task that it sends. Each span is a child of the previous one.
  */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { beforeAll, expect, test } from '@jest/globals';
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { killLeftovers, python, startPythonWorker, startWorker } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { tempFolder, useRedis } from '../../support/fixture.ts';
+import { python, startPythonWorker, startWorker } from '../../support/processes.ts';
 import { until } from '../../support/until.ts';
 
 interface Span {
@@ -17,17 +16,11 @@ interface Span {
   readonly parent: string | null;
 }
 
-let redis: TestRedis;
+const redis = useRedis();
 let folder: string;
 
-beforeAll(async () => {
-  redis = await testRedis();
-  folder = mkdtempSync(join(tmpdir(), 'celeriac-spans-'));
-});
-afterAll(async () => {
-  await killLeftovers();
-  await redis.stop();
-  rmSync(folder, { recursive: true });
+beforeAll(() => {
+  folder = tempFolder();
 });
 
 test.each(['async', 'prefork'])(

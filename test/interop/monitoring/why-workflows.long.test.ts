@@ -3,12 +3,12 @@ import { execFile } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import { isDeepStrictEqual, promisify } from 'node:util';
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { beforeAll, describe, expect, test } from '@jest/globals';
 import { Celeriac, chain, chord, type TaskPlace, type Whereabouts } from '../../../src/index.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 import { closedGate } from '../../support/gate.ts';
-import { startJobApi, type JobApi } from '../../support/job-api.ts';
-import { findPython, killLeftovers, startPythonWorker, startWorker } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { startJobApi } from '../../support/job-api.ts';
+import { findPython, startPythonWorker, startWorker } from '../../support/processes.ts';
 import { until } from '../../support/until.ts';
 
 type Step = readonly [name: string, place: TaskPlace, options?: object];
@@ -18,14 +18,13 @@ const ON_PYTHON = { queue: 'python' };
 const NAMES_PYTHON = /a later step of a chain or chord.* a Python worker/u;
 
 (findPython() === undefined ? describe.skip : describe)('with workers of both languages', () => {
-  let server: TestRedis;
+  const server = useRedis();
   let url: string;
   let app: Celeriac;
 
   beforeAll(async () => {
-    server = await testRedis();
     url = server.freshDb();
-    app = new Celeriac('workflows', { brokerUrl: url, resultBackend: url });
+    app = autoClose(new Celeriac('workflows', { brokerUrl: url, resultBackend: url }));
     const module = join(root, 'test', 'fixtures', 'apps', 'replacing.mjs');
     const args = ['-E', '-n', 'w@python', '-Q', 'python', '-P', 'threads', '-c', '20'];
     await Promise.all([
@@ -33,11 +32,6 @@ const NAMES_PYTHON = /a later step of a chain or chord.* a Python worker/u;
       startPythonWorker({ broker: url }, { app: 'incidents_app', args }),
     ]);
   }, 180_000);
-  afterAll(async () => {
-    await killLeftovers();
-    await app.close();
-    await server.stop();
-  });
 
   const why = (id: string): Promise<Whereabouts> => app.why(id, { timeout: 30 });
   const reaches = (id: string, place: TaskPlace): Promise<void> =>
@@ -126,17 +120,14 @@ const NAMES_PYTHON = /a later step of a chain or chord.* a Python worker/u;
   }, 120_000);
 
   describe('while a manager records the history', () => {
-    let api: JobApi;
-
     beforeAll(async () => {
-      api = await startJobApi(url);
+      await startJobApi(url);
       const isRecording = async (): Promise<boolean> => {
         await (await app.sendTask('tasks.echo', { args: [0] })).get({ timeout: 60 });
         return (await app.history.list({ state: 'SUCCESS' })).tasks.some(({ name }) => name === 'tasks.echo');
       };
       await until('the manager to record', isRecording, 60_000);
     }, 180_000);
-    afterAll(() => api.stop());
 
     test(
       'app.why lists the running and waiting parts of a replaced task',

@@ -1,41 +1,34 @@
 /**
  * Each invalid message is logged once with its reason, gets a stored result if Celery stores one, and is quarantined.
  */
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { beforeAll, describe, expect, test } from '@jest/globals';
 import { TAKE } from '../../../src/broker/fetching/scripts.ts';
 import { Celeriac } from '../../../src/index.ts';
 import { sentences } from '../../../src/log.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { BAD_MESSAGES_MAX_BYTES, badMessages, message, oddMessages } from '../../support/bad-messages.ts';
 import { testPort } from '../../support/channel.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 import { SHORT_GRACE, startPythonWorker, startWorker, type RunningWorker } from '../../support/processes.ts';
 import { calls, Proxy } from '../../support/proxy.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
 const PROBLEM = /^\[[^\]]*: (WARNING|ERROR|CRITICAL)\/[^\]]*\]/;
 
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let redis: RedisPort;
 let client: Celeriac;
 let worker: RunningWorker;
 
 beforeAll(async () => {
-  server = await testRedis();
   url = server.freshDb();
   redis = testPort(url);
-  client = new Celeriac('client', { brokerUrl: url, resultBackend: url });
+  client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
   worker = await startWorker(
     { broker: url },
     { settings: { celeriac_max_message_bytes: BAD_MESSAGES_MAX_BYTES }, env: SHORT_GRACE },
   );
-});
-afterAll(async () => {
-  await client.close();
-  await worker.kill();
-  await redis.close();
-  await server.stop();
 });
 
 interface Quarantined {
@@ -128,16 +121,11 @@ describe('invalid messages', () => {
 describe('compared with a Python worker', () => {
   let other: string;
   let otherRedis: RedisPort;
-  let pythonWorker: RunningWorker;
 
   beforeAll(async () => {
     other = server.freshDb();
     otherRedis = testPort(other);
-    pythonWorker = await startPythonWorker({ broker: other });
-  });
-  afterAll(async () => {
-    await pythonWorker.kill();
-    await otherRedis.close();
+    await startPythonWorker({ broker: other });
   });
 
   const answered = badMessages().filter((bad) => bad.answered !== undefined);
@@ -189,28 +177,23 @@ test("malformed messages held by a dead worker do not break a Python worker's re
   const broker = server.freshDb();
   const own = testPort(broker);
   const proxy = await Proxy.start(broker);
-  try {
-    await own.command('LPUSH', 'celery', '{"body": ', message('hidden', { envelope: { headers: [] } }));
-    await own.command('SCRIPT', 'LOAD', TAKE.lua);
-    const taken = proxy.hold('reply', calls(TAKE));
-    const victim = await startWorker({ broker: proxy.url }, { args: ['-c', '5'], awaitReady: false });
-    await taken;
-    await victim.kill();
-    const takenAt = Date.now();
-    // Python restores the newest entries first, so it reaches this one only if nothing else stops its sweep.
-    await own.command('HSET', 'unacked', 'old', `[${message('swept')}, "", "celery"]`);
-    await own.command('ZADD', 'unacked_index', 1, 'old');
-    await until('the visibility timeout has passed', () => Date.now() > takenAt + 1000);
-    const settings = { broker_transport_options: { visibility_timeout: 1 } };
-    const python = await startPythonWorker({ broker }, { settings });
-    expect(await answerOf(own, 'swept')).toEqual({ status: 'SUCCESS', result: '4' });
-    expect(await python.stop()).toBe(0);
-    expect(python.output()).not.toContain('Traceback');
-    expect(await own.command('HLEN', 'unacked')).toBe(2);
-  } finally {
-    await proxy.close();
-    await own.close();
-  }
+  await own.command('LPUSH', 'celery', '{"body": ', message('hidden', { envelope: { headers: [] } }));
+  await own.command('SCRIPT', 'LOAD', TAKE.lua);
+  const taken = proxy.hold('reply', calls(TAKE));
+  const victim = await startWorker({ broker: proxy.url }, { args: ['-c', '5'], awaitReady: false });
+  await taken;
+  await victim.kill();
+  const takenAt = Date.now();
+  // Python restores the newest entries first, so it reaches this one only if nothing else stops its sweep.
+  await own.command('HSET', 'unacked', 'old', `[${message('swept')}, "", "celery"]`);
+  await own.command('ZADD', 'unacked_index', 1, 'old');
+  await until('the visibility timeout has passed', () => Date.now() > takenAt + 1000);
+  const settings = { broker_transport_options: { visibility_timeout: 1 } };
+  const python = await startPythonWorker({ broker }, { settings });
+  expect(await answerOf(own, 'swept')).toEqual({ status: 'SUCCESS', result: '4' });
+  expect(await python.stop()).toBe(0);
+  expect(python.output()).not.toContain('Traceback');
+  expect(await own.command('HLEN', 'unacked')).toBe(2);
 });
 
 describe('Redis keys of the wrong type', () => {

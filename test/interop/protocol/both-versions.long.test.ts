@@ -2,29 +2,17 @@
  * celeriac shares a queue and a result backend with workers and clients of Celery 5.7 and 5.6. Covers the data that the
  * two versions store differently: results, revokes and chords.
  */
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { beforeAll, describe, expect, test } from '@jest/globals';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Celeriac, chord } from '../../../src/index.ts';
-import {
-  findPython,
-  killLeftovers,
-  python,
-  startPythonWorker,
-  startWorker,
-  type CeleryVersion,
-} from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { autoClose, tempFolder, useRedis } from '../../support/fixture.ts';
+import { findPython, python, startPythonWorker, startWorker, type CeleryVersion } from '../../support/processes.ts';
 import { until } from '../../support/until.ts';
 
 const ROUNDS = 20;
 
-let server: TestRedis;
-beforeAll(async () => {
-  server = await testRedis();
-});
-afterAll(() => server.stop());
+const server = useRedis();
 
 describe.each<[string, CeleryVersion]>([
   ["today's Celery", 'today'],
@@ -32,7 +20,7 @@ describe.each<[string, CeleryVersion]>([
 ])('with workers and clients of %s', (_, version) => {
   // Skip if this Celery is not installed. `npm test` prints the reason.
   const withMember = findPython(version) === undefined ? test.skip : test;
-  const folder = mkdtempSync(join(tmpdir(), 'celeriac-versions-'));
+  const folder = tempFolder();
   const marks = join(folder, 'marks');
   let urls: { broker: string };
   let app: Celeriac;
@@ -44,16 +32,11 @@ describe.each<[string, CeleryVersion]>([
     writeFileSync(marks, '');
     if (findPython(version) === undefined) return;
     urls = { broker: server.freshDb() };
-    app = new Celeriac('client', { brokerUrl: urls.broker, resultBackend: urls.broker });
+    app = autoClose(new Celeriac('client', { brokerUrl: urls.broker, resultBackend: urls.broker }));
     await Promise.all([
       startWorker(urls, { args: ['-c', '2'] }),
       startPythonWorker(urls, { celery: version, args: ['-P', 'threads', '-c', '2'] }),
     ]);
-  });
-  afterAll(async () => {
-    await killLeftovers();
-    await (app as Celeriac | undefined)?.close();
-    rmSync(folder, { recursive: true });
   });
 
   withMember('each client reads the results of both workers', async () => {

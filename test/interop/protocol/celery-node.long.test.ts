@@ -3,17 +3,16 @@
  * workers on one queue. Also runs the same programs on both libraries, to show celery-node's bugs and that celeriac
  * fixes them.
  */
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
+import { beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { execFile } from 'node:child_process';
-import { mkdtempSync, readFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
+import { tempFolder, useRedis } from '../../support/fixture.ts';
 import { closedGate } from '../../support/gate.ts';
 import { launch, python, startPythonWorker, startWorker, type RunningWorker } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
 const THEIRS = 'celery-node';
@@ -23,41 +22,29 @@ type Module = typeof THEIRS | typeof OURS;
 const fixtures = join(import.meta.dirname, '..', '..', 'fixtures', 'celery-node');
 const READY = { [THEIRS]: /worker starting/, [OURS]: / ready\./ };
 
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let redis: RedisPort;
-let running: RunningWorker[] = [];
 
-beforeAll(async () => {
-  server = await testRedis();
+beforeAll(() => {
   url = server.freshDb();
   redis = testPort(url);
 });
-afterAll(async () => {
-  await redis.close();
-  await server.stop();
-});
 beforeEach(async () => {
   await redis.command('FLUSHDB');
-});
-afterEach(async () => {
-  for (const worker of running) if (worker.child.exitCode === null) await worker.kill();
-  running = [];
 });
 
 function environment(module: Module): NodeJS.ProcessEnv {
   return { ...process.env, CELERY_MODULE: module, INTEROP_BROKER: url, INTEROP_BACKEND: url };
 }
 
-async function startTheir(module: Module, settings: object = {}): Promise<RunningWorker> {
-  const worker = await launch(
+function startTheir(module: Module, settings: object = {}): Promise<RunningWorker> {
+  return launch(
     process.execPath,
     [join(fixtures, 'worker.cjs')],
     { ...environment(module), SETTINGS: JSON.stringify(settings) },
     READY[module],
   );
-  running.push(worker);
-  return worker;
 }
 
 async function runClient(module: Module): Promise<Record<string, unknown>> {
@@ -340,7 +327,7 @@ describe('celery-node bugs that celeriac fixes', () => {
   });
 
   test('prefetched tasks that have not started survive a SIGKILL of the worker', async () => {
-    const file = join(mkdtempSync(join(tmpdir(), 'celeriac-')), 'marks');
+    const file = join(tempFolder(), 'marks');
     const settings = { celeriacLeaseSeconds: 3, celeriacRecoveryInterval: 0.5 };
     const first = await startTheir(OURS, settings);
     // The first 100 tasks fill the worker. The others are at most prefetched, and must survive.

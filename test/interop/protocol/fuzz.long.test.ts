@@ -3,9 +3,8 @@
  * holds, and Python must be able to restore the messages of a killed worker. Every message must be accounted for: it
  * ran, has a stored result, waits for its ETA, or is in the quarantine with its bytes intact.
  */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { mkdtempSync, readFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { beforeAll, expect, test } from '@jest/globals';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Celeriac } from '../../../src/index.ts';
 import { decodeEnvelope } from '../../../src/protocol/envelope.ts';
@@ -14,10 +13,10 @@ import { isTaskMessage } from '../../../src/protocol/task-message.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { readRecording, type EnvelopeCase, type Scenario } from '../../golden/recordings.ts';
 import { testPort } from '../../support/channel.ts';
+import { autoClose, tempFolder, useRedis } from '../../support/fixture.ts';
 import { mutate, type Recording } from '../../support/mutations.ts';
 import { python, startWorker, type RunningWorker } from '../../support/processes.ts';
 import { seededRandom } from '../../support/random.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
 /**
@@ -66,7 +65,7 @@ const taskNames = [...new Set(recordings.map(({ envelope }) => nameOf(envelope))
 );
 const random = seededRandom(SEED);
 
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let redis: RedisPort;
 let client: Celeriac;
@@ -74,18 +73,11 @@ let ledger: string;
 let live: RunningWorker;
 
 beforeAll(async () => {
-  server = await testRedis();
   url = server.freshDb();
   redis = testPort(url);
-  client = new Celeriac('client', { brokerUrl: url, resultBackend: url });
-  ledger = join(mkdtempSync(join(tmpdir(), 'celeriac-')), 'ledger');
+  client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
+  ledger = join(tempFolder(), 'ledger');
   live = await start(['-c', '50'], ledger);
-});
-afterAll(async () => {
-  await client.close();
-  await live.kill();
-  await redis.close();
-  await server.stop();
 });
 
 function start(args: string[], file: string, more: NodeJS.ProcessEnv = {}): Promise<RunningWorker> {

@@ -1,23 +1,14 @@
 /** A custom serializer, registered with kombu and with `registerSerializer`, works in both directions. */
-import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
+import { expect, test } from '@jest/globals';
 import { join } from 'node:path';
 import { Celeriac, registerSerializer, TaskError } from '../../../src/index.ts';
-import { python, startPythonWorker, startWorker, type RunningWorker } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
+import { python, startPythonWorker, startWorker } from '../../support/processes.ts';
 
 const settings = { task_serializer: 'shop', result_serializer: 'shop', accept_content: ['shop'] };
 const app = join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'own-serializer.mjs');
 
-let server: TestRedis;
-let worker: RunningWorker | undefined;
-beforeAll(async () => {
-  server = await testRedis();
-});
-afterEach(async () => {
-  await worker?.stop();
-  worker = undefined;
-});
-afterAll(() => server.stop());
+const server = useRedis();
 
 const PRODUCER = `
 from own_serializer_app import *
@@ -40,7 +31,7 @@ print(json.dumps({
 
 test("a prefork worker handles Python's tasks and commands in a custom serialization format", async () => {
   const url = server.freshDb();
-  worker = await startWorker({ broker: url }, { app, settings, args: ['-P', 'prefork', '-c', '2'] });
+  autoClose(await startWorker({ broker: url }, { app, settings, args: ['-P', 'prefork', '-c', '2'] }));
   expect(await python({ broker: url }, PRODUCER, settings)).toEqual({
     add: 5,
     echo: '2026-01-02',
@@ -59,14 +50,10 @@ test("a Python worker runs a celeriac client's tasks in a custom serialization f
     decode: (text: string) => JSON.parse(text.slice('shop:'.length)) as unknown,
   });
   const url = server.freshDb();
-  worker = await startPythonWorker({ broker: url }, { app: 'own_serializer_app', settings });
-  const client = new Celeriac('client', { brokerUrl: url, resultBackend: url, ...settings });
-  try {
-    const sum = await client.sendTask('tasks.add', { args: [2, 3] });
-    expect(await sum.get({ timeout: 60 })).toBe(5);
-    const failed = await client.sendTask('tasks.fail', { args: ['no'] });
-    await expect(failed.get({ timeout: 60 })).rejects.toThrow(TaskError);
-  } finally {
-    await client.close();
-  }
+  await startPythonWorker({ broker: url }, { app: 'own_serializer_app', settings });
+  const client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url, ...settings }));
+  const sum = await client.sendTask('tasks.add', { args: [2, 3] });
+  expect(await sum.get({ timeout: 60 })).toBe(5);
+  const failed = await client.sendTask('tasks.fail', { args: ['no'] });
+  await expect(failed.get({ timeout: 60 })).rejects.toThrow(TaskError);
 });

@@ -1,30 +1,17 @@
 /** Pickle against Python's own module, and against a Celery application that pickles tasks, results and commands. */
-import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
-import { writeFileSync, mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { expect, test } from '@jest/globals';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Celeriac, dumpPickle, Duration, loadPickle } from '../../../src/index.ts';
-import { python, startPythonWorker, startWorker, type RunningWorker } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { autoClose, tempFolder, useRedis } from '../../support/fixture.ts';
+import { python, startPythonWorker, startWorker } from '../../support/processes.ts';
 import { until } from '../../support/until.ts';
 
 const settings = { task_serializer: 'pickle', result_serializer: 'pickle', accept_content: ['pickle'] };
 const app = join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'pickle.mjs');
-const folder = mkdtempSync(join(tmpdir(), 'celeriac-pickle-'));
+const folder = tempFolder();
 
-let server: TestRedis;
-let worker: RunningWorker | undefined;
-beforeAll(async () => {
-  server = await testRedis();
-});
-afterEach(async () => {
-  await worker?.stop();
-  worker = undefined;
-});
-afterAll(async () => {
-  rmSync(folder, { recursive: true });
-  await server.stop();
-});
+const server = useRedis();
 
 test('Python values in pickle protocols 2 to 5 survive a round trip through celeriac', async () => {
   const urls = { broker: server.freshDb() };
@@ -73,7 +60,7 @@ test.each(['async', 'prefork'])(
   'a worker with pool %s handles pickled tasks and commands from Python',
   async (pool) => {
     const url = server.freshDb();
-    const running = (worker = await startWorker({ broker: url }, { app, settings, args: ['-P', pool, '-c', '1'] }));
+    const running = autoClose(await startWorker({ broker: url }, { app, settings, args: ['-P', pool, '-c', '1'] }));
     expect(await python({ broker: url }, PRODUCER, settings)).toEqual({
       echo: '{1: {datetime.timedelta(days=1)}}',
       retry: '{5}',
@@ -83,27 +70,17 @@ test.each(['async', 'prefork'])(
       ping: [{ ok: 'pong' }],
     });
     await until('the dead letter', () => running.output().includes('the class "argparse.Namespace"'));
-    const client = new Celeriac('client', { brokerUrl: url, ...settings });
-    try {
-      expect(await client.deadLetters.list()).toMatchObject([
-        { reason: expect.stringContaining('argparse.Namespace') },
-      ]);
-    } finally {
-      await client.close();
-    }
+    const client = autoClose(new Celeriac('client', { brokerUrl: url, ...settings }));
+    expect(await client.deadLetters.list()).toMatchObject([{ reason: expect.stringContaining('argparse.Namespace') }]);
   },
 );
 
 test('a client reads pickled results and exceptions from a Python worker', async () => {
   const url = server.freshDb();
-  worker = await startPythonWorker({ broker: url }, { settings, env: { C_FORCE_ROOT: '1' } });
-  const client = new Celeriac('client', { brokerUrl: url, resultBackend: url, ...settings });
-  try {
-    const sum = await client.sendTask('tasks.add', { args: [new Duration(1), new Duration(0, 5)] });
-    expect(await sum.get({ timeout: 60 })).toEqual(new Duration(1, 5));
-    const failed = await client.sendTask('tasks.add', { args: [1, 'a'] });
-    await expect(failed.get({ timeout: 60 })).rejects.toMatchObject({ excType: 'TypeError', excModule: 'builtins' });
-  } finally {
-    await client.close();
-  }
+  await startPythonWorker({ broker: url }, { settings, env: { C_FORCE_ROOT: '1' } });
+  const client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url, ...settings }));
+  const sum = await client.sendTask('tasks.add', { args: [new Duration(1), new Duration(0, 5)] });
+  expect(await sum.get({ timeout: 60 })).toEqual(new Duration(1, 5));
+  const failed = await client.sendTask('tasks.add', { args: [1, 'a'] });
+  await expect(failed.get({ timeout: 60 })).rejects.toMatchObject({ excType: 'TypeError', excModule: 'builtins' });
 });

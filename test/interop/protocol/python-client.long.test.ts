@@ -1,33 +1,23 @@
 /** An unmodified Python client sends tasks to a celeriac worker. */
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
-import { mkdtempSync, readFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
+import { tempFolder, useRedis } from '../../support/fixture.ts';
 import { closedGate } from '../../support/gate.ts';
+import { leakedKeys } from '../../support/lasting-keys.ts';
 import { python, SHORT_GRACE, startWorker, type RunningWorker } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let redis: RedisPort;
 
-beforeAll(async () => {
-  server = await testRedis();
+beforeAll(() => {
   url = server.freshDb();
   redis = testPort(url);
 });
-afterAll(async () => {
-  await redis.close();
-  await server.stop();
-});
-
-async function traces(): Promise<string[]> {
-  const keys = (await redis.command('KEYS', '*')) as string[];
-  return keys.filter((key) => key.startsWith('unacked') || key.startsWith('celeriac:') || key === 'celery');
-}
 
 describe('a Python client with one celeriac worker', () => {
   let worker: RunningWorker;
@@ -37,13 +27,7 @@ describe('a Python client with one celeriac worker', () => {
   });
   afterAll(async () => {
     expect(await worker.stop()).toBe(0);
-    // A clean stop leaves only results, bindings and temporary data: revokes and the workers' task lists. Only the
-    // bounded record of revokes has no TTL.
-    const left = (await traces()).filter((key) => !/^celeriac:revoke(?:-checks|-log|d-messages)$/u.test(key));
-    expect(
-      left.filter((key) => !/^celeriac:(?:expiry$|failed|revoked$|revoke-search:\w+:check$|tasks|workers)/u.test(key)),
-    ).toEqual([]);
-    expect(await Promise.all(left.map((key) => redis.command('TTL', key)))).not.toContain(-1);
+    expect(await leakedKeys(redis, ['failures', 'revokes'])).toEqual([]);
   });
 
   test('add.delay(2, 2).get() is 4', async () => {
@@ -116,7 +100,7 @@ print(json.dumps(time.time() - start))`;
   });
 
   test('an expired task is REVOKED and never runs', async () => {
-    const file = join(mkdtempSync(join(tmpdir(), 'celeriac-')), 'marks');
+    const file = join(tempFolder(), 'marks');
     const program = `
 from celery.exceptions import TaskRevokedError
 try:
@@ -182,7 +166,7 @@ print(json.dumps([list(ping.values()), [t['name'] for t in list(active.values())
   });
 
   test('a revoked task that waits does not run', async () => {
-    const folder = mkdtempSync(join(tmpdir(), 'celeriac-'));
+    const folder = tempFolder();
     const program = `
 from celery.exceptions import TaskRevokedError
 import time, uuid

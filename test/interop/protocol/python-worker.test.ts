@@ -1,26 +1,23 @@
 /** A TypeScript client sends tasks to an unmodified Python worker. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { Celeriac, DateTime, Decimal, TaskError, TaskRevokedError, TimeoutError } from '../../../src/index.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 import { closedGate } from '../../support/gate.ts';
 import { startPythonWorker, type RunningWorker } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let worker: RunningWorker;
 let app: Celeriac;
 
 beforeAll(async () => {
-  server = await testRedis();
   url = server.freshDb();
   worker = await startPythonWorker({ broker: url }, { args: ['-P', 'threads', '-c', '4'] });
-  app = new Celeriac('client', { brokerUrl: url, resultBackend: url });
+  app = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
 });
 afterAll(async () => {
-  await app.close();
   expect(await worker.stop()).toBe(0);
   expect(worker.output()).not.toMatch(/CRITICAL|Unrecoverable/);
-  await server.stop();
 });
 
 test('a task declared in TypeScript validates its arguments and runs on the Python worker', async () => {

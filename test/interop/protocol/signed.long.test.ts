@@ -1,21 +1,19 @@
 /** Python and celeriac accept each other's signed messages, and reject all others. */
-import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { execFile } from 'node:child_process';
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { Celeriac, ConfigError } from '../../../src/index.ts';
-import { python, startPythonWorker, startWorker, type RunningWorker } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { autoClose, tempFolder, useRedis } from '../../support/fixture.ts';
+import { python, startPythonWorker, startWorker } from '../../support/processes.ts';
 import { until } from '../../support/until.ts';
 
 const app = join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'signed.mjs');
-const folder = mkdtempSync(join(tmpdir(), 'celeriac-signed-'));
+const folder = tempFolder();
 const store = join(folder, 'store');
 
-let server: TestRedis;
-let worker: RunningWorker | undefined;
+const server = useRedis();
 
 /** Creates a key and a certificate whose subject contains special characters. */
 async function certify(who: string, to = store): Promise<void> {
@@ -50,15 +48,6 @@ const settingsOf = (who: string, certificates = store): Record<string, unknown> 
 beforeAll(async () => {
   mkdirSync(store);
   await Promise.all([certify('python'), certify('node'), certify('stranger', folder)]);
-  server = await testRedis();
-});
-afterEach(async () => {
-  await worker?.stop();
-  worker = undefined;
-});
-afterAll(async () => {
-  await server.stop();
-  rmSync(folder, { recursive: true });
 });
 
 const SEND = (args: string): string => `
@@ -67,31 +56,29 @@ print(json.dumps([add.delay(${args}).get(timeout=60), [*app.control.inspect(time
 
 test('a worker runs messages that Python signed, and rejects unsigned and untrusted ones', async () => {
   const url = server.freshDb();
-  worker = await startWorker({ broker: url }, { app, settings: settingsOf('node') });
+  const worker = await startWorker({ broker: url }, { app, settings: settingsOf('node') });
   expect(await python({ broker: url }, SEND('2, 3'), settingsOf('python'))).toEqual([5, [{ ok: 'pong' }]]);
   const stranger = `from signed_app import *\nadd.delay(1, 1)`;
   await python({ broker: url }, stranger, settingsOf('stranger', folder));
   await python({ broker: url }, `add.delay(1, 1)`);
-  const output = (): string => worker?.output() ?? '';
+  const output = (): string => worker.output();
   await until(
     'both are refused',
     () => /stranger.*not in the store/su.test(output()) && /application\/json/u.test(output()),
   );
   expect(output()).not.toContain("An event can't be read");
-  const letters = new Celeriac('letters', { brokerUrl: url });
+  const letters = autoClose(new Celeriac('letters', { brokerUrl: url }));
   await until('both are kept', async () => (await letters.deadLetters.list()).length === 2);
-  await letters.close();
   expect(await python({ broker: url }, SEND('3, 3'), settingsOf('python'))).toEqual([6, [{ ok: 'pong' }]]);
 });
 
 test('a Python worker runs a message that a celeriac client signed', async () => {
   const url = server.freshDb();
-  worker = await startPythonWorker({ broker: url }, { app: 'signed_app', settings: settingsOf('python') });
-  const client = new Celeriac('client', { brokerUrl: url, resultBackend: url, ...settingsOf('node') });
+  await startPythonWorker({ broker: url }, { app: 'signed_app', settings: settingsOf('python') });
+  const client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url, ...settingsOf('node') }));
   client.setupSecurity();
   const sum = await client.sendTask('tasks.add', { args: [2, 3] });
   expect(await sum.get({ timeout: 60 })).toBe(5);
-  await client.close();
 });
 
 test.each([

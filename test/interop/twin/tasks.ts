@@ -4,13 +4,14 @@ import { raisedRepr } from '../../../src/canvas/follow-ups/chord-error.ts';
 import { toWireException } from '../../../src/protocol/exceptions.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { sleep } from '../../../src/util/async/sleep.ts';
+import { autoClose } from '../../support/fixture.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 
 const ANY = { params: ['*args', '**kwargs'] } as const;
 
 /** Creates the app. Its errbacks record their arguments in `redis`. */
 export function twinApp(url: string, redis: RedisPort, settings: Readonly<Record<string, unknown>> = {}): Celeriac {
-  const app = new Celeriac('twin', { brokerUrl: url, resultBackend: url, ...settings });
+  const app = autoClose(new Celeriac('twin', { brokerUrl: url, resultBackend: url, ...settings }));
   app.configure({ logger: keepingLogger([]) });
   const raises = (name: string, error: () => Error, options: object = {}): void => {
     app.task(`t.${name}`, { ...ANY, ...options } as TaskOptions, () => {

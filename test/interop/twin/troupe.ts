@@ -1,7 +1,8 @@
 /** A Python worker and a celeriac worker with identical tasks, each with its own Python producer. */
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { startTestWorker, type TestWorker } from '../../../src/testing/index.ts';
+import { startTestWorker } from '../../../src/testing/index.ts';
+import { autoClose } from '../../support/fixture.ts';
 import {
   findPython,
   launch,
@@ -9,7 +10,7 @@ import {
   type CeleryVersion,
   type RunningWorker,
 } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { testRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 import { differences, normalised, withoutUnrun, type Normalised } from './compare.ts';
 import { smaller, type Program } from './programs.ts';
@@ -61,24 +62,12 @@ function placesOf({ differences: all }: Played): Set<string> {
 export class Troupe {
   #played = 0;
 
-  readonly #server: TestRedis;
-  readonly #monitor: Monitor;
   readonly stages: readonly [Stage, Stage];
   readonly #producers: readonly [Producer, Producer];
-  readonly #worker: TestWorker;
 
-  private constructor(
-    server: TestRedis,
-    monitor: Monitor,
-    stages: readonly [Stage, Stage],
-    producers: readonly [Producer, Producer],
-    worker: TestWorker,
-  ) {
-    this.#server = server;
-    this.#monitor = monitor;
+  private constructor(stages: readonly [Stage, Stage], producers: readonly [Producer, Producer]) {
     this.stages = stages;
     this.#producers = producers;
-    this.#worker = worker;
   }
 
   static async gather(
@@ -86,7 +75,7 @@ export class Troupe {
     celery: CeleryVersion = 'today',
   ): Promise<Troupe> {
     const server = await testRedis();
-    const monitor = new Monitor(server.port);
+    const monitor = autoClose(new Monitor(server.port));
     const stages = [new Stage(server.freshDb(), monitor), new Stage(server.freshDb(), monitor)] as const;
     const [theirs, ours] = stages;
     const all = { result_extended: true, worker_send_task_events: true, ...settings };
@@ -99,8 +88,8 @@ export class Troupe {
       const env = { ...process.env, ...folder, INTEROP_BROKER: url };
       return new Producer(await launch(findPython(celery) as string, [APP], env, null, 'pipe'));
     };
-    const [worker, ...producers] = await Promise.all([
-      startTestWorker(twinApp(ours.url, ours.redis, all), { concurrency: 1, hostname: 'w@h' }),
+    const [, ...producers] = await Promise.all([
+      startTestWorker(twinApp(ours.url, ours.redis, all), { concurrency: 1, hostname: 'w@h' }).then(autoClose),
       produce(theirs),
       produce(ours),
       startPythonWorker(
@@ -113,7 +102,7 @@ export class Troupe {
         },
       ),
     ]);
-    return new Troupe(server, monitor, stages, [producers[0], producers[1]], worker);
+    return new Troupe(stages, [producers[0], producers[1]]);
   }
 
   /** Runs the program on both workers, and returns the differences that remain once they are idle. */
@@ -172,12 +161,5 @@ export class Troupe {
     const { answer, error } = await this.#producers[at].ask({ do: 'run', code });
     if (error !== undefined) throw new Error(error);
     return answer;
-  }
-
-  async leave(): Promise<void> {
-    await this.#worker.stop();
-    this.#monitor.close();
-    await Promise.all(this.stages.map(({ redis }) => redis.close()));
-    await this.#server.stop();
   }
 }

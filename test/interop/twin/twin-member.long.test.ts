@@ -2,8 +2,7 @@
  * Runs each Python program against a Python worker and an equivalent celeriac worker. Remote control replies, events
  * and results must match. twin/twin_app.py defines the helpers that the programs use.
  */
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
-import { killLeftovers } from '../../support/processes.ts';
+import { beforeAll, describe, expect, test } from '@jest/globals';
 import { Troupe } from './troupe.ts';
 
 let troupe: Troupe;
@@ -11,10 +10,6 @@ let troupe: Troupe;
 beforeAll(async () => {
   troupe = await Troupe.gather();
   await troupe.run('import datetime, decimal\nfrom uuid import UUID\nlisten()');
-});
-afterAll(async () => {
-  await troupe.leave();
-  await killLeftovers();
 });
 
 async function expectTheSame(code: string): Promise<void> {

@@ -5,8 +5,7 @@
  * For a longer search with other programs, set for example TWIN_PROGRAMS=2000 TWIN_SEED=7 TWIN_LEVELS=3. A failing
  * program is shrunk before it is reported.
  */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { killLeftovers } from '../../support/processes.ts';
+import { beforeAll, expect, test } from '@jest/globals';
 import { seededRandom } from '../../support/random.ts';
 import { makeProgram, type Program, type Spec } from './programs.ts';
 import { Troupe } from './troupe.ts';
@@ -19,10 +18,6 @@ let troupe: Troupe;
 
 beforeAll(async () => {
   troupe = await Troupe.gather();
-});
-afterAll(async () => {
-  await troupe.leave();
-  await killLeftovers();
 });
 
 async function expectTheSame(program: Program, what = JSON.stringify(program)): Promise<void> {

@@ -2,53 +2,36 @@
  * No task is lost when workers are killed at random times or suspended and resumed, with or without a surviving
  * celeriac worker.
  */
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Celeriac } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
-import {
-  findPython,
-  killLeftovers,
-  startPythonWorker,
-  startWorker,
-  type RunningWorker,
-} from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { autoClose, tempFolder, useRedis } from '../../support/fixture.ts';
+import { findPython, startPythonWorker, startWorker, type RunningWorker } from '../../support/processes.ts';
 import { until } from '../../support/until.ts';
 
 const KILLS = Number(process.env['CELERIAC_TEST_KILLS'] ?? 100);
 const settings = { celeriac_lease_seconds: 3, celeriac_recovery_interval: 0.5 };
 
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let redis: RedisPort;
 let client: Celeriac;
 let folder: string;
 let marks: string;
 
-beforeAll(async () => {
-  server = await testRedis();
+beforeAll(() => {
   url = server.freshDb();
   redis = testPort(url);
 });
-afterAll(async () => {
-  await redis.close();
-  await server.stop();
-});
 beforeEach(async () => {
   await redis.command('FLUSHDB');
-  client = new Celeriac('client', { brokerUrl: url, resultBackend: url });
-  folder = mkdtempSync(join(tmpdir(), 'celeriac-'));
+  client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
+  folder = tempFolder();
   marks = join(folder, 'marks');
   writeFileSync(marks, '');
-});
-afterEach(async () => {
-  await killLeftovers();
-  await client.close();
-  rmSync(folder, { recursive: true });
 });
 
 function marked(): Map<string, number> {

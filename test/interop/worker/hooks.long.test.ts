@@ -1,22 +1,15 @@
 /** Task hooks run in the same order, and see the same states, on a Python worker and on a celeriac worker. */
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
-import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { describe, expect, test } from '@jest/globals';
+import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { Celeriac, TaskError, type AsyncResult } from '../../../src/index.ts';
+import { autoClose, tempFolder, useRedis } from '../../support/fixture.ts';
 import { python, startPythonWorker, startWorker, type RunningWorker } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
 const app = join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'hooks.mjs');
 
-let server: TestRedis;
-beforeAll(async () => {
-  server = await testRedis();
-});
-afterAll(async () => {
-  await server.stop();
-});
+const server = useRedis();
 
 interface Scenario {
   readonly task: string;
@@ -44,11 +37,11 @@ const scenarios: readonly Scenario[] = [
 /** Runs each scenario on the worker that `start` creates, and returns the hooks' output and the task's outcome. */
 async function observe(start: (url: string) => Promise<RunningWorker>): Promise<Record<string, unknown>> {
   const url = server.freshDb();
-  const folder = mkdtempSync(join(tmpdir(), 'celeriac-hooks-'));
+  const folder = tempFolder();
   const file = join(folder, 'lines');
   process.env['HOOKS_FILE'] = file;
-  const worker = await start(url);
-  const client = new Celeriac('client', { brokerUrl: url, resultBackend: url });
+  autoClose(await start(url));
+  const client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
   const seen: Record<string, unknown> = {};
   const results: { name: string; result: AsyncResult; lines: unknown[] }[] = [];
   const lines = (): unknown[] =>
@@ -59,23 +52,17 @@ async function observe(start: (url: string) => Promise<RunningWorker>): Promise<
           .slice(0, -1)
           .map((line) => JSON.parse(line) as unknown)
       : [];
-  try {
-    for (const { task, how, hooks } of scenarios) {
-      rmSync(file, { force: true });
-      const result = await client.sendTask(task, { args: [how] });
-      await until(`${hooks} hooks of ${task} ${how}; saw ${JSON.stringify(lines())}`, () => lines().length >= hooks);
-      results.push({ name: `${task} ${how}`, result, lines: lines() });
-    }
-    // Once this task finishes, all earlier hooks have run and all states are stored.
-    await client.sendTask('tasks.echo', { args: [1] }).then((result) => result.get({ timeout: 60 }));
-    for (const { name, result, lines: before } of results) {
-      const end = await result.info();
-      seen[name] = [...before, await result.state(), end instanceof TaskError ? end.excType : end];
-    }
-  } finally {
-    await client.close();
-    await worker.stop();
-    rmSync(folder, { recursive: true });
+  for (const { task, how, hooks } of scenarios) {
+    rmSync(file, { force: true });
+    const result = await client.sendTask(task, { args: [how] });
+    await until(`${hooks} hooks of ${task} ${how}; saw ${JSON.stringify(lines())}`, () => lines().length >= hooks);
+    results.push({ name: `${task} ${how}`, result, lines: lines() });
+  }
+  // Once this task finishes, all earlier hooks have run and all states are stored.
+  await client.sendTask('tasks.echo', { args: [1] }).then((result) => result.get({ timeout: 60 }));
+  for (const { name, result, lines: before } of results) {
+    const end = await result.info();
+    seen[name] = [...before, await result.state(), end instanceof TaskError ? end.excType : end];
   }
   return seen;
 }
@@ -122,8 +109,8 @@ except NotFound as exc:
       }
     }
     const url = server.freshDb();
-    const worker = await startPythonWorker({ broker: url }, { args: ['-P', 'solo', '-I', 'hooks_app'] });
-    const client = new Celeriac('client', { brokerUrl: url, resultBackend: url });
+    autoClose(await startPythonWorker({ broker: url }, { args: ['-P', 'solo', '-I', 'hooks_app'] }));
+    const client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
     client.errorClass('interop_errors.NotFound', NotFound);
     const error = await client
       .sendTask('hooks.missing', { args: ['user', 5] })
@@ -132,7 +119,5 @@ except NotFound as exc:
     expect(error).toBeInstanceOf(NotFound);
     expect(error).toBeInstanceOf(TaskError);
     expect(error).toMatchObject({ kind: 'user', key: 5, excModule: 'interop_errors' });
-    await client.close();
-    await worker.stop();
   });
 });

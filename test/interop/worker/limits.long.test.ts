@@ -1,39 +1,30 @@
 /** Limits hold across all workers for tasks from Python producers, even when workers are killed. */
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
-import { appendFileSync, mkdtempSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { beforeEach, expect, test } from '@jest/globals';
+import { appendFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { Celeriac } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
+import { autoClose, tempFolder, useRedis } from '../../support/fixture.ts';
 import { seededRandom } from '../../support/random.ts';
-import { killLeftovers, python, startWorker, type RunningWorker } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { python, startWorker, type RunningWorker } from '../../support/processes.ts';
 import { linesOf, mostAtOnce, type Line } from '../../support/run-lines.ts';
 import { until } from '../../support/until.ts';
 
 const APP = join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'limits.mjs');
 const keys = new BrokerKeys();
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let redis: RedisPort;
 let log: string;
 
-beforeAll(async () => {
-  server = await testRedis();
-});
 beforeEach(() => {
   url = server.freshDb();
   redis = testPort(url);
-  log = join(mkdtempSync(join(tmpdir(), 'celeriac-')), 'log');
+  log = join(tempFolder(), 'log');
   writeFileSync(log, '');
 });
-afterEach(async () => {
-  await killLeftovers();
-  await redis.close();
-});
-afterAll(() => server.stop());
 
 const start = (
   args: readonly string[] = ['-c', '10'],
@@ -136,43 +127,35 @@ test('with fairBy, a task starts promptly despite a burst of 3,000 tasks with an
 
 test('remote control shows a limit and changes it at runtime', async () => {
   await start(['-c', '10']);
-  const client = new Celeriac('client', { brokerUrl: url, resultBackend: url });
+  const client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
   const limits = async (): Promise<Record<string, { concurrency: number; running: object; waiting: object }>> =>
     Object.values((await client.control.inspect({ timeout: 30, limit: 1 }).request('limits')) ?? {})[0] as never;
-  try {
-    await send('limits.by_key', ['a'], 8, 60_000);
-    await until('two run', () => lines().length === 2);
-    expect((await limits())['limits.by_key']).toEqual({
-      concurrency: 2,
-      rate: null,
-      running: { a: 2 },
-      waiting: { a: 6 },
-      holders: { a: [0, 1].map(() => ({ id: expect.any(String), state: 'running' })) },
-    });
-    const change = { name: 'limits.by_key', what: 'concurrency', value: '5' };
-    await client.control.broadcast('limit', change, { reply: true, timeout: 30, limit: 1 });
-    await until('five run', () => lines().length === 5);
-    expect((await limits())['limits.by_key']).toMatchObject({ concurrency: 5, running: { a: 5 }, waiting: { a: 3 } });
-  } finally {
-    await client.close();
-  }
+  await send('limits.by_key', ['a'], 8, 60_000);
+  await until('two run', () => lines().length === 2);
+  expect((await limits())['limits.by_key']).toEqual({
+    concurrency: 2,
+    rate: null,
+    running: { a: 2 },
+    waiting: { a: 6 },
+    holders: { a: [0, 1].map(() => ({ id: expect.any(String), state: 'running' })) },
+  });
+  const change = { name: 'limits.by_key', what: 'concurrency', value: '5' };
+  await client.control.broadcast('limit', change, { reply: true, timeout: 30, limit: 1 });
+  await until('five run', () => lines().length === 5);
+  expect((await limits())['limits.by_key']).toMatchObject({ concurrency: 5, running: { a: 5 }, waiting: { a: 3 } });
 }, 300_000);
 
 test("a call without a valid limit key either runs unlimited or fails, depending on the task's option", async () => {
   const worker = await start();
-  const client = new Celeriac('client', { brokerUrl: url, resultBackend: url });
-  try {
-    const open = [null, { id: 1 }].map((key) => client.sendTask('limits.by_key', { args: [log, key] }));
-    for (const sent of open) await (await sent).get({ timeout: 30 });
-    await until('it says so', () => worker.output().includes('runs without its limit'));
-    expect(worker.output().split('runs without its limit').length).toBe(2);
-    const refused = await client.sendTask('limits.strict', { args: [log, ['no key']] });
-    await expect(refused.get({ timeout: 30 })).rejects.toThrow(
-      'the message has a list as its argument key, which cannot be a key, by which it is limited',
-    );
-    for (let i = 0; i < 3; i += 1)
-      await expect((await client.sendTask('limits.fails')).get({ timeout: 30 })).rejects.toThrow('always');
-  } finally {
-    await client.close();
-  }
+  const client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
+  const open = [null, { id: 1 }].map((key) => client.sendTask('limits.by_key', { args: [log, key] }));
+  for (const sent of open) await (await sent).get({ timeout: 30 });
+  await until('it says so', () => worker.output().includes('runs without its limit'));
+  expect(worker.output().split('runs without its limit').length).toBe(2);
+  const refused = await client.sendTask('limits.strict', { args: [log, ['no key']] });
+  await expect(refused.get({ timeout: 30 })).rejects.toThrow(
+    'the message has a list as its argument key, which cannot be a key, by which it is limited',
+  );
+  for (let i = 0; i < 3; i += 1)
+    await expect((await client.sendTask('limits.fails')).get({ timeout: 30 })).rejects.toThrow('always');
 }, 300_000);

@@ -2,36 +2,23 @@
  * A celeriac and a Python worker on one broker, controlled from Python. They discover each other, reply alike to each
  * command, field by field, and send the same events for the same tasks.
  */
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
-import type { RedisPort } from '../../../src/redis/base/port.ts';
-import { testPort } from '../../support/channel.ts';
+import { beforeAll, describe, expect, test } from '@jest/globals';
+import { useRedis } from '../../support/fixture.ts';
 import { closedGate } from '../../support/gate.ts';
 import { startMingled } from '../../support/hearing.ts';
-import {
-  findPython,
-  killLeftovers,
-  launch,
-  python,
-  SHORT_GRACE,
-  startWorker,
-  type RunningWorker,
-} from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { findPython, launch, python, SHORT_GRACE, startWorker, type RunningWorker } from '../../support/processes.ts';
 import { until } from '../../support/until.ts';
 
 const ifPython = findPython() === undefined ? describe.skip : describe;
 
 ifPython('a cluster of a celeriac and a Python worker', () => {
-  let redis: TestRedis;
+  const redis = useRedis();
   let urls: { broker: string };
-  let admin: RedisPort;
   let ours: RunningWorker;
   let theirs: RunningWorker;
 
   beforeAll(async () => {
-    redis = await testRedis();
     urls = { broker: redis.freshDb() };
-    admin = testPort(urls.broker);
     const env = { ...process.env, INTEROP_BROKER: urls.broker, INTEROP_BACKEND: urls.broker };
     theirs = await launch(
       findPython() as string,
@@ -59,11 +46,6 @@ ifPython('a cluster of a celeriac and a Python worker', () => {
     ours = await startMingled(() =>
       startWorker(urls, { args: ['-n', 'js@h', '-Q', 'js', '-c', '2', '-l', 'debug'], env: SHORT_GRACE }),
     );
-  });
-  afterAll(async () => {
-    await killLeftovers();
-    await admin.close();
-    await redis.stop();
   });
 
   test('the workers discover each other and log no errors', async () => {

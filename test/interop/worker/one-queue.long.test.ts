@@ -1,42 +1,26 @@
 /** Teams migrate task by task: on one queue each message waits for a worker that runs its task. */
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
+import { beforeEach, describe, expect, test } from '@jest/globals';
 import { join } from 'node:path';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { Celeriac, type AsyncResult } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
-import {
-  findPython,
-  killLeftovers,
-  launch,
-  startWorker,
-  type CeleryVersion,
-  type RunningWorker,
-} from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
+import { findPython, launch, startWorker, type CeleryVersion, type RunningWorker } from '../../support/processes.ts';
 import { until } from '../../support/until.ts';
 
 const PYTHONPATH = join(import.meta.dirname, '..', '..', 'support', 'python');
 const keys = new BrokerKeys();
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let redis: RedisPort;
 let client: Celeriac;
 
-beforeAll(async () => {
-  server = await testRedis();
-});
 beforeEach(() => {
   url = server.freshDb();
   redis = testPort(url);
-  client = new Celeriac('client', { broker_url: url, result_backend: url });
+  client = autoClose(new Celeriac('client', { broker_url: url, result_backend: url }));
 });
-afterEach(async () => {
-  await killLeftovers();
-  await client.close();
-  await redis.close();
-});
-afterAll(() => server.stop());
 
 const startNode = (settings: Record<string, unknown> = {}): Promise<RunningWorker> =>
   startWorker({ broker: url }, { args: ['-c', '2'], settings });

@@ -1,18 +1,18 @@
 /** A celeriac worker and a Python worker with the same node name, as on one host without `-n`. */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { join } from 'node:path';
 import { examine } from '../../../src/cli/doctor/examine.ts';
 import { Celeriac, PythonError, startWorker } from '../../../src/index.ts';
 import { startTestWorker } from '../../../src/testing/index.ts';
-import { findPython, killLeftovers, launch } from '../../support/processes.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
+import { findPython, launch } from '../../support/processes.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
 const PYTHONPATH = join(import.meta.dirname, '..', '..', 'support', 'python');
 const NAME = 'celery@h';
 const log: string[] = [];
-let server: TestRedis;
+const server = useRedis();
 let app: Celeriac;
 let worker: { stop(): Promise<unknown> };
 let running: string;
@@ -30,21 +30,14 @@ async function startPython(url: string): Promise<void> {
 }
 
 beforeAll(async () => {
-  server = await testRedis();
   const url = server.freshDb();
   await startPython(url);
-  app = new Celeriac('shop', { brokerUrl: url, resultBackend: url });
+  app = autoClose(new Celeriac('shop', { brokerUrl: url, resultBackend: url }));
   app.configure({ logger: keepingLogger(log) });
   app.task('cart.empty', (module: string | null) => {
     throw module === null ? new Error('empty') : new PythonError('CartError', ['empty'], { module });
   });
-  worker = await startTestWorker(app, { queues: ['celery', 'node'], hostname: NAME });
-});
-afterAll(async () => {
-  await killLeftovers();
-  await worker.stop();
-  await app.close();
-  await server.stop();
+  worker = autoClose(await startTestWorker(app, { queues: ['celery', 'node'], hostname: NAME }));
 });
 
 test("Python raises an error as the app's own class only if the error names a module that Python has imported", async () => {
@@ -97,9 +90,9 @@ test('app.why still finds the Python worker after the same-named celeriac worker
 
 test('a worker warns if another worker with its name starts later', async () => {
   const [url, lines] = [server.freshDb(), [] as string[]];
-  const first = new Celeriac('shop', { brokerUrl: url });
+  const first = autoClose(new Celeriac('shop', { brokerUrl: url }));
   first.configure({ logger: keepingLogger(lines) });
-  worker = await startWorker(first, { hostname: NAME });
+  autoClose(await startWorker(first, { hostname: NAME }));
   await startPython(url);
   await until('it warns', () => lines.some((line) => line.includes(`also named ${NAME}`)));
 });

@@ -3,14 +3,14 @@ import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { Celeriac } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
-import { killLeftovers, python, startPythonWorker, startWorker, type RunningWorker } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
+import { python, startPythonWorker, startWorker, type RunningWorker } from '../../support/processes.ts';
 import { until } from '../../support/until.ts';
 
 /** The number of worker pairs. Each has its own database, so that they collect samples in parallel. */
 const PAIRS = 4;
 
-let server: TestRedis;
+const server = useRedis();
 interface Pair {
   readonly url: string;
   readonly client: Celeriac;
@@ -20,7 +20,6 @@ interface Pair {
 let pairs: Pair[] = [];
 
 beforeAll(async () => {
-  server = await testRedis();
   pairs = await Promise.all(
     Array.from({ length: PAIRS }, async () => {
       const url = server.freshDb();
@@ -28,16 +27,13 @@ beforeAll(async () => {
         startWorker({ broker: url }),
         startPythonWorker({ broker: url }, { args: ['-P', 'threads', '-c', '2'] }),
       ]);
-      const client = new Celeriac('client', { brokerUrl: url, resultBackend: url });
+      const client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
       return { url, workers, client, port: testPort(url) };
     }),
   );
 });
 afterAll(async () => {
   const codes = await Promise.all(pairs.flatMap(({ workers }) => workers.map((worker) => worker.stop())));
-  await Promise.all(pairs.flatMap(({ client, port }) => [client.close(), port.close()]));
-  await killLeftovers();
-  await server.stop();
   expect(codes).toEqual(codes.map(() => 0));
 });
 

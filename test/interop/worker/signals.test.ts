@@ -2,30 +2,24 @@
  * In one scenario, a Python worker and a celeriac worker send the same signals, in the same order, with the same
  * arguments.
  */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { existsSync, mkdtempSync, readFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { beforeAll, expect, test } from '@jest/globals';
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
+import { tempFolder, useRedis } from '../../support/fixture.ts';
 import { python, SHORT_GRACE, startPythonWorker, startWorker, type RunningWorker } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
 type Line = [taskId: string | null, signal: string, ...details: unknown[], currentTask: unknown];
 
-let server: TestRedis;
+const server = useRedis();
 let redis: RedisPort;
 let url: string;
 
-beforeAll(async () => {
-  server = await testRedis();
+beforeAll(() => {
   url = server.freshDb();
   redis = testPort(url);
-});
-afterAll(async () => {
-  await redis.close();
-  await server.stop();
 });
 
 const SCENARIO = `
@@ -53,7 +47,7 @@ settled(send('tasks.add', 'last', [1, 1]))`;
 
 async function record(start: (file: string) => Promise<RunningWorker>): Promise<Line[]> {
   await redis.command('FLUSHDB');
-  const file = join(mkdtempSync(join(tmpdir(), 'celeriac-')), 'signals');
+  const file = join(tempFolder(), 'signals');
   const worker = await start(file);
   const lines = (): Line[] =>
     existsSync(file)
@@ -70,9 +64,8 @@ async function record(start: (file: string) => Promise<RunningWorker>): Promise<
     await until('the bad message is refused', () => lines().some(([, signal]) => signal === 'taskRejected'));
   } catch (error) {
     throw new Error(`the worker wrote:\n${worker.output()}`, { cause: error });
-  } finally {
-    expect(await worker.stop()).toBe(0);
   }
+  expect(await worker.stop()).toBe(0);
   return lines();
 }
 

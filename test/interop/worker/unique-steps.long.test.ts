@@ -1,24 +1,22 @@
 /** A step that a Python worker sends still continues the unique task that its canvas has replaced. */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import type { AnySignature } from '../../../src/canvas/signature.ts';
 import { Celeriac, chain, chord, group, type TaskContext } from '../../../src/index.ts';
-import { startTestWorker, type TestWorker } from '../../../src/testing/index.ts';
+import { startTestWorker } from '../../../src/testing/index.ts';
 import { deferred } from '../../../src/util/async/deferred.ts';
-import { killLeftovers, startPythonWorker } from '../../support/processes.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
+import { startPythonWorker } from '../../support/processes.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
-let server: TestRedis;
+const server = useRedis();
 let app: Celeriac;
-let worker: TestWorker;
 const actions = new Map<string, (task: TaskContext) => unknown>();
 
 beforeAll(async () => {
-  server = await testRedis();
   const url = server.freshDb();
-  app = new Celeriac('unique', { brokerUrl: url, resultBackend: url });
+  app = autoClose(new Celeriac('unique', { brokerUrl: url, resultBackend: url }));
   app.configure({ logger: keepingLogger([]) });
   app.task(
     'import',
@@ -30,15 +28,9 @@ beforeAll(async () => {
     { bind: true, params: ['note'], unique: { onDuplicate: 'join' } },
     (task: TaskContext, note: string) => actions.get(note)?.(task) ?? note,
   );
-  worker = await startTestWorker(app, { concurrency: 4 });
+  autoClose(await startTestWorker(app, { concurrency: 4 }));
   await startPythonWorker({ broker: url }, { args: ['-P', 'solo', '-Q', 'python'] });
 }, 120_000);
-afterAll(async () => {
-  await killLeftovers();
-  await worker.stop();
-  await app.close();
-  await server.stop();
-});
 
 const inPython = () => app.signature('tasks.echo', { args: [1], immutable: true }).set({ queue: 'python' });
 

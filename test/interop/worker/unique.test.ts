@@ -1,15 +1,14 @@
 /** The `unique` option for tasks from Python and celeriac clients, even when workers are killed. */
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
-import { appendFileSync, mkdtempSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { beforeEach, expect, test } from '@jest/globals';
+import { appendFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { Celeriac } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
-import { killLeftovers, python, startWorker, type RunningWorker } from '../../support/processes.ts';
+import { autoClose, tempFolder, useRedis } from '../../support/fixture.ts';
+import { python, startWorker, type RunningWorker } from '../../support/processes.ts';
 import { seededRandom } from '../../support/random.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { linesOf, mostAtOnce } from '../../support/run-lines.ts';
 import { endLeases } from '../../support/time-passes.ts';
 import { until } from '../../support/until.ts';
@@ -26,30 +25,21 @@ const KINDS = new Map([
   ['unique.started_after', [1, 2]],
   ['unique.started_retry', [1, 1]],
 ]);
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let redis: RedisPort;
 let log: string;
 let client: Celeriac;
 
-beforeAll(async () => {
-  server = await testRedis();
-});
 beforeEach(() => {
   url = server.freshDb();
   redis = testPort(url);
-  log = join(mkdtempSync(join(tmpdir(), 'celeriac-')), 'log');
+  log = join(tempFolder(), 'log');
   writeFileSync(log, '');
-  client = new Celeriac('client', { brokerUrl: url, resultBackend: url });
+  client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
   // Declare the tasks as unique on the client too.
   for (const task of KINDS.keys()) client.task(task, { unique: { by: 'key' } }, (_log: string, key: string) => key);
 });
-afterEach(async () => {
-  await killLeftovers();
-  await client.close();
-  await redis.close();
-});
-afterAll(() => server.stop());
 
 const start = (args: readonly string[] = ['-c', '10'], settings = {}): Promise<RunningWorker> =>
   startWorker({ broker: url }, { app: APP, args, settings });

@@ -1,29 +1,24 @@
 /** Each way in which a task can end: how it appears to a Python client, and which data the worker leaves in Redis. */
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
-import { existsSync, mkdtempSync, readFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
+import { tempFolder, useRedis } from '../../support/fixture.ts';
 import { closedGate } from '../../support/gate.ts';
+import { leakedKeys } from '../../support/lasting-keys.ts';
 import { python, startWorker, type RunningWorker } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
 const APP = join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'semantics.mjs');
 
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let redis: RedisPort;
 
-beforeAll(async () => {
-  server = await testRedis();
+beforeAll(() => {
   url = server.freshDb();
   redis = testPort(url);
-});
-afterAll(async () => {
-  await redis.close();
-  await server.stop();
 });
 
 /** Empties the database and then starts a worker. Emptying it later would delete the worker's lease. */
@@ -49,7 +44,7 @@ def out(value):
     print(json.dumps(value, default=plain))
 `;
 const ask = (program: string): Promise<unknown> => python({ broker: url }, PRELUDE + program);
-const marks = (): string => join(mkdtempSync(join(tmpdir(), 'celeriac-')), 'marks');
+const marks = (): string => join(tempFolder(), 'marks');
 const read = (file: string): string[] => (existsSync(file) ? readFileSync(file, 'utf8').trim().split('\n') : []);
 /** Returns the stored result, or an empty object if there is none. */
 const stored = async (id: string): Promise<Record<string, unknown>> =>
@@ -70,19 +65,8 @@ describe('a worker with default settings', () => {
   });
   afterAll(async () => {
     expect(await worker.stop()).toBe(0);
-    const left = (await redis.command('KEYS', '*')) as string[];
-    const own = left.filter((key) => key.startsWith('unacked') || key.startsWith('celeriac:') || key === 'celery');
-    // Revokes are kept in bounded sets, failures for days, and the workers' task lists for minutes.
-    expect(
-      own
-        .filter(
-          (key) =>
-            !/^celeriac:(?:expiry$|failed|tasks|workers|revoke-checks$|revoke-search:\w+:check$|revoked-messages$)/u.test(
-              key,
-            ),
-        )
-        .sort(),
-    ).toEqual(['celeriac:revoke-log', 'celeriac:revoked']);
+    expect(await leakedKeys(redis, ['failures', 'revokes'])).toEqual([]);
+    expect(await redis.command('EXISTS', 'celeriac:revoke-log', 'celeriac:revoked')).toBe(2);
   });
 
   test('a rate-limited task starts at its rate, and does not block other tasks', async () => {

@@ -2,15 +2,14 @@
  * The job manager conforms to its OpenAPI document for any input. Schemathesis generates valid and invalid requests
  * from the document, and chains related operations. The manager, the worker and Redis are real.
  */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { execFile } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { findPython, killLeftovers, launch, startWorker, type RunningWorker } from '../../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../../support/redis.ts';
+import { tempFolder, useRedis } from '../../../support/fixture.ts';
+import { findPython, launch, startWorker, type RunningWorker } from '../../../support/processes.ts';
 
 const root = join(import.meta.dirname, '..', '..', '..', '..');
 const KEY = randomUUID();
@@ -28,15 +27,13 @@ app.task('fuzz.steps', { typing: false, bind: true }, (task) =>
 `;
 
 let folder: string;
-let redis: TestRedis;
-let worker: RunningWorker;
+const redis = useRedis();
 let manager: RunningWorker;
 
 beforeAll(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'celeriac-fuzz-'));
+  folder = tempFolder();
   const app = join(folder, 'app.mjs');
   await writeFile(app, SOURCE);
-  redis = await testRedis();
   const urls = { broker: redis.freshDb(), backend: redis.freshDb() };
   const env = {
     ...process.env,
@@ -45,17 +42,10 @@ beforeAll(async () => {
     CELERIAC_MANAGER_API_KEYS: JSON.stringify({ fuzz: { key: KEY, role: 'admin' } }),
   };
   const command = [join(root, 'dist', 'cli', 'main.js'), '-A', app, 'manager', '--port', '0'];
-  [worker, manager] = await Promise.all([
+  [, manager] = await Promise.all([
     startWorker(urls, { app, args: ['-c', '20'] }),
     launch(process.execPath, command, env, /manager ready at/u),
   ]);
-});
-
-afterAll(async () => {
-  await Promise.all([worker.stop(), manager.stop()]);
-  await killLeftovers();
-  await redis.stop();
-  await rm(folder, { recursive: true, force: true });
 });
 
 const urlOf = (): string => /manager ready at (http:\S+)\/api\/v1/u.exec(manager.output())?.[1] ?? '';

@@ -1,27 +1,23 @@
 /** celeriac tasks share checkpoints with Python job managers, which store them through the result backend's client. */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { expect, test } from '@jest/globals';
 import { Celeriac } from '../../../../src/index.ts';
 import { startTestWorker } from '../../../../src/testing/index.ts';
+import { autoClose, useRedis } from '../../../support/fixture.ts';
 import { python } from '../../../support/processes.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
-import { testRedis, type TestRedis } from '../../../support/redis.ts';
 
-let server: TestRedis;
-beforeAll(async () => {
-  server = await testRedis();
-});
-afterAll(async () => {
-  await server.stop();
-});
+const server = useRedis();
 
 test('a task resumes from a checkpoint saved by Python, and Python reads the checkpoint that the task saves', async () => {
   const url = server.freshDb();
   // The prefix applies only to results. Python's raw Redis client stores checkpoints without it.
-  const app = new Celeriac('checkpoints', {
-    brokerUrl: url,
-    resultBackend: url,
-    resultBackendTransportOptions: { global_keyprefix: 'shop:' },
-  });
+  const app = autoClose(
+    new Celeriac('checkpoints', {
+      brokerUrl: url,
+      resultBackend: url,
+      resultBackendTransportOptions: { global_keyprefix: 'shop:' },
+    }),
+  );
   app.configure({ logger: keepingLogger() });
   app.task('tasks.resumable', { bind: true }, async (task) => {
     const saved = await task.checkpoint.load<{ last_index: number }>();
@@ -29,7 +25,7 @@ test('a task resumes from a checkpoint saved by Python, and Python reads the che
     await task.checkpoint.save({ last_index: start, processed_ids: ['a', 'b'], total_items: 10 });
     return start;
   });
-  const worker = await startTestWorker(app);
+  autoClose(await startTestWorker(app));
   const program = `
 import time
 app.conf.result_backend_transport_options = {'global_keyprefix': 'shop:'}
@@ -46,5 +42,4 @@ print(json.dumps([start, saved['task_name'], abs(saved['timestamp'] - time.time(
     { last_index: 5, processed_ids: ['a', 'b'], total_items: 10 },
     true,
   ]);
-  await worker.stop();
 });

@@ -1,18 +1,15 @@
 /** Python's job managers and celeriac's share jobs: each can control the jobs that the other created. */
-import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
-import { randomUUID } from 'node:crypto';
+import { afterEach, beforeAll, expect, test } from '@jest/globals';
 import { writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Celeriac, JobManager, type JobStatus } from '../../../../src/index.ts';
 import { testPort } from '../../../support/channel.ts';
-import { keepForFile } from '../../../support/fixture.ts';
-import { killLeftovers, python, startWorker, type RunningWorker } from '../../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../../support/redis.ts';
+import { autoClose, keepForFile, tempFolder, useRedis } from '../../../support/fixture.ts';
+import { python, startWorker, type RunningWorker } from '../../../support/processes.ts';
 import { until } from '../../../support/until.ts';
 
 const dist = join(import.meta.dirname, '..', '..', '..', '..', 'dist', 'index.js');
-const module = join(tmpdir(), `celeriac-jobs-${randomUUID()}.mjs`);
+const module = join(tempFolder(), 'app.mjs');
 
 /**
  * The task records its items in Redis, to reveal repeats. It slows down from item `slow_from` on, so that it cannot
@@ -34,7 +31,7 @@ app.task('jobs.steps', { bind: true }, async (task, name, count, resume_from = n
 app.task('jobs.after', (result) => ({ after: result }));
 `;
 
-let redis: TestRedis;
+const redis = useRedis();
 let urls: { broker: string; backend: string };
 let worker: RunningWorker;
 let app: Celeriac;
@@ -43,14 +40,15 @@ let port: ReturnType<typeof testPort>;
 
 beforeAll(async () => {
   await writeFile(module, SOURCE);
-  redis = await testRedis();
   urls = { broker: redis.freshDb(), backend: redis.freshDb() };
-  app = new Celeriac('client', {
-    brokerUrl: urls.broker,
-    resultBackend: urls.backend,
-    celeriacLeaseSeconds: 3,
-  });
-  manager = new JobManager(app);
+  app = autoClose(
+    new Celeriac('client', {
+      brokerUrl: urls.broker,
+      resultBackend: urls.backend,
+      celeriacLeaseSeconds: 3,
+    }),
+  );
+  manager = autoClose(new JobManager(app));
   port = testPort(urls.backend);
   worker = await startWorker(urls, { app: module, args: ['-c', '4'] });
 });
@@ -58,15 +56,6 @@ beforeAll(async () => {
 afterEach(async () => {
   if (worker.child.exitCode === null && worker.child.signalCode === null) return;
   worker = await keepForFile(() => startWorker(urls, { app: module, args: ['-c', '4'] }));
-});
-
-afterAll(async () => {
-  await worker.stop();
-  await manager.close();
-  await app.close();
-  await port.close();
-  await killLeftovers();
-  await redis.stop();
 });
 
 const py = (program: string): Promise<unknown> => python(urls, `from job_managers import *\n${program}`);
