@@ -1,36 +1,29 @@
 /** The CLI of a released version can list and requeue the dead letters that current workers store for failed tasks. */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { Celeriac } from '../../src/index.ts';
-import { startTestWorker, type TestWorker } from '../../src/testing/index.ts';
-import { testRedis, type TestRedis } from '../support/redis.ts';
+import { startTestWorker } from '../../src/testing/index.ts';
+import { autoClose, useRedis } from '../support/fixture.ts';
 import { releasedCheckout, RELEASES, whyNotReleased } from '../support/released.ts';
 import { until } from '../support/until.ts';
 
 const missing = await whyNotReleased(RELEASES[0]);
 
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let app: Celeriac;
-let worker: TestWorker;
 let isFixed = false;
 
 beforeAll(async () => {
-  server = await testRedis();
   url = server.freshDb();
-  app = new Celeriac('failed', { brokerUrl: url, resultBackend: url, taskDeadLetterQueue: 'failed_tasks' });
+  app = autoClose(new Celeriac('failed', { brokerUrl: url, resultBackend: url, taskDeadLetterQueue: 'failed_tasks' }));
   app.task('letters.greet', { bind: true, maxRetries: 1, defaultRetryDelay: 0 }, (task, name: string) => {
     if (isFixed) return `hello ${name}, ${String(task.request.retries)} retries`;
     throw task.retry({ exc: new Error(`no ${name}`) });
   });
-  worker = await startTestWorker(app);
-});
-afterAll(async () => {
-  await worker.stop();
-  await app.close();
-  await server.stop();
+  autoClose(await startTestWorker(app));
 });
 
 (missing === undefined ? test : test.skip).each(RELEASES)(

@@ -2,17 +2,16 @@
  * Released and current workers share one Redis, as during a rolling upgrade or a rollback. Each finishes the work that
  * the other leaves, and nothing runs twice.
  */
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
-import { copyFileSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
+import { copyFileSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { TAKE } from '../../src/broker/fetching/scripts.ts';
 import { Celeriac, chord, JobManager, type AsyncResult } from '../../src/index.ts';
 import type { RedisPort } from '../../src/redis/base/port.ts';
 import { testPort } from '../support/channel.ts';
-import { killLeftovers, startWorker, type RunningWorker } from '../support/processes.ts';
+import { autoClose, tempFolder, useRedis } from '../support/fixture.ts';
+import { startWorker, type RunningWorker } from '../support/processes.ts';
 import { calls, Proxy } from '../support/proxy.ts';
-import { testRedis, type TestRedis } from '../support/redis.ts';
 import { releasedCheckout, RELEASES, whyNotReleased } from '../support/released.ts';
 import { until } from '../support/until.ts';
 
@@ -24,12 +23,11 @@ const withHistory = missing === undefined ? describe : describe.skip;
 
 type Version = (typeof RELEASES)[number] | 'current';
 
-let server: TestRedis;
+const server = useRedis();
 /** The options that start each version's worker: the same program, installed beside it. */
 const versions = new Map<Version, { app: string; checkout?: string }>([['current', { app: APP }]]);
 
 beforeAll(async () => {
-  server = await testRedis();
   if (missing !== undefined) return;
   for (const commit of RELEASES) {
     const checkout = await releasedCheckout(commit);
@@ -38,20 +36,16 @@ beforeAll(async () => {
     versions.set(commit, { app, checkout });
   }
 });
-afterAll(async () => {
-  await killLeftovers();
-  await server.stop();
-});
 
 /** A dedicated Redis database, with a client and workers. */
 class Deployment {
   readonly url = server.freshDb();
   readonly redis: RedisPort = testPort(this.url);
-  readonly folder = mkdtempSync(join(tmpdir(), 'celeriac-upgrade-'));
+  readonly folder = tempFolder();
   readonly marks = join(this.folder, 'marks');
   readonly gate = join(this.folder, 'gate');
-  readonly app = new Celeriac('client', { brokerUrl: this.url, resultBackend: this.url });
-  readonly manager = new JobManager(this.app);
+  readonly app = autoClose(new Celeriac('client', { brokerUrl: this.url, resultBackend: this.url }));
+  readonly manager = autoClose(new JobManager(this.app));
 
   start(version: Version, ...args: string[]): Promise<RunningWorker> {
     return startWorker({ broker: this.url }, { ...versions.get(version), args: ['-n', `${version}@%h`, ...args] });
@@ -65,14 +59,6 @@ class Deployment {
     const lines = existsSync(this.marks) ? readFileSync(this.marks, 'utf8').split('\n').filter(Boolean) : [];
     return Object.fromEntries([...new Set(lines)].map((line) => [line, lines.filter((one) => one === line).length]));
   }
-
-  async close(): Promise<void> {
-    await killLeftovers();
-    await this.manager.close();
-    await this.app.close();
-    await this.redis.close();
-    rmSync(this.folder, { recursive: true, force: true });
-  }
 }
 
 withHistory.each(RELEASES)(
@@ -83,7 +69,6 @@ withHistory.each(RELEASES)(
       deployment = new Deployment();
       await Promise.all([deployment.start(commit, '-c', '3'), deployment.start('current', '-c', '3')]);
     });
-    afterAll(() => deployment.close());
 
     test('both workers count parts of the same chords, and each body runs once', async () => {
       const names = Array.from({ length: 30 }, (_, index) => `chord ${index}`);
@@ -155,7 +140,6 @@ withHistory.each<[Version, Version]>(
     writeFileSync(gate, '');
     await deployment.start(next, '-c', '10', '-Q', 'celery,later');
   });
-  afterAll(() => deployment.close());
 
   test('a half-finished chord completes, and its body runs once', async () => {
     expect(await half.get({ timeout: 120 })).toMatchObject({ sum: 3 });
@@ -192,7 +176,6 @@ withHistory('a rollback to b8a4c1d, which has no limits', () => {
   beforeAll(() => {
     deployment = new Deployment();
   });
-  afterAll(() => deployment.close());
 
   test('the old worker runs the tasks that waited for a limit, after the visibility timeout', async () => {
     const limited = { CELERY_TASK_ANNOTATIONS: JSON.stringify({ part: { limits: { rate: '1/h' } } }) };
@@ -216,7 +199,6 @@ withHistory('a current worker that died before it validated its batch', () => {
   beforeEach(() => {
     deployment = new Deployment();
   });
-  afterEach(() => deployment.close());
 
   test.each(RELEASES)('a worker of %s recovers the batch, and dead-letters its malformed message', async (commit) => {
     const { redis, app } = deployment;
@@ -224,14 +206,11 @@ withHistory('a current worker that died before it validated its batch', () => {
     const sent = await Promise.all([1, 2].map((value) => app.sendTask('echo', { args: [value] })));
     await redis.command('SCRIPT', 'LOAD', TAKE.lua);
     const proxy = await Proxy.start(deployment.url);
-    try {
-      const taken = proxy.hold('reply', calls(TAKE));
-      const victim = await startWorker({ broker: proxy.url }, { app: APP, args: ['-c', '5'], awaitReady: false });
-      await taken;
-      await victim.kill();
-    } finally {
-      await proxy.close();
-    }
+    const taken = proxy.hold('reply', calls(TAKE));
+    const victim = await startWorker({ broker: proxy.url }, { app: APP, args: ['-c', '5'], awaitReady: false });
+    await taken;
+    await victim.kill();
+    await proxy.close();
     expect(await redis.command('HLEN', 'unacked')).toBe(3);
     const [instance] = (await redis.command('ZRANGE', 'celeriac:members', 0, -1)) as [string];
     await redis.command('ZADD', 'celeriac:members', 1, instance);
@@ -251,7 +230,6 @@ withHistory('the wait lists of limits, shared with an older release', () => {
   beforeEach(() => {
     deployment = new Deployment();
   });
-  afterEach(() => deployment.close());
 
   const start = (version: Version, env: Record<string, string>): Promise<RunningWorker> =>
     startWorker(

@@ -1,14 +1,13 @@
 /** Current workers share unique keys with workers of each release that has `unique`, as during an upgrade. */
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
-import { copyFileSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { beforeAll, describe, expect, test } from '@jest/globals';
+import { copyFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { BrokerKeys } from '../../src/broker/base/keys.ts';
 import { Celeriac, type AsyncResult } from '../../src/index.ts';
 import type { RedisPort } from '../../src/redis/base/port.ts';
 import { testPort } from '../support/channel.ts';
-import { killLeftovers, startWorker } from '../support/processes.ts';
-import { testRedis, type TestRedis } from '../support/redis.ts';
+import { autoClose, tempFolder, useRedis } from '../support/fixture.ts';
+import { startWorker } from '../support/processes.ts';
 import { releasedCheckout, RELEASES, whyNotReleased } from '../support/released.ts';
 import { linesOf } from '../support/run-lines.ts';
 import { makeDue } from '../support/time-passes.ts';
@@ -21,17 +20,16 @@ const keys = new BrokerKeys();
 const missing = await whyNotReleased(WITH_UNIQUE[0]);
 
 (missing === undefined ? describe : describe.skip).each(WITH_UNIQUE)('unique tasks beside a worker of %s', (commit) => {
-  let server: TestRedis;
+  const server = useRedis();
   let redis: RedisPort;
   let client: Celeriac;
   let folder: string;
 
   beforeAll(async () => {
-    server = await testRedis();
     const url = server.freshDb();
     redis = testPort(url);
-    folder = mkdtempSync(join(tmpdir(), 'celeriac-unique-'));
-    client = new Celeriac('client', { brokerUrl: url, resultBackend: url });
+    folder = tempFolder();
+    client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
     // The client takes the unique key of these tasks when it sends them. It sends the others as a Python program would.
     for (const task of ['unique.skip', 'unique.after', 'unique.retries'])
       client.task(task, { unique: { by: 'key' } }, (_log: string, key: string) => key);
@@ -42,12 +40,6 @@ const missing = await whyNotReleased(WITH_UNIQUE[0]);
       startWorker({ broker: url }, { app: join(checkout, 'limits.mjs'), checkout, args: argsOf('old') }),
       startWorker({ broker: url }, { app: APP, args: argsOf('new') }),
     ]);
-  });
-  afterAll(async () => {
-    await killLeftovers();
-    await Promise.all([client.close(), redis.close()]);
-    await server.stop();
-    rmSync(folder, { recursive: true, force: true });
   });
 
   const outcome = (sent: AsyncResult): Promise<unknown> =>

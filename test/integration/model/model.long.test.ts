@@ -8,9 +8,8 @@
  * from that one, and a failure reports the seed that reproduces it. CELERIAC_TEST_MODEL_SHRINK_SECONDS limits the time
  * for shrinking, which is faster with a lower CELERIAC_TEST_MODEL_PATIENCE_SECONDS.
  */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { killLeftovers } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { beforeAll, expect, test } from '@jest/globals';
+import { useRedis } from '../../support/fixture.ts';
 import { play, type Failure } from './play.ts';
 import { shrink } from './shrink.ts';
 import { scenarioOf, type Scenario } from './steps.ts';
@@ -24,16 +23,11 @@ const SEEDS =
 const TIMEOUT_MS = Number(process.env['CELERIAC_TEST_MODEL_PATIENCE_SECONDS'] ?? 30) * 1000;
 const SHRINK_MS = Number(process.env['CELERIAC_TEST_MODEL_SHRINK_SECONDS'] ?? 300) * 1000;
 
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 
-beforeAll(async () => {
-  server = await testRedis();
+beforeAll(() => {
   url = server.freshDb();
-});
-afterAll(async () => {
-  await killLeftovers();
-  await server.stop();
 });
 
 test.each(SEEDS)(

@@ -1,7 +1,6 @@
 /** Answers of `why` while the worker's only slot is busy. The random scenarios rarely reach these cases. */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { killLeftovers } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { beforeAll, expect, test } from '@jest/globals';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 import { until } from '../../support/until.ts';
 import type { Kind } from './model.ts';
 import { World } from './world.ts';
@@ -16,7 +15,7 @@ const plain: Kind = {
   isJob: false,
 };
 const kinds = [plain, { ...plain, limit: 'one' }, { ...plain, hasRate: true }] as const;
-let server: TestRedis;
+const server = useRedis();
 let world: World;
 
 async function send(label: string, kind: number, place: string): Promise<void> {
@@ -25,7 +24,6 @@ async function send(label: string, kind: number, place: string): Promise<void> {
 }
 
 beforeAll(async () => {
-  server = await testRedis();
   world = await World.open(server.freshDb(), {
     kinds,
     workers: 1,
@@ -36,13 +34,9 @@ beforeAll(async () => {
     replies: 'prompt',
     seed: 0,
   });
+  autoClose(world);
   await world.do({ do: 'start', worker: 0 });
   await send('first', 2, 'running');
-});
-afterAll(async () => {
-  await world.close();
-  await killLeftovers();
-  await server.stop();
 });
 
 test('why reports that a prefetched task that has expired will be discarded', async () => {
