@@ -1,5 +1,5 @@
 /** Defines the history's record of a task, and builds that record from events. */
-import { revokeNote } from './revoke-notes.ts';
+import { revokeNote } from './verdict.ts';
 import { currentStep, withStep } from './step-order.ts';
 
 export const HISTORY_STATES = [

@@ -5,7 +5,7 @@
 import { requeueHeld } from '../../broker/places/requeue-held.ts';
 import { Fleet } from '../base/fleet.ts';
 import { timeIn } from '../base/message-times.ts';
-import { openRunOf } from '../state/open-run.ts';
+import { openRunOf } from '../state/liveness.ts';
 import type { OperationsPorts } from '../base/ports.ts';
 import { Survey } from '../state/evidence.ts';
 

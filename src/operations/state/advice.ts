@@ -1,5 +1,5 @@
 /** Says what the user can do about the facts that `app.why()` collected. The console has buttons and links instead. */
-import { PURGED_NOTE } from '../../features/history/revoke-notes.ts';
+import { PURGED_NOTE } from '../../features/history/verdict.ts';
 import { FAILURE, PENDING } from '../../protocol/states.ts';
 import type { Facts, WaitsFor } from './task-location.ts';
 

@@ -4,9 +4,9 @@
  */
 import type { Found } from '../../broker/places/place.ts';
 import { OPEN_STATES, type HistoryState, type TaskRecord } from '../../features/history/record.ts';
-import { isRevokeNote, PURGED_NOTE } from '../../features/history/revoke-notes.ts';
+import { isRevokeNote, PURGED_NOTE } from '../../features/history/verdict.ts';
 import type { Fleet } from '../base/fleet.ts';
-import { openRunOf, type Run } from './open-run.ts';
+import { openRunOf, type Run } from './liveness.ts';
 import { ABSENT_STATES, type Past } from '../base/past.ts';
 import type { StoredState } from './stored-state.ts';
 import type { WorkerReport } from '../base/worker-reports.ts';

@@ -1,6 +1,6 @@
 /** Turns the facts that `app.why()` collected into two sentences: where the task is, and what the user can do. */
 import type { SearchProgress } from '../../broker/places/search.ts';
-import { isRevokeNote, PURGED_NOTE } from '../../features/history/revoke-notes.ts';
+import { isRevokeNote, PURGED_NOTE } from '../../features/history/verdict.ts';
 import { cutText } from '../../util/values/cut-text.ts';
 import { describeNeeded } from '../base/needed-worker.ts';
 import type { Facts, WaitsFor, Whereabouts } from './task-location.ts';

@@ -4,7 +4,7 @@
  */
 import type { Finding } from '../../features/history/findings.ts';
 import { OPEN_STATES, type TaskRecord } from '../../features/history/record.ts';
-import { PURGED_NOTE } from '../../features/history/revoke-notes.ts';
+import { PURGED_NOTE } from '../../features/history/verdict.ts';
 import { Fleet } from '../base/fleet.ts';
 import { ABSENT_STATES } from '../base/past.ts';
 import type { OperationsPorts } from '../base/ports.ts';

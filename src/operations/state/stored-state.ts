@@ -8,7 +8,7 @@ import { HistoryKeys } from '../../features/history/keys.ts';
 import { Marks } from '../../features/history/marks.ts';
 import { maskedText } from '../../features/history/masking.ts';
 import type { HistoryState } from '../../features/history/record.ts';
-import { revokeNote } from '../../features/history/revoke-notes.ts';
+import { revokeNote } from '../../features/history/verdict.ts';
 import { factsOf } from '../../features/jobs/store/facts.ts';
 import { jobKeysAt } from '../../features/jobs/store/keys.ts';
 import { statusOf, type JobStatus } from '../../features/jobs/store/status.ts';

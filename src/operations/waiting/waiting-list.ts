@@ -13,7 +13,7 @@ import { idString } from '../../protocol/typed-ids.ts';
 import { globToRegExp } from '../../util/values/glob.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import { Fleet } from '../base/fleet.ts';
-import { openRunOf } from '../state/open-run.ts';
+import { openRunOf } from '../state/liveness.ts';
 import type { Past } from '../base/past.ts';
 import type { OperationsPorts } from '../base/ports.ts';
 import { argumentMaskOf } from '../base/secret-arguments.ts';

@@ -2,7 +2,7 @@
 import { afterAll, afterEach, beforeAll, beforeEach, expect, jest, test } from '@jest/globals';
 import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
 import { withFindings } from '../../../../src/features/history/task-view.ts';
-import { openRunOf } from '../../../../src/operations/state/open-run.ts';
+import { openRunOf } from '../../../../src/operations/state/liveness.ts';
 import { NO_PAST } from '../../../../src/operations/base/past.ts';
 import { basisOf, Findings } from '../../../../src/features/history/findings.ts';
 import { HistoryKeys } from '../../../../src/features/history/keys.ts';
