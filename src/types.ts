@@ -22,6 +22,7 @@ export type {
 export type { AppEvents, EventHandlers, ReceiverOptions, TaskEvent } from './client/events.ts';
 export type { PastTask, RerunReport, TaskHistory, TaskPage, TaskQuery } from './operations/history/history.ts';
 export type { DepartedWorker } from './operations/history/departed-workers.ts';
+export type { CountedPhrase } from './operations/base/counted-text.ts';
 export type { Unknown, Workflow, WorkflowChord, WorkflowTask } from './operations/workflow/workflow-types.ts';
 export type { Departure, UnfinishedTask } from './features/history/roster.ts';
 export type { Rerun, RerunOptions } from './operations/rerun/rerun.ts';
@@ -44,6 +45,7 @@ export type {
   TaskStatisticsRow,
 } from './features/history/statistics/task-statistics.ts';
 export type { SuggestionQuery, Suggestions } from './features/history/suggestions.ts';
+export type { StateReason } from './features/history/verdict.ts';
 export type { ErrorOrigin, HistoryState, TaskFacts, TaskRecord, TaskStep } from './features/history/record.ts';
 export type { PeriodicCall, PeriodicOptions } from './client/periodic.ts';
 export type { ClientTask } from './client/task.ts';

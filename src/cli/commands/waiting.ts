@@ -100,9 +100,7 @@ function revokeCommand(): Command {
     .addHelpText('after', example('revoke 5f0c2d1e-8a37-4c1b-9f6e-2b7d4a90c3e8'))
     .action(async (ids: string[], { queue }: QueueFlag, command: Command) => {
       const { describeRevoke } = await import('../../operations/waiting/waiting-actions.ts');
-      const report = await withApp(command, ({ control, history }) =>
-        history.whileRevoking(ids, () => control.revokeWaiting(ids, { queue })),
-      );
+      const report = await withApp(command, ({ history }) => history.revokeWaiting(ids, { queue }));
       print(describeRevoke(report));
     });
 }

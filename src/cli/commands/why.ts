@@ -46,6 +46,6 @@ export function showProgress(): (progress: SearchProgress) => void {
   return (progress) => {
     if (progress.looked < PROGRESS_MIN_MESSAGES || performance.now() - shownAt < PROGRESS_MS) return;
     shownAt = performance.now();
-    warn(printable(`Still searching, ${describeProgress(progress)}`));
+    warn(printable(`Still searching, ${describeProgress(progress).text}`));
   };
 }

@@ -1,12 +1,13 @@
 /** Says what a list or chart does not cover, so that missing data is not mistaken for no activity. */
 import { post } from '../api.ts';
-import type { ActionResult, Coverage } from '../documents.ts';
+import type { ActionResult, Api, Coverage } from '../documents.ts';
 import { absolute, duration, pluralize, secondsSince } from '../format.ts';
 import { link, type Route } from '../route.ts';
 import { Action, linked } from './action.tsx';
 import { Steady } from './basics.tsx';
 import { counting } from './count.tsx';
 import { Advice, type Phrase } from './sentence.tsx';
+import { linksOf } from './task-phrases.ts';
 
 const GAPS = {
   'no-recorder': 'no manager was running',
@@ -70,17 +71,13 @@ export function EnableEvents({ worker }: { worker?: string }) {
 }
 
 /** Lists what the manager could not find out, each with the setting that provides it. */
-export function Unknowns(props: {
-  items: readonly { text: string; setting: string | null }[];
-  links?: readonly Phrase[];
-}) {
-  const { items, links } = props;
+export function Unknowns({ items }: { items: Api<'WorkflowDocument'>['unknowns'] }) {
   if (items.length === 0) return null;
   return (
     <ul class="prose notes quiet" aria-label="What is unknown">
-      {items.map(({ text, setting }) => (
+      {items.map(({ text, counts, setting }) => (
         <li>
-          <Advice links={links}>
+          <Advice links={linksOf(counts)}>
             {setting === null || text.includes(setting) ? text : `${text} The setting ${setting} provides it.`}
           </Advice>
         </li>

@@ -11,8 +11,8 @@ import { useSettings } from '../settings.ts';
 export interface Phrase {
   readonly text: string;
   readonly href: string;
-  /** The words before it, if the text alone is ambiguous. */
-  readonly after?: string;
+  /** Its index in the sentence. Without one, the text is searched for. */
+  readonly at?: number;
 }
 
 interface SentenceProps {
@@ -33,16 +33,17 @@ export const withStop = (sentence: string): string => (/[.?!]$/u.test(sentence) 
 
 export function Sentence({ children: sentence, links = [], word }: SentenceProps) {
   const words = (text: string): ComponentChildren => (word ? mapMatches(text, WORD, word) : text);
-  const plain = (text: string): ComponentChildren => mapMatches(text, TOKEN, timeOrId, words);
+  const plain = (text: string): ComponentChildren =>
+    mapMatches(text.replace(STOP_AFTER_ID, ''), TOKEN, timeOrId, words);
   const parts: ComponentChildren[] = [];
-  let rest = withStop(sentence).replace(STOP_AFTER_ID, '');
+  let end = 0;
   for (const phrase of links) {
-    const found = phrase.text.startsWith('0') ? null : patternOf(phrase).exec(rest);
-    if (found === null) continue;
-    parts.push(plain(rest.slice(0, found.index)), <a href={phrase.href}>{found[0]}</a>);
-    rest = rest.slice(found.index + found[0].length);
+    const { at, text } = phrase.at === undefined ? search(sentence, phrase.text, end) : phrase;
+    if (at === undefined || text.startsWith('0')) continue;
+    parts.push(plain(sentence.slice(end, at)), <a href={phrase.href}>{text}</a>);
+    end = at + text.length;
   }
-  return <>{[...parts, plain(rest)]}</>;
+  return <>{[...parts, plain(withStop(sentence).slice(end))]}</>;
 }
 
 /** A sentence that may advise a setting. Each name of a setting links to its description, unless it is in quotes. */
@@ -64,9 +65,10 @@ export function SettingLink({ name, children = name }: { name: string; children?
 }
 
 /** Matches whole words only. The API writes some numbers with thousands separators, and some without. */
-function patternOf({ text, after = '' }: Phrase): RegExp {
-  const escaped = (literal: string): string => literal.replace(/[$()*+.?[\\\]^{|}]/gu, '\\$&');
-  return new RegExp(`(?<=${escaped(after)})(?<![\\w.,-])${escaped(text).replaceAll(',', ',?')}(?![\\w-])`, 'u');
+function search(sentence: string, text: string, from: number): Omit<Phrase, 'href'> {
+  const pattern = text.replace(/[$()*+.?[\\\]^{|}]/gu, '\\$&').replaceAll(',', ',?');
+  const found = new RegExp(`(?<![\\w.,-])${pattern}(?![\\w-])`, 'u').exec(sentence.slice(from));
+  return found === null ? { text } : { text: found[0], at: from + found.index };
 }
 
 /** @param pattern - has one group, so that `split` returns other text and matches in turn */

@@ -28,11 +28,6 @@ export function DepartedWorkerCard({ worker }: { worker: DepartedWorker }) {
   const { id, name, status, since, is_back, active, tasks, unknowns } = worker;
   const running = tasks.filter(({ was_running }) => was_running).map((task) => task.id);
   const reported = linkToTasks(running, active ?? 0);
-  const links = [
-    { after: 'first ', text: count(tasks.length), href: linkToTasks(tasks.map((task) => task.id)) },
-    { text: pluralize(active ?? 0, 'running task'), href: reported },
-    { after: 'events name ', text: count(running.length), href: linkToTasks(running) },
-  ];
   const aside = (
     <>
       <State of={is_back ? 'back' : status} />
@@ -76,7 +71,7 @@ export function DepartedWorkerCard({ worker }: { worker: DepartedWorker }) {
           },
         ]}
       />
-      <Unknowns items={unknowns} links={links} />
+      <Unknowns items={unknowns} />
     </Card>
   );
 }

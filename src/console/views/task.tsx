@@ -13,7 +13,7 @@ import { SendTask } from '../parts/send-task.tsx';
 import { Advice, Sentence } from '../parts/sentence.tsx';
 import { isRevocable, Revoke, RevokeLost, RevokeWaiting, StartNow } from '../parts/task-actions.tsx';
 import { TaskLink } from '../parts/task-link.tsx';
-import { phrasesOfWhy, phrasesOfWorkflow } from '../parts/task-phrases.ts';
+import { linksOf } from '../parts/task-phrases.ts';
 import { link, type Route } from '../route.ts';
 import { useSteady } from '../steady.ts';
 
@@ -53,7 +53,8 @@ export function TaskView({ id }: Route) {
         <Loaded from={why}>
           {(data) => (
             <p class="prose">
-              <Sentence links={phrasesOfWhy(data, workflow)}>{data.summary}</Sentence> {nextStepOf(data)}
+              <Sentence links={linksOf(data.counts, { why: data, workflow })}>{data.summary}</Sentence>{' '}
+              {nextStepOf(data)}
             </p>
           )}
         </Loaded>
@@ -212,7 +213,7 @@ function Workflow({ workflow, current }: { workflow: Api<'WorkflowDocument'>; cu
   return (
     <>
       <p class="prose">
-        <Sentence links={phrasesOfWorkflow(workflow)}>{workflow.summary}</Sentence>{' '}
+        <Sentence links={linksOf(workflow.counts, { workflow })}>{workflow.summary}</Sentence>{' '}
         {workflow.is_truncated && (
           <>
             Only{' '}

@@ -6,6 +6,7 @@ import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import type { RedisPort } from '../../redis/base/port.ts';
 import type { HistoryKeys } from './keys.ts';
 import type { HistoryState, TaskRecord } from './record.ts';
+import { isSameVerdict, reasonOfNote, type StateReason } from './verdict.ts';
 
 export interface Finding {
   readonly id: string;
@@ -15,6 +16,7 @@ export interface Finding {
   readonly worker: string | null;
   /** Null if the finding only confirms that the task still ran after a gap in the recording. */
   readonly note: string | null;
+  readonly reason?: StateReason | undefined;
   readonly exception?: string;
   /** When the task entered the state if that is known, and otherwise `foundAtMs`. */
   readonly atMs: number;
@@ -59,8 +61,7 @@ export class Findings {
     const known = this.#byTask.get(finding.id) ?? [];
     if (known.some(({ foundAtMs }) => foundAtMs >= finding.foundAtMs)) return;
     const earlier = known.filter(({ basis }) => basis === finding.basis);
-    const last = earlier.at(-1);
-    if (last?.state === finding.state && last.note === finding.note && finding.note !== null) return;
+    if (finding.reason !== undefined && isSameVerdict(finding, earlier.at(-1))) return;
     this.#revision += 1;
     this.#byTask.set(finding.id, [...earlier, finding].slice(-MAX_PER_TASK));
   }
@@ -100,7 +101,9 @@ export class Findings {
 /** A corrupt entry is read as empty, so that the others stay readable. */
 function decode(bytes: Buffer | undefined): readonly Finding[] {
   try {
-    return (JSON.parse(inflateRawSync(bytes ?? '').toString()) as Finding[]).filter(({ id }) => typeof id === 'string');
+    return (JSON.parse(inflateRawSync(bytes ?? '').toString()) as Finding[])
+      .filter(({ id }) => typeof id === 'string')
+      .map((finding) => ({ ...finding, reason: finding.reason ?? reasonOfNote(finding.note) }));
   } catch {
     return [];
   }

@@ -1,5 +1,5 @@
 /** Defines the history's record of a task, and builds that record from events. */
-import { revokeNote } from './verdict.ts';
+import { explained, isRevokeReason, type StateReason } from './verdict.ts';
 import { currentStep, withStep } from './step-order.ts';
 
 export const HISTORY_STATES = [
@@ -125,6 +125,8 @@ export interface TaskRecord extends TaskFacts {
   recordedAtMs?: number;
   /** One sentence that explains a state which no event has reported, or why a task is REVOKED. */
   note?: string;
+  /** The meaning of `note` as a code, such as `purged` or `worker-died`. */
+  reason?: StateReason;
 }
 
 /** A task event in the compact form in which it is stored. */
@@ -180,12 +182,12 @@ export function applyChange(known: TaskRecord | undefined, change: Change, recor
 }
 
 function explainRevoke(record: TaskRecord): void {
-  const note = record.state === 'REVOKED' ? revokeNote(record.revokeReason) : null;
-  if (note !== null) {
-    record.note = note;
+  if (record.state === 'REVOKED' && isRevokeReason(record.revokeReason)) {
+    Object.assign(record, explained(record.revokeReason));
     return;
   }
   // These belong to an earlier call with the same id.
   delete record.revokeReason;
+  delete record.reason;
   delete record.note;
 }

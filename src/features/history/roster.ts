@@ -2,6 +2,7 @@
 import type { RedisPort } from '../../redis/base/port.ts';
 import type { HistoryKeys } from './keys.ts';
 import type { HistoryState } from './record.ts';
+import { reasonOfNote, type StateReason } from './verdict.ts';
 
 /**
  * How a worker process has left.
@@ -28,6 +29,8 @@ export interface UnfinishedTask {
   readonly worker: string | null;
   /** One sentence that explains a state which no event has reported. */
   readonly note: string | null;
+  /** The meaning of `note` as a code. */
+  readonly reason?: StateReason | undefined;
 }
 
 /** One process of a worker. A restart under the same node name is another process. Times are Unix milliseconds. */
@@ -112,10 +115,16 @@ export function senderOf(
   return started.findLast(({ leftByMs }) => leftByMs === null || atMs <= leftByMs) ?? started.at(-1);
 }
 
+/** A manager of an earlier release updates a task's note and leaves its reason, so a note that it may have written wins. */
+function withReason(task: UnfinishedTask): UnfinishedTask {
+  return { ...task, reason: task.note === null ? undefined : (reasonOfNote(task.note) ?? task.reason) };
+}
+
 function parseProcess(json: string): WorkerProcess | null {
   try {
     const process = JSON.parse(json) as Partial<WorkerProcess> | null;
-    return typeof process?.name === 'string' && Number.isFinite(process.lastSeenMs) ? (process as WorkerProcess) : null;
+    if (typeof process?.name !== 'string' || !Number.isFinite(process.lastSeenMs)) return null;
+    return { ...(process as WorkerProcess), tasks: process.tasks?.map(withReason) ?? null };
   } catch {
     return null;
   }

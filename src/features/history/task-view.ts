@@ -16,7 +16,7 @@ export function withFindings(recorded: TaskRecord, all: readonly Finding[]): Tas
   );
   const last = findings.at(-1);
   if (last?.note == null) return task;
-  const { state, atMs, worker, note, exception } = last;
+  const { state, atMs, worker, note, reason, exception } = last;
   const steps = findings.map((finding) => ({
     state: finding.state,
     atMs: finding.atMs,
@@ -24,7 +24,15 @@ export function withFindings(recorded: TaskRecord, all: readonly Finding[]): Tas
     isDerived: true,
     ...(finding.exception !== undefined && { exception: finding.exception }),
   }));
-  const view: TaskRecord = { ...task, state, atMs, worker, note, steps: [...task.steps, ...steps] };
+  const view: TaskRecord = {
+    ...task,
+    state,
+    atMs,
+    worker,
+    note,
+    ...(reason && { reason }),
+    steps: [...task.steps, ...steps],
+  };
   if (state === 'SUCCESS' || exception !== undefined) {
     // These belong to an earlier attempt.
     delete view.exception;

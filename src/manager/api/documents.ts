@@ -4,6 +4,7 @@
  */
 import { z } from 'zod';
 import { PLACES } from '../../broker/places/place-names.ts';
+import { COUNTED_KINDS } from '../../operations/base/counted-text.ts';
 import { TASK_PLACES, WAITING_STATES } from '../../operations/base/task-places.ts';
 import { HISTORY_STATES } from '../../features/history/record.ts';
 import { PERIODS, QUEUE_PERIODS } from '../../features/history/statistics/periods.ts';
@@ -132,16 +133,24 @@ const WaitsFor = z.discriminatedUnion('kind', [
   }),
 ]);
 
+const counts = z
+  .array(
+    z.object({ kind: z.enum(COUNTED_KINDS), text: z.string(), at: z.int(), count: z.int(), of: z.array(z.string()) }),
+  )
+  .describe('The numbers in the sentence: what each counts, its index, and its task ids, group id or queue');
+
 export const WhereaboutsDocument = z
   .object({
     task_id: z.string(),
     task_name: nullableString,
     place: z.enum(TASK_PLACES),
     summary: z.string().describe('Where the task is and what it waits for, in a sentence'),
+    counts,
     advice: nullableString.describe('What you can do'),
     state: nullableString.describe("Celery's state in the result backend; PENDING if nothing is stored"),
     task_state: state.nullable().describe('The state according to all sources; null if none knows the task'),
     note,
+    reason: nullableString.describe('The meaning of note as a code, such as purged or worker-died'),
     exception: nullableString,
     queue: nullableString,
     ahead: z.int().nullable().describe('Messages before it in its queue, or in the wait list of its limit'),
@@ -158,12 +167,13 @@ export const WhereaboutsDocument = z
   .meta({ id: 'Whereabouts' });
 
 const Unknowns = z
-  .array(z.object({ text: z.string(), setting: nullableString }))
+  .array(z.object({ text: z.string(), counts: counts.optional(), setting: nullableString }))
   .describe('What no source knows, and the setting that would provide it');
 
 export const WorkflowDocument = z
   .object({
     summary: z.string().describe('What the workflow waits for, in a sentence'),
+    counts,
     tasks: z.array(
       z.object({
         id: z.string(),

@@ -32,7 +32,7 @@ export class Fleet {
   }
 
   /** @param timeout - seconds to wait for a worker's reply */
-  static async open(ports: OperationsPorts, timeout: number): Promise<Fleet> {
+  static async open(ports: OperationsPorts, timeout = 1): Promise<Fleet> {
     const { redis, settings, config } = ports;
     const exchange = `${config.controlExchange}.pidbox`;
     const [members, bindings] = await Promise.all([

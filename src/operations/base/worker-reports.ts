@@ -44,16 +44,13 @@ const OBSTACLE_BY_AWAITS_TOKEN: ReadonlyMap<unknown, Obstacle> = new Map([
 ] as const);
 
 /**
- * Sends `query_task` to all workers. With `celeriac_related`, celeriac workers also list the tasks that precede `id` in
- * a workflow or belong to the group `id`. Python workers ignore that argument.
+ * Asks all workers which of the tasks they have.
+ * @param isDetailed - for a single id. celeriac workers then say what the task waits for, and also list the tasks that
+ * precede it in a workflow or belong to the group with that id. Python workers ignore it.
  */
-export async function queryWorkers(fleet: Fleet, id: string): Promise<WorkerReports> {
-  return reportsIn(await fleet.request('query_task', { ids: [id], celeriac_related: true }));
-}
-
-/** Asks all workers which of the tasks they have. */
-export async function queryTasks(fleet: Fleet, ids: readonly string[]): Promise<WorkerReports> {
-  return reportsIn(ids.length === 0 ? new Map() : await fleet.request('query_task', { ids }));
+export async function queryTasks(fleet: Fleet, ids: readonly string[], isDetailed = false): Promise<WorkerReports> {
+  const args = { ids, ...(isDetailed && { celeriac_related: true }) };
+  return reportsIn(ids.length === 0 ? new Map() : await fleet.request('query_task', args));
 }
 
 /** Returns the report about a task. If several workers have it, one that runs it counts. */

@@ -1,6 +1,8 @@
 /** Describes the workers that have left, and what became of their tasks. */
 import type { TaskRecord, TaskStep } from '../../features/history/record.ts';
 import { senderOf, type Departure, type UnfinishedTask, type WorkerProcess } from '../../features/history/roster.ts';
+import { pluralize } from '../../util/values/pluralize.ts';
+import { counted, say } from '../base/counted-text.ts';
 import type { Past } from '../base/past.ts';
 import type { Unknown } from '../workflow/workflow-types.ts';
 
@@ -97,20 +99,18 @@ export function taskInRoster(processes: readonly WorkerProcess[], taskId: string
   for (const { name: runner, tasks, lastSeenMs: atMs } of processes.toReversed()) {
     const task = tasks?.find(({ id }) => id === taskId);
     if (task === undefined) continue;
-    const { name, state, worker, note } = task;
+    const { name, state, worker, note, reason } = task;
     const steps: TaskStep[] = [{ state: task.wasRunning ? 'STARTED' : 'RECEIVED', atMs: task.atMs, worker: runner }];
     if (state !== steps[0]?.state) steps.push({ state, atMs, worker: worker ?? '', isDerived: true });
-    const facts = { ...(name !== null && { name }), ...(note !== null && { note }) };
+    const facts = { ...(name !== null && { name }), ...(note !== null && { note }), ...(reason && { reason }) };
     return { id: taskId, state, atMs, recordedAtMs: atMs, worker, steps, ...facts };
   }
   return undefined;
 }
 
-const stateOf = ({ state, worker, note }: TaskRecord): Pick<UnfinishedTask, 'state' | 'worker' | 'note'> => ({
-  state,
-  worker,
-  note: note ?? null,
-});
+function stateOf(task: TaskRecord): Pick<UnfinishedTask, 'state' | 'worker' | 'note' | 'reason'> {
+  return { state: task.state, worker: task.worker, note: task.note ?? null, reason: task.reason };
+}
 
 /** True if a worker had the task, and has not reported what followed. */
 function isLeftOpen(step: TaskStep, next: TaskStep | undefined): boolean {
@@ -132,15 +132,16 @@ function ranBeside(one: WorkerProcess, other: WorkerProcess): boolean {
 }
 
 function unknownsOf(active: number | null, tasks: readonly UnfinishedTask[]): Unknown[] {
-  if (tasks.length >= MAX_TASKS)
-    return [{ text: `Only the first ${MAX_TASKS} of its tasks are listed.`, setting: null }];
+  const ids = tasks.map(({ id }) => id);
+  const all = counted('tasks', `${ids.length}`, ids.length, ids);
+  if (ids.length >= MAX_TASKS) return [{ ...say`Only the first ${all} of its tasks are listed.`, setting: null }];
   const setting = 'worker_send_task_events';
   if (active === null && tasks.length === 0)
     return [{ text: 'It sent no heartbeats, and no event shows a task that it had not finished.', setting }];
-  const named = tasks.filter(({ wasRunning }) => wasRunning).length;
-  if (active === null || active <= named) return [];
-  const text =
-    `Its last heartbeat counted ${active} running ${active === 1 ? 'task' : 'tasks'}, and events name ${named}. ` +
-    'The others finished just before it left, or their events were not sent or not kept.';
-  return [{ text, setting }];
+  const running = tasks.flatMap(({ id, wasRunning }) => (wasRunning ? id : []));
+  if (active === null || active <= running.length) return [];
+  const reported = counted('tasks', pluralize(active, 'running task'), active, running);
+  const named = counted('tasks', `${running.length}`, running.length, running);
+  const others = 'The others finished just before it left, or their events were not sent or not kept.';
+  return [{ ...say`Its last heartbeat counted ${reported}, and events name ${named}. ${others}`, setting }];
 }

@@ -34,11 +34,12 @@ import type { RedisPort } from '../../redis/base/port.ts';
 import { TokenBucket } from '../../util/async/token-bucket.ts';
 import type { Past } from '../base/past.ts';
 import { argumentMaskOf } from '../base/secret-arguments.ts';
+import type { RevokeReport, RevokeWaitingOptions } from '../waiting/waiting-actions.ts';
 import { WorkflowGraph } from '../workflow/workflow-graph.ts';
 import type { Workflow } from '../workflow/workflow-types.ts';
 import { departedWorkers, type DepartedWorker } from './departed-workers.ts';
 import { storedResult, type HistoryPorts } from '../rerun/ports.ts';
-import { rerun, type Rerun, type RerunOptions } from '../rerun/rerun.ts';
+import type { Rerun, RerunOptions } from '../rerun/rerun.ts';
 import { SourceQueues } from '../rerun/source-queues.ts';
 import { TaskStates, type WatchPorts } from './task-states.ts';
 
@@ -85,9 +86,6 @@ interface Sources {
   readonly states: TaskStates;
   readonly statistics: TaskStatisticsReader;
 }
-
-const RESENT = { state: 'PENDING', note: 'It was sent again.' } as const;
-const GIVEN_UP = { state: 'REVOKED', note: 'It was lost with its worker, and then revoked.' } as const;
 
 const MAX_RELATIVES = 500;
 /** Time within which a worker reports a failure and marks the rest of its chain as failed. */
@@ -310,6 +308,15 @@ export class TaskHistory {
   }
 
   /**
+   * Revokes tasks as `celeriac queues revoke` does. In addition to `app.control.revokeWaiting`, it ends those that were
+   * lost with their worker, and fails their chords.
+   */
+  async revokeWaiting(taskIds: readonly string[], options: RevokeWaitingOptions = {}): Promise<RevokeReport> {
+    const { revokeWaiting } = await import('../waiting/waiting-actions.ts');
+    return this.whileRevoking(taskIds, () => revokeWaiting(this.#ports().operations(), taskIds, options));
+  }
+
+  /**
    * Calls `revoke`, and then ends those of the tasks that were lost, which no worker would report, and fails their chords.
    * @internal
    */
@@ -320,7 +327,9 @@ export class TaskHistory {
     const revoked = await revoke();
     const past = await this.past();
     for (const id of taskIds.filter((each) => past.task(each)?.state === 'LOST'))
-      await this.#sources().states.noteAction(id, GIVEN_UP, () => revokeLost(ports, id, groupIds.get(id) ?? null));
+      await this.#sources().states.noteAction(id, 'REVOKED', 'given-up', () =>
+        revokeLost(ports, id, groupIds.get(id) ?? null),
+      );
     return revoked;
   }
 
@@ -355,7 +364,8 @@ export class TaskHistory {
     return new Marks(redis, keys).read('lost-part', taskIds);
   }
 
-  #rerun(taskId: string, options: RerunOptions, sourceQueues: SourceQueues): Promise<Rerun> {
+  async #rerun(taskId: string, options: RerunOptions, sourceQueues: SourceQueues): Promise<Rerun> {
+    const { rerun } = await import('./on-demand.ts');
     const { keys, failures, recorded: known, states } = this.#sources();
     const recorded = async (id: string): Promise<TaskRecord | undefined> =>
       known.get(id) ?? (await this.#refresh()).recorded.get(id);
@@ -366,7 +376,7 @@ export class TaskHistory {
     };
     const send = (): Promise<Rerun> =>
       rerun({ ...this.#ports(), historyKeys: keys, failures, recorded, failedAround, sourceQueues }, taskId, options);
-    return options.dryRun === true ? send() : states.noteAction(taskId, RESENT, send);
+    return options.dryRun === true ? send() : states.noteAction(taskId, 'PENDING', 'resent', send);
   }
 
   /** Returns a copy of the task, with its traceback or result from the result backend if no event had it. */

@@ -8,11 +8,8 @@ import { pyRepr } from '../../protocol/values/python-repr.ts';
 import { Fleet } from '../base/fleet.ts';
 import type { OperationsPorts } from '../base/ports.ts';
 import { storedState } from '../state/stored-state.ts';
-import { Survey } from '../state/evidence.ts';
+import { survey } from '../state/survey.ts';
 import { QUIET_MS } from '../state/reconcile.ts';
-
-const REPLY_SECONDS = 1;
-const MAX_MESSAGES = 100_000;
 
 /**
  * Describes a task that has no events and no kept failure, such as the body of a failed chord. Returns null if the
@@ -24,14 +21,13 @@ export async function unrecordedTask(ports: OperationsPorts, id: string): Promis
   const now = Date.now();
   // A result is stored before its event. Wait for the event, so that a task is not shown before it is listed.
   if (!past.hasGap(now) && Math.abs(now - (stored.doneAtMs ?? 0)) < QUIET_MS) return null;
-  const survey = new Survey(ports, await Fleet.open(ports, REPLY_SECONDS), MAX_MESSAGES);
-  const verdict = (await survey.of([id])).get(id)?.verdict;
+  const verdict = (await survey(ports, await Fleet.open(ports), [id])).surveyed.get(id)?.verdict;
   if (verdict == null) return null;
-  const { state, worker, note } = verdict;
+  const { state, worker, note, reason } = verdict;
   const atMs = Math.round((state === stored.state ? stored.doneAtMs : null) ?? now);
   const { taskName: name, parentId, groupId } = stored;
   const exception = state === 'FAILURE' ? stored.exception : null;
-  const facts = Object.entries({ name, parentId, groupId, exception, note }).filter(([, value]) => value !== null);
+  const facts = Object.entries({ name, parentId, groupId, exception, note, reason }).filter(([, fact]) => fact != null);
   const step = { state, atMs, worker: worker ?? '', isDerived: true, ...(exception !== null && { exception }) };
   return { ...Object.fromEntries(facts), id, state, atMs, worker, steps: [step] };
 }

@@ -2,9 +2,10 @@
 import type { Failures } from '../../features/history/failures.ts';
 import { basisOf, Findings, type Finding } from '../../features/history/findings.ts';
 import type { HistoryKeys } from '../../features/history/keys.ts';
-import type { TaskRecord } from '../../features/history/record.ts';
+import type { HistoryState, TaskRecord } from '../../features/history/record.ts';
 import type { RecordedTasks } from '../../features/history/recorded-tasks.ts';
 import { Roster } from '../../features/history/roster.ts';
+import { explained, type StateReason } from '../../features/history/verdict.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import { withTimeout } from '../../util/async/with-timeout.ts';
 import type { Past } from '../base/past.ts';
@@ -99,11 +100,11 @@ export class TaskStates {
    * Runs an operator's action that causes no event, and notes the state in which it leaves the task.
    * @param act - throws or returns false if it has not changed the task
    */
-  async noteAction<T>(id: string, outcome: Pick<Finding, 'state' | 'note'>, act: () => Promise<T>): Promise<T> {
+  async noteAction<T>(id: string, state: HistoryState, reason: StateReason, act: () => Promise<T>): Promise<T> {
     const [basis, atMs] = [this.#basisOf(id), Date.now()];
     const done = await act();
     if (basis === null || done === false) return done;
-    const finding = { id, basis, ...outcome, worker: null, atMs, foundAtMs: atMs };
+    const finding = { id, basis, state, ...explained(reason), worker: null, atMs, foundAtMs: atMs };
     this.#findings.remember(finding);
     await this.#store([finding]).catch((error: unknown) => this.#warn(error));
     return done;

@@ -5,9 +5,8 @@
 import { requeueHeld } from '../../broker/places/requeue-held.ts';
 import { Fleet } from '../base/fleet.ts';
 import { timeIn } from '../base/message-times.ts';
-import { openRunOf } from '../state/liveness.ts';
 import type { OperationsPorts } from '../base/ports.ts';
-import { Survey } from '../state/evidence.ts';
+import { survey } from '../state/survey.ts';
 
 export type LostRun =
   /** The task was acknowledged early, so its message is gone. */
@@ -20,22 +19,18 @@ export type LostRun =
       readonly requeue: () => Promise<boolean>;
     };
 
-const REPLY_SECONDS = 1;
-const MAX_MESSAGES = 100_000;
-
 /** Returns null unless it is known that the task's worker died, and that no other worker or queue has the task. */
 export async function lostRunOf(ports: OperationsPorts, id: string): Promise<LostRun | null> {
-  const fleet = await Fleet.open(ports, REPLY_SECONDS);
-  const surveyed = await new Survey(ports, fleet, MAX_MESSAGES, await fleet.allQueues()).of([id]);
+  const fleet = await Fleet.open(ports);
+  const { surveyed } = await survey(ports, fleet, [id], { queues: await fleet.allQueues() });
   const { verdict, evidence } = surveyed.get(id) ?? {};
   if (evidence === undefined) return null;
-  const { message, stored, past } = evidence;
+  const { message, run } = evidence;
   if (verdict?.state === 'LOST') return { kind: 'lost' };
   // A held message is PENDING only if its worker is dead.
   if (verdict?.state !== 'PENDING' || message?.place !== 'held' || message.taskName === null) return null;
   // Redis does not say which Python worker holds a message. One that was taken after the death has another holder.
-  const left = openRunOf(past.task(id), stored.startedBy, evidence)?.left;
-  if (message.instance === null && message.since * 1000 > (left?.byMs ?? 0)) return null;
+  if (message.instance === null && message.since * 1000 > (run?.left?.byMs ?? 0)) return null;
   const isDue = (timeIn(message, 'eta')?.getTime() ?? 0) <= Date.now();
   return {
     kind: 'held',

@@ -21,7 +21,9 @@ import { readTaskBody, type TaskBody } from '../../protocol/task-message.ts';
 import { withCommand } from '../../util/values/command-advice.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
-import type { LostRun } from './lost-run.ts';
+import { storedState } from '../state/stored-state.ts';
+import { chordAwaiting, failLostPart } from './lost-part.ts';
+import { lostRunOf, type LostRun } from './lost-run.ts';
 import { whyNeverRan, type NeverRanPorts } from './never-ran.ts';
 import { storedResult } from './ports.ts';
 import {
@@ -130,7 +132,6 @@ export async function planRerun(
     : fromMessage(ports, taskId, message, changes));
   const isEarlier = message !== null || state === RETRY;
   const notes = [LOST_NOTE, ...(isEarlier ? [EARLIER_NOTE] : []), ...plan.notes];
-  const { chordAwaiting, failLostPart } = await import('../history/on-demand.ts');
   const chord = message === null ? await chordAwaiting(ports.operations(), taskId, stored?.groupId ?? null) : null;
   if (chord === null) return { ...plan, lostState: state, notes };
   notes.push(LOST_PART_NOTE, ...(chord.bodyId === undefined ? [UNKNOWN_BODY_NOTE] : []));
@@ -140,13 +141,11 @@ export async function planRerun(
 async function lostRun(ports: RerunPorts, taskId: string): Promise<LostRun | null> {
   // Asking the workers takes seconds, which a bulk rerun must not spend on each task that is known to have ended.
   if (READY_STATES.has((await ports.recorded(taskId))?.state ?? '')) return null;
-  const { lostRunOf } = await import('../history/on-demand.ts');
   return lostRunOf(ports.operations(), taskId);
 }
 
 /** A job whose worker died has no kept failure that says that it is a job. */
 async function refuseJob(ports: RerunPorts, taskId: string): Promise<void> {
-  const { storedState } = await import('../history/on-demand.ts');
   if ((await storedState(ports.operations(), taskId)).isJob) refuse(taskId, JOB_REFUSAL);
 }
 

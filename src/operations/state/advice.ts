@@ -1,5 +1,4 @@
 /** Says what the user can do about the facts that `app.why()` collected. The console has buttons and links instead. */
-import { PURGED_NOTE } from '../../features/history/verdict.ts';
 import { FAILURE, PENDING } from '../../protocol/states.ts';
 import type { Facts, WaitsFor } from './task-location.ts';
 
@@ -54,7 +53,7 @@ export function advice(facts: Facts): string | null {
   if (place === 'ended' && taskState === FAILURE)
     return `See the error: celeriac ${state === FAILURE ? 'result' : 'tasks show'} ${taskId}`;
   if (place === 'ended' && taskState === 'IGNORED') return `If it replaced itself, it may now be ${UNSEEN_STEP}`;
-  if (place !== 'unknown' || facts.note === PURGED_NOTE) return null;
+  if (place !== 'unknown' || facts.reason === 'purged') return null;
   if (gaveUp.length > 0) return 'Search further with a higher --max-messages';
   if (taskState === 'LOST')
     return `The task is lost: send it again (celeriac tasks rerun ${taskId}) or give it up (celeriac queues revoke ${taskId}). Either fails a chord that waits for it. With acks_late, a task survives the death of its worker`;

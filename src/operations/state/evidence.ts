@@ -1,117 +1,81 @@
-/** Collects the evidence for many tasks at once, and derives their states. Each source is asked only if needed. */
-import type { Found } from '../../broker/places/place.ts';
+/**
+ * Stage 1: collects what the sources say about tasks. It asks them in the order in which a task moves through them: the
+ * broker's Redis, the workers, the result backend, and the history.
+ */
+import type { ArrivingMessage, DeferredMessage, Found, HeldMessage, QueuedMessage } from '../../broker/places/place.ts';
 import { Places } from '../../broker/places/places.ts';
+import type { SearchOptions, SearchProgress } from '../../broker/places/search.ts';
 import { HistoryKeys } from '../../features/history/keys.ts';
 import { readPurged } from '../../features/history/purged-tasks.ts';
-import { pause } from '../../util/async/sleep.ts';
+import type { TaskRecord } from '../../features/history/record.ts';
 import type { Fleet } from '../base/fleet.ts';
-import { ABSENT_STATES } from '../base/past.ts';
+import { NO_PAST, type Past } from '../base/past.ts';
 import type { OperationsPorts } from '../base/ports.ts';
-import { storedStates } from './stored-state.ts';
-import { deriveState, nearestMessage, type Evidence, type Verdict } from './derive.ts';
-import { nearestReport, queryTasks } from '../base/worker-reports.ts';
+import { nearestReport, queryTasks, type WorkerReport } from '../base/worker-reports.ts';
+import { livenessOf, type Liveness } from './liveness.ts';
+import { storedStates, type StoredState } from './stored-state.ts';
 
-export interface Surveyed {
-  readonly evidence: Evidence;
-  readonly verdict: Verdict | null;
+export interface Evidence extends Liveness {
+  readonly id: string;
+  readonly stored: StoredState;
+  readonly report: WorkerReport | undefined;
+  readonly message: Found | undefined;
+  /** The lists that were not searched to their end. */
+  readonly gaveUp: readonly SearchProgress[];
+  /** When a message of the task was last purged, if that is remembered. On the clock of Redis. */
+  readonly purgedAtMs: number | undefined;
+  /** The task as the history shows it. */
+  readonly task: TaskRecord | undefined;
+  readonly past: Past;
 }
 
-/** Time for the last events of a task to reach the history, and for a message on the move to arrive. */
-export const CONFIRM_AFTER_MS = 600;
+interface Inquiry {
+  /** The tasks to search for. */
+  readonly ids: readonly string[];
+  readonly search: SearchOptions;
+  /** What the caller has read already. Each task in `stored` gets evidence, even if it is not searched for. */
+  readonly known?: { readonly stored: ReadonlyMap<string, StoredState>; readonly reports: readonly WorkerReport[] };
+  /** For a single task: also asks celeriac workers what it waits for. */
+  readonly isDetailed?: boolean;
+  /** Replaces the whole history. Loading it takes time, so it is read only if it can change a task's location. */
+  readonly excerpt?: () => Promise<Past>;
+}
 
-export class Survey {
-  /** Time spent on searches in Redis so far. */
-  searchMs = 0;
-  readonly #ports: OperationsPorts;
-  readonly #fleet: Fleet;
-  readonly #maxMessages: number;
-  readonly #queues: readonly string[] | undefined;
+/** If a task has several messages, the one closest to running counts. */
+const NEAREST_FIRST: readonly Found['place'][] = ['held', 'arriving', 'queued', 'limited', 'parked', 'dead-letter'];
 
-  /**
-   * @param maxMessages - maximum number of messages to scan in each list
-   * @param queues - the queues to search, if the caller has listed them already
-   */
-  constructor(ports: OperationsPorts, fleet: Fleet, maxMessages: number, queues?: readonly string[]) {
-    this.#queues = queues;
-    this.#ports = ports;
-    this.#fleet = fleet;
-    this.#maxMessages = maxMessages;
-  }
+export const isTaken = (message: Found | undefined): message is HeldMessage | ArrivingMessage =>
+  message?.place === 'held' || message?.place === 'arriving';
 
-  /**
-   * Returns the states of the tasks. A task can move while the sources are asked one after another, so a task that is
-   * newly found nowhere is searched for a second time, in all queues.
-   */
-  async of(ids: readonly string[]): Promise<Map<string, Surveyed>> {
-    if (ids.length === 0) return new Map();
-    const first = await this.#collect(ids, false);
-    const missed = [...first.values()].filter(
-      ({ verdict, evidence: { id, past } }) =>
-        verdict !== null && ABSENT_STATES.has(verdict.state) && verdict.note !== past.task(id)?.note,
-    );
-    if (missed.length === 0) return first;
-    await pause(CONFIRM_AFTER_MS);
-    const again = missed.map(({ evidence }) => evidence.id);
-    return new Map([...first, ...(await this.#collect(again, true))]);
-  }
+export const isWaiting = (message: Found | undefined): message is QueuedMessage | DeferredMessage =>
+  message?.place === 'queued' || message?.place === 'parked' || message?.place === 'limited';
 
-  async #collect(ids: readonly string[], isThorough: boolean): Promise<Map<string, Surveyed>> {
-    const [ports, fleet] = [this.#ports, this.#fleet];
-    const before = await ports.past();
-    const started = isThorough ? [] : ids.filter((id) => before.task(id)?.state === 'STARTED');
-    const running = await queryTasks(fleet, started);
-    const listed = new Set(running.all.map(({ taskId }) => taskId));
-    const stored = await storedStates(ports, ids);
-    const open = ids.filter((id) => {
-      const outcome = stored.get(id)?.outcome ?? null;
-      return !listed.has(id) && (outcome === null || outcome === 'FAILURE' || outcome === 'REVOKED');
-    });
-    const recordedQueues = open.flatMap((id) => before.task(id)?.queue ?? []);
-    const { messages, isSearchComplete } = await this.#search(open, recordedQueues, isThorough);
-    const unplaced = open.filter(
-      (id) => !messages.get(id)?.some(({ place }) => place !== 'held' && place !== 'arriving'),
-    );
-    const others = await queryTasks(fleet, unplaced);
-    for (const [id, state] of await storedStates(ports, unplaced)) stored.set(id, state);
-    const purged = await readPurged(ports.redis, new HistoryKeys(ports.settings.keys), unplaced);
-    const past = await ports.past();
-    const reports = [...running.all, ...others.all];
-    return new Map(
-      [...stored].map(([id, state]) => {
-        const evidence: Evidence = {
-          id,
-          stored: state,
-          report: nearestReport(reports, id),
-          replied: others.replied,
-          message: nearestMessage(messages.get(id) ?? []),
-          isSearchComplete,
-          purgedAtMs: purged.get(id),
-          fleet,
-          past,
-        };
-        return [id, { evidence, verdict: deriveState(evidence) }];
-      }),
-    );
-  }
+export async function collectEvidence(
+  ports: OperationsPorts,
+  fleet: Fleet,
+  { ids, search, known, isDetailed, excerpt }: Inquiry,
+): Promise<{ all: Evidence[]; searchMs: number }> {
+  const [{ redis, settings }, startedAt] = [ports, performance.now()];
+  const { found = [], gaveUp = [] } = ids.length === 0 ? {} : await new Places(redis, settings).find(ids, search);
+  const searchMs = performance.now() - startedAt;
+  const sorted = NEAREST_FIRST.flatMap((place) => found.filter((message) => message.place === place));
+  const messages = new Map(sorted.toReversed().map((message) => [message.taskId, message]));
 
-  async #search(
-    ids: readonly string[],
-    recordedQueues: readonly string[],
-    isThorough: boolean,
-  ): Promise<{ messages: Map<string, Found[]>; isSearchComplete: boolean }> {
-    const messages = new Map<string, Found[]>();
-    if (ids.length === 0) return { messages, isSearchComplete: true };
-    const [{ redis, settings }, fleet] = [this.#ports, this.#fleet];
-    const consumed = await fleet.consumedQueues();
-    const startedAt = performance.now();
-    const queues = this.#queues ?? [
-      ...new Set([...recordedQueues, ...(isThorough ? await fleet.allQueues() : consumed)]),
-    ];
-    const search = { queues, otherQueues: true, maxCount: this.#maxMessages };
-    const { found, gaveUp } = await new Places(redis, settings).find(ids, search);
-    this.searchMs += performance.now() - startedAt;
-    for (const message of found)
-      messages.set(message.taskId ?? '', [...(messages.get(message.taskId ?? '') ?? []), message]);
-    return { messages, isSearchComplete: gaveUp.length === 0 };
-  }
+  const unplaced = new Set(ids.filter((id) => !isWaiting(messages.get(id))));
+  const { all: listed, replied } = await queryTasks(fleet, [...unplaced], isDetailed);
+  const reports = [...(known?.reports ?? []), ...listed];
+  // A task that no longer waits may have ended since the caller read its state.
+  const unread = ids.filter((id) => unplaced.has(id) || !known?.stored.has(id));
+  const states = new Map([...(known?.stored ?? []), ...(await storedStates(ports, unread))]);
+  const purged = await readPurged(redis, new HistoryKeys(settings.keys), [...unplaced]);
+  const isLocated = (id: string): boolean =>
+    !unplaced.has(id) || nearestReport(reports, id) !== undefined || states.get(id)?.outcome === 'SUCCESS';
+  const past = excerpt !== undefined && ids.every(isLocated) ? NO_PAST : await (excerpt ?? ports.past)();
+
+  const all = [...states].map(([id, stored]) => {
+    const [task, message, report] = [past.task(id), messages.get(id), nearestReport(reports, id)];
+    const liveness = livenessOf(task, stored.startedBy, { past, fleet, replied, message });
+    return { id, stored, report, message, gaveUp, purgedAtMs: purged.get(id), task, past, ...liveness };
+  });
+  return { all, searchMs };
 }

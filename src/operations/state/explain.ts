@@ -1,7 +1,8 @@
-/** Turns the facts that `app.why()` collected into two sentences: where the task is, and what the user can do. */
+/** Stage 3: turns a task's state and location into two sentences: where the task is, and what the user can do. */
 import type { SearchProgress } from '../../broker/places/search.ts';
-import { isRevokeNote, PURGED_NOTE } from '../../features/history/verdict.ts';
+import { isRevokeReason } from '../../features/history/verdict.ts';
 import { cutText } from '../../util/values/cut-text.ts';
+import { chordProgress, counted, joined, say, type CountedText, type Text } from '../base/counted-text.ts';
 import { describeNeeded } from '../base/needed-worker.ts';
 import type { Facts, WaitsFor, Whereabouts } from './task-location.ts';
 import { advice } from './advice.ts';
@@ -14,7 +15,13 @@ const MAX_LISTED_HOLDERS = 3;
 /** Maximum number of an error's characters in the summary. The field `exception` has more. */
 const MAX_EXCEPTION_LENGTH = 200;
 
-export function explain(facts: Facts, hasUnsentRerun: boolean): Pick<Whereabouts, 'summary' | 'advice'> {
+export function explain(facts: Facts, hasUnsentRerun: boolean): Whereabouts {
+  const { summary, advice } = sentences(facts, hasUnsentRerun);
+  const { text, counts } = joined([summary]);
+  return { ...facts, summary: text, advice, counts };
+}
+
+function sentences(facts: Facts, hasUnsentRerun: boolean): { summary: Text; advice: string | null } {
   const { taskId, taskName, willBeDiscarded } = facts;
   const subject = `Task ${taskName === null ? taskId : `${taskName}[${taskId}]`}`;
   if (hasUnsentRerun)
@@ -23,11 +30,11 @@ export function explain(facts: Facts, hasUnsentRerun: boolean): Pick<Whereabouts
       advice: `Run it again: celeriac tasks rerun ${taskId}`,
     };
   if (willBeDiscarded === null)
-    return { summary: `${subject} ${where(facts)}${reason(facts)}.`, advice: advice(facts) };
+    return { summary: say`${subject} ${where(facts)}${obstacle(facts)}.`, advice: advice(facts) };
   const fate = willBeDiscarded === 'revoked' ? 'was revoked' : 'has expired';
   const needsPython = facts.waitsFor?.kind === 'consumer' && facts.waitsFor.needs === 'python';
   return {
-    summary: `${subject} ${where(facts)}, but ${fate} and will not run.`,
+    summary: say`${subject} ${where(facts)}, but ${fate} and will not run.`,
     advice:
       willBeDiscarded === 'revoked' && needsPython
         ? 'Start the Python worker without --without-mingle, or it does not learn of the revoke and runs the task'
@@ -35,16 +42,16 @@ export function explain(facts: Facts, hasUnsentRerun: boolean): Pick<Whereabouts
   };
 }
 
-function where(facts: Facts): string {
+function where(facts: Facts): Text {
   const { place, queue, ahead, worker, taskState, deadLetter, resumedAs, waitsFor, exception } = facts;
   const inQueue = queue === null ? '' : ` in queue "${queue}"`;
-  const behind = ahead === null ? '' : ` with ${count(ahead, 'message')} ahead of it`;
+  const behind = ahead === null ? '' : say` with ${counted('ahead', `${count(ahead, 'message')} ahead`, ahead)} of it`;
   const name = worker === null ? 'a Python worker' : `worker ${worker.name}`;
   switch (place) {
     case 'queued':
-      return `is${inQueue}${behind}`;
+      return say`is${inQueue}${behind}`;
     case 'limited':
-      return `is held back${inQueue}${behind}`;
+      return say`is held back${inQueue}${behind}`;
     case 'scheduled':
       if (waitsFor?.kind === 'chord' || waitsFor?.kind === 'task') return 'has not been sent yet';
       return `is scheduled${inQueue}${worker === null ? '' : ` on ${name}`}`;
@@ -60,7 +67,7 @@ function where(facts: Facts): string {
       return `is a dead letter${queue === null ? '' : ` of queue "${queue}"`}: ${deadLetter?.reason ?? ''}`;
     case 'ended':
       if (resumedAs !== null) return `was resumed as job ${resumedAs}`;
-      if (isRevokeNote(facts.note)) return `has ended with state REVOKED: ${asClause(facts.note)}`;
+      if (isRevokeReason(facts.reason)) return `has ended with state REVOKED: ${asClause(facts.note ?? '')}`;
       if (exception !== null) return `has ended with state FAILURE: ${shorten(exception)}`;
       return taskState === 'IGNORED'
         ? 'has ended without an outcome, as after Ignore or replace'
@@ -83,9 +90,10 @@ function health(worker: Facts['worker']): string {
   return worker?.isAlive === false ? ', which is dead' : ', which does not reply';
 }
 
-function notFound({ worker, state, taskState, note, gaveUp }: Facts): string {
-  if (note === PURGED_NOTE) return 'was purged from its queue';
-  if (gaveUp.length > 0) return `was not found before the search gave up ${gaveUp.map(describeProgress).join(' and ')}`;
+function notFound({ worker, state, taskState, reason, gaveUp }: Facts): Text {
+  if (reason === 'purged') return 'was purged from its queue';
+  if (gaveUp.length > 0)
+    return say`was not found before the search gave up ${joined(gaveUp.map(describeProgress), ' and ')}`;
   if (worker !== null && taskState === 'LOST') return `was lost: worker ${worker.name} died while it ran the task`;
   if (worker !== null)
     return `was started by worker ${worker.name}, which ${worker.isAlive === true ? 'no longer has it' : 'is gone'}`;
@@ -94,12 +102,14 @@ function notFound({ worker, state, taskState, note, gaveUp }: Facts): string {
 }
 
 /** Describes how far a search got, such as `after 1,000 messages of queue "celery"`. Also used for progress output. */
-export function describeProgress({ place, queue, looked }: SearchProgress): string {
+export function describeProgress({ place, queue, looked }: SearchProgress): CountedText {
   const among = place === 'dead-letter' ? 'the dead letters' : 'the unacknowledged messages';
-  return `after ${count(looked, 'message')} of ${queue === null ? among : `queue "${queue}"`}`;
+  const kind = place === 'dead-letter' ? 'searched-dead-letters' : 'searched';
+  const messages = counted(kind, count(looked, 'message'), looked, queue === null ? [] : [queue]);
+  return say`after ${messages} of ${queue === null ? among : `queue "${queue}"`}`;
 }
 
-function reason({ waitsFor, consumers, taskName }: Facts): string {
+function obstacle({ waitsFor, consumers, taskName }: Facts): Text {
   switch (waitsFor?.kind) {
     case 'consumer': {
       if (waitsFor.needs === undefined) return ', and no responding worker consumes this queue';
@@ -121,7 +131,7 @@ function reason({ waitsFor, consumers, taskName }: Facts): string {
     case 'turn':
       return `, and waits for ${waitsFor.key === null ? 'its turn' : `the turn of key "${waitsFor.key}"`}`;
     case 'limit':
-      return `, and waits for ${limit(waitsFor)}`;
+      return say`, and waits for ${limit(waitsFor)}`;
     case 'unique':
       if (waitsFor.isJoined === true)
         return `, and waits for the outcome of task ${waitsFor.holder}, which it has joined under the unique key "${waitsFor.key}"`;
@@ -129,7 +139,7 @@ function reason({ waitsFor, consumers, taskName }: Facts): string {
     case 'task':
       return `: it follows task ${waitsFor.taskId}`;
     case 'chord':
-      return `: ${chord(waitsFor)}`;
+      return say`: ${chord(waitsFor)}`;
     case 'job-resume':
     case 'recovery':
     case undefined:
@@ -137,37 +147,39 @@ function reason({ waitsFor, consumers, taskName }: Facts): string {
   }
 }
 
-function limit({ reason, name, key, concurrency, running, reserved, holders, rate }: Of<'limit'>): string {
+function limit({ reason, name, key, concurrency, running, reserved, holders, rate }: Of<'limit'>): Text {
   if (reason === 'token') return 'a worker with a free slot whose rate_limit lets it start';
   if (reason === 'unsorted') return 'an earlier message that a worker has taken, and that may have the same key';
-  const named = (state: 'running' | 'reserved', total: number): string => {
+  const named = (state: 'running' | 'reserved', total: number): Text => {
     const ids = holders.flatMap((holder) => (holder.state === state && holder.taskId !== null ? [holder.taskId] : []));
     const listed = ids.slice(0, MAX_LISTED_HOLDERS);
-    const more = total > listed.length ? ` and ${total - listed.length} more` : '';
-    return listed.length === 0 ? '' : `${total === 1 ? 'task' : 'tasks'} ${listed.join(', ')}${more}`;
+    const more = total > listed.length ? say` and ${counted(state, `${total - listed.length} more`, total)}` : '';
+    return listed.length === 0 ? '' : say`${total === 1 ? 'task' : 'tasks'} ${listed.join(', ')}${more}`;
   };
   const [runningTasks, reservedTasks] = [named('running', running), named('reserved', reserved)];
+  const reservedFor = reservedTasks && say` for ${reservedTasks}`;
   const allows = [
-    ...(concurrency === null ? [] : [`${running} of ${concurrency} running`]),
-    ...(reserved === 0 ? [] : [`${reserved} reserved${reservedTasks && ` for ${reservedTasks}`}`]),
+    ...(concurrency === null ? [] : [counted('running', `${running} of ${concurrency} running`, running)]),
+    ...(reserved === 0 ? [] : [say`${counted('reserved', `${reserved} reserved`, reserved)}${reservedFor}`]),
     ...(rate === null ? [] : [`rate ${rate}`]),
   ];
-  const usedBy = runningTasks && `, used by ${runningTasks}`;
-  return `limit "${name}"${key === null ? '' : ` of key "${key}"`} (${allows.join(', ')})${usedBy}`;
+  const usedBy = runningTasks && say`, used by ${runningTasks}`;
+  return say`limit "${name}"${key === null ? '' : ` of key "${key}"`} (${joined(allows, ', ')})${usedBy}`;
 }
 
-function chord({ groupId, size, ended, missing }: Of<'chord'>): string {
-  const named = missing
+function chord({ groupId, size, ended, missing }: Of<'chord'>): Text {
+  const named: Text[] = missing
     .slice(0, MAX_LISTED_PARTS)
     .map(
       ({ taskId, place, state }) =>
         `${taskId} (${state === 'LOST' || state === 'IGNORED' ? state.toLowerCase() : place})`,
     );
   const notFoundCount = size === null ? 0 : size - ended - missing.length;
-  if (missing.length > MAX_LISTED_PARTS) named.push(`${missing.length - MAX_LISTED_PARTS} more`);
+  const more = missing.slice(MAX_LISTED_PARTS).map(({ taskId }) => taskId);
+  if (more.length > 0) named.push(counted('tasks', `${more.length} more`, more.length, more));
   if (notFoundCount > 0) named.push(`${count(notFoundCount, 'part')} that cannot be found`);
-  const progress = size === null ? '' : ` has ${ended} of ${size} parts and`;
-  return `chord ${groupId}${progress} ${named.length === 0 ? 'is being completed' : `waits for ${named.join(', ')}`}`;
+  const progress = size === null ? '' : say` has ${chordProgress(groupId, ended, size)} and`;
+  return say`chord ${groupId}${progress} ${named.length === 0 ? 'is being completed' : say`waits for ${joined(named, ', ')}`}`;
 }
 
 function count(number: number, noun: string): string {

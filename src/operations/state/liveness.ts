@@ -1,4 +1,4 @@
-/** Finds the worker that had a task last, and what has become of that worker. */
+/** Finds the workers that have or had a task, and whether they are alive. Liveness enters the evidence only here. */
 import type { Found } from '../../broker/places/place.ts';
 import type { TaskRecord, TaskStep } from '../../features/history/record.ts';
 import { senderOf, type Departure, type WorkerProcess } from '../../features/history/roster.ts';
@@ -17,6 +17,12 @@ export interface Run {
   readonly left: { readonly afterMs: number; readonly byMs: number } | null;
 }
 
+export interface Liveness {
+  readonly run: Run | null;
+  /** The celeriac worker that has taken the task's message. `isAlive` is what its lease says. */
+  readonly holder: { readonly node: string; readonly isAlive: boolean; readonly hasReplied: boolean } | undefined;
+}
+
 interface Sources {
   readonly past: Past;
   readonly fleet: Pick<Fleet, 'members' | 'hasMailbox'>;
@@ -28,10 +34,16 @@ interface Sources {
 /** Age beyond which a worker's entry in the roster says nothing about now, because no manager has renewed it. */
 const FRESH_MS = 60_000;
 
-/**
- * Returns the run for which no outcome is known, or null if the task was last seen elsewhere.
- * @param startedBy - the worker named in the stored state STARTED
- */
+/** @param startedBy - the worker named in the stored state STARTED */
+export function livenessOf(task: TaskRecord | undefined, startedBy: string | null, sources: Sources): Liveness {
+  const { fleet, message, replied } = sources;
+  const instance = message?.place === 'held' || message?.place === 'arriving' ? message.instance : null;
+  const member = fleet.members.find((each) => each.instance === instance);
+  const holder = member && { node: member.node, isAlive: member.isAlive, hasReplied: replied.has(member.node) };
+  return { run: openRunOf(task, startedBy, sources), holder };
+}
+
+/** Returns the run for which no outcome is known, or null if the task was last seen elsewhere. */
 export function openRunOf(
   task: TaskRecord | undefined,
   startedBy: string | null,

@@ -1,14 +1,14 @@
 /**
- * Corrects the states of tasks whose events have stopped. Events can be lost, and some outcomes have none, so such a
- * task is checked against its result, its message and the workers. If they contradict its events, that is a finding.
+ * Stage 4: corrects the history for tasks whose events have stopped. Events can be lost, and some outcomes have none,
+ * so such a task is surveyed. If the verdict contradicts its events, that is a finding.
  */
 import type { Finding } from '../../features/history/findings.ts';
 import { OPEN_STATES, type TaskRecord } from '../../features/history/record.ts';
-import { PURGED_NOTE } from '../../features/history/verdict.ts';
+import { isSameVerdict } from '../../features/history/verdict.ts';
 import { Fleet } from '../base/fleet.ts';
 import { ABSENT_STATES } from '../base/past.ts';
 import type { OperationsPorts } from '../base/ports.ts';
-import { Survey, type Surveyed } from './evidence.ts';
+import { survey, type Surveyed } from './survey.ts';
 
 export interface CheckerPorts {
   readonly operations: OperationsPorts;
@@ -21,7 +21,6 @@ export interface CheckerPorts {
 
 /** Time without an event after which a task is checked. Most tasks have finished by then. */
 export const QUIET_MS = 2000;
-const REPLY_SECONDS = 1;
 /** After a search in Redis, the next one waits this many times as long as it took, which bounds the load on Redis. */
 const SEARCH_PAUSE_FACTOR = 20;
 
@@ -90,18 +89,18 @@ export class StateChecker {
   }
 
   /** Returns the time that the searches took. */
-  async #check(ids: readonly string[], maxMessages: number): Promise<number> {
+  async #check(ids: readonly string[], maxCount: number): Promise<number> {
     const { operations, basisOf, onFindings } = this.#ports;
     const bases = new Map(ids.map((id) => [id, basisOf(id)]));
     for (const id of ids) this.#checkedAt.set(id, Date.now());
-    const survey = new Survey(operations, await Fleet.open(operations, REPLY_SECONDS), maxMessages);
-    const findings = [...(await survey.of(ids))].flatMap(([id, surveyed]) => {
+    const { surveyed, searchMs } = await survey(operations, await Fleet.open(operations), ids, { maxCount });
+    const findings = [...surveyed].flatMap(([id, each]) => {
       const basis = basisOf(id);
       // An event that has arrived in the meantime is newer than the evidence.
-      return basis === null || basis !== bases.get(id) ? [] : (findingOf(surveyed, basis) ?? []);
+      return basis === null || basis !== bases.get(id) ? [] : (findingOf(each, basis) ?? []);
     });
     await onFindings(findings);
-    return survey.searchMs;
+    return searchMs;
   }
 }
 
@@ -122,19 +121,16 @@ function isDue(task: TaskRecord, checkedAt: number | undefined, now: number, max
 }
 
 /** Returns null if the verdict adds nothing to what the history shows. */
-function findingOf(
-  { verdict, evidence: { id, stored, report, purgedAtMs, past } }: Surveyed,
-  basis: string,
-): Finding | null {
-  const task = past.task(id);
+function findingOf({ verdict, evidence }: Surveyed, basis: string): Finding | null {
+  const { id, stored, report, purgedAtMs, task, past } = evidence;
   if (verdict === null || task === undefined) return null;
-  const { state, worker, note } = verdict;
+  const { state, reason, note } = verdict;
   const foundAtMs = Date.now();
   const confirmsRun = note === null && report?.place === 'running' && past.hasGap(task.recordedAtMs ?? 0, foundAtMs);
-  if (state === task.state && note === (task.note ?? null) && !confirmsRun) return null;
+  if (isSameVerdict(verdict, task) && !confirmsRun) return null;
   const isStored = state === stored.state;
-  const knownAtMs = isStored ? stored.doneAtMs : note === PURGED_NOTE ? purgedAtMs : null;
+  const knownAtMs = isStored ? stored.doneAtMs : reason === 'purged' ? purgedAtMs : null;
   const atMs = Math.round(Math.min(knownAtMs ?? foundAtMs, foundAtMs));
   const error = isStored && stored.exception !== null && { exception: stored.exception };
-  return { id, basis, state, worker, note, atMs, foundAtMs, ...error };
+  return { id, basis, ...verdict, atMs, foundAtMs, ...error };
 }

@@ -8,7 +8,7 @@ import { HistoryKeys } from '../../features/history/keys.ts';
 import { Marks } from '../../features/history/marks.ts';
 import { maskedText } from '../../features/history/masking.ts';
 import type { HistoryState } from '../../features/history/record.ts';
-import { revokeNote } from '../../features/history/verdict.ts';
+import { isRevokeReason, type StateReason } from '../../features/history/verdict.ts';
 import { factsOf } from '../../features/jobs/store/facts.ts';
 import { jobKeysAt } from '../../features/jobs/store/keys.ts';
 import { statusOf, type JobStatus } from '../../features/jobs/store/status.ts';
@@ -31,7 +31,7 @@ export interface StoredState {
   /** The error of a failed task, with secrets masked. */
   readonly exception: string | null;
   /** Why the task is REVOKED, unless it was simply revoked. */
-  readonly revokeNote: string | null;
+  readonly revokeReason: StateReason | null;
   /** True if celeriac has a record of it as a job. */
   readonly isJob: boolean;
   readonly resumedAs: string | null;
@@ -51,7 +51,7 @@ const NO_STATE: StoredState = {
   outcome: null,
   doneAtMs: null,
   exception: null,
-  revokeNote: null,
+  revokeReason: null,
   isJob: false,
   resumedAs: null,
   startedBy: null,
@@ -89,9 +89,9 @@ export async function storedStates(ports: Ports, ids: readonly string[]): Promis
       else if (!(meta instanceof DecodeError)) throw meta;
     }
   }
-  const expired = ids.filter((id) => states.get(id)?.revokeNote === revokeNote('expired'));
+  const expired = ids.filter((id) => states.get(id)?.revokeReason === 'expired');
   const revoked = await new Marks(ports.redis, new HistoryKeys(ports.settings.keys)).read('revoked', expired);
-  for (const id of revoked.keys()) states.set(id, { ...(states.get(id) as StoredState), revokeNote: null });
+  for (const id of revoked.keys()) states.set(id, { ...(states.get(id) as StoredState), revokeReason: null });
   return states;
 }
 
@@ -100,13 +100,14 @@ function stateOf(meta: TaskMeta, job: StoredJob | undefined, { config }: Ports):
   const status = job === undefined ? null : statusOf(factsOf(job, meta, null), Date.now());
   const ready = READY_STATES.has(state) ? (state as HistoryState) : null;
   const error = state === FAILURE ? readWireException(result) : null;
+  const cause = state === REVOKED ? [readWireException(result)?.exc_message].flat()[0] : null;
   return {
     state,
     taskName: textOrNull(extra['name']) ?? textOrNull(job?.meta?.task_name),
     outcome: state === IGNORED ? 'IGNORED' : ((status === null ? null : JOB_OUTCOMES[status]) ?? ready),
     doneAtMs: dateDone === null ? null : (parseIso8601(dateDone)?.epochMs ?? null),
     exception: error === null ? null : maskedText(exceptionRepr(error), MAX_TEXT_LENGTH, config.celeriacSecretNames),
-    revokeNote: state === REVOKED ? revokeNote([readWireException(result)?.exc_message].flat()[0]) : null,
+    revokeReason: isRevokeReason(cause) ? cause : null,
     isJob: job?.record != null,
     resumedAs: job?.record?.resumedAs ?? null,
     startedBy: state === STARTED && isObjectNotArray(result) ? textOrNull(result['hostname']) : null,

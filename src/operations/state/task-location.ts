@@ -1,6 +1,8 @@
 /** Types for the result of `app.why(id)`, which reports where a task is and what it is waiting for. */
 import type { SearchProgress } from '../../broker/places/search.ts';
 import type { HistoryState } from '../../features/history/record.ts';
+import type { StateReason } from '../../features/history/verdict.ts';
+import type { CountedPhrase } from '../base/counted-text.ts';
 import type { TASK_PLACES } from '../base/task-places.ts';
 
 /**
@@ -124,6 +126,8 @@ export interface Whereabouts {
   readonly place: TaskPlace;
   /** One sentence that says where the task is and what it is waiting for. */
   readonly summary: string;
+  /** The numbers in `summary`, each with what it counts. */
+  readonly counts: readonly CountedPhrase[];
   /** A suggested action, or null if none is needed. */
   readonly advice: string | null;
   /** The Celery state in the result backend, or null if there is none. It is PENDING if nothing is stored. */
@@ -132,6 +136,8 @@ export interface Whereabouts {
   readonly taskState: HistoryState | null;
   /** One sentence that says how `taskState` is known, unless an event has reported it. */
   readonly note: string | null;
+  /** The meaning of `note` as a code, such as `purged` or `worker-died`. */
+  readonly reason: StateReason | null;
   /** The error of a failed task, with secrets masked. */
   readonly exception: string | null;
   /** The task's queue, or null if it is not known. */
@@ -157,7 +163,7 @@ export interface Whereabouts {
 }
 
 /** The collected facts about a task, from which `summary` and `advice` are generated. */
-export type Facts = Omit<Whereabouts, 'summary' | 'advice'>;
+export type Facts = Omit<Whereabouts, 'summary' | 'counts' | 'advice'>;
 
 /** Options of `app.why()`, which limit how long it searches. */
 export interface WhyOptions {

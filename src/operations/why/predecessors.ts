@@ -5,7 +5,7 @@ import { blockerOf } from '../../features/admission/unique/uniques.ts';
 import type { Fleet } from '../base/fleet.ts';
 import type { Past } from '../base/past.ts';
 import type { OperationsPorts } from '../base/ports.ts';
-import { Survey, type Surveyed } from '../state/evidence.ts';
+import { survey, type Surveyed } from '../state/survey.ts';
 import type { TaskPlace, WaitsFor } from '../state/task-location.ts';
 import { WorkflowSearch } from '../workflow/workflow-search.ts';
 
@@ -37,7 +37,7 @@ export async function predecessorsOf(
   const ids =
     chord === undefined ? [...(graph.nodes.get(id)?.after ?? [])] : graph.partsOf(chord[0]).map((part) => part.id);
   const open = ids.filter((each) => chord?.[1].counted.has(each) !== true);
-  const surveyed = await new Survey(ports, fleet, options.maxCount ?? Infinity, options.queues).of(open);
+  const { surveyed } = await survey(ports, fleet, open, options);
   const missing = await Promise.all(
     [...surveyed]
       .filter(([, { verdict }]) => verdict?.state !== 'SUCCESS')

@@ -1,40 +1,28 @@
-/**
- * Implements `app.why()`, which locates a task without changing anything. It checks the sources in the order in which
- * a task moves through them: the broker's Redis, the workers, the result backend, and the history.
- */
+/** Implements `app.why()`, which describes where the evidence places a task, and finds out what it waits for. */
 import { revokedStore } from '../../broker/control/revoked-store.ts';
 import { ANY_PYTHON_TASK } from '../../broker/holding/needs.ts';
 import { PausedQueues } from '../../broker/places/paused-queues.ts';
-import {
-  neededTask,
-  type ArrivingMessage,
-  type DeferredMessage,
-  type Found,
-  type HeldMessage,
-  type QueuedMessage,
-} from '../../broker/places/place.ts';
-import { Places } from '../../broker/places/places.ts';
+import { neededTask, type DeferredMessage, type Found, type QueuedMessage } from '../../broker/places/place.ts';
 import { LONG_EXPIRED } from '../../broker/places/reschedule.ts';
-import type { SearchOptions, SearchProgress } from '../../broker/places/search.ts';
+import type { SearchOptions } from '../../broker/places/search.ts';
 import { MAX_TEXT_LENGTH } from '../../features/history/changes.ts';
 import { HistoryKeys } from '../../features/history/keys.ts';
 import { maskedText } from '../../features/history/masking.ts';
-import { readPurged } from '../../features/history/purged-tasks.ts';
-import { PURGED_NOTE } from '../../features/history/verdict.ts';
 import { PENDING, REVOKED, SUCCESS } from '../../protocol/states.ts';
 import { pause } from '../../util/async/sleep.ts';
+import { collectEvidence, isTaken, isWaiting, type Evidence } from '../state/evidence.ts';
 import { explain } from '../state/explain.ts';
 import { Fleet } from '../base/fleet.ts';
 import { timeIn } from '../base/message-times.ts';
-import { openRunOf, type Run } from '../state/liveness.ts';
-import { ABSENT_STATES, NO_PAST, type Past } from '../base/past.ts';
+import type { Run } from '../state/liveness.ts';
+import { ABSENT_STATES, type Past } from '../base/past.ts';
 import type { OperationsPorts } from '../base/ports.ts';
+import { CONFIRM_AFTER_MS, MAX_MESSAGES } from '../state/survey.ts';
 import { predecessorsOf } from './predecessors.ts';
 import { QueueConsumers } from './queue-consumers.ts';
-import { nearestReport, queryWorkers, schedulerOf } from '../base/worker-reports.ts';
-import { storedState, type StoredState } from '../state/stored-state.ts';
-import { CONFIRM_AFTER_MS } from '../state/evidence.ts';
-import { deriveState, nearestMessage, type Evidence, type Verdict } from '../state/derive.ts';
+import { schedulerOf } from '../base/worker-reports.ts';
+import type { StoredState } from '../state/stored-state.ts';
+import { deriveState, type Verdict } from '../state/derive.ts';
 import type { Facts, WaitsFor, Whereabouts, WhyOptions } from '../state/task-location.ts';
 import { slotOrToken, waitReason, type Waiting } from './wait-reason.ts';
 
@@ -47,31 +35,16 @@ type Located = Pick<Facts, 'place'> & Partial<Facts>;
 const MAX_ATTEMPTS = 3;
 const FINAL_STATES: ReadonlySet<string> = new Set(['SUCCESS', 'FAILURE', 'REVOKED', 'RESUMED']);
 
-const NO_FACTS = {
-  taskName: null,
-  state: null,
-  taskState: null,
-  note: null,
-  exception: null,
-  queue: null,
-  ahead: null,
-  consumers: null,
-  worker: null,
-  waitsFor: null,
-  willBeDiscarded: null,
-  deadLetter: null,
-  resumedAs: null,
-} as const;
+const NO_DETAILS = { ahead: null, consumers: null, worker: null, waitsFor: null, willBeDiscarded: null };
 
 export async function why(ports: OperationsPorts, taskId: string, options: WhyOptions = {}): Promise<Whereabouts> {
-  const { maxMessages = 100_000, timeout = 1 } = options;
+  const { maxMessages = MAX_MESSAGES, timeout = 1 } = options;
   if (typeof taskId !== 'string' || taskId === '') throw new TypeError('why() needs the id of a task');
   if (!(Number.isInteger(maxMessages) && maxMessages > 0))
     throw new TypeError(`maxMessages must be a whole number from 1, not ${String(maxMessages)}`);
   const locator = new TaskLocator(ports, await Fleet.open(ports, timeout), taskId, { ...options, maxMessages });
-  const located = await locator.locate();
-  const facts = { taskId, ...NO_FACTS, ...located, gaveUp: located.place === 'unknown' ? locator.gaveUp : [] };
-  return { ...facts, ...explain(facts, await hasUnsentRerun(ports, facts)) };
+  const facts = await locator.locate();
+  return explain(facts, await hasUnsentRerun(ports, facts));
 }
 
 /** True if a client has reset the task's result for a rerun, and has not sent the task. */
@@ -81,9 +54,7 @@ async function hasUnsentRerun({ redis, settings }: OperationsPorts, { taskId, pl
 }
 
 class TaskLocator {
-  gaveUp: readonly SearchProgress[] = [];
   readonly #ports: OperationsPorts;
-  readonly #places: Places;
   readonly #fleet: Fleet;
   readonly #id: string;
   readonly #options: WhyOptions;
@@ -92,7 +63,6 @@ class TaskLocator {
 
   constructor(ports: OperationsPorts, fleet: Fleet, id: string, options: WhyOptions) {
     this.#ports = ports;
-    this.#places = new Places(ports.redis, ports.settings);
     this.#fleet = fleet;
     this.#id = id;
     this.#options = options;
@@ -106,7 +76,7 @@ class TaskLocator {
     };
   }
 
-  async locate(): Promise<Located> {
+  async locate(): Promise<Facts> {
     for (let attempt = 1; ; attempt += 1) {
       const located = await this.#attempt(attempt === MAX_ATTEMPTS);
       // A failed or revoked task may since have been sent again under the same id. The first attempt searches only the
@@ -123,30 +93,18 @@ class TaskLocator {
   /**
    * Runs one search attempt. Returns null if the task was not found or has moved, so that another attempt may find it.
    */
-  async #attempt(isLast: boolean): Promise<Located | null> {
-    const { found, gaveUp } = await this.#places.find([this.#id], this.#search);
-    this.gaveUp = gaveUp;
-    const message = nearestMessage(found);
-    const isWaiting = message?.place === 'queued' || message?.place === 'parked' || message?.place === 'limited';
-    const [id, fleet] = [this.#id, this.#fleet];
-    const { all, replied } = isWaiting ? { all: [], replied: new Set<string>() } : await queryWorkers(fleet, id);
-    const [report, stored] = [nearestReport(all, id), await storedState(this.#ports, id)];
-    // Loading the history takes time, so it is read only if it can change the answer.
-    const past = isWaiting || report !== undefined || stored.outcome === SUCCESS ? NO_PAST : await this.#past();
-    const { redis, settings } = this.#ports;
-    const purged = await readPurged(redis, new HistoryKeys(settings.keys), past === NO_PAST ? [] : [id]);
-    const [isSearchComplete, purgedAtMs] = [gaveUp.length === 0, purged.get(id)];
-    const evidence = { id, stored, report, replied, message, isSearchComplete, purgedAtMs, fleet, past };
-    const verdict = deriveState(evidence);
-    const run = openRunOf(past.task(id), stored.startedBy, evidence);
-    const located = isWaiting
+  async #attempt(isLast: boolean): Promise<Facts | null> {
+    const inquiry = { ids: [this.#id], search: this.#search, isDetailed: true, excerpt: this.#past };
+    const evidence = (await collectEvidence(this.#ports, this.#fleet, inquiry)).all[0] as Evidence;
+    const [{ message, stored, gaveUp }, verdict] = [evidence, deriveState(evidence)];
+    const located = isWaiting(message)
       ? await this.#waiting(message, stored)
       : (fromReport(evidence, verdict) ??
         ended(evidence, verdict, this.#ports) ??
-        (message === undefined || message.place === 'dead-letter'
-          ? await this.#withoutMessage(evidence, verdict, run, isLast)
-          : await this.#taken(message, evidence, run, isLast)));
-    return located && { ...factsIn(evidence, verdict), ...located };
+        (isTaken(message)
+          ? await this.#taken(message, evidence, isLast)
+          : await this.#withoutMessage(evidence, verdict, isLast)));
+    return located && { ...factsIn(evidence, verdict), ...located, gaveUp: located.place === 'unknown' ? gaveUp : [] };
   }
 
   /** Describes a task whose message is waiting in Redis and has not been taken by a worker. */
@@ -185,19 +143,13 @@ class TaskLocator {
   }
 
   /** Locates a task whose message was taken by a worker according to Redis, although no worker lists it. */
-  async #taken(
-    message: HeldMessage | ArrivingMessage,
-    { replied }: Evidence,
-    run: Run | null,
-    isLast: boolean,
-  ): Promise<Located | null> {
-    const member = this.#fleet.members.find(({ instance }) => instance === message.instance);
-    if (member !== undefined) {
+  async #taken(message: Found, { holder, run }: Evidence, isLast: boolean): Promise<Located | null> {
+    if (holder !== undefined) {
       // A lease outlasts a killed worker, so only a reply shows that the worker is alive.
-      const worker = { name: member.node, isAlive: member.isAlive && (replied.has(member.node) || null) };
-      if (!member.isAlive) return { place: 'reserved', worker, waitsFor: { kind: 'recovery' } };
-      const place = run?.hasStarted === true && run.worker === member.node ? 'running' : 'reserved';
-      return replied.has(member.node) && !isLast ? null : { place, worker };
+      const worker = { name: holder.node, isAlive: holder.isAlive && (holder.hasReplied || null) };
+      if (!holder.isAlive) return { place: 'reserved', worker, waitsFor: { kind: 'recovery' } };
+      const place = run?.hasStarted === true && run.worker === holder.node ? 'running' : 'reserved';
+      return holder.hasReplied && !isLast ? null : { place, worker };
     }
     const until = timeIn(message, 'eta');
     const scheduler = until === null ? null : await schedulerOf(this.#fleet, this.#id);
@@ -211,15 +163,10 @@ class TaskLocator {
   }
 
   /** Locates a task that has no message, is not listed by any worker and has not finished. */
-  async #withoutMessage(
-    { past }: Evidence,
-    verdict: Verdict | null,
-    run: Run | null,
-    isLast: boolean,
-  ): Promise<Located | null> {
+  async #withoutMessage(evidence: Evidence, verdict: Verdict | null, isLast: boolean): Promise<Located | null> {
+    const { past, run, task: recorded } = evidence;
     if ((run?.status === 'alive' || run?.status === 'silent') && verdict?.state !== 'IGNORED')
       return { place: run.hasStarted ? 'running' : 'reserved', worker: workerOf(run) };
-    const recorded = past.task(this.#id);
     if (!isLast) {
       // The task may have ended a moment ago, and its last event may still be on its way.
       if (verdict !== null && ABSENT_STATES.has(verdict.state) && verdict.state !== recorded?.state)
@@ -260,7 +207,7 @@ function ended({ message, stored }: Evidence, verdict: Verdict | null, { config 
     return { place: 'dead-letter', deadLetter: { id: message.deadLetterId, reason } };
   }
   // A purged task has no outcome for its caller, and its place has always been `unknown`.
-  if (verdict?.note === PURGED_NOTE && stored.outcome === null) return { place: 'unknown' };
+  if (verdict?.reason === 'purged' && stored.outcome === null) return { place: 'unknown' };
   return FINAL_STATES.has(verdict?.state ?? '') ? { place: 'ended' } : null;
 }
 
@@ -268,15 +215,19 @@ function workerOf({ worker: name, status }: Run): NonNullable<Facts['worker']> {
   return { name, isAlive: status === 'alive' || status === 'silent' ? null : status === 'replies' };
 }
 
-function factsIn({ id, stored, message, report, past }: Evidence, verdict: Verdict | null): Partial<Facts> {
-  const recorded = past.task(id);
+function factsIn(evidence: Evidence, verdict: Verdict | null): Omit<Facts, 'place' | 'gaveUp'> {
+  const { id, stored, message, report, task } = evidence;
   return {
+    taskId: id,
+    taskName: report?.taskName ?? message?.taskName ?? stored.taskName ?? task?.name ?? null,
     state: stored.state,
     taskState: verdict?.state ?? null,
     note: verdict?.note ?? null,
-    exception: verdict?.state === 'FAILURE' ? (stored.exception ?? recorded?.exception ?? null) : null,
-    taskName: report?.taskName ?? message?.taskName ?? stored.taskName ?? recorded?.name ?? null,
+    reason: verdict?.reason ?? null,
+    exception: verdict?.state === 'FAILURE' ? (stored.exception ?? task?.exception ?? null) : null,
     queue: message?.queue || null,
+    ...NO_DETAILS,
+    deadLetter: null,
     resumedAs: stored.resumedAs,
   };
 }

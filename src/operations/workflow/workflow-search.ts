@@ -20,7 +20,7 @@ import { base64Forms, bodyOf, relationTo } from '../../canvas/unsent-ids.ts';
 import type { Past } from '../base/past.ts';
 import type { OperationsPorts } from '../base/ports.ts';
 import { storedStates, type StoredState } from '../state/stored-state.ts';
-import { activeTasks, queryWorkers } from '../base/worker-reports.ts';
+import { activeTasks, queryTasks } from '../base/worker-reports.ts';
 import { MAX_NODES, WorkflowGraph } from './workflow-graph.ts';
 
 const MAX_ROUNDS = 5;
@@ -170,7 +170,8 @@ export class WorkflowSearch {
 
   async #askWorkers(id: string): Promise<void> {
     const { graph } = this;
-    for (const { taskId, taskName: name, groupId, relation, followers } of (await queryWorkers(this.#fleet, id)).all) {
+    const { all } = await queryTasks(this.#fleet, [id], true);
+    for (const { taskId, taskName: name, groupId, relation, followers } of all) {
       graph.add({ id: taskId, name, groupId });
       for (const follower of followers) graph.add(follower);
       // Workers of earlier releases list no followers.

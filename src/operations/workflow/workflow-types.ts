@@ -1,10 +1,13 @@
 /** Types for the result of `app.history.workflow(id)`. */
 import type { HistoryState } from '../../features/history/record.ts';
+import type { CountedPhrase } from '../base/counted-text.ts';
 
 /** Something that no source knows. */
 export interface Unknown {
   /** One sentence that says what is not known. */
   readonly text: string;
+  /** The numbers in `text` that count known tasks. */
+  readonly counts?: readonly CountedPhrase[];
   /** The setting that would provide it, if there is one. */
   readonly setting: string | null;
 }
@@ -55,6 +58,8 @@ export interface WorkflowChord {
 export interface Workflow {
   /** One sentence that says what the workflow waits for. */
   readonly summary: string;
+  /** The numbers in `summary`, each with what it counts. */
+  readonly counts: readonly CountedPhrase[];
   /** The graph's nodes. The `after` field of each task gives its edges. */
   readonly tasks: readonly WorkflowTask[];
   /** The progress of each chord in the workflow. */

@@ -2,23 +2,22 @@
 import { HistoryKeys } from '../../features/history/keys.ts';
 import { Marks } from '../../features/history/marks.ts';
 import { pluralize } from '../../util/values/pluralize.ts';
+import { chordProgress, counted, joined, say, type CountedText, type Text } from '../base/counted-text.ts';
 import { Fleet } from '../base/fleet.ts';
 import type { OperationsPorts } from '../base/ports.ts';
-import { Survey, type Surveyed } from '../state/evidence.ts';
+import { MAX_MESSAGES, survey, type Surveyed } from '../state/survey.ts';
 import type { Node, WorkflowGraph } from './workflow-graph.ts';
 import { WorkflowSearch } from './workflow-search.ts';
 import type { Unknown, Workflow, WorkflowChord, WorkflowTask } from './workflow-types.ts';
 
 const MAX_TASKS = 500;
-const MAX_MESSAGES = 100_000;
-const REPLY_SECONDS = 1;
 /** Maximum number of blocking tasks that the summary names. */
 const MAX_NAMED = 3;
 const LOST_PART_NOTE = 'Its first run was lost with its worker, so its chord has counted it as failed.';
 
 export async function workflow(ports: OperationsPorts, id: string): Promise<Workflow> {
   if (typeof id !== 'string' || id === '') throw new TypeError('workflow() needs the id of a task');
-  const [fleet, past] = await Promise.all([Fleet.open(ports, REPLY_SECONDS), ports.past()]);
+  const [fleet, past] = await Promise.all([Fleet.open(ports), ports.past()]);
   const queues = await fleet.allQueues();
   const search = new WorkflowSearch(ports, fleet, { queues, otherQueues: true, maxCount: MAX_MESSAGES });
   await search.run(id, past);
@@ -31,7 +30,8 @@ export async function workflow(ports: OperationsPorts, id: string): Promise<Work
     all.toSorted((a, b) => isCentral(b) - isCentral(a) || isDone(a) - isDone(b)).slice(0, MAX_TASKS),
   );
   const nodes = all.filter((node) => kept.has(node));
-  const surveyed = await new Survey(ports, fleet, MAX_MESSAGES, queues).of(nodes.map((node) => node.id));
+  const ids = nodes.map((node) => node.id);
+  const { surveyed } = await survey(ports, fleet, ids, { queues });
   const chords = chordsOf(graph);
   const partIds = nodes.flatMap((node) => (node.groupId === null ? [] : node.id));
   const marks = await new Marks(ports.redis, new HistoryKeys(ports.settings.keys)).read('lost-part', partIds);
@@ -41,13 +41,14 @@ export async function workflow(ports: OperationsPorts, id: string): Promise<Work
     ![...graph.group(groupId).bodyIds].some((bodyId) => surveyed.get(bodyId)?.verdict?.state === 'SUCCESS');
   const lost = new Set([...marks].flatMap(([partId, groupId]) => (hasFailedChord(partId, groupId) ? partId : [])));
   const tasks = inOrder(nodes.map((node) => taskOf(node, surveyed, graph, chords, lost)));
-  const unknowns = unknownsOf(tasks, chords, surveyed.get(id));
+  const unknowns = unknownsOf(tasks, chords, surveyed.get(id), fleet);
   if (!search.isComplete) {
     const text = `A queue has more than ${MAX_MESSAGES.toLocaleString('en-US')} messages, and was not searched to its end.`;
     unknowns.push({ text, setting: null });
   }
   const isTruncated = graph.isTruncated || nodes.length < all.length;
-  return { summary: summaryOf(tasks, chords), tasks, chords, unknowns, isTruncated };
+  const { text: summary, counts } = summaryOf(tasks, chords);
+  return { summary, counts, tasks, chords, unknowns, isTruncated };
 }
 
 function chordsOf(graph: WorkflowGraph): WorkflowChord[] {
@@ -69,8 +70,7 @@ function taskOf(
 ): WorkflowTask {
   const { id, groupId } = node;
   const { verdict, evidence } = surveyed.get(id) as Surveyed;
-  const { stored, message, report, past } = evidence;
-  const recorded = past.task(id);
+  const { stored, message, report, task: recorded } = evidence;
   const after = [...node.after].filter((before) => surveyed.has(before));
   const state = verdict?.state ?? null;
   const isOutstanding = (before: string): boolean => {
@@ -132,6 +132,7 @@ function unknownsOf(
   tasks: readonly WorkflowTask[],
   chords: readonly WorkflowChord[],
   own: Surveyed | undefined,
+  fleet: Fleet,
 ): Unknown[] {
   const unknowns: Unknown[] = [];
   const add = (setting: string, text: string): void => void unknowns.push({ text, setting });
@@ -151,7 +152,7 @@ function unknownsOf(
     );
   if (tasks.length === 1 && chords.length === 0 && own !== undefined) {
     const { verdict, evidence } = own;
-    const { stored, message, fleet, past } = evidence;
+    const { stored, message, past } = evidence;
     const worker = verdict?.worker;
     const isNode =
       fleet.members.some(({ node }) => node === worker) ||
@@ -178,7 +179,7 @@ function unknownsOf(
   return unknowns;
 }
 
-function namesOf(tasks: readonly WorkflowTask[]): string[] {
+function namesOf(tasks: readonly WorkflowTask[]): Text[] {
   const named = tasks.slice(0, MAX_NAMED).map(({ id, name, state, isSent, worker, hasFailedChord }) => {
     const where = worker === null || state === 'PENDING' ? '' : ` on ${worker}`;
     // The chord has counted the lost run of a part, whatever has become of the task since.
@@ -187,10 +188,11 @@ function namesOf(tasks: readonly WorkflowTask[]): string[] {
       : `${state ?? (isSent ? 'not found' : 'not sent')}${where}`;
     return `${name === null ? id : `${name}[${id}]`} (${status})`;
   });
-  return tasks.length > MAX_NAMED ? [...named, pluralize(tasks.length - MAX_NAMED, 'more task')] : named;
+  const more = tasks.slice(MAX_NAMED).map(({ id }) => id);
+  return more.length > 0 ? [...named, counted('tasks', pluralize(more.length, 'more task'), more.length, more)] : named;
 }
 
-function summaryOf(tasks: readonly WorkflowTask[], chords: readonly WorkflowChord[]): string {
+function summaryOf(tasks: readonly WorkflowTask[], chords: readonly WorkflowChord[]): CountedText {
   const hasFailed = ({ state, hasFailedChord }: WorkflowTask): boolean => state === 'FAILURE' || hasFailedChord;
   const named = namesOf(tasks.filter((task) => task.isBlocking && !hasFailed(task)));
   const unidentified = chords.reduce((sum, chord) => sum + chord.unidentified, 0);
@@ -199,12 +201,12 @@ function summaryOf(tasks: readonly WorkflowTask[], chords: readonly WorkflowChor
   if (failed.length > 0) {
     // Those that were not sent have only inherited a failure.
     const causes = failed.filter(({ isSent }) => isSent);
-    const rest = named.length === 0 ? '' : ` There is no result of ${named.join(', ')}.`;
-    return `The workflow has failed at ${namesOf(causes.length > 0 ? causes : failed).join(', ')}.${rest}`;
+    const rest = named.length === 0 ? '' : say` There is no result of ${joined(named, ', ')}.`;
+    return say`The workflow has failed at ${joined(namesOf(causes.length > 0 ? causes : failed), ', ')}.${rest}`;
   }
-  if (named.length === 0) return 'All known tasks of this workflow have finished.';
+  if (named.length === 0) return say`All known tasks of this workflow have finished.`;
   const open = chords.find(({ size, finished }) => size !== null && (finished ?? 0) < size);
-  const subject =
-    open === undefined ? 'The workflow' : `Chord ${open.groupId} has ${open.finished} of ${open.size} parts, and`;
-  return `${subject} is held up by ${named.join(', ')}.`;
+  if (open === undefined) return say`The workflow is held up by ${joined(named, ', ')}.`;
+  const progress = chordProgress(open.groupId, open.finished ?? 0, open.size ?? 0);
+  return say`Chord ${open.groupId} has ${progress}, and is held up by ${joined(named, ', ')}.`;
 }

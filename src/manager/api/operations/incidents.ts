@@ -38,7 +38,10 @@ export const INCIDENT_OPERATIONS = [
           ...worker,
           since: isoTime(sinceMs),
           is_back: isBack,
-          tasks: tasks.map(({ atMs: _, wasRunning, ...task }) => ({ ...task, was_running: wasRunning })),
+          tasks: tasks.map(({ atMs: _, reason: _reason, wasRunning, ...task }) => ({
+            ...task,
+            was_running: wasRunning,
+          })),
         })),
       };
     },

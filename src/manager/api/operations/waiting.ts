@@ -64,7 +64,7 @@ export const WAITING_OPERATIONS = [
     input: z.strictObject({ ids: z.array(text).min(1).max(1000), queue: queueHint }),
     output: documents.ActionResult.extend({ not_found: z.array(z.string()) }),
     async handle({ app, input: { ids, queue } }) {
-      const report = await app.history.whileRevoking(ids, () => app.control.revokeWaiting(ids, { queue }));
+      const report = await app.history.revokeWaiting(ids, { queue });
       return { message: describeRevoke(report), not_found: report.notFound };
     },
   }),
