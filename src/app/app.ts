@@ -10,7 +10,6 @@ import { Task, type ClientTask } from '../client/task.ts';
 import type { Settings } from '../config/config.ts';
 import { admission } from '../features/admission/feature.ts';
 import { jobs } from '../features/jobs/feature.ts';
-import { announceSend } from '../features/history/announced-sends.ts';
 import { TaskHistory } from '../operations/history/history.ts';
 import type { OperationsPorts } from '../operations/base/ports.ts';
 import type { Whereabouts, WhyOptions } from '../operations/state/task-location.ts';
@@ -49,21 +48,8 @@ export class Celeriac extends CoreApp {
   #control: Control | undefined;
   /** Lists past tasks and reruns failed ones. Not in Celery. */
   readonly history: TaskHistory = new TaskHistory(() => {
-    const { redis, settings, bindings, events } = this[appParts].broker();
-    const { config, deadLetters } = this;
-    return {
-      config,
-      redis,
-      keys: settings.keys,
-      prioritySteps: settings.prioritySteps,
-      deadLetters,
-      bindings,
-      app: this,
-      announceSend: (taskId, queue) => announceSend(events, taskId, queue),
-      send: (name, options, push) => this.sender.sendThrough(name, options, push),
-      backend: () => this.backend(),
-      operations: () => this.#operations(),
-    };
+    const { bindings, events } = this[appParts].broker();
+    return { ...this.#operations(), app: this, bindings, events };
   });
 
   /**

@@ -23,10 +23,11 @@ import {
   withCheckpoint,
 } from '../features/jobs/store/succession.ts';
 import { RERUN_HEADER } from '../protocol/origin.ts';
+import { isObjectNotArray } from '../util/values/objects.ts';
+import { textOrNull } from '../util/values/text-or-null.ts';
 import type { JobSender } from './job-sender.ts';
 import type { Job } from './job.ts';
-import { knownMessage } from './known-message.ts';
-import { sendAgain } from './sending.ts';
+import { messageOf, sendAgain } from './sending.ts';
 
 export interface ResumptionPorts {
   readonly app: Celeriac;
@@ -322,4 +323,23 @@ export function conflict(job: Job, word: string): JobConflictError {
   const verb = FINAL_STATUSES.has(job.status) ? 'continued' : 'continues';
   const where = job.resumedAs !== null && job.status !== 'cancelled' ? ` (it ${verb} as ${job.resumedAs})` : '';
   return new JobConflictError(`job ${job.jobId} is ${job.status}${where} and cannot be ${word}`, job.status);
+}
+
+/**
+ * Returns the job's task message. Returns null if neither a stored message nor an extended result (`result_extended`)
+ * exists, which can happen because Python workers do not store job messages.
+ * @throws DecodeError if the stored message is corrupt.
+ */
+async function knownMessage(store: JobStore, backend: Backend, id: string): Promise<MessageRecord | null> {
+  const stored = await store.message(id);
+  if (stored !== null) return stored;
+  const [task] = await backend.fetchMany([id]);
+  if (task === undefined || task instanceof Error) return null;
+  const { name, args, kwargs, queue } = task.extra;
+  const taskName = textOrNull(name);
+  // The message can be rebuilt only if the result has the task's name and its actual arguments. If the worker could not
+  // serialize the arguments, it stored a printed form of them (a string), which cannot be turned back into values.
+  if (taskName === null || !Array.isArray(args) || !isObjectNotArray(kwargs)) return null;
+  const queueName = textOrNull(queue);
+  return messageOf(taskName, { args, kwargs, ...(queueName === null ? {} : { queue: queueName }) });
 }

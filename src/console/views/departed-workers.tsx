@@ -1,7 +1,7 @@
 /** Shows the workers that are gone, and what became of their tasks. */
 import { path, post } from '../api.ts';
 import type { DepartedWorker } from '../documents.ts';
-import { absolute, count, pluralize } from '../format.ts';
+import { absolute } from '../format.ts';
 import { Action } from '../parts/action.tsx';
 import { Card, RelativeTime, State } from '../parts/basics.tsx';
 import { Count, linkToTasks } from '../parts/count.tsx';

@@ -3,6 +3,7 @@
  * task events of all workers, which the manager (celeriac's HTTP server) records.
  */
 import { InputError } from '../../errors.ts';
+import { announceSend } from '../../features/history/announced-sends.ts';
 import { readCounters, type MinuteCounts } from '../../features/history/counters.ts';
 import { readCoverage, type Coverage } from '../../features/history/coverage.ts';
 import { groupFailures, type FailureGroup } from '../../features/history/error-groups.ts';
@@ -173,7 +174,7 @@ export class TaskHistory {
     const recorded = await this.get(taskId);
     if (recorded !== null || taskId === '') return recorded;
     const { unrecordedTask } = await import('./on-demand.ts');
-    const task = await unrecordedTask(this.#ports().operations(), taskId);
+    const task = await unrecordedTask(this.#ports(), taskId);
     return task && this.#completed(task);
   }
 
@@ -196,7 +197,7 @@ export class TaskHistory {
    */
   async workflow(id: string): Promise<Workflow> {
     const { workflow } = await import('./on-demand.ts');
-    return workflow(this.#ports().operations(), id);
+    return workflow(this.#ports(), id);
   }
 
   /** Returns the workers that a manager has seen die or shut down in the last 7 days, the latest first. */
@@ -313,7 +314,7 @@ export class TaskHistory {
    */
   async revokeWaiting(taskIds: readonly string[], options: RevokeWaitingOptions = {}): Promise<RevokeReport> {
     const { revokeWaiting } = await import('../waiting/waiting-actions.ts');
-    return this.whileRevoking(taskIds, () => revokeWaiting(this.#ports().operations(), taskIds, options));
+    return this.whileRevoking(taskIds, () => revokeWaiting(this.#ports(), taskIds, options));
   }
 
   /**
@@ -321,7 +322,7 @@ export class TaskHistory {
    * @internal
    */
   async whileRevoking<T>(taskIds: readonly string[], revoke: () => Promise<T>): Promise<T> {
-    const ports = this.#ports().operations();
+    const ports = this.#ports();
     const { revokeLost, storedGroupIds } = await import('./on-demand.ts');
     const groupIds = await storedGroupIds(ports, taskIds);
     const revoked = await revoke();
@@ -339,12 +340,12 @@ export class TaskHistory {
    * @internal
    */
   async expireMessages(taskIds: readonly string[]): Promise<void> {
-    const operations = this.#ports().operations();
+    const ports = this.#ports();
     const { states } = await this.#refresh();
     const waiting = taskIds.filter((id) => !['STARTED', 'SUCCESS', 'FAILURE'].includes(states.get(id)?.state ?? ''));
     if (waiting.length === 0) return;
     const { expireWaiting } = await import('../waiting/waiting-actions.ts');
-    await expireWaiting(operations, waiting);
+    await expireWaiting(ports, waiting);
   }
 
   /**
@@ -352,7 +353,7 @@ export class TaskHistory {
    * @internal
    */
   announceSend(taskId: string, queue?: string): Promise<void> {
-    return this.#ports().announceSend(taskId, queue);
+    return announceSend(this.#ports().events, taskId, queue);
   }
 
   /**
@@ -409,7 +410,7 @@ export class TaskHistory {
 
   /** Returns a function that hides what this app knows to be secret, and the recorded texts still have. */
   #masker(): (task: TaskRecord) => TaskRecord {
-    const { config, tasks } = this.#ports().operations();
+    const { config, tasks } = this.#ports();
     if (config.celeriacHideArguments) return withoutArguments;
     const mask = argumentMaskOf(config, tasks);
     return (task) => {
@@ -438,9 +439,9 @@ export class TaskHistory {
    * after `close()`.
    */
   #sources(): Sources {
-    const { redis, keys: brokerKeys, config } = this.#ports();
+    const { redis, settings, config } = this.#ports();
     if (this.#opened?.redis === redis) return this.#opened;
-    const keys = new HistoryKeys(brokerKeys);
+    const keys = new HistoryKeys(settings.keys);
     const readers = {
       redis,
       keys,

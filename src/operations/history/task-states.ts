@@ -11,7 +11,6 @@ import { withTimeout } from '../../util/async/with-timeout.ts';
 import type { Past } from '../base/past.ts';
 import type { OperationsPorts } from '../base/ports.ts';
 import { taskInRoster } from './departed-workers.ts';
-import type { HistoryPorts } from '../rerun/ports.ts';
 import type { CheckerPorts, StateChecker } from '../state/reconcile.ts';
 import { withFailure, withFindings } from '../../features/history/task-view.ts';
 
@@ -31,7 +30,7 @@ const MAX_CHECK_SECONDS = 10;
 
 export class TaskStates {
   readonly roster: Roster;
-  readonly #ports: () => HistoryPorts;
+  readonly #ports: () => OperationsPorts;
   readonly #readers: Readers;
   readonly #findings: Findings;
   #checker: Promise<StateChecker> | undefined;
@@ -40,7 +39,7 @@ export class TaskStates {
   /** Set in a manager. Other processes only read, and keep their findings to themselves. */
   #watching: AbortSignal | undefined;
 
-  constructor(ports: () => HistoryPorts, readers: Readers) {
+  constructor(ports: () => OperationsPorts, readers: Readers) {
     this.#ports = ports;
     this.#readers = readers;
     this.#findings = new Findings(readers.redis, readers.keys);
@@ -113,7 +112,7 @@ export class TaskStates {
   /** Makes this process one that stores its findings for all readers, until the signal aborts. */
   watchPorts(signal: AbortSignal): WatchPorts {
     this.#watching = signal;
-    const operations = withGuard(this.#ports().operations(), () => signal.throwIfAborted());
+    const operations = withGuard(this.#ports(), () => signal.throwIfAborted());
     return { ...this.#checkerPorts(operations), keys: this.#readers.keys };
   }
 
@@ -123,8 +122,7 @@ export class TaskStates {
       if (this.#waiting === 0) throw new Error('nobody waits for this check');
     };
     this.#checker ??= import('./on-demand.ts').then(
-      ({ StateChecker }) =>
-        new StateChecker(this.#checkerPorts(withGuard(this.#ports().operations(), throwIfAbandoned))),
+      ({ StateChecker }) => new StateChecker(this.#checkerPorts(withGuard(this.#ports(), throwIfAbandoned))),
     );
     let problem: unknown = `checking them took more than ${MAX_CHECK_SECONDS} seconds`;
     this.#waiting += 1;
@@ -167,9 +165,7 @@ export class TaskStates {
   }
 
   #warn(error: unknown): void {
-    this.#ports()
-      .operations()
-      .logger.warn(`The history may show outdated states: ${String(error)}`);
+    this.#ports().logger.warn(`The history may show outdated states: ${String(error)}`);
   }
 }
 

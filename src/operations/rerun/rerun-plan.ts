@@ -132,21 +132,21 @@ export async function planRerun(
     : fromMessage(ports, taskId, message, changes));
   const isEarlier = message !== null || state === RETRY;
   const notes = [LOST_NOTE, ...(isEarlier ? [EARLIER_NOTE] : []), ...plan.notes];
-  const chord = message === null ? await chordAwaiting(ports.operations(), taskId, stored?.groupId ?? null) : null;
+  const chord = message === null ? await chordAwaiting(ports, taskId, stored?.groupId ?? null) : null;
   if (chord === null) return { ...plan, lostState: state, notes };
   notes.push(LOST_PART_NOTE, ...(chord.bodyId === undefined ? [UNKNOWN_BODY_NOTE] : []));
-  return { ...plan, lostState: state, notes, failChord: () => failLostPart(ports.operations(), taskId, chord) };
+  return { ...plan, lostState: state, notes, failChord: () => failLostPart(ports, taskId, chord) };
 }
 
 async function lostRun(ports: RerunPorts, taskId: string): Promise<LostRun | null> {
   // Asking the workers takes seconds, which a bulk rerun must not spend on each task that is known to have ended.
   if (READY_STATES.has((await ports.recorded(taskId))?.state ?? '')) return null;
-  return lostRunOf(ports.operations(), taskId);
+  return lostRunOf(ports, taskId);
 }
 
 /** A job whose worker died has no kept failure that says that it is a job. */
 async function refuseJob(ports: RerunPorts, taskId: string): Promise<void> {
-  if ((await storedState(ports.operations(), taskId)).isJob) refuse(taskId, JOB_REFUSAL);
+  if ((await storedState(ports, taskId)).isJob) refuse(taskId, JOB_REFUSAL);
 }
 
 function refuseState(taskId: string, state: string): never {
@@ -170,7 +170,7 @@ async function deadLetterOf(
   taskId: string,
   failure: Failure | undefined,
 ): Promise<KeptMessage | null> {
-  const letter = await ports.deadLetters.get(taskId);
+  const letter = await ports.app.deadLetters.get(taskId);
   if (letter === null || letter.taskName === null) return null;
   const envelope = decodeEnvelope(letter.message.toString());
   const queues = letter.queue === '' ? await routedQueues(ports, envelope) : [letter.queue];
@@ -278,7 +278,7 @@ async function fromResult(
   };
   const source = { kind: 'result', failedAtMs: failure?.failedAtMs } as const;
   const publish: RerunPlan['publish'] = (push) =>
-    ports.send(taskName, options, async (envelope, targets) => {
+    ports.app.sender.sendThrough(taskName, options, async (envelope, targets) => {
       const queues = queue === undefined ? targets.map((target) => target.queue) : [queue];
       if (queues.length === 0) refuse(taskId, 'its route leads to no queue');
       // The queue's exchange could deliver it to further queues, so address it to the queue itself.
@@ -313,7 +313,7 @@ async function sourceQueue(
 
 /** Turns a message into a new call, which has nothing left of the earlier delivery. */
 function rerunMessage(
-  { keys, prioritySteps }: RerunPorts,
+  { settings: { keys, prioritySteps } }: RerunPorts,
   envelope: Envelope,
   queues: readonly string[],
   source: RerunSource,

@@ -10,6 +10,7 @@
  *   5 push, and delete the kept message or mark   it is sent; this step is one script
  */
 import { RedisReplyError } from '../../errors.ts';
+import { announceSend } from '../../features/history/announced-sends.ts';
 import { RerunLock } from '../../features/history/rerun-lock.ts';
 import type { RerunReply } from '../../features/history/scripts.ts';
 import { FailedResults } from './pending-result.ts';
@@ -57,7 +58,7 @@ async function prepareAndSend(
     const waited = await lock.acquire();
     if (waited !== 'acquired') refuse(taskId, waited === 'sent' ? SENT_BY_ANOTHER : 'another client is sending it now');
     const plan = await prepare();
-    await ports.announceSend(taskId);
+    await announceSend(ports.events, taskId);
     if ('requeue' in plan) return (await plan.requeue()) ? plan : refuse(taskId, NOT_REQUEUED);
     await plan.failChord?.();
     const results = await FailedResults.read(await ports.backend(), [taskId, ...plan.following], plan.lostState);

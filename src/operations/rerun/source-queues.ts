@@ -17,7 +17,7 @@ export class SourceQueues {
    * the bindings of all exchanges count.
    */
   async of(routingKey: string): Promise<string[]> {
-    const { redis, keys, config } = this.#ports;
+    const [{ redis, config }, { keys }] = [this.#ports, this.#ports.settings];
     // Celery addresses a queue on a direct exchange by its name. Usually the exchange has that name too.
     const member = [routingKey, '', routingKey].join(keys.separator);
     if ((await redis.command('SISMEMBER', keys.binding(routingKey), member)) === 1) return [routingKey];
