@@ -64,11 +64,13 @@ declare module '../../../tasks/context/context.ts' {
       each: Each<Item>,
       options?: ProcessOptions<Item>,
     ): Promise<ProcessResult>;
+    /** With the option `collect`, also returns the results of all items. */
     processWithCheckpoints<Item, Result, State = unknown>(
       items: Iterable<Item>,
       each: StatefulEach<Item, Result, State>,
       options: CollectingOptions<Item, State>,
     ): Promise<CollectedResult<Result, State>>;
+    /** With the option `state`, also passes a value from item to item that survives pauses and retries. */
     processWithCheckpoints<Item, State>(
       items: Iterable<Item>,
       each: StatefulEach<Item, unknown, State>,
