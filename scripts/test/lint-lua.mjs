@@ -1,6 +1,6 @@
 /*
  * Runs luacheck on each `.lua` file of src together with its includes, as Redis receives it. This catches a file that
- * uses a local which it neither declares nor includes.
+ * uses a local which it neither declares nor includes. Also rejects a file of the core that includes one of a feature.
  *
  * Usage: node --import tsx scripts/test/lint-lua.mjs
  * Exit codes: 0 no warnings, 1 warnings, 77 luacheck is missing (1 in CI)
@@ -19,12 +19,22 @@ import { luaFiles } from '../build/lua.mjs';
 
 /** The codes of unused variables and values. */
 const UNUSED = /^\(W[23]/u;
+const ABOVE_CORE = /^(features|operations|manager)\//u;
+
+const files = luaFiles(inRoot('src'));
+const scripts = files.map((file) => withIncludes(file));
+
+for (const [i, file] of files.entries()) {
+  const included = scripts[i].find((part) => ABOVE_CORE.test(part.file));
+  if (ABOVE_CORE.test(file) || included === undefined) continue;
+  console.error(`src/${file}: the core must not include ${included.file}`);
+  process.exitCode = 1;
+}
 
 const luacheck = await findLuacheck(log).catch((error) => {
   console.error(`luacheck is missing (${reasonOf(error)}). Install it, for example with \`brew install luacheck\`.`);
-  process.exit(process.env.CI ? 1 : 77);
+  process.exit(process.exitCode ?? (process.env.CI ? 1 : 77));
 });
-const scripts = luaFiles(inRoot('src')).map((file) => withIncludes(file));
 
 /** @type {Map<string, { file: string, message: string, count: number }>} */
 const warnings = new Map();

@@ -62,9 +62,10 @@ async function wrongTypeKeys(keys: BrokerKeys, redis: RedisPort): Promise<string
     [keys.quarantine, 'stream'],
     [keys.revoked, 'zset'],
     [keys.revokedStamps, 'zset'],
-    [keys.limits, 'hash'],
-    [keys.permitOwners, 'set'],
-    [keys.uniques, 'hash'],
+    // A fetch from the wait lists can also fail on admission's keys (features/admission/keys.ts).
+    [`${keys.own}limits`, 'hash'],
+    [`${keys.own}slot-owners`, 'set'],
+    [`${keys.own}uniques`, 'hash'],
   ]);
   const found = (await redis.pipeline([...kinds.keys()].map((key) => ['TYPE', key]))) as string[];
   return [...kinds].filter(([, kind], i) => found[i] !== 'none' && found[i] !== kind).map(([key]) => key);

@@ -229,35 +229,6 @@ export class BrokerKeys {
     return this.#own(`unsorted:${this.escapeQueue(queue)}`);
   }
 
-  /** Hash of the definitions of concurrency and rate limits, by limit name. */
-  get limits(): string {
-    return this.#own('limits');
-  }
-
-  /**
-   * Hash that records, for each task that a worker process is running, which concurrency or rate limits the task counts
-   * against.
-   */
-  permits(instance: string): string {
-    return this.#own(`slots:${instance}`);
-  }
-
-  /**
-   * String with the number of running tasks for a limit key. A limit key is the unit that a limit counts: a task or
-   * queue, plus the value of the limit's `by` argument.
-   */
-  running(limitKey: string): string {
-    return this.#own(`running:${limitKey}`);
-  }
-
-  /**
-   * String with the earliest time at which a rate limit allows another task to start. `limitKey` names what is limited:
-   * a task or queue, plus the value of the limit's `by` argument.
-   */
-  rate(limitKey: string): string {
-    return this.#own(`rate:${limitKey}`);
-  }
-
   /**
    * List of a queue's messages that wait, in order, until a concurrency or rate limit lets them start. `limitKey` names
    * what is limited: a task or queue, plus the value of the limit's `by` argument.
@@ -269,73 +240,6 @@ export class BrokerKeys {
   /** Set of the queues that have messages waiting for one concurrency or rate limit (identified by `limitKey`). */
   queuesOf(limitKey: string): string {
     return this.#own(`queues:${limitKey}`);
-  }
-
-  /**
-   * Hash, by task id, of the `keepOrder` tasks that are between attempts. They still count against their limit, so that
-   * later tasks cannot overtake them.
-   */
-  get retained(): string {
-    return this.#own('kept');
-  }
-
-  /** Sorted set of the task ids in `retained`, scored by when to check next that the task's message still exists. */
-  get retainedChecks(): string {
-    return this.#own('kept-checks');
-  }
-
-  /**
-   * Set of the ids of the worker processes that may be running tasks that count against a concurrency or rate limit.
-   */
-  get permitOwners(): string {
-    return this.#own('slot-owners');
-  }
-
-  /**
-   * Pub/sub channel on which a worker announces that a limit now lets a waiting message start, when it is too busy to
-   * run the message itself.
-   */
-  get opened(): string {
-    return this.#own('opened');
-  }
-
-  /**
-   * Hash for tasks with the `unique` option, which prevents duplicate calls. Maps each deduplication key to the task
-   * that currently has it.
-   */
-  get uniques(): string {
-    return this.#own('uniques');
-  }
-
-  /** String that records the last task that had the deduplication key `k` (see the `unique` task option). */
-  unique(k: string): string {
-    return this.#own(`unique:${k}`);
-  }
-
-  /**
-   * Hash of the messages that wait until another task releases the deduplication key `k` (see the `unique` task
-   * option).
-   */
-  waitingUnique(k: string): string {
-    return this.#own(`waiting-unique:${k}`);
-  }
-
-  /**
-   * String with the deduplication key (of the `unique` task option) that a message waits for. `field` is the message's
-   * field in `unacked`.
-   */
-  awaitedUnique(field: string): string {
-    return this.#own(`awaited-unique:${field}`);
-  }
-
-  /** Hash that identifies the message of the latest call with this debounce name, and says when it is due. */
-  debounce(name: string): string {
-    return this.#own(`debounce:${name}`);
-  }
-
-  /** Sorted set of the `debounce` keys whose call no celeriac worker has started, scored by when it is due. */
-  get debounced(): string {
-    return this.#own('debounced');
   }
 
   /** Hash of the paused queues (places/paused-queues.ts). */

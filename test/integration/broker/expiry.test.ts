@@ -11,6 +11,7 @@ import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { envelope, testChannel, testPort, type TestChannel } from '../../support/channel.ts';
 import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
+import { admissionKeys } from '../../../src/features/admission/keys.ts';
 
 const keys = new BrokerKeys();
 /** The maximum number of keys on which leave.lua sets a TTL. */
@@ -128,7 +129,7 @@ test('removing the last dead worker sets a TTL on its cached script replies', as
 
 test('the last worker to stop sets a TTL on at most 5,000 keys, and leaves the rest for the next worker', async () => {
   const [now] = (await redis.command('TIME')) as [string];
-  const names = Array.from({ length: MOST_LEFT + 1 }, (_, i) => `${keys.debounce('t:')}${i}`);
+  const names = Array.from({ length: MOST_LEFT + 1 }, (_, i) => `${admissionKeys.debounce(keys, 't:')}${i}`);
   await redis.command('MSET', ...names.flatMap((name) => [name, '1']));
   await redis.command('ZADD', keys.expiry, ...names.flatMap((name, i) => [Number(now) + DAY + i, name]));
   const { channel } = await start();

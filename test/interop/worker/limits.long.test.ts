@@ -11,6 +11,7 @@ import { seededRandom } from '../../support/random.ts';
 import { python, startWorker, type RunningWorker } from '../../support/processes.ts';
 import { linesOf, mostAtOnce, type Line } from '../../support/run-lines.ts';
 import { until } from '../../support/until.ts';
+import { admissionKeys } from '../../../src/features/admission/keys.ts';
 
 const APP = join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'limits.mjs');
 const keys = new BrokerKeys();
@@ -87,7 +88,7 @@ test('when workers are killed at random, the concurrency limit holds, no permit 
   await until('all have run', async () => (await results()) === 120);
   expect(mostAtOnce(lines())).toBe(2);
   const left = async (): Promise<unknown[]> =>
-    Promise.all(['unacked*', `${keys.running('')}*`].map((pattern) => redis.command('KEYS', pattern)));
+    Promise.all(['unacked*', `${admissionKeys.running(keys, '')}*`].map((pattern) => redis.command('KEYS', pattern)));
   // A worker that was killed between storing the result and the ack holds the message until its lease expires.
   await until('the dead to hold nothing', async () => (await left()).flat().length === 0);
   await workers[0]?.stop();

@@ -12,6 +12,7 @@ import { seededRandom } from '../../support/random.ts';
 import { linesOf, mostAtOnce } from '../../support/run-lines.ts';
 import { endLeases } from '../../support/time-passes.ts';
 import { until } from '../../support/until.ts';
+import { admissionKeys } from '../../../src/features/admission/keys.ts';
 
 const APP = join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'limits.mjs');
 const keys = new BrokerKeys();
@@ -116,7 +117,7 @@ while not open(log).read(): time.sleep(0.01)
 next = chain(join(), app.signature('tasks.echo')).delay()
 body = chord([join(), join()], app.signature('tasks.echo'))()
 redis = Redis.from_url(os.environ['INTEROP_BROKER'])
-while redis.hlen('${keys.waitingUnique('unique.join:a')}') < 3: time.sleep(0.01)
+while redis.hlen('${admissionKeys.waitingUnique(keys, 'unique.join:a')}') < 3: time.sleep(0.01)
 open(gate, 'w').close()
 print(json.dumps([first.get(), next.parent.get(), next.get(), body.get()]))`,
   );
@@ -192,5 +193,5 @@ print(json.dumps([each.get(timeout=60) for each in sent]))`,
   }
   expect(await told).toEqual(Array.from({ length: 60 }, (_, i) => 'abc'[i % 3]));
   expect(mostAtOnce(linesOf(log))).toBe(1);
-  await until('all keys are free', async () => (await redis.command('HLEN', keys.uniques)) === 0);
+  await until('all keys are free', async () => (await redis.command('HLEN', admissionKeys.uniques(keys))) === 0);
 }, 300_000);

@@ -32,6 +32,7 @@ import { textOrNull } from '../../../util/values/text-or-null.ts';
 import type { BrokerKeys } from '../../../broker/base/keys.ts';
 import type { PlaceSettings } from '../../../broker/places/place.ts';
 import { Places } from '../../../broker/places/places.ts';
+import { admissionKeys } from '../keys.ts';
 
 /** The message property with the debounce name. Unlike a header, it is not copied to retries and other tasks. */
 export const DEBOUNCE_PROPERTY = 'celeriac_debounce';
@@ -95,7 +96,14 @@ const PROMPT_REPLY_MS = 100;
 const PINNED_POLL_MS = 5;
 
 function keysOf(keys: BrokerKeys, name: string): string[] {
-  return [keys.debounce(name), keys.unacked, keys.unackedIndex, keys.members, keys.revoked, keys.revokeLog];
+  return [
+    admissionKeys.debounce(keys, name),
+    keys.unacked,
+    keys.unackedIndex,
+    keys.members,
+    keys.revoked,
+    keys.revokeLog,
+  ];
 }
 
 function argsOf(keys: BrokerKeys, { queue, maxWait }: DebouncedCall, time: CallTime): (string | number)[] {
@@ -124,7 +132,7 @@ const DEBOUNCE = defineScript({
   call: (keys: BrokerKeys, request: DebounceRequest, envelope: Envelope) => {
     const { name, queue, wait, time, waiting } = request;
     return {
-      keys: [...keysOf(keys, name), keys.expiry, keys.debounced, ...(waiting?.listed?.lists ?? [])],
+      keys: [...keysOf(keys, name), keys.expiry, admissionKeys.debounced(keys), ...(waiting?.listed?.lists ?? [])],
       args: [
         ...argsOf(keys, request, time),
         String(envelope.headers['id']),
@@ -153,7 +161,7 @@ export type OnNewer = 'close' | 'pin' | 'leave';
 export const CLOSE_DEBOUNCED = defineScript({
   file: 'features/admission/debounce/lua/close-debounced.lua',
   call: (keys: BrokerKeys, name: string, field: string, version: string, onNewer: OnNewer) => ({
-    keys: [keys.debounce(name), keys.unacked, keys.expiry, keys.debounced],
+    keys: [admissionKeys.debounce(keys, name), keys.unacked, keys.expiry, admissionKeys.debounced(keys)],
     args: [field, version, onNewer],
   }),
   reply: reply.record({ exists: reply.flag, newer: reply.optional(reply.text), version: reply.text }),
@@ -163,7 +171,7 @@ export const CLOSE_DEBOUNCED = defineScript({
 export const NOTE_UNIQUE_KEY = defineScript({
   file: 'features/admission/debounce/lua/note-unique-key.lua',
   call: (keys: BrokerKeys, name: string, field: string, key: string, released: string) => ({
-    keys: [keys.debounce(name), keys.expiry],
+    keys: [admissionKeys.debounce(keys, name), keys.expiry],
     args: [field, key, released],
   }),
   reply: reply.optional(reply.text),

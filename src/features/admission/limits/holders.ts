@@ -2,6 +2,7 @@
 import type { BrokerKeys } from '../../../broker/base/keys.ts';
 import type { RedisPort } from '../../../redis/base/port.ts';
 import { READ_PERMITS, READ_RETAINED } from './scripts.ts';
+import { admissionKeys } from '../keys.ts';
 
 export interface PermitHolder {
   /** Null if a worker of an earlier release has the permit, because it does not record the task. */
@@ -21,7 +22,7 @@ export async function permitHolders(redis: RedisPort, keys: BrokerKeys): Promise
     if (known === undefined) holders.set(limitKey, [holder]);
     else known.push(holder);
   };
-  const owners = (await redis.command('SMEMBERS', keys.permitOwners)) as string[];
+  const owners = (await redis.command('SMEMBERS', admissionKeys.permitOwners(keys))) as string[];
   for (const { isAlive, permits } of await Promise.all(owners.map((owner) => READ_PERMITS.run(redis, keys, owner))))
     for (const { limitKey, taskId } of permits) add(limitKey, { taskId, state: isAlive ? 'running' : 'reserved' });
 

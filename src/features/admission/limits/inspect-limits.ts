@@ -4,6 +4,7 @@ import type { RedisPort } from '../../../redis/base/port.ts';
 import { permitHolders, summarize, type PermitHolder } from './holders.ts';
 import { parseStoredConfig, splitLimitKey } from './limit-config.ts';
 import { INSPECT_LIMITS } from './scripts.ts';
+import { admissionKeys } from '../keys.ts';
 
 /** Each record is by key. The key is `*` if the limit is not partitioned by key. */
 export interface LimitStats {
@@ -33,7 +34,7 @@ export async function inspectLimits(
   isStale: (name: string) => boolean,
 ): Promise<Record<string, LimitStats>> {
   const [stored, waitLists, holders] = await Promise.all([
-    redis.command('HGETALL', keys.limits) as Promise<string[]>,
+    redis.command('HGETALL', admissionKeys.limits(keys)) as Promise<string[]>,
     INSPECT_LIMITS.run(redis, keys, queues, MAX_KEYS),
     permitHolders(redis, keys),
   ]);

@@ -7,6 +7,7 @@ import type { BrokerKeys } from '../../../broker/base/keys.ts';
 import type { RedisPort } from '../../../redis/base/port.ts';
 import { isPlainObject } from '../../../util/values/objects.ts';
 import { DECLARE_LIMITS, REOPEN_WAIT_LISTS } from './scripts.ts';
+import { admissionKeys } from '../keys.ts';
 
 /** The config of one limit. Durations are in seconds. */
 export interface LimitConfig {
@@ -32,7 +33,9 @@ export async function restoreLimits(
   keys: BrokerKeys,
   limits: ReadonlyMap<string, LimitConfig>,
 ): Promise<void> {
-  await redis.pipeline([...limits].map(([name, config]) => ['HSETNX', keys.limits, name, serialize(config)]));
+  await redis.pipeline(
+    [...limits].map(([name, config]) => ['HSETNX', admissionKeys.limits(keys), name, serialize(config)]),
+  );
 }
 
 function serialize(config: LimitConfig): string {
@@ -52,7 +55,7 @@ export async function declareLimits(
 
 /** Returns the names of all limits that any worker has ever declared. */
 export async function limitNames(redis: RedisPort, keys: BrokerKeys): Promise<string[]> {
-  return (await redis.command('HKEYS', keys.limits)) as string[];
+  return (await redis.command('HKEYS', admissionKeys.limits(keys))) as string[];
 }
 
 /**
@@ -79,7 +82,7 @@ export async function reopenWaitLists(
       cursor = next;
     } while (cursor !== '0');
   }
-  await redis.command('PUBLISH', keys.opened, '');
+  await redis.command('PUBLISH', admissionKeys.opened(keys), '');
 }
 
 /** Splits `<limit name>[:<value of by>]`. The name stays percent-encoded. */
@@ -114,7 +117,7 @@ export async function readLimitConfig(
   keys: BrokerKeys,
   name: string,
 ): Promise<LimitConfig | undefined> {
-  const text = (await redis.command('HGET', keys.limits, name)) as string | null;
+  const text = (await redis.command('HGET', admissionKeys.limits(keys), name)) as string | null;
   return text === null ? undefined : parseStoredConfig(text);
 }
 
@@ -143,7 +146,7 @@ export async function changeLimitConfig(
   if (before === undefined) return false;
   const { given = '{}' } = before;
   const after = change === null ? (JSON.parse(given) as LimitConfig) : { ...before, ...change };
-  await redis.command('HSET', keys.limits, name, JSON.stringify({ ...after, given }));
+  await redis.command('HSET', admissionKeys.limits(keys), name, JSON.stringify({ ...after, given }));
   await reopenWaitLists(redis, keys, queues, [name]);
   return true;
 }

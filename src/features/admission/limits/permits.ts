@@ -9,6 +9,7 @@ import type { RedisPort } from '../../../redis/base/port.ts';
 import { Coalescer } from '../../../util/async/coalescer.ts';
 import { abandonedPermits, type JobLookup } from './retained-permits.ts';
 import { PERMIT_COVERS, RELEASE_RETAINED, RELEASE_PERMITS, type PermitRelease } from './scripts.ts';
+import { admissionKeys } from '../keys.ts';
 
 export interface PermitsOptions {
   readonly redis: RedisPort;
@@ -82,7 +83,7 @@ export class Permits {
    */
   async maintain(): Promise<void> {
     const { redis, settings, instance, queues, currentJob } = this.#options;
-    const owners = (await redis.command('SMEMBERS', settings.keys.permitOwners)) as string[];
+    const owners = (await redis.command('SMEMBERS', admissionKeys.permitOwners(settings.keys))) as string[];
     for (const owner of owners) if (owner !== instance()) await this.#releaseAll(owner, true);
     await this.#reconcile(instance());
     for (const { id, since } of await abandonedPermits(redis, settings, queues(), currentJob))
@@ -94,13 +95,13 @@ export class Permits {
     const { redis, settings, instance } = this.#options;
     await this.#releases.idle();
     await this.#releaseAll(instance(), false);
-    await redis.command('SREM', settings.keys.permitOwners, instance());
+    await redis.command('SREM', admissionKeys.permitOwners(settings.keys), instance());
   }
 
   async #reconcile(instance: string): Promise<void> {
     const { redis, settings, lost } = this.#options;
     const before = [...this.#inUse];
-    const names = (await redis.command('HKEYS', settings.keys.permits(instance))) as string[];
+    const names = (await redis.command('HKEYS', admissionKeys.permits(settings.keys, instance))) as string[];
     const stored = new Set(names.map((name) => permitId(instance, name)));
     const gone = new Set(before.filter((permit) => this.#inUse.has(permit) && !stored.has(permit)));
     for (const permit of gone) this.#inUse.delete(permit);

@@ -6,6 +6,7 @@ import type { BrokerKeys } from '../../../broker/base/keys.ts';
 import { holdKeys } from '../../../broker/holding/scripts.ts';
 import * as reply from '../../../redis/scripting/reply.ts';
 import { defineScript } from '../../../redis/scripting/script.ts';
+import { admissionKeys } from '../keys.ts';
 
 /** A message that needs permission from its limits to start. */
 export interface AdmissionRequest {
@@ -90,7 +91,11 @@ export const ADMIT = defineScript({
     worker: AdmittingWorker,
     messages: readonly (AdmissionRequest & { field: string; queue: string; permit: string; position: number | null })[],
   ) => ({
-    keys: [...holdKeys(keys, worker.instance), keys.permits(worker.instance), keys.permitOwners],
+    keys: [
+      ...holdKeys(keys, worker.instance),
+      admissionKeys.permits(keys, worker.instance),
+      admissionKeys.permitOwners(keys),
+    ],
     args: [
       keys.own,
       workerJson(keys, worker),
@@ -120,7 +125,7 @@ export const ADMIT = defineScript({
 export const PERMIT_COVERS = defineScript({
   file: 'features/admission/limits/lua/permit-covers.lua',
   call: (keys: BrokerKeys, instance: string, name: string, limitKeys: readonly string[]) => ({
-    keys: [keys.permits(instance)],
+    keys: [admissionKeys.permits(keys, instance)],
     args: [keys.own, name, ...limitKeys],
   }),
   reply: reply.flag,
@@ -132,8 +137,8 @@ export const START_WAITING = defineScript({
     keys: [
       ...holdKeys(keys, worker.instance),
       keys.member(worker.instance),
-      keys.permits(worker.instance),
-      keys.permitOwners,
+      admissionKeys.permits(keys, worker.instance),
+      admissionKeys.permitOwners(keys),
     ],
     args: [keys.own, setOf(ended), workerJson(keys, worker), ...queues.map((queue) => keys.escapeQueue(queue))],
   }),
@@ -156,7 +161,7 @@ export const START_WAITING = defineScript({
 export const RELEASE_PERMITS = defineScript({
   file: 'features/admission/limits/lua/release-permits.lua',
   call: (keys: BrokerKeys, instance: string, permits: readonly PermitRelease[], mustBeDead: boolean) => ({
-    keys: [keys.permits(instance), keys.members, keys.permitOwners],
+    keys: [admissionKeys.permits(keys, instance), keys.members, admissionKeys.permitOwners(keys)],
     args: [
       ...[keys.own, mustBeDead ? instance : ''],
       ...permits.flatMap(({ name, hasRun, comesAgain, queue = '' }) => [
@@ -173,7 +178,7 @@ export const RELEASE_PERMITS = defineScript({
 export const RELEASE_RETAINED = defineScript({
   file: 'features/admission/limits/lua/release-retained.lua',
   call: (keys: BrokerKeys, id: string, since: string | null) => ({
-    keys: [keys.retained],
+    keys: [admissionKeys.retained(keys)],
     args: [keys.own, id, since ?? ''],
   }),
   reply: reply.list(reply.text),
@@ -182,7 +187,7 @@ export const RELEASE_RETAINED = defineScript({
 export const CHECK_RETAINED = defineScript({
   file: 'features/admission/limits/lua/check-retained.lua',
   call: (keys: BrokerKeys, found: readonly { id: string; since: string; field: string }[]) => ({
-    keys: [keys.retained, keys.retainedChecks, keys.unacked],
+    keys: [admissionKeys.retained(keys), admissionKeys.retainedChecks(keys), keys.unacked],
     args: [keys.own, ...found.flatMap(({ id, since, field }) => [id, since, field])],
   }),
   reply: reply.rows({ id: reply.text, since: reply.text, escapedQueue: reply.text }),
@@ -210,7 +215,7 @@ export const INSPECT_LIMITS = defineScript({
   file: 'features/admission/limits/lua/inspect-limits.lua',
   call: (keys: BrokerKeys, queues: readonly string[], maxCount: number) => ({
     // The script needs no key, but Redis Cluster needs one to find the app's hash slot.
-    keys: [keys.limits],
+    keys: [admissionKeys.limits(keys)],
     args: [keys.own, maxCount, ...queues.map((queue) => keys.escapeQueue(queue))],
   }),
   reply: reply.rows({ limitKey: reply.text, length: reply.integer }),
@@ -218,7 +223,10 @@ export const INSPECT_LIMITS = defineScript({
 
 export const READ_PERMITS = defineScript({
   file: 'features/admission/limits/lua/read-permits.lua',
-  call: (keys: BrokerKeys, instance: string) => ({ keys: [keys.permits(instance), keys.members], args: [instance] }),
+  call: (keys: BrokerKeys, instance: string) => ({
+    keys: [admissionKeys.permits(keys, instance), keys.members],
+    args: [instance],
+  }),
   reply: reply.record({
     isAlive: reply.flag,
     permits: reply.rows({ limitKey: reply.text, taskId: reply.optional(reply.text) }),
@@ -227,14 +235,14 @@ export const READ_PERMITS = defineScript({
 
 export const READ_RETAINED = defineScript({
   file: 'features/admission/limits/lua/read-retained.lua',
-  call: (keys: BrokerKeys, cursor: string) => ({ keys: [keys.retained], args: [cursor] }),
+  call: (keys: BrokerKeys, cursor: string) => ({ keys: [admissionKeys.retained(keys)], args: [cursor] }),
   reply: reply.record({ cursor: reply.text, permits: reply.rows({ limitKey: reply.text, taskId: reply.text }) }),
 });
 
 export const DECLARE_LIMITS = defineScript({
   file: 'features/admission/limits/lua/declare-limits.lua',
   call: (keys: BrokerKeys, limits: readonly { name: string; given: string; stored: string }[]) => ({
-    keys: [keys.limits],
+    keys: [admissionKeys.limits(keys)],
     args: limits.flatMap(({ name, given, stored }) => [name, given, stored]),
   }),
   reply: reply.list(reply.text),

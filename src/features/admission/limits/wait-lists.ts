@@ -25,6 +25,7 @@ import {
 } from './scripts.ts';
 import { permitId, permitName, Permits, type PermitsOptions } from './permits.ts';
 import { refundUnused, type TokenSource } from './tokens.ts';
+import { admissionKeys } from '../keys.ts';
 
 export interface WaitListsOptions extends Pick<PermitsOptions, 'lost' | 'currentJob'> {
   readonly redis: RedisPort;
@@ -177,7 +178,10 @@ export class WaitLists implements WaitListSource {
     // Subscribe to the channel on which workers announce that a limit has free capacity. Wait only a limited time, so
     // that startup does not hang if Redis refuses the subscription. The worker then still finds messages that may
     // start, by polling.
-    await Promise.race([subscriber.subscribe(settings.keys.opened), sleep(MAX_POLL_MS, this.#closed.signal)]);
+    await Promise.race([
+      subscriber.subscribe(admissionKeys.opened(settings.keys)),
+      sleep(MAX_POLL_MS, this.#closed.signal),
+    ]);
   }
 
   /** Checks in Redis whether a message's limits let it start. The result is passed to `admission.onResult`. */
@@ -386,6 +390,7 @@ export class WaitLists implements WaitListSource {
     await sleep(NOTIFY_DELAY_MS, this.#closed.signal);
     this.#isNotifying = false;
     const { redis, settings } = this.#options;
-    if (!this.#closed.signal.aborted) await redis.command('PUBLISH', settings.keys.opened, '').catch(() => undefined);
+    if (!this.#closed.signal.aborted)
+      await redis.command('PUBLISH', admissionKeys.opened(settings.keys), '').catch(() => undefined);
   }
 }

@@ -5,6 +5,7 @@ import * as reply from '../../../redis/scripting/reply.ts';
 import { defineScript } from '../../../redis/scripting/script.ts';
 import { permitHolders, summarize, type PermitUse } from './holders.ts';
 import { isPartOf, parseStoredConfig, splitLimitKey, type LimitChoice } from './limit-config.ts';
+import { admissionKeys } from '../keys.ts';
 
 export interface WaitPosition extends PermitUse {
   /**
@@ -97,7 +98,9 @@ async function limitOf(
   // any list but that of its `keepOrder` limit, the permit of that limit is already reserved for it.
   const limitKey = closed.includes(listed) ? listed : (closed.find((each) => each !== ordered) ?? listed);
   const { name, key } = splitLimitKey(limitKey);
-  const { concurrency = null, rate = null } = parseStoredConfig(await redis.command('HGET', keys.limits, name));
+  const { concurrency = null, rate = null } = parseStoredConfig(
+    await redis.command('HGET', admissionKeys.limits(keys), name),
+  );
   const use = summarize(concurrency === null ? [] : (await permitHolders(redis, keys)).get(limitKey));
   const limit = { name: decodeURIComponent(name), key, concurrency, rate, ...use };
   if (closed.includes(limitKey)) return { ...limit, reason: 'permit' };

@@ -14,6 +14,7 @@ import { openLines, stand } from '../../../support/lines.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
 import { testRedis, type TestRedis } from '../../../support/redis.ts';
 import { until } from '../../../support/until.ts';
+import { admissionKeys } from '../../../../src/features/admission/keys.ts';
 
 const keys = new BrokerKeys();
 let server: TestRedis;
@@ -32,18 +33,18 @@ test.each([
   ['a runtime change', JSON.stringify({ concurrency: 9, given }), 9],
 ])('declaring a limit overwrites everything but a runtime change; Redis has %s', async (_what, before, concurrency) => {
   const redis = testPort(server.freshDb());
-  if (before !== undefined) await redis.command('HSET', keys.limits, 'api', before);
+  if (before !== undefined) await redis.command('HSET', admissionKeys.limits(keys), 'api', before);
   await declareLimits(redis, keys, new Map([['api', allowance]]));
   expect(await readLimitConfig(redis, keys, 'api')).toEqual({ concurrency, given });
   await redis.close();
 });
 
 test.each<[string, readonly [string, ...string[]], number]>([
-  ['a concurrency stored as a string', ['HSET', keys.limits, 'api', '{"concurrency":"1"}'], 1],
-  ['a non-numeric limit', ['HSET', keys.limits, 'api', '{"concurrency":"many","interval":"?"}'], 3],
-  ['invalid JSON', ['HSET', keys.limits, 'api', '{'], 3],
-  ['a non-numeric running count', ['SET', keys.running('api'), 'many'], 3],
-  ['a non-numeric rate timestamp', ['SET', keys.rate('api'), 'soon later'], 3],
+  ['a concurrency stored as a string', ['HSET', admissionKeys.limits(keys), 'api', '{"concurrency":"1"}'], 1],
+  ['a non-numeric limit', ['HSET', admissionKeys.limits(keys), 'api', '{"concurrency":"many","interval":"?"}'], 3],
+  ['invalid JSON', ['HSET', admissionKeys.limits(keys), 'api', '{'], 3],
+  ['a non-numeric running count', ['SET', admissionKeys.running(keys, 'api'), 'many'], 3],
+  ['a non-numeric rate timestamp', ['SET', admissionKeys.rate(keys, 'api'), 'soon later'], 3],
 ])('corrupt limit data does not block tasks: %s', async (_what, damage, expected) => {
   const url = server.freshDb();
   const redis = testPort(url);
@@ -65,7 +66,7 @@ test.each<[string, readonly [string, ...string[]], number]>([
 test('restoreLimits rewrites missing limits, and keeps runtime changes', async () => {
   const redis = testPort(server.freshDb());
   const changed = JSON.stringify({ concurrency: 9, given });
-  await redis.command('HSET', keys.limits, 'changed', changed);
+  await redis.command('HSET', admissionKeys.limits(keys), 'changed', changed);
   await restoreLimits(
     redis,
     keys,
@@ -92,7 +93,10 @@ test('a running worker restores and enforces its limits after Redis loses its da
   });
   const worker = await startTestWorker(app);
   await redis.command('FLUSHDB');
-  await until('the limit to be written again', async () => (await redis.command('HLEN', keys.limits)) === 1);
+  await until(
+    'the limit to be written again',
+    async () => (await redis.command('HLEN', admissionKeys.limits(keys))) === 1,
+  );
   const sent = await Promise.all(Array.from({ length: 20 }, () => add.delay()));
   expect(await Promise.all(sent.map((result) => result.get({ timeout: 60 })))).toEqual(sent.map(() => 1));
   await worker.stop();

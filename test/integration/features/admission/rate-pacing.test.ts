@@ -14,6 +14,7 @@ import { openLines, stand } from '../../../support/lines.ts';
 import { seededRandom } from '../../../support/random.ts';
 import { testRedis, type TestRedis } from '../../../support/redis.ts';
 import { until } from '../../../support/until.ts';
+import { admissionKeys } from '../../../../src/features/admission/keys.ts';
 
 const keys = new BrokerKeys();
 let server: TestRedis;
@@ -26,7 +27,7 @@ test('a rate of 10/s lets at most 11 tasks start in any second', async () => {
   const url = server.freshDb();
   const redis = testPort(url);
   const allowance = parseLimitConfig('limits', { rate: '10/s', concurrency: 1000 });
-  await redis.command('HSET', keys.limits, 'api', JSON.stringify(allowance));
+  await redis.command('HSET', admissionKeys.limits(keys), 'api', JSON.stringify(allowance));
   await redis.command('HSET', keys.member('w'), 'node', 'w');
   const lines = openLines(url, redis);
   const fields = Array.from({ length: 60 }, (_, i) => `m${i}`);
@@ -50,7 +51,7 @@ test('a rate of 10/s lets at most 11 tasks start in any second', async () => {
 test('a limit with corrupt configuration admits all tasks, and does not affect other limits', async () => {
   const url = server.freshDb();
   const redis = testPort(url);
-  await redis.command('HSET', keys.limits, 'whole', '{"concurrency":1}', 'damaged', '{"concurrency":');
+  await redis.command('HSET', admissionKeys.limits(keys), 'whole', '{"concurrency":1}', 'damaged', '{"concurrency":');
   await redis.command('HSET', keys.member('w'), 'node', 'w');
   const lines = openLines(url, redis);
   for (const limit of ['whole', 'whole', 'damaged', 'damaged']) await stand(lines, redis, randomUUID(), limit);

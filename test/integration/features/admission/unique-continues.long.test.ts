@@ -19,6 +19,7 @@ import { deferred, type Deferred } from '../../../../src/util/async/deferred.ts'
 import { keepingLogger } from '../../../support/quiet-logger.ts';
 import { testRedis, type TestRedis } from '../../../support/redis.ts';
 import { until } from '../../../support/until.ts';
+import { admissionKeys } from '../../../../src/features/admission/keys.ts';
 
 const MODES = ['skip', 'join', 'after'] as const;
 const UNTILS = ['done', 'started'] as const;
@@ -68,7 +69,7 @@ afterEach(async () => {
   for (const gate of gates.values()) gate.resolve(undefined);
   await until('no key and no waiter to be left', async () => {
     const left = (await app.broker.command('KEYS', `${keys.own}*-unique:*`)) as string[];
-    return left.length === 0 && (await app.broker.command('EXISTS', keys.uniques, keys.unacked)) === 0;
+    return left.length === 0 && (await app.broker.command('EXISTS', admissionKeys.uniques(keys), keys.unacked)) === 0;
   });
   gates.clear();
   actions.clear();
@@ -94,7 +95,10 @@ const started = (note: string): Promise<unknown> => until(`${note} to start`, ()
 const parked = (count: number): Promise<unknown> =>
   until(`${count} to be parked`, async () => (await app.broker.command('ZCARD', keys.parked('celery'))) === count);
 const keyIsFree = (task: string): Promise<unknown> =>
-  until('the key to be free', async () => (await app.broker.command('HEXISTS', keys.uniques, `${task}:${key}`)) === 0);
+  until(
+    'the key to be free',
+    async () => (await app.broker.command('HEXISTS', admissionKeys.uniques(keys), `${task}:${key}`)) === 0,
+  );
 const fails = (): never => {
   throw new Error('declined');
 };

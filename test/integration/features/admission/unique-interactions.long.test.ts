@@ -10,6 +10,7 @@ import { testPort } from '../../../support/channel.ts';
 import { testRedis, type TestRedis } from '../../../support/redis.ts';
 import { makeDue } from '../../../support/time-passes.ts';
 import { until } from '../../../support/until.ts';
+import { admissionKeys } from '../../../../src/features/admission/keys.ts';
 
 const MODES = ['skip', 'join', 'after'] as const;
 const keys = new BrokerKeys();
@@ -58,7 +59,7 @@ afterEach(async () => {
   gate.resolve(undefined);
   await until('no key and no waiter to be left', async () => {
     const left = (await redis.command('KEYS', `${keys.own}*-unique:*`)) as string[];
-    return left.length === 0 && (await redis.command('EXISTS', keys.uniques, keys.unacked)) === 0;
+    return left.length === 0 && (await redis.command('EXISTS', admissionKeys.uniques(keys), keys.unacked)) === 0;
   });
   [runs, gate] = [[], deferred()];
 });

@@ -12,6 +12,7 @@ import { testPort } from '../../../support/channel.ts';
 import { calls, Proxy } from '../../../support/proxy.ts';
 import { testRedis, type TestRedis } from '../../../support/redis.ts';
 import { until } from '../../../support/until.ts';
+import { admissionKeys } from '../../../../src/features/admission/keys.ts';
 
 const keys = new BrokerKeys();
 /** The results of two consecutive calls if the second is received first. Null means that the call does not run. */
@@ -81,10 +82,10 @@ test('unique calls in two queues are ordered by send time, even if the second is
   for (const kind of ['after.done', 'after.started'] as const) expect(await outcome(second(kind))).toBe(2);
   // The record must outlive later runs, so that an older call is rejected even if it arrives hours later.
   expect(await outcome(await send('fast', 3, 'a', 'after.done'))).toBe(3);
-  expect(await redis.command('TTL', keys.unique('after.done:a'))).toBeGreaterThan(80_000);
+  expect(await redis.command('TTL', admissionKeys.unique(keys, 'after.done:a'))).toBeGreaterThan(80_000);
   await startWorker('slow');
   for (const [kind, both] of sent) expect([kind, await outcomes(both)]).toEqual([kind, KINDS[kind as 'skip.done']]);
-  expect(await redis.command('HLEN', keys.uniques)).toBe(0);
+  expect(await redis.command('HLEN', admissionKeys.uniques(keys))).toBe(0);
 });
 
 test('the first call holds the unique key, even if a duplicate has a higher priority', async () => {
@@ -106,7 +107,7 @@ test('a sweep deletes the unique keys of purged messages', async () => {
   await send('slow', 1, 'stays');
   await redis.command('DEL', 'celery');
   await new Uniques(redis, { keys, prioritySteps: [0] }).sweep(false);
-  expect(await redis.command('HKEYS', keys.uniques)).toEqual(['skip.done:stays']);
+  expect(await redis.command('HKEYS', admissionKeys.uniques(keys))).toEqual(['skip.done:stays']);
 });
 
 test('a duplicate is detected even if its sender, like Python, does not know the unique option', async () => {
@@ -136,7 +137,7 @@ test('a call loses its unique key if it is purged, revoked, expired, or in a que
   // This call is a duplicate, because another call with its key has run since it was sent.
   await startWorker('nobody');
   expect(await outcome(lost.forgotten)).toBeNull();
-  expect(await redis.command('HLEN', keys.uniques)).toBe(0);
+  expect(await redis.command('HLEN', admissionKeys.uniques(keys))).toBe(0);
 });
 
 test.each(['skip', 'join', 'after'])(
@@ -174,8 +175,8 @@ test('unique keys work with date arguments, msgpack, compression and large messa
     await send('slow', 1, 'long', 'skip.done', { kwargs: { more: 'x'.repeat(200_000) } }),
   ];
   // The holder's record contains no copy of its message.
-  expect(await redis.command('HSTRLEN', keys.uniques, 'skip.done:long')).toBeLessThan(300);
-  const taken = (await redis.command('HKEYS', keys.uniques)) as string[];
+  expect(await redis.command('HSTRLEN', admissionKeys.uniques(keys), 'skip.done:long')).toBeLessThan(300);
+  const taken = (await redis.command('HKEYS', admissionKeys.uniques(keys))) as string[];
   await startWorker('fast');
   expect(await outcome(await send('fast', 2, date))).toBeNull();
   expect(taken).toHaveLength(sent.length);
@@ -203,10 +204,11 @@ test("with 'after', a call that is sent again after a lost reply does not replac
 
 test('the expired record of a waiting call is deleted, even if other calls still wait for its unique key', async () => {
   const save = `redis.call('HSET', KEYS[1], ARGV[1], cmsgpack.pack({ tag = ARGV[1], queue = 'celery', since = 1 }))`;
-  for (const tag of ['purged', 'waits']) await redis.command('EVAL', save, 1, keys.waitingUnique('k'), tag);
-  await redis.command('SET', keys.awaitedUnique('waits'), 'k');
+  for (const tag of ['purged', 'waits'])
+    await redis.command('EVAL', save, 1, admissionKeys.waitingUnique(keys, 'k'), tag);
+  await redis.command('SET', admissionKeys.awaitedUnique(keys, 'waits'), 'k');
   await new Uniques(redis, { keys, prioritySteps: [0] }).wake('k');
-  expect(await redis.command('HKEYS', keys.waitingUnique('k'))).toEqual(['waits']);
+  expect(await redis.command('HKEYS', admissionKeys.waitingUnique(keys, 'k'))).toEqual(['waits']);
 });
 
 test('a unique call is queued once after a lost reply, and a send that Redis rejects takes no key', async () => {
@@ -229,7 +231,7 @@ test('a unique call is queued once after a lost reply, and a send that Redis rej
   );
   expect(sent.map(({ status }) => status)).toEqual(['fulfilled', 'rejected', 'fulfilled']);
   expect(await redis.command('LLEN', 'celery')).toBe(3);
-  expect(await redis.command('HLEN', keys.uniques)).toBe(3);
+  expect(await redis.command('HLEN', admissionKeys.uniques(keys))).toBe(3);
   await far.close();
   await proxy.close();
 });
@@ -240,5 +242,5 @@ test('sending 1,000 unique calls at once takes fewer than 12 script calls', asyn
   await group(Array.from({ length: 1000 }, (_, i) => client.signature('skip.done', { args: [i, i] }))).applyAsync();
   const stats = String(await redis.command('INFO', 'commandstats'));
   expect(Number(/cmdstat_evalsha:calls=(\d+)/.exec(stats)?.[1])).toBeLessThan(12);
-  expect(await redis.command('HLEN', keys.uniques)).toBe(1001);
+  expect(await redis.command('HLEN', admissionKeys.uniques(keys))).toBe(1001);
 });

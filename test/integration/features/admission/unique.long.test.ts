@@ -12,6 +12,7 @@ import { testPort } from '../../../support/channel.ts';
 import { seededRandom } from '../../../support/random.ts';
 import { testRedis, type TestRedis } from '../../../support/redis.ts';
 import { until } from '../../../support/until.ts';
+import { admissionKeys } from '../../../../src/features/admission/keys.ts';
 
 const keys = new BrokerKeys();
 const settings = { keys, prioritySteps: [0] };
@@ -438,7 +439,7 @@ test("with until 'started', a joined call waits for the run that it joined, and 
   expect(await enter('b')).toBe('wait');
   expect(await takenKeys(redis, keys)).toEqual({});
   await redis.command('ZREM', keys.members, 'wa');
-  await redis.command('DEL', keys.unique('k'));
+  await redis.command('DEL', admissionKeys.unique(keys, 'k'));
   expect(await enterAll('bcd')).toEqual(['run', 'wait', 'wait']);
   await start('b');
   // A retry counts as the same run.
@@ -449,7 +450,7 @@ test("with until 'started', a joined call waits for the run that it joined, and 
   for (const id of 'cd') await end(id, null);
   await uniques.sweep(false);
   expect(await redis.command('KEYS', `${keys.own}*-unique:*`)).toEqual([]);
-  expect(await redis.command('HLEN', keys.uniques)).toBe(0);
+  expect(await redis.command('HLEN', admissionKeys.uniques(keys))).toBe(0);
   await redis.close();
 });
 

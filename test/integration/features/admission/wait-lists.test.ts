@@ -12,6 +12,7 @@ import { openLines, stand } from '../../../support/lines.ts';
 import { seededRandom } from '../../../support/random.ts';
 import { testRedis, type TestRedis } from '../../../support/redis.ts';
 import { until } from '../../../support/until.ts';
+import { admissionKeys } from '../../../../src/features/admission/keys.ts';
 
 const keys = new BrokerKeys();
 const RAN = { hasRun: true, comesAgain: false };
@@ -122,7 +123,7 @@ describe('only tasks that run count against a limit', () => {
     await stand(lines, redis, 'removed', { limitKeys: ['api'], task: 'removed' });
     expect(await take(lines)).toEqual([]);
     expect(await take(lines)).toMatchObject([{ field: 'removed', permit: null }]);
-    expect(await redis.command('EXISTS', keys.rate('api'))).toBe(0);
+    expect(await redis.command('EXISTS', admissionKeys.rate(keys, 'api'))).toBe(0);
   });
 });
 
@@ -135,7 +136,7 @@ describe('keepOrder', () => {
     const [first] = await take(lines);
     await lines.permits.releaseAndWait(first?.permit as string, { hasRun: true, comesAgain: true });
     expect(await take(lines)).toEqual([]);
-    await redis.command('ZADD', keys.retainedChecks, 0, '1');
+    await redis.command('ZADD', admissionKeys.retainedChecks(keys), 0, '1');
     await lines.maintain();
     expect(await drain(lines)).toEqual(['2']);
     expect(await leftovers()).toEqual([]);
@@ -183,7 +184,7 @@ describe('keepOrder', () => {
       }
       for (const id of ['40', '41', '44']) await send(id);
       await new Places(redis, { keys, prioritySteps: [0] }).purge(['celery']);
-      for (const id of ['40', '41']) await redis.command('ZADD', keys.retainedChecks, 0, id);
+      for (const id of ['40', '41']) await redis.command('ZADD', admissionKeys.retainedChecks(keys), 0, id);
       await lines.maintain();
       expect([await drain(lines), await leftovers()]).toEqual([[], []]);
     },

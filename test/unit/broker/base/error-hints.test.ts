@@ -3,6 +3,7 @@ import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
 import { explainWithKey } from '../../../../src/broker/base/error-hints.ts';
 import { RedisReplyError } from '../../../../src/errors.ts';
 import type { RedisCommand, RedisPort } from '../../../../src/redis/base/port.ts';
+import { admissionKeys } from '../../../../src/features/admission/keys.ts';
 
 const keys = new BrokerKeys({ globalKeyprefix: 'p:' });
 
@@ -25,3 +26,11 @@ test('the WRONGTYPE hint names the conflicting key and suggests a fix', async ()
 test('the WRONGTYPE hint does not name keys that have no conflict', async () => {
   expect(await explain('p:something')).not.toContain('unacked');
 });
+
+test.each(['limits', 'permitOwners', 'uniques'] as const)(
+  "names admission's key %s if it has the wrong type",
+  async (name) => {
+    const key = admissionKeys[name](keys);
+    expect(await explain(key)).toContain(`"${key}" is used for something else`);
+  },
+);

@@ -7,7 +7,7 @@
 --   running:<limit key>  number of permits in use, including the retained ones
 --   rate:<limit key>     when the next start is due at the steady rate, and at the peak rate used to catch up
 
---- @include "broker/lua/keys.lua"
+--- @include "features/admission/lua/keys.lua"
 --- @include "redis/lua/clock.lua"
 
 -- A limit "has headroom" if its concurrency is at least this high and less than half of it is in use. New tasks may

@@ -3,7 +3,7 @@
 --
 -- KEYS   1 unacked, 2 unacked_index, 3 members
 -- ARGV   1 the prefix of celeriac's keys
---- @include "broker/lua/keys.lua"
+--- @include "features/admission/lua/keys.lua"
 
 local unacked_key, index_key, members_key = KEYS[1], KEYS[2], KEYS[3]
 local prefix = ARGV[1]
