@@ -28,7 +28,6 @@ import { EntryReader, unmarked, type Rewrite } from './holding/entries.ts';
 import { withNeeds } from './holding/needs.ts';
 import type { Unacked } from './holding/unacked.ts';
 import { Holds, type PendingAck } from './holds.ts';
-import type { IsolationRun } from './leases/crash-suspects.ts';
 import { Membership } from './leases/membership.ts';
 import { OutageClock } from './leases/outage-clock.ts';
 import type { DeferredMessage } from './places/place.ts';
@@ -46,6 +45,8 @@ const MAX_PARKING = 1000;
 export class Channel {
   readonly redis: RedisPort;
   readonly bindings: Bindings;
+  readonly membership: Membership;
+  readonly consumed: ConsumedQueues;
   readonly skippedTasks = new SkippedTasks();
   readonly throttled = new ThrottledTasks({
     skippedTasks: this.skippedTasks,
@@ -64,8 +65,6 @@ export class Channel {
   readonly #background: BackgroundRunner;
   readonly #outage: OutageClock;
   readonly #holds: Holds;
-  readonly #membership: Membership;
-  readonly #queues: ConsumedQueues;
   readonly #maintenance: Maintenance;
   /** Undefined unless a broadcast queue is consumed. */
   readonly #fanout: FanoutConsumer | undefined;
@@ -89,7 +88,7 @@ export class Channel {
     }));
     const bindings = (this.bindings = new Bindings(redis, keys, options.exchangeTypes, () => this.declarations));
     const entries = new EntryReader(redis, keys, bindings, options.prioritySteps, options.deadletterQueue);
-    const membership = (this.#membership = this.#createMembership());
+    const membership = (this.membership = this.#createMembership());
     const places = new Places(redis, options);
     const shared = { redis, bindings, membership, places };
     const fetcher = (): Fetcher | undefined => this.#fetcher;
@@ -98,13 +97,13 @@ export class Channel {
       { redis, entries, places, fetcher, closed: this.#closed.signal },
       membership.instance,
     );
-    this.#queues = new ConsumedQueues(options, { ...shared, fetcher });
+    this.consumed = new ConsumedQueues(options, { ...shared, fetcher });
     this.#maintenance = new Maintenance(options, {
       ...shared,
       background,
       entries,
       outage,
-      queues: this.#queues,
+      queues: this.consumed,
       onRestored: () => this.poll(),
       afterRecovery: (hasWaiting) => this.#maintainWaitLists(hasWaiting),
     });
@@ -113,7 +112,7 @@ export class Channel {
 
   /** Whether messages can be taken now. */
   get isConsuming(): boolean {
-    return this.redis.isReady && this.#membership.hasValidLease && !this.#stopping.signal.aborted;
+    return this.redis.isReady && this.membership.hasValidLease && !this.#stopping.signal.aborted;
   }
 
   /**
@@ -143,31 +142,15 @@ export class Channel {
    * and registers again.
    */
   get instance(): string {
-    return this.#membership.instance;
+    return this.membership.instance;
   }
 
   get queues(): readonly string[] {
-    return this.#queues.sources.consumed;
+    return this.consumed.sources.consumed;
   }
 
   get declarations(): readonly QueueDeclaration[] {
-    return this.#queues.declarations;
-  }
-
-  consume(queue: QueueDeclaration): Promise<void> {
-    return this.#queues.add(queue);
-  }
-
-  cancel(name: string): Promise<void> {
-    return this.#queues.cancel(name);
-  }
-
-  setPaused(queues: ReadonlySet<string>): Promise<void> {
-    return this.#queues.setPaused(queues);
-  }
-
-  confirmPauses(ids: readonly string[]): Promise<void> {
-    return this.#membership.confirmPauses(ids);
+    return this.consumed.declarations;
   }
 
   /**
@@ -176,12 +159,12 @@ export class Channel {
    */
   async start(): Promise<void> {
     const { queues, leaseSeconds, logger, prepare, onGaveUp } = this.#options;
-    const { sources } = this.#queues;
+    const { sources } = this.consumed;
     if (leaseSeconds <= 0) throw new ConfigError('celeriac_lease_seconds must be more than 0, such as 20');
     await this.redis.connect();
     this.#warning = evictionWarning(await requireServer(this.redis));
     if (this.#warning !== undefined) logger.warn(this.#warning);
-    await this.runWithRetry('Joining', () => this.#membership.join(sources.consumed, sources.lists));
+    await this.runWithRetry('Joining', () => this.membership.join(sources.consumed, sources.lists));
     await this.runWithRetry('Declaring queues', () => Promise.all(queues.map((queue) => this.bindings.declare(queue))));
     await prepare?.();
     await this.#fanout?.start();
@@ -199,7 +182,7 @@ export class Channel {
 
   /** Makes the channel give positions to these messages. Call it in `prepare`, before the first message is taken. */
   async number(rules: NumberingRules): Promise<void> {
-    this.#numbering = new Numbering(this.redis, this.#options.keys, this.#queues.sources, rules);
+    this.#numbering = new Numbering(this.redis, this.#options.keys, this.consumed.sources, rules);
     await this.#numbering.maintain();
   }
 
@@ -225,18 +208,6 @@ export class Channel {
 
   wakeAt(etaSeconds: number): void {
     this.#fetcher?.wakeAt(etaSeconds);
-  }
-
-  recordStop(): Promise<void> {
-    return this.#membership.recordStop();
-  }
-
-  recordIsolationRun(isolationRun: IsolationRun | null): Promise<void> {
-    return this.#membership.recordIsolationRun(isolationRun);
-  }
-
-  falselyDeclaredDead(instances: readonly string[]): Promise<string[]> {
-    return this.#membership.falselyDeclaredDead(instances);
   }
 
   /** Whether the delivery is this worker's copy of a broadcast. */
@@ -328,17 +299,17 @@ export class Channel {
 
   /** Waits for pending acknowledgments, deregisters the worker and disconnects. */
   async leave(): Promise<void> {
-    const { instance, isMember } = this.#membership;
+    const { instance, isMember } = this.membership;
     if (!isMember) {
       this.destroy();
       return;
     }
     await this.#holds.unacked.idle();
-    if (!(await this.#membership.leave()))
+    if (!(await this.membership.leave()))
       this.#options.logger.warn(
         'Some messages are still unacknowledged; another worker will recover them when the lease expires',
       );
-    await this.#queues.close(instance);
+    await this.consumed.close(instance);
     this.#closed.abort();
     await this.redis.close();
   }
@@ -347,7 +318,7 @@ export class Channel {
   destroy(): void {
     this.#stopping.abort();
     this.#fetcher?.destroy();
-    this.#membership.abandon();
+    this.membership.abandon();
     this.#fanout?.destroy();
     this.#closed.abort();
     this.redis.destroy();
@@ -373,7 +344,7 @@ export class Channel {
     // The worker proves that it is alive by regularly renewing a deadline (its lease) in Redis. The tasks delivered
     // here may block the event loop, so do the renewals in a separate thread from now on. Otherwise other workers could
     // declare this one dead and requeue its messages.
-    this.#membership.renewInThread();
+    this.membership.renewInThread();
     this.#options.deliver(deliveries);
   }
 
@@ -390,7 +361,7 @@ export class Channel {
   }
 
   #rejoined(): void {
-    const { instance } = this.#membership;
+    const { instance } = this.membership;
     this.#holds.rejoined(instance);
     this.#options.onTakenOver?.((delivery) => delivery.instance !== instance && !this.isBroadcast(delivery));
     this.#options.onRejoined?.();
@@ -431,21 +402,21 @@ export class Channel {
 
   #createFetcher(): Fetcher {
     const { target, connection, demand, leaseSeconds } = this.#options;
-    const mayTake = (): boolean => this.#membership.hasValidLease && this.#holds.unacked.parking < MAX_PARKING;
+    const mayTake = (): boolean => this.membership.hasValidLease && this.#holds.unacked.parking < MAX_PARKING;
     return new Fetcher(
       {
         ...this.#options,
         redis: this.redis,
         openBlocking: () =>
           openRedis(target, { ...withUnlimitedRetries(connection), resend: false, maxBlockMs: maxPopMs(leaseSeconds) }),
-        sources: this.#queues.sources,
+        sources: this.consumed.sources,
         skippedTasks: this.skippedTasks,
         throttled: this.throttled,
         numbering: this.#numbering,
         demand: () => (mayTake() ? demand() : NO_DEMAND),
         waiting: () => (mayTake() ? this.waiting : undefined),
         deliver: (deliveries) => this.#deliverFromLists(deliveries),
-        onMembershipLost: (instance) => this.#membership.onMembershipLost(instance),
+        onMembershipLost: (instance) => this.membership.onMembershipLost(instance),
         onLost: (fields) => this.#holds.lost(fields),
       },
       this.#holds.unacked,

@@ -78,7 +78,7 @@ export class Maintenance {
       redis,
       entries,
       instance: membership.instance,
-      canTrustLeases: () => outage.hasPassed(1),
+      outage,
       requeueParked: (queue) => places.requeue('parked', queue),
     });
     if (hasDead && (await recovery.run(outage.hasPassed(2))) > 0) onRestored();
@@ -99,7 +99,7 @@ export class Maintenance {
       entries,
       mutexExpireSeconds: unackedMutexExpireSeconds,
       limit: unackedRestoreLimit,
-      canTrustLeases: () => outage.hasPassed(1),
+      outage,
     });
     const restored = await sweep.run();
     if (restored === 0) return;

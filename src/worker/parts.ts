@@ -288,7 +288,7 @@ export class Parts {
       maxCrashes: this.config.celeriacMaxCrashes,
       isolates: this.pool.isolates,
       activeRequests: () => [...this.state.active, ...this.state.starting],
-      recordRun: (isolationRun) => this.channel.recordIsolationRun(isolationRun),
+      recordRun: (isolationRun) => this.channel.membership.recordIsolationRun(isolationRun),
       requeueWaiting: (except) => {
         if (this.peers?.isAlone === true) return;
         this.background.run('requeuing waiting tasks', this.unfinished.requeueReserved(except));

@@ -70,10 +70,10 @@ export class QueuePauses {
     }
     this.#paused = paused;
     this.#confirmed = null;
-    await channel.setPaused(paused);
+    await channel.consumed.setPaused(paused);
     if ([...before].some((queue) => !paused.has(queue))) channel.waiting?.poll();
     if (!(await this.#drain(channel.queues.filter((queue) => paused.has(queue))))) return;
-    await channel.confirmPauses(ids);
+    await channel.membership.confirmPauses(ids);
     this.#confirmed = ids.join();
   }
 

@@ -230,7 +230,7 @@ export abstract class CoreWorker {
     const { background, broker, channel, dispatcher, pool, unfinished } = this.#parts;
     // Record in Redis that this worker is shutting down. If it is killed before it finishes, other workers then do not
     // count that as a crash caused by its running tasks. This is not awaited, because Redis may be unreachable.
-    channel.recordStop().catch(() => undefined);
+    channel.membership.recordStop().catch(() => undefined);
     await emitShuttingDown(this, mode === 'warm' ? 'warm' : 'cold', sig, this.#logger);
     this.#stopController.abort();
     this.#stopRequested.resolve(undefined);

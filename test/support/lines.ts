@@ -21,8 +21,7 @@ export function openLines(url: string, redis: RedisPort, overrides: Partial<Wait
     subscriber: openSubscriber(parseRedisTarget(url)),
     settings: { keys, prioritySteps: [0] },
     logger: keepingLogger(),
-    instance: () => 'w',
-    queues: () => ['celery'],
+    channel: { instance: 'w', queues: ['celery'], poll: () => undefined, checkUnsorted: () => undefined },
     free: () => (worker.blocked > 0 ? 0 : 100),
     ahead: () => 0,
     tasks: ['t'],
@@ -36,8 +35,6 @@ export function openLines(url: string, redis: RedisPort, overrides: Partial<Wait
     shownQueues: [],
     isLimited: () => true,
     declined: () => undefined,
-    poll: () => undefined,
-    stalled: () => undefined,
     ...overrides,
   });
   workers.set(lines, worker);

@@ -9,7 +9,6 @@ import { defineResource } from '../../src/tasks/context/resources.ts';
 import { type TaskContext } from '../../src/tasks/context/context.ts';
 import { type TaskOptions } from '../../src/tasks/options/options.ts';
 import {
-  type BoundHandler,
   type DefineTask,
   type KindArgs,
   type PartialArgs,
@@ -102,7 +101,10 @@ export async function boundHandlers(): Promise<void> {
   // @ts-expect-error -- the first parameter of a bound handler is its context
   task('tasks.t', { bind: true }, (x: number) => x);
 
-  const checked = (async (self, url) => self.name + url) satisfies BoundHandler<[url: string], string>;
+  const checked = (async (self, url) => self.name + url) satisfies (
+    task: TaskContext<unknown>,
+    url: string,
+  ) => Promise<string>;
   task('tasks.t', { bind: true }, checked);
 }
 

@@ -8,7 +8,7 @@ import { writeSync } from 'node:fs';
 import { parentPort, Worker, workerData } from 'node:worker_threads';
 import { openRedis } from '../../redis/connection/connection.ts';
 import { withUnlimitedRetries } from '../../redis/base/options.ts';
-import { endProcess } from '../../util/system/end-process.ts';
+import { setFlagsFromString } from 'node:v8';
 import type { LeaseCommand, LeaseThreadData } from './lease-manager.ts';
 import { LeaseRenewal, type LeaseReport } from './lease-renewal.ts';
 import { setInterval, setTimeout } from '../../util/async/timers.ts';
@@ -133,4 +133,20 @@ try {
   // If the worker is stopped right after startup, `stop` closes the connection while it is being opened, and `connect`
   // rejects. Ignore the error in that case only.
   if (!hasStopped()) throw error;
+}
+
+/** Kills the whole process immediately, without its main thread. Returns only if every method has failed. */
+function endProcess(): void {
+  process.kill(process.pid, 'SIGKILL');
+  // SIGKILL had no effect, so this process is PID 1 (in a container without an init process): the kernel ignores a
+  // SIGKILL that PID 1 sends to itself. It does not ignore a CPU trap, so crash the process with `%SystemBreak`, a V8
+  // intrinsic that executes a breakpoint instruction.
+  try {
+    setFlagsFromString('--allow-natives-syntax');
+    // oxlint-disable-next-line typescript/no-implied-eval, typescript/no-unsafe-call -- no other syntax reaches it
+    new Function('%SystemBreak()')();
+  } catch {
+    // This version of V8 does not support `%SystemBreak`. There is no other way to kill the process, so return to the
+    // caller.
+  }
 }

@@ -17,6 +17,7 @@ import { toFirstList, type EntryReader, type Rewrite } from '../holding/entries.
 import type { BrokerKeys } from '../base/keys.ts';
 import { repeatable } from '../base/once.ts';
 import { REQUEUE_INBOXES, REQUEUE_ASIDE, REQUEUE, DEAD_LETTER } from '../holding/scripts.ts';
+import type { OutageClock } from './outage-clock.ts';
 import { DEAD_MEMBERS, LEAVE } from './scripts.ts';
 
 export interface RecoveryOptions {
@@ -28,12 +29,8 @@ export interface RecoveryOptions {
   readonly quarantineMaxLength: number;
   /** If true, records the crash in each requeued message, for `celeriac_max_crashes`. @defaultValue false */
   readonly recordsCrashes?: boolean;
-  /**
-   * Returns false shortly after a Redis outage, when even live workers have expired leases and must not be declared
-   * dead (see outage-clock.ts).
-   * @defaultValue always true
-   */
-  readonly canTrustLeases?: () => boolean;
+  /** Prevents recovery shortly after a Redis outage. Without it, every expired lease counts as a death. */
+  readonly outage?: OutageClock;
   /**
    * Requeues a queue's messages that wait in Redis for their ETA, unless a live celeriac worker consumes that queue.
    */
@@ -71,11 +68,11 @@ export class Recovery {
    * down normally during the outage could not record that, and looks as if it crashed.
    */
   async run(isCauseKnown = true): Promise<number> {
-    const { redis, keys, instance, canTrustLeases = () => true } = this.#options;
+    const { redis, keys, instance, outage } = this.#options;
     const dead = await DEAD_MEMBERS.run(redis, keys);
     // During a Redis outage no worker can renew its lease, so shortly after one, live workers appear in `dead` too.
     // Check for that only now, because the call above may itself have waited through an outage.
-    if (!canTrustLeases()) return 0;
+    if (outage?.hasPassed(1) === false) return 0;
     let messages = 0;
     // This process appears in `dead` itself if it was suspended for longer than its lease. It is evidently alive and
     // still handling its messages, so skip it. Its next renewal extends the lease, or makes it register again.

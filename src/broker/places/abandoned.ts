@@ -8,7 +8,7 @@ import type { RedisPort } from '../../redis/base/port.ts';
 import { escapeGlob } from '../../util/values/glob.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import type { BrokerSettings } from '../base/settings.ts';
-import { correctBacklog } from '../holding/backlog.ts';
+import { CORRECT_BACKLOG } from '../holding/scripts.ts';
 import { EntryReader } from '../holding/entries.ts';
 import { Recovery } from '../leases/recovery.ts';
 import { Bindings } from '../routing/bindings.ts';
@@ -42,7 +42,7 @@ export async function requeueAbandoned({ redis, settings, ...options }: Abandone
     if (!members.has(instance)) messages += await recovery.recover(instance, { lists });
   }
   for (const queue of namesAfter(keys.parked(''), ownKeys)) messages += await places.requeue('parked', queue);
-  for (const queue of namesAfter(keys.backlog(''), ownKeys)) await correctBacklog(redis, keys, queue);
+  for (const queue of namesAfter(keys.backlog(''), ownKeys)) while (await CORRECT_BACKLOG.run(redis, keys, queue));
   return messages;
 }
 

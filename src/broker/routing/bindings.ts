@@ -10,7 +10,29 @@ import type { ExchangeType } from '../../config/entries.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { queueBindings, type QueueDeclaration } from './queue.ts';
-import { BIND, UNBIND } from './scripts.ts';
+import * as reply from '../../redis/scripting/reply.ts';
+import { defineScript } from '../../redis/scripting/script.ts';
+
+interface BindingMember {
+  readonly exchange: string;
+  readonly member: string;
+}
+
+function bindingsCall(keys: BrokerKeys, bindings: readonly BindingMember[]): { keys: string[]; args: string[] } {
+  return {
+    keys: bindings.map(({ exchange }) => keys.binding(exchange)),
+    args: bindings.flatMap(({ exchange, member }) => [member, keys.permanentBinding(exchange)]),
+  };
+}
+
+/** Writes permanent bindings. @returns the number that were missing from Redis */
+const BIND = defineScript({ file: 'broker/routing/lua/bind.lua', call: bindingsCall, reply: reply.integer });
+
+const UNBIND = defineScript({
+  file: 'broker/routing/lua/unbind.lua',
+  call: (keys: BrokerKeys, binding: BindingMember) => bindingsCall(keys, [binding]),
+  reply: reply.ignored,
+});
 
 export interface Binding {
   readonly routingKey: string;

@@ -3,7 +3,7 @@
  * Counterpart: celery/app/control.py Inspect, 5.6.3.
  */
 import type { Logger } from '../../log.ts';
-import { matchesNode } from '../../util/values/node-match.ts';
+import { globToRegExp } from '../../util/values/glob.ts';
 import type { BroadcastOptions, NodeReply } from './mailbox.ts';
 import type { ByNode, CommandReply, QueueInfo, ScheduledInfo, TaskInfo, WorkerStats } from './replies.ts';
 
@@ -161,4 +161,16 @@ function flattenReplies(replies: readonly NodeReply[], logger: Logger): Record<s
     );
   }
   return byNode;
+}
+
+/**
+ * Returns true if the node name matches the pattern. Counterpart: kombu/matcher.py, 5.6.
+ *
+ * @param matcher - `glob` (the default if null), or `pcre` for a regular expression that is anchored only at the start
+ * @throws SyntaxError if the regular expression is invalid; TypeError if the matcher is unknown.
+ */
+function matchesNode(node: string, pattern: string, matcher: string | null): boolean {
+  if (matcher === null || matcher === 'glob') return globToRegExp(pattern).test(node);
+  if (matcher === 'pcre') return new RegExp(`^(?:${pattern})`).test(node);
+  throw new TypeError(`unknown matcher "${matcher}" (known: glob, pcre)`);
 }

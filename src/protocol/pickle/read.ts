@@ -10,7 +10,6 @@ import { MAX_DEPTH } from '../values/encodable.ts';
 import { setOwn } from '../values/own-property.ts';
 import { Budget, Size } from './budget.ts';
 import { CLASSES, type Parts } from './classes.ts';
-import { exceptionParts } from './exceptions.ts';
 import {
   attributeOf,
   Call,
@@ -22,6 +21,7 @@ import {
   sizeOf,
   type Dict,
   type Node,
+  isClassName,
 } from './nodes.ts';
 import { parsePickle } from './parse.ts';
 import { plainFormOf } from './plain-forms.ts';
@@ -226,4 +226,28 @@ function unwrapAppAttr(call: Call): Call {
   const isAppAttr =
     typeof name === 'string' && Array.isArray(args) && pathOf(call.callee) === 'celery.app.base._unpickle_appattr';
   return isAppAttr ? new Call(call.opcode, new Name('celery.result', name), args) : call;
+}
+
+/**
+ * Wrapper that Celery stores instead of an exception that cannot be pickled. Its arguments are the exception's module,
+ * class name, arguments and text.
+ */
+const UNPICKLEABLE = 'celery.utils.serialization.UnpickleableExceptionWrapper';
+
+/**
+ * Returns the module, the class name and the arguments of a pickled exception, which can be of any class. Nothing is
+ * looked up. The caller must check their types.
+ */
+function exceptionParts({ callee, args }: Call): readonly Node[] {
+  if (callee instanceof Name) {
+    if (callee.path === UNPICKLEABLE) return args;
+    // botocore and others pickle the call `rebuild(Class, args, ...)`.
+    const [first, second] = args;
+    const isRebuilt = !isClassName(callee.name) && first instanceof Name && Array.isArray(second);
+    return isRebuilt ? [first.module, first.name, second] : [callee.module, callee.name, args];
+  }
+  if (!(callee instanceof Call) || attributeOf(callee) === null) return [];
+  // The attribute is a class method, as in pydantic, or a nested class in protocols 2 and 3.
+  const [owner, attribute] = callee.args as [Name, string];
+  return [owner.module, isClassName(attribute) ? `${owner.name}.${attribute}` : owner.name, args];
 }

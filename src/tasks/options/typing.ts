@@ -236,9 +236,3 @@ export type Accepts<Args extends readonly unknown[], Given extends readonly unkn
   Args,
   Given
 >;
-
-/** The type of a bound handler, for explicit checks such as `satisfies BoundHandler<[url: string], string>`. */
-export type BoundHandler<Args extends unknown[], Returned, App = unknown> = (
-  task: TaskContext<App>,
-  ...args: Args
-) => Returned | Promise<Returned>;

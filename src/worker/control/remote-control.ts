@@ -110,9 +110,9 @@ export function openRemoteControl(options: RemoteControlOptions): Pidbox {
       consumed: () => channel.declarations,
       consume: async (queue) => {
         app.queues.declare(queue);
-        await revokes.addQueue(queue.name, () => channel.consume(queue));
+        await revokes.addQueue(queue.name, () => channel.consumed.add(queue));
       },
-      cancel: (name) => channel.cancel(name),
+      cancel: (name) => channel.consumed.cancel(name),
     }),
     reply: (to, envelope) => sendReply(redis, keys, to.exchange, to.routingKey, envelope),
     onRequest: (to, expires) => options.requesters.track(to, expires),

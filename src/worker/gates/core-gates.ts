@@ -85,7 +85,7 @@ export class CoreGates {
   checkCrashLimit(request: Request): GateResult {
     const { crashes } = request;
     if (crashes === null || !exceedsCrashLimit(crashes, this.#ports.config.celeriacMaxCrashes)) return true;
-    return this.#ports.channel.falselyDeclaredDead(crashes.alone).then(async (alive) => {
+    return this.#ports.channel.membership.falselyDeclaredDead(crashes.alone).then(async (alive) => {
       if (alive.length === 0) await this.#ports.settlement.settle(request, { kind: 'poison', crashes });
       else {
         // The task seemed to have crashed too many workers, but some of those (`alive`) were only wrongly considered

@@ -43,7 +43,7 @@ test('recovery requeues first the task that ran alone when its worker crashed, a
   const { instance } = dying.channel;
   await redis.command('CONFIG', 'SET', 'maxmemory', 1);
   // A full Redis must still accept this record. Without it, other tasks would be blamed for the crash.
-  await dying.channel.recordIsolationRun({ running: ['b'], isAlone: true });
+  await dying.channel.membership.recordIsolationRun({ running: ['b'], isAlone: true });
   await redis.command('CONFIG', 'SET', 'maxmemory', 0);
   dying.channel.destroy();
 
@@ -69,7 +69,10 @@ test('a worker that was wrongly declared dead rejoins, and records that it did n
   const { instance } = rig.channel;
   await redis.command('ZREM', keys.members, instance);
   await redis.command('DEL', keys.member(instance));
-  await until('it has joined anew', async () => (await rig.channel.falselyDeclaredDead([instance, 'dead'])).length > 0);
-  expect(await rig.channel.falselyDeclaredDead(['dead', instance])).toEqual([instance]);
+  await until(
+    'it has joined anew',
+    async () => (await rig.channel.membership.falselyDeclaredDead([instance, 'dead'])).length > 0,
+  );
+  expect(await rig.channel.membership.falselyDeclaredDead(['dead', instance])).toEqual([instance]);
   await leave(rig);
 });

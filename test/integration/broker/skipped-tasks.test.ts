@@ -82,7 +82,7 @@ test('a task is skipped at every priority, but only in the queues where it is li
   // No other worker consumes this queue.
   await push('alone', [message('py.only', 'alone')]);
   const rig = await open({ queues: [queue('one'), queue('two')] });
-  await rig.channel.consume(queue('alone'));
+  await rig.channel.consumed.add(queue('alone'));
   await until('ours', () => rig.deliveries.length === 5);
   expect(tags(rig).toSorted()).toEqual(['alone', 'ours 0', 'ours 1', 'ours 2', 'ours 3']);
   for (const [i, list] of lists.entries()) expect(await waiting(list)).toEqual(theirs[i]);

@@ -3,6 +3,7 @@
  * In memory, a permit is identified as `<instance id>/<name>`, because a worker that was wrongly considered dead
  * continues under a new instance id.
  */
+import type { Channel } from '../../../broker/channel.ts';
 import type { IdempotentCalls } from '../../../broker/holding/idempotent-calls.ts';
 import type { PlaceSettings } from '../../../broker/places/place.ts';
 import type { RedisPort } from '../../../redis/base/port.ts';
@@ -15,8 +16,7 @@ export interface PermitsOptions {
   readonly redis: RedisPort;
   readonly settings: PlaceSettings;
   readonly calls: IdempotentCalls;
-  readonly instance: () => string;
-  readonly queues: () => readonly string[];
+  readonly channel: Pick<Channel, 'instance' | 'queues'>;
   readonly currentJob: JobLookup;
   /**
    * Called when released permits may let waiting messages of these queues start. The queue names are escaped as in
@@ -82,20 +82,20 @@ export class Permits {
    * permits with those in Redis.
    */
   async maintain(): Promise<void> {
-    const { redis, settings, instance, queues, currentJob } = this.#options;
+    const { redis, settings, channel, currentJob } = this.#options;
     const owners = (await redis.command('SMEMBERS', admissionKeys.permitOwners(settings.keys))) as string[];
-    for (const owner of owners) if (owner !== instance()) await this.#releaseAll(owner, true);
-    await this.#reconcile(instance());
-    for (const { id, since } of await abandonedPermits(redis, settings, queues(), currentJob))
+    for (const owner of owners) if (owner !== channel.instance) await this.#releaseAll(owner, true);
+    await this.#reconcile(channel.instance);
+    for (const { id, since } of await abandonedPermits(redis, settings, channel.queues, currentJob))
       await this.releaseRetained(id, since);
   }
 
   /** Releases all remaining permits. Called at shutdown, when no tasks are running anymore. */
   async close(): Promise<void> {
-    const { redis, settings, instance } = this.#options;
+    const { redis, settings, channel } = this.#options;
     await this.#releases.idle();
-    await this.#releaseAll(instance(), false);
-    await redis.command('SREM', admissionKeys.permitOwners(settings.keys), instance());
+    await this.#releaseAll(channel.instance, false);
+    await redis.command('SREM', admissionKeys.permitOwners(settings.keys), channel.instance);
   }
 
   async #reconcile(instance: string): Promise<void> {

@@ -5,6 +5,7 @@
  * When a task frees its share of a limit, its worker first tries to start the next waiting message itself. If it
  * cannot, it notifies the other workers through pub/sub, so that they do not have to poll.
  */
+import type { Channel } from '../../../broker/channel.ts';
 import type { StartedEntry, WaitListSource } from '../../../broker/base/waiting.ts';
 import { IdempotentCalls } from '../../../broker/holding/idempotent-calls.ts';
 import type { Delivery } from '../../../broker/holding/delivery.ts';
@@ -32,10 +33,7 @@ export interface WaitListsOptions extends Pick<PermitsOptions, 'lost' | 'current
   readonly subscriber: SubscriberPort;
   readonly settings: PlaceSettings;
   readonly logger: Logger;
-  /** Returns the id under which this worker process is currently registered in Redis. */
-  readonly instance: () => string;
-  /** Returns the queues that the worker currently consumes. */
-  readonly queues: () => readonly string[];
+  readonly channel: Pick<Channel, 'instance' | 'queues' | 'poll' | 'checkUnsorted'>;
   /** Returns the number of free slots in this worker. */
   readonly free: () => number;
   /** Returns how many more messages this worker may prefetch while they wait for a slot. */
@@ -61,10 +59,6 @@ export interface WaitListsOptions extends Pick<PermitsOptions, 'lost' | 'current
   readonly isLimited: (task: string, queue: string) => boolean;
   /** Called when a poll of the wait lists did not start any message. */
   readonly declined: () => void;
-  /** Called when a waiting message may be able to start in this worker, so that the worker polls the wait lists. */
-  readonly poll: () => void;
-  /** Called when the queue's ordered tasks have waited unusually long for an unsorted message, which may be gone. */
-  readonly stalled: (queue: string) => void;
 }
 
 export interface Admission extends AdmissionRequest {
@@ -126,9 +120,9 @@ export class WaitLists implements WaitListSource {
   constructor(options: WaitListsOptions) {
     this.#options = options;
     this.#fairQueues = new Set(options.fairQueues);
-    const { redis, settings, logger, instance } = options;
+    const { redis, settings, logger, channel } = options;
     const closed = this.#closed.signal;
-    this.#calls = new IdempotentCalls({ redis, keys: settings.keys, logger, instance: instance(), closed });
+    this.#calls = new IdempotentCalls({ redis, keys: settings.keys, logger, instance: channel.instance, closed });
     this.permits = new Permits({ ...options, calls: this.#calls, opened: (names) => this.#opened(names) });
   }
 
@@ -228,7 +222,7 @@ export class WaitLists implements WaitListSource {
     const started = taken.filter(({ permit }) => permit !== null).map(({ task }) => task);
     refundUnused(tokens, worker.tokens, started);
     const queueOf = (number: number): string => queues[number - 1] as string;
-    for (const number of stalled) this.#options.stalled(queueOf(number));
+    for (const number of stalled) this.#options.channel.checkUnsorted(queueOf(number));
     this.#unknownTasks = unknown
       .filter(({ number, task }) => isUnknownEverywhere(queueOf(number), task))
       .map(({ task }) => task);
@@ -248,7 +242,7 @@ export class WaitLists implements WaitListSource {
   /** Schedules an immediate poll of the wait lists, because a waiting message may now be able to start. */
   poll(): void {
     this.#dueAt = 0;
-    this.#options.poll();
+    this.#options.channel.poll();
   }
 
   /**
@@ -256,11 +250,11 @@ export class WaitLists implements WaitListSource {
    * Called periodically, and when Redis may have lost its data.
    */
   async maintain(): Promise<void> {
-    const { redis, settings, queues, ended, shownQueues, limitConfigs } = this.#options;
+    const { redis, settings, channel, ended, shownQueues, limitConfigs } = this.#options;
     if (limitConfigs !== undefined) await restoreLimits(redis, settings.keys, limitConfigs);
     await this.permits.maintain();
     await this.#checkForPythonWorkers();
-    for (const queue of queues()) {
+    for (const queue of channel.queues) {
       for (let isDone = false; !isDone;) {
         const { hasMore, hasOpened } = await MAINTAIN_WAIT_LISTS.run(
           redis,
@@ -299,7 +293,7 @@ export class WaitLists implements WaitListSource {
   }
 
   async #admitAll(batch: readonly Admission[]): Promise<void> {
-    const instance = this.#options.instance();
+    const instance = this.#options.channel.instance;
     const { tokens } = this.#options;
     const borrowed = tokens.borrow(new Set(batch.map(({ task }) => task)));
     const verdicts = await this.#requestAdmission(batch, instance, borrowed);
@@ -377,8 +371,8 @@ export class WaitLists implements WaitListSource {
 
   #opened(escapedQueues: readonly string[]): void {
     if (escapedQueues.length === 0) return;
-    const { settings, queues, free } = this.#options;
-    const own = queues().map((queue) => settings.keys.escapeQueue(queue));
+    const { settings, channel, free } = this.#options;
+    const own = channel.queues.map((queue) => settings.keys.escapeQueue(queue));
     if (free() <= 0 || escapedQueues.some((name) => !own.includes(name))) void this.#notifyPeers();
     else this.#hasUnannouncedOpening = true;
     this.poll();

@@ -30,8 +30,7 @@ export async function setupLimits(parts: Parts, jobs: Jobs): Promise<LimitGate> 
     settings: broker,
     logger,
     subscriber: openSubscriber(target, withUnlimitedRetries(connection)),
-    instance: () => channel.instance,
-    queues: () => channel.queues,
+    channel,
     free: () => dispatcher.spareSlots,
     ahead: () => dispatcher.prefetchRoom,
     limitConfigs,
@@ -48,8 +47,6 @@ export async function setupLimits(parts: Parts, jobs: Jobs): Promise<LimitGate> 
     isUnknownEverywhere: (queue, task) => parts.peers?.otherTasks.isUnregistered(queue, task) === true,
     lost: (permits) => background.run('aborting tasks that lost their permits', gate.abortLostPermits(permits)),
     declined: () => dispatcher.poolChanged(),
-    poll: () => channel.poll(),
-    stalled: (queue) => channel.checkUnsorted(queue),
   });
   const gate: LimitGate = new LimitGate(parts, waitLists, queueLimits);
   for (const queue of queueLimits.keys()) {

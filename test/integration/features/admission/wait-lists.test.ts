@@ -146,7 +146,14 @@ describe('keepOrder', () => {
     const lines = await open({ doc: { concurrency: 1 } });
     for (const id of ['1', '2']) await stand(lines, redis, id, change(id));
     await take(lines);
-    await (await open({}, { instance: () => 'survivor' })).maintain();
+    await (
+      await open(
+        {},
+        {
+          channel: { instance: 'survivor', queues: ['celery'], poll: () => undefined, checkUnsorted: () => undefined },
+        },
+      )
+    ).maintain();
     expect(await take(lines)).toEqual([]);
     await stand(lines, redis, '1 again', change('1'));
     expect(await drain(lines)).toEqual(['1 again', '2']);

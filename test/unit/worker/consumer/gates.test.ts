@@ -43,7 +43,7 @@ function rig(given: Given = {}, steps: string[] = []) {
     features: new Features([{ left: passes('left') }]),
     taskEvents: { received: () => undefined },
     rateLimits: { admit: passes('rate limit'), requeueIfFull: () => undefined },
-    channel: { falselyDeclaredDead: given.outlived },
+    channel: { membership: { falselyDeclaredDead: given.outlived } },
     park: async () => void steps.push('parked'),
     dispatcher: { reserve: passes('slot'), poolChanged: () => undefined },
   } as unknown as Parts;
