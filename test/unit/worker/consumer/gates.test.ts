@@ -1,6 +1,7 @@
 /** The order of the gates, and which of them a request has passed when one stops it. */
 import { expect, test } from '@jest/globals';
 import { resolveConfig } from '../../../../src/config/config.ts';
+import { TaskRegistry } from '../../../../src/tasks/registry.ts';
 import { Background } from '../../../../src/util/async/background.ts';
 import type { Request } from '../../../../src/worker/request/request.ts';
 import { WorkerState } from '../../../../src/worker/request/state.ts';
@@ -29,7 +30,7 @@ function rig(given: Given = {}, steps: string[] = []) {
   const background = new Background((_what, error) => steps.push(String(error)));
   const passes = (step: string) => () => steps.push(step) > 0;
   const parts = {
-    app: { config },
+    app: { config, registry: new TaskRegistry() },
     config,
     broker: brokerSettings(config, 'read'),
     backend: { redis: null },
