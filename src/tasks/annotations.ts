@@ -8,7 +8,7 @@
 import { camelCase } from '../config/table.ts';
 import { ConfigError } from '../errors.ts';
 import { collectHooks, hasEndHooks } from './hooks.ts';
-import { resolveTaskOptions, type OptionTable } from './options/table.ts';
+import { optionTable, resolveTaskOptions, type OptionTable } from './options/table.ts';
 import { checkKeyArguments, type TaskDefinition } from './task.ts';
 import { nearestName } from '../util/values/nearest.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
@@ -24,30 +24,31 @@ type Annotations = readonly Readonly<Record<string, unknown>>[];
 export function annotated(definition: TaskDefinition, setting: unknown): TaskDefinition {
   if (setting === null || setting === undefined) return definition;
   const entries = readEntries(setting);
+  const table = definition.optionTable ?? optionTable();
   const overrides = {
-    ...pick(entries, definition.name, definition.optionTable),
-    ...wildcardOptions(entries, definition),
+    ...pick(entries, definition.name, table),
+    ...wildcardOptions(entries, definition.name, table),
   };
   if (Object.keys(overrides).length === 0) return definition;
-  const changed = changedOptions(definition, overrides);
+  const changed = changedOptions(definition, overrides, table);
   const hooks = Object.freeze({ ...definition.hooks, ...collectHooks(definition.name, changed.options, null) });
   return Object.freeze({ ...definition, ...changed, hooks, hasEndHooks: hasEndHooks(hooks) });
 }
 
 /** Returns the `*` options that apply to a task. */
-function wildcardOptions(entries: Annotations, { name, optionTable }: TaskDefinition): Options {
-  const options = pick(entries, '*', optionTable);
+function wildcardOptions(entries: Annotations, name: string, table: OptionTable): Options {
+  const options = pick(entries, '*', table);
   if (!name.startsWith('celery.')) return options;
-  return Object.fromEntries(Object.entries(options).filter(([option]) => !optionTable.get(option)?.skipsBuiltins));
+  return Object.fromEntries(Object.entries(options).filter(([option]) => !table.get(option)?.skipsBuiltins));
 }
 
-function changedOptions(definition: TaskDefinition, overrides: Options): Pick<TaskDefinition, 'options' | 'run'> {
+function changedOptions(
+  definition: TaskDefinition,
+  overrides: Options,
+  table: OptionTable,
+): Pick<TaskDefinition, 'options' | 'run'> {
   try {
-    const options = resolveTaskOptions(
-      definition.name,
-      { ...definition.options, ...overrides },
-      definition.optionTable,
-    );
+    const options = resolveTaskOptions(definition.name, { ...definition.options, ...overrides }, table);
     checkKeyArguments({ ...definition, options });
     const changesWrappers = overrides['cache'] !== undefined || overrides['circuitBreaker'] !== undefined;
     return { options, run: changesWrappers ? definition.runWith(options) : definition.run };
