@@ -32,7 +32,7 @@ export function annotated(definition: TaskDefinition, setting: unknown): TaskDef
   if (Object.keys(overrides).length === 0) return definition;
   const changed = changedOptions(definition, overrides, table);
   const hooks = Object.freeze({ ...definition.hooks, ...collectHooks(definition.name, changed.options, null) });
-  return Object.freeze({ ...definition, ...changed, hooks, hasEndHooks: hasEndHooks(hooks) });
+  return Object.freeze({ ...changed, hooks, hasEndHooks: hasEndHooks(hooks) });
 }
 
 /** Returns the `*` options that apply to a task. */
@@ -42,16 +42,12 @@ function wildcardOptions(entries: Annotations, name: string, table: OptionTable)
   return Object.fromEntries(Object.entries(options).filter(([option]) => !table.get(option)?.skipsBuiltins));
 }
 
-function changedOptions(
-  definition: TaskDefinition,
-  overrides: Options,
-  table: OptionTable,
-): Pick<TaskDefinition, 'options' | 'run'> {
+function changedOptions(definition: TaskDefinition, overrides: Options, table: OptionTable): TaskDefinition {
   try {
     const options = resolveTaskOptions(definition.name, { ...definition.options, ...overrides }, table);
     checkKeyArguments({ ...definition, options });
     const changesWrappers = overrides['cache'] !== undefined || overrides['circuitBreaker'] !== undefined;
-    return { options, run: changesWrappers ? definition.runWith(options) : definition.run };
+    return { ...definition, options, run: changesWrappers ? definition.runWith(options) : definition.run };
   } catch (error) {
     throw error instanceof ConfigError ? new ConfigError(`task_annotations: ${error.message}`) : error;
   }

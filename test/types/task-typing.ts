@@ -101,10 +101,7 @@ export async function boundHandlers(): Promise<void> {
   // @ts-expect-error -- the first parameter of a bound handler is its context
   task('tasks.t', { bind: true }, (x: number) => x);
 
-  const checked = (async (self, url) => self.name + url) satisfies (
-    task: TaskContext<unknown>,
-    url: string,
-  ) => Promise<string>;
+  const checked = (async (self, url) => self.name + url) satisfies (task: TaskContext, url: string) => Promise<string>;
   task('tasks.t', { bind: true }, checked);
 }
 

@@ -11,7 +11,7 @@ import { PausedQueues } from '../../broker/places/paused-queues.ts';
 import { Places } from '../../broker/places/places.ts';
 import type { Celeriac } from '../../app/app.ts';
 import type { NodeReply } from '../../client/control/mailbox.ts';
-import { mergeReplies } from '../../client/control/merge-replies.ts';
+import { mergeReplies, sharedNames } from '../../client/control/merge-replies.ts';
 import type { ByNode, QueueInfo, WorkerStats } from '../../client/control/replies.ts';
 import { BrokerConnectionError, ConfigError, RedisReplyError } from '../../errors.ts';
 import { openRedis } from '../../redis/connection/connection.ts';
@@ -20,11 +20,11 @@ import { openSubscriber } from '../../redis/connection/subscriber.ts';
 import type { RedisTarget } from '../../redis/address/url.ts';
 import { settingsWarnings } from '../../worker/settings-warnings.ts';
 import { awaitedTaskFindings } from './awaited-tasks.ts';
-import { clusterFindings } from './cluster.ts';
+import { nameOf, hashSlotFor } from '../../redis/dialing/cluster.ts';
 import { deadLetterFindings } from './dead-letters.ts';
-import { loses, type Finding } from './finding.ts';
+import { loses, type Finding, delays, surprises } from './finding.ts';
 import { machineFacts, machineFindings } from './machine.ts';
-import { byWorker, nodeNameFindings } from './node-names.ts';
+import { withCommand } from '../../util/values/command-advice.ts';
 import { otherBackendFindings } from './other-backend.ts';
 import { countWaiting, queueFindings } from './queues.ts';
 import { subscribeFindings, resultPermissionFindings, permissionFindings } from './permissions.ts';
@@ -148,4 +148,53 @@ async function withServer(target: RedisTarget, use: (redis: RedisPort) => Promis
   } finally {
     redis.destroy();
   }
+}
+
+/**
+ * Returns warnings that apply only to Redis Cluster, or none if `target` is not a cluster.
+ * @param redis - an open connection to `target`
+ */
+async function clusterFindings(target: RedisTarget, redis: RedisPort): Promise<Finding[]> {
+  const slot = hashSlotFor(target);
+  if (slot?.isCluster !== true) return [];
+  const owner = slot.owner === null ? '' : `, which ${nameOf(slot.owner)} serves`;
+  const [coverage] = await redis.pipeline([['CONFIG', 'GET', 'cluster-require-full-coverage']]);
+  return [
+    surprises(
+      `${target.displayUrl} is a cluster, and the keys of ${slot.prefix} are in hash slot ${slot.number}${owner}. Python workers and clients do not follow the hash slot: give them an address that always points to its primary, and restart them automatically, because they exit on failover`,
+    ),
+    ...(Array.isArray(coverage) && coverage[1] === 'yes'
+      ? [
+          delays(
+            `${target.displayUrl} stops serving when any other shard is down: set cluster-require-full-coverage to no`,
+          ),
+        ]
+      : []),
+  ];
+}
+
+/** Finds workers that have the same node name. */
+function nodeNameFindings(replies: readonly NodeReply[]): Finding[] {
+  return sharedNames(replies).map((node) =>
+    surprises(
+      withCommand(
+        `Several workers are named ${node}, so monitors show them as one, and a command for one reaches all: give each its own name`,
+        '-n node@%h',
+      ),
+    ),
+  );
+}
+
+/** Returns the replies by worker. A further worker with the same name is listed as `name (2)`. */
+function byWorker(replies: readonly NodeReply[]): Record<string, unknown> {
+  const counts = new Map<string, number>();
+  return Object.fromEntries(
+    replies
+      .flatMap((each) => Object.entries(each))
+      .map(([node, reply]) => {
+        const number = (counts.get(node) ?? 0) + 1;
+        counts.set(node, number);
+        return [number === 1 ? node : `${node} (${number})`, reply];
+      }),
+  );
 }

@@ -1,11 +1,10 @@
 /** The task options of admission. Their public types are in src/tasks/options. */
 import { ConfigError } from '../../errors.ts';
-import { isKeyNames } from '../../tasks/arguments/argument-key.ts';
 import type { PythonLock, UniqueOptions } from '../../tasks/options/feature-types.ts';
 import { flag, listOf, text, type OptionRows, type Validator } from '../../tasks/options/row.ts';
 import { nearestOption } from '../../util/values/nearest.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
-import { checkLimits } from './limits/options.ts';
+import { checkBy, checkLimits } from './limits/options.ts';
 
 export const ADMISSION_OPTIONS: OptionRows = {
   limits: {
@@ -66,8 +65,7 @@ function checkUnique(where: string, unique: UniqueOptions, ignoresResult: boolea
     );
   }
   const { by, onBadKey, onDuplicate } = unique;
-  if (by !== undefined && !isKeyNames(by))
-    fail(".by must be the name of an argument, a path such as 'order.customer_id', or a list of them");
+  checkBy(`${where}.by`, by);
   for (const [option, choices] of Object.entries(UNIQUE_CHOICES)) {
     const value = unique[option as keyof typeof UNIQUE_CHOICES];
     if (value !== undefined && !(choices as readonly unknown[]).includes(value))

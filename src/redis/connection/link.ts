@@ -13,7 +13,7 @@
 import { EventEmitter } from 'node:events';
 import { type Socket } from 'node:net';
 import { type Redis } from 'ioredis';
-import { BrokerConnectionError } from '../../errors.ts';
+import { BrokerConnectionError, ConfigError } from '../../errors.ts';
 import { deferred, type Deferred } from '../../util/async/deferred.ts';
 import { pause } from '../../util/async/sleep.ts';
 import { setTimeout } from '../../util/async/timers.ts';
@@ -21,7 +21,7 @@ import { type RedisServer, type RedisTarget } from '../address/url.ts';
 import { explain, isReplyError, isStaleServer, replyCode, withoutArguments } from '../base/errors.ts';
 import { withDefaults, type CompleteOptions, type RedisOptions } from '../base/options.ts';
 import { type RedisEvents } from '../base/port.ts';
-import { checkServer } from '../dialing/check-server.ts';
+import { NEEDS_HASH_TAG } from '../base/hash-tag.ts';
 import { createClient } from '../dialing/client.ts';
 import { onNodeConnected } from '../dialing/cluster-redirects.ts';
 import { hashSlotFor, type HashSlot } from '../dialing/cluster.ts';
@@ -431,4 +431,13 @@ export class RedisLink implements OpenLink {
     // and listeners may send commands or close the connection.
     process.nextTick(() => this.#emitter.emit(event, ...args));
   }
+}
+
+/** Returns the reason why the server must not be used, or null. Also records in `slot` whether it is a cluster. */
+function checkServer(info: Readonly<Record<string, string>>, server: RedisServer, slot: HashSlot | null): Error | null {
+  const isCluster = info.cluster_enabled === '1';
+  if (slot !== null) slot.isCluster ||= isCluster;
+  else if (isCluster) return new ConfigError(`the server is a Redis Cluster, and ${NEEDS_HASH_TAG}`);
+  if (!server.sentinel || info.role === undefined || info.role === 'master') return null;
+  return new BrokerConnectionError(`the server Sentinel named is not the master (its role is ${info.role})`);
 }

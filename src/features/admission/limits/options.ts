@@ -39,7 +39,7 @@ export function readQueueLimits(setting: Readonly<Record<string, unknown>>): Rea
     const where = `celeriac_queue_limits, "${queue}"`;
     checkOptions(where, options, [...OPTIONS.filter((option) => option !== 'name'), 'fairBy']);
     const { rate, concurrency, by, fairBy } = options;
-    if (fairBy !== undefined && !isKeyNames(fairBy)) throw invalidKeyNames(`${where}.fairBy`);
+    checkBy(`${where}.fairBy`, fairBy);
     if (rate === undefined && concurrency === undefined && (fairBy === undefined || by !== undefined))
       throw new ConfigError(`${where} limits nothing: give a rate, a concurrency, or fairBy`);
     checkValues(where, options);
@@ -61,7 +61,7 @@ function checkOptions(
 function checkValues(where: string, limits: Readonly<Record<string, unknown>>): void {
   const { rate, concurrency, by, fairBy, name, keepOrder, onBadKey } = limits;
   parseLimitConfig(where, { rate, concurrency });
-  if (by !== undefined && !isKeyNames(by)) throw invalidKeyNames(`${where}.by`);
+  checkBy(`${where}.by`, by);
   if (name !== undefined && (typeof name !== 'string' || name === ''))
     throw new ConfigError(`${where}.name must be a name`);
   if (keepOrder !== undefined && typeof keepOrder !== 'boolean')
@@ -74,8 +74,10 @@ function checkValues(where: string, limits: Readonly<Record<string, unknown>>): 
     throw new ConfigError(`${where}.onBadKey has no effect without "by"`);
 }
 
-function invalidKeyNames(where: string): ConfigError {
-  return new ConfigError(
+/** @throws ConfigError if `by` is set, but not to one or more names of arguments. */
+export function checkBy(where: string, by: unknown): void {
+  if (by === undefined || isKeyNames(by)) return;
+  throw new ConfigError(
     `${where} must be the name of an argument, a path such as 'order.customer_id', or a list of them`,
   );
 }

@@ -9,10 +9,9 @@ import type { Channel } from '../../../broker/channel.ts';
 import type { StartedEntry, WaitListSource } from '../../../broker/base/waiting.ts';
 import { IdempotentCalls } from '../../../broker/holding/idempotent-calls.ts';
 import type { Delivery } from '../../../broker/holding/delivery.ts';
-import type { PlaceSettings } from '../../../broker/places/place.ts';
 import { pythonConsumers } from '../../../broker/places/python-consumers.ts';
 import type { Logger } from '../../../log.ts';
-import type { RedisPort, SubscriberPort } from '../../../redis/base/port.ts';
+import type { SubscriberPort } from '../../../redis/base/port.ts';
 import { Coalescer } from '../../../util/async/coalescer.ts';
 import { sleep } from '../../../util/async/sleep.ts';
 import { restoreLimits, type LimitConfig } from './limit-config.ts';
@@ -28,10 +27,8 @@ import { permitId, permitName, Permits, type PermitsOptions } from './permits.ts
 import { refundUnused, type TokenSource } from './tokens.ts';
 import { admissionKeys } from '../keys.ts';
 
-export interface WaitListsOptions extends Pick<PermitsOptions, 'lost' | 'currentJob'> {
-  readonly redis: RedisPort;
+export interface WaitListsOptions extends Omit<PermitsOptions, 'calls' | 'opened'> {
   readonly subscriber: SubscriberPort;
-  readonly settings: PlaceSettings;
   readonly logger: Logger;
   readonly channel: Pick<Channel, 'instance' | 'queues' | 'poll' | 'checkUnsorted'>;
   /** Returns the number of free slots in this worker. */
