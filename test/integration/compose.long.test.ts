@@ -2,18 +2,18 @@
  * Tests docker-compose.yml without Docker, by running Redis and the worker with the commands in that file. The contents
  * of the images are read from the Dockerfiles; `npm run test:images` builds them.
  */
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { beforeAll, describe, expect, test } from '@jest/globals';
 import { spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, readFileSync, symlinkSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { parse } from 'yaml';
 import { Celeriac } from '../../src/app/app.ts';
 import { resolveConfig } from '../../src/config/config.ts';
 import type { RedisPort } from '../../src/redis/base/port.ts';
 import { testPort } from '../support/channel.ts';
-import { findPython, killLeftovers, launch } from '../support/processes.ts';
+import { autoClose, onCleanup, tempFolder } from '../support/fixture.ts';
+import { findPython, launch } from '../support/processes.ts';
 import { freePort, startServer, type TestServer } from '../support/redis.ts';
 import { until } from '../support/until.ts';
 
@@ -51,10 +51,9 @@ const compose = parse(interpolate(read('docker-compose.yml'), given), { merge: t
 const { redis, worker, flower, manager, producer, 'worker-slow': slow } = compose.services;
 
 /** The images have the command on their PATH. */
-const bin = mkdtempSync(join(tmpdir(), 'celeriac-bin-'));
+const bin = tempFolder();
 symlinkSync(join(root, 'dist', 'cli', 'main.js'), join(bin, 'celeriac'));
 process.env['PATH'] = `${bin}:${process.env['PATH'] ?? ''}`;
-afterAll(() => rmSync(bin, { recursive: true }));
 
 function words(command: Service['command']): string[] {
   if (typeof command !== 'string') return [...(command ?? [])];
@@ -166,6 +165,13 @@ describe('the Compose services, run without Docker', () => {
     const env = { ...process.env, ...(Object.fromEntries(own) as Record<string, string>), ...localUrls() };
     // Use a separate process group, so that cleanup can kill all its processes after a failed test.
     child = spawn(command, rest, { cwd: root, env, stdio: ['ignore', 'pipe', 'pipe'], detached: true });
+    onCleanup(() => {
+      try {
+        process.kill(-(child.pid as number), 'SIGKILL');
+      } catch {
+        // The process group has already exited.
+      }
+    });
     exited = once(child, 'exit');
     for (const stream of [child.stdout, child.stderr])
       stream?.on('data', (chunk: Buffer) => (output += chunk.toString()));
@@ -173,16 +179,6 @@ describe('the Compose services, run without Docker', () => {
       if (child.exitCode !== null) throw new Error(`it ended with ${child.exitCode}:\n${output}`);
       return / ready\./.test(output);
     });
-  });
-  afterAll(async () => {
-    try {
-      process.kill(-(child.pid as number), 'SIGKILL');
-    } catch {
-      // The process group has already exited.
-    }
-    await killLeftovers();
-    await admin.close();
-    await server.stop();
   });
 
   test('Redis requires the password, persists its data, and does not evict keys', async () => {
@@ -248,15 +244,13 @@ describe('the Compose services, run without Docker', () => {
   );
 
   test('the worker runs a task and returns its result', async () => {
-    const app = new Celeriac('compose', {
-      brokerUrl: local(worker.environment?.['CELERY_BROKER_URL']),
-      resultBackend: local(worker.environment?.['CELERY_RESULT_BACKEND']),
-    });
-    try {
-      expect(await (await app.sendTask('tasks.add', { args: [2, 2] })).get({ timeout: 60 })).toBe(4);
-    } finally {
-      await app.close();
-    }
+    const app = autoClose(
+      new Celeriac('compose', {
+        brokerUrl: local(worker.environment?.['CELERY_BROKER_URL']),
+        resultBackend: local(worker.environment?.['CELERY_RESULT_BACKEND']),
+      }),
+    );
+    expect(await (await app.sendTask('tasks.add', { args: [2, 2] })).get({ timeout: 60 })).toBe(4);
   });
 
   withFlower(
@@ -294,11 +288,10 @@ describe('the Compose services, run without Docker', () => {
       / ready\./u,
     );
     expect(await isHealthy(slow, { 8080: port })).toBe(true);
-    const app = new Celeriac('compose', { brokerUrl: localUrls()['CELERY_BROKER_URL'] ?? '' });
+    const app = autoClose(new Celeriac('compose', { brokerUrl: localUrls()['CELERY_BROKER_URL'] ?? '' }));
     const queues = await app.control
       .inspect({ pattern: 'slow@*', matcher: 'glob', limit: 1, timeout: 60 })
       .activeQueues();
-    await app.close();
     expect(Object.values(queues ?? {}).flat()).toMatchObject([{ name: 'slow' }, { name: 'reports' }]);
     expect(await running.stop()).toBe(0);
   });

@@ -6,12 +6,12 @@ import { expect, test } from '@jest/globals';
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { testRedis } from '../support/redis.ts';
+import { useRedis } from '../support/fixture.ts';
 
 const index = JSON.stringify(pathToFileURL(join(import.meta.dirname, '..', '..', 'dist', 'index.js')).href);
+const server = useRedis();
 
 test("celeriac's Redis commands do not appear on the tracing channels of ioredis", async () => {
-  const server = await testRedis();
   const program = `
     import { tracingChannel } from 'node:diagnostics_channel';
     const told = [];
@@ -22,10 +22,6 @@ test("celeriac's Redis commands do not appear on the tracing channels of ioredis
     await app.sendTask('add');
     await app.close();
     console.log(told.length);`;
-  try {
-    const options = { encoding: 'utf8', env: { ...process.env, URL: server.freshDb() } } as const;
-    expect(execFileSync(process.execPath, ['--input-type=module', '-e', program], options).trim()).toBe('0');
-  } finally {
-    await server.stop();
-  }
+  const options = { encoding: 'utf8', env: { ...process.env, URL: server.freshDb() } } as const;
+  expect(execFileSync(process.execPath, ['--input-type=module', '-e', program], options).trim()).toBe('0');
 });

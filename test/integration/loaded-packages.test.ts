@@ -1,27 +1,20 @@
 /** Dependencies are loaded lazily: a program loads only the packages of the features that it uses. */
-import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { killLeftovers, startWorker } from '../support/processes.ts';
-import { testRedis, type TestRedis } from '../support/redis.ts';
+import { tempFolder, useRedis } from '../support/fixture.ts';
+import { startWorker } from '../support/processes.ts';
 
 const root = join(import.meta.dirname, '..', '..');
 const index = JSON.stringify(pathToFileURL(join(root, 'dist', 'index.js')).href);
 const preload = pathToFileURL(join(root, 'test', 'fixtures', 'loaded-packages.mjs')).href;
 let folder: string;
-let server: TestRedis;
+const server = useRedis();
 
-beforeAll(async () => {
-  folder = mkdtempSync(join(tmpdir(), 'celeriac-packages-'));
-  server = await testRedis();
-});
-afterEach(killLeftovers);
-afterAll(async () => {
-  await server.stop();
-  rmSync(folder, { recursive: true });
+beforeAll(() => {
+  folder = tempFolder();
 });
 
 const environment = (name: string) => ({

@@ -2,17 +2,17 @@
  * Checks the type declarations in projects that export celeriac's values, as in `export const add = app.task(...)`.
  * Each kind of module is compiled with `declaration: true`, the default of `tsc --init`.
  */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { cpSync, mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { beforeAll, expect, test } from '@jest/globals';
+import { cpSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import ts from 'typescript';
+import { tempFolder } from '../support/fixture.ts';
 
 const root = join(import.meta.dirname, '..', '..');
 let project: string;
 
 beforeAll(() => {
-  project = realpathSync(mkdtempSync(join(tmpdir(), 'celeriac-types-')));
+  project = tempFolder();
   const modules = join(project, 'node_modules');
   // Copy the package, because the compiler would resolve a link to its real path.
   mkdirSync(join(modules, 'celeriac'), { recursive: true });
@@ -24,7 +24,6 @@ beforeAll(() => {
   mkdirSync(join(modules, '@types'));
   for (const name of ['@types/node', 'zod']) symlinkSync(join(root, 'node_modules', name), join(modules, name), 'dir');
 });
-afterAll(() => rmSync(project, { recursive: true, force: true }));
 
 const USUAL = `
 import { Celeriac, chain, chord, group, type TaskContext, type TaskOptions } from 'celeriac';

@@ -1,20 +1,11 @@
 /** The built package: loading it with `import`, `require` and the CLI, and the files that are published. */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { build } from 'esbuild';
 import { execFile } from 'node:child_process';
-import {
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readFileSync,
-  readdirSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, mkdirSync, readFileSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { tempFolder } from '../support/fixture.ts';
 
 const run = promisify(execFile);
 
@@ -27,11 +18,10 @@ let project: string;
 
 beforeAll(() => {
   // A project that has the package installed, as `npm install <folder>` does it.
-  project = mkdtempSync(join(tmpdir(), 'celeriac-user-'));
+  project = tempFolder();
   mkdirSync(join(project, 'node_modules'));
   symlinkSync(root, join(project, 'node_modules', 'celeriac'), 'dir');
 });
-afterAll(() => rmSync(project, { recursive: true, force: true }));
 
 /** Runs a file of the user's and returns what it prints, as JSON; warnings go to the standard error, which must be empty. */
 async function node(file: string, source: string): Promise<unknown> {

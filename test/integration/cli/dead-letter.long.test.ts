@@ -2,28 +2,23 @@
  * `celeriac dead-letter` in a terminal. Message content is never executed, and never reaches the terminal as control
  * codes.
  */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { execFile, type ExecFileException } from 'node:child_process';
 import { join } from 'node:path';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { envelope, testPort } from '../../support/channel.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { useRedis } from '../../support/fixture.ts';
 
 const main = join(import.meta.dirname, '..', '..', '..', 'dist', 'cli', 'main.js');
 const keys = new BrokerKeys();
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let redis: RedisPort;
 
-beforeAll(async () => {
-  server = await testRedis();
+beforeAll(() => {
   url = server.freshDb();
   redis = testPort(url);
-});
-afterAll(async () => {
-  await redis.close();
-  await server.stop();
 });
 
 interface DeadLetterPage {

@@ -1,38 +1,30 @@
 /** The development loop in a project created by `celeriac init`: which changes trigger a restart, and which do not. */
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { beforeEach, expect, test } from '@jest/globals';
 import { execFile } from 'node:child_process';
-import { appendFileSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { appendFileSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { killLeftovers, launch, type RunningWorker } from '../../support/processes.ts';
-import { freePort, startServer, testRedis, type TestRedis } from '../../support/redis.ts';
+import { tempFolder, useRedis } from '../../support/fixture.ts';
+import { launch, type RunningWorker } from '../../support/processes.ts';
+import { freePort, startServer } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
 const root = join(import.meta.dirname, '..', '..', '..');
 const main = join(root, 'dist', 'cli', 'main.js');
 
-let server: TestRedis;
+const server = useRedis();
 let folder: string;
 let env: NodeJS.ProcessEnv;
 
-beforeAll(async () => {
-  server = await testRedis();
-});
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'celeriac-dev-'));
+  folder = tempFolder();
   mkdirSync(join(folder, 'node_modules'));
   symlinkSync(root, join(folder, 'node_modules', 'celeriac'));
   symlinkSync(join(root, 'node_modules', 'tsx'), join(folder, 'node_modules', 'tsx'));
-  useRedis(server.freshDb());
+  setRedisUrl(server.freshDb());
 });
-afterEach(async () => {
-  await killLeftovers();
-  rmSync(folder, { recursive: true });
-});
-afterAll(() => server.stop());
 
-function useRedis(url: string): void {
+function setRedisUrl(url: string): void {
   const others = Object.entries(process.env).filter(([name]) => !/^(?:CELER|REDIS)/u.test(name));
   env = { ...Object.fromEntries(others), CELERY_BROKER_URL: url, CELERY_RESULT_BACKEND: url };
 }
@@ -57,31 +49,27 @@ async function restartsAfter(running: RunningWorker, change: () => unknown): Pro
 
 test('dev says how to start Redis, and then serves a console that keeps its address and records tasks', async () => {
   const port = await freePort();
-  useRedis(`redis://127.0.0.1:${port}/0`);
+  setRedisUrl(`redis://127.0.0.1:${port}/0`);
   await celeriac('init');
   write('price.ts', 'export const price: number = 1;');
   appendFileSync(join(folder, 'tasks.ts'), "import { price } from './price.js';\napp.task('price', () => price);");
   const dev = await start(['dev', '--port', '0', '--without-mingle'], /Redis.*\n/u);
   expect(dev.output().trim().split('\n')).toEqual([expect.stringContaining(`"redis-server --port ${port}"`)]);
 
-  const redis = await startServer([], { port });
-  try {
-    const address = (): string | undefined => /\nConsole: (http:\/\/127\.0\.0\.1:\d+\/)\n$/u.exec(dev.output())?.[1];
-    await until('the address is printed last', address);
-    const url = address();
-    expect(await restartsAfter(dev, () => write('price.ts', 'export const price: number = 2;'))).toEqual([
-      'price.ts has changed',
-    ]);
-    await until('the same address is printed last', () => address() === url);
-    expect(await celeriac('-q', 'call', 'price', '--wait')).toBe('2');
-    await until('the console has the task', async () =>
-      (await (await fetch(`${url}api/v1/tasks`)).text()).includes('"price"'),
-    );
-    expect(await dev.stop()).toBe(0);
-    await expect(fetch(`${url}`)).rejects.toThrow('fetch failed');
-  } finally {
-    await redis.stop();
-  }
+  await startServer([], { port });
+  const address = (): string | undefined => /\nConsole: (http:\/\/127\.0\.0\.1:\d+\/)\n$/u.exec(dev.output())?.[1];
+  await until('the address is printed last', address);
+  const url = address();
+  expect(await restartsAfter(dev, () => write('price.ts', 'export const price: number = 2;'))).toEqual([
+    'price.ts has changed',
+  ]);
+  await until('the same address is printed last', () => address() === url);
+  expect(await celeriac('-q', 'call', 'price', '--wait')).toBe('2');
+  await until('the console has the task', async () =>
+    (await (await fetch(`${url}api/v1/tasks`)).text()).includes('"price"'),
+  );
+  expect(await dev.stop()).toBe(0);
+  await expect(fetch(`${url}`)).rejects.toThrow('fetch failed');
 });
 
 test('--reload restarts the worker when a loaded file changes, and ignores files that tasks write', async () => {

@@ -1,5 +1,5 @@
 /** `celeriac doctor` against servers and workers that have the problems it should detect. */
-import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
+import { beforeAll, describe, expect, test } from '@jest/globals';
 import { execFile, type ExecFileException } from 'node:child_process';
 import { join } from 'node:path';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
@@ -8,6 +8,7 @@ import type { Settings } from '../../../src/config/config.ts';
 import { Celeriac } from '../../../src/index.ts';
 import { startTestWorker, type TestWorker } from '../../../src/testing/index.ts';
 import { testPort } from '../../support/channel.ts';
+import { autoClose } from '../../support/fixture.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { startServer, type TestServer } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
@@ -16,25 +17,16 @@ const main = join(import.meta.dirname, '..', '..', '..', 'dist', 'cli', 'main.js
 const SOUND: Settings = { task_acks_late: true, worker_prefetch_multiplier: 1 };
 const keys = new BrokerKeys();
 
-const apps: Celeriac[] = [];
-const workers: TestWorker[] = [];
 async function start(app: Celeriac): Promise<TestWorker> {
-  const worker = await startTestWorker(app);
-  workers.push(worker);
-  return worker;
+  return autoClose(await startTestWorker(app));
 }
 function appOf(url: string, settings: Settings = {}): Celeriac {
-  const app = new Celeriac('shop', { broker_url: url, result_backend: url, ...SOUND, ...settings });
+  const app = autoClose(new Celeriac('shop', { broker_url: url, result_backend: url, ...SOUND, ...settings }));
   // Do not read the test runner's environment variables as settings.
   app.configure({ logger: keepingLogger(), env: {} });
   app.task('shop.pay', () => 'paid');
-  apps.push(app);
   return app;
 }
-afterEach(async () => {
-  await Promise.all(workers.splice(0).map((worker) => worker.stop()));
-  await Promise.all(apps.splice(0).map((app) => app.close()));
-});
 
 /** Returns the findings, each as a line `cost: text`. */
 async function findings(app: Celeriac): Promise<string> {
@@ -48,7 +40,6 @@ describe('doctor, with a correctly configured Redis,', () => {
   beforeAll(async () => {
     server = await startServer(['--appendonly', 'yes']);
   });
-  afterAll(() => server.stop());
 
   test('reports nothing if a worker is running', async () => {
     const url = freshUrl();
@@ -111,7 +102,6 @@ describe('doctor, with a correctly configured Redis,', () => {
   ])('prints the ACL rule for a Redis user with missing permissions: %s', async (name, rules) => {
     const admin = testPort(server.url);
     await admin.command('ACL', 'SETUSER', name, 'on', '>secret', ...rules);
-    await admin.close();
     const found = await findings(appOf(server.url.replace('redis://', `redis://${name}:secret@`)));
     expect(found).toMatch(/^loses: .*ACL SETUSER <name> ~\* &\*/mu);
     expect(found).not.toContain('secret');
@@ -121,37 +111,29 @@ describe('doctor, with a correctly configured Redis,', () => {
 test('doctor prints the ACL rule for a Redis user that may not store results', async () => {
   const server = await startServer(['--appendonly', 'yes']);
   const admin = testPort(server.url);
-  try {
-    const rules = [
-      '~celery',
-      '~celery\x06*',
-      '~celeriac*',
-      '~unacked*',
-      '~_kombu*',
-      '~*.reply.celery.pidbox',
-      '&*',
-      '+@all',
-    ];
-    await admin.command('ACL', 'SETUSER', 'worker', 'on', '>secret', ...rules);
-    const found = await findings(appOf(server.url.replace('redis://', 'redis://worker:secret@')));
-    expect(found).toMatch(/^loses: .*results cannot be stored: .*~celery-task-meta-\* &celery-task-meta-\*`$/mu);
-  } finally {
-    await admin.close();
-    await server.stop();
-  }
+  const rules = [
+    '~celery',
+    '~celery\x06*',
+    '~celeriac*',
+    '~unacked*',
+    '~_kombu*',
+    '~*.reply.celery.pidbox',
+    '&*',
+    '+@all',
+  ];
+  await admin.command('ACL', 'SETUSER', 'worker', 'on', '>secret', ...rules);
+  const found = await findings(appOf(server.url.replace('redis://', 'redis://worker:secret@')));
+  expect(found).toMatch(/^loses: .*results cannot be stored: .*~celery-task-meta-\* &celery-task-meta-\*`$/mu);
 });
 
 test('doctor reports eviction, missing persistence and a read-only replica, and exits with 1 if Redis is down', async () => {
   const server = await startServer(['--maxmemory', '100mb', '--maxmemory-policy', 'allkeys-lru']);
   const replica = await startServer(['--replicaof', '127.0.0.1', String(server.port)]);
-  try {
-    const found = await findings(appOf(server.url));
-    expect(found).toMatch(/^loses: .*may evict waiting tasks .*: set maxmemory-policy to noeviction$/mu);
-    expect(found).toMatch(/^loses: .*writes nothing to its disk.*: set appendonly to yes$/mu);
-    expect(await findings(appOf(replica.url))).toMatch(/^loses: .*read-only replica/mu);
-  } finally {
-    await Promise.all([server.stop(), replica.stop()]);
-  }
+  const found = await findings(appOf(server.url));
+  expect(found).toMatch(/^loses: .*may evict waiting tasks .*: set maxmemory-policy to noeviction$/mu);
+  expect(found).toMatch(/^loses: .*writes nothing to its disk.*: set appendonly to yes$/mu);
+  expect(await findings(appOf(replica.url))).toMatch(/^loses: .*read-only replica/mu);
+  await Promise.all([server.stop(), replica.stop()]);
   const { code, stdout } = await doctor(server.url, '--json');
   expect([code, JSON.parse(stdout)]).toEqual([
     1,

@@ -1,27 +1,20 @@
 /** SIGTERM at any point during a service's startup makes it exit with code 0 and log no error. */
-import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { beforeAll, describe, expect, test } from '@jest/globals';
+import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { killLeftovers, launch, type RunningWorker } from '../../support/processes.ts';
+import { tempFolder, useRedis } from '../../support/fixture.ts';
+import { launch, type RunningWorker } from '../../support/processes.ts';
 import { named, Proxy } from '../../support/proxy.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
 const root = join(import.meta.dirname, '..', '..', '..');
 const interop = join(root, 'test', 'fixtures', 'apps', 'interop.mjs');
 
-let server: TestRedis;
+const server = useRedis();
 let folder: string;
 
-beforeAll(async () => {
-  server = await testRedis();
-  folder = mkdtempSync(join(tmpdir(), 'celeriac-early-'));
-});
-afterEach(killLeftovers);
-afterAll(async () => {
-  await server.stop();
-  rmSync(folder, { recursive: true });
+beforeAll(() => {
+  folder = tempFolder();
 });
 
 function start(app: string, command: readonly string[], broker: string, node = ''): Promise<RunningWorker> {
@@ -29,7 +22,7 @@ function start(app: string, command: readonly string[], broker: string, node = '
   return launch(process.execPath, [join(root, 'dist', 'cli', 'main.js'), '-A', app, ...command], env, null);
 }
 
-const schedule = join(tmpdir(), 'celeriac-early-schedule');
+const schedule = join(tempFolder(), 'schedule');
 const worker = ['worker'];
 const manager = ['manager', '--port', '0', '--open-access'];
 
@@ -65,12 +58,8 @@ test.each([
   ['manager', manager],
 ])('celeriac %s exits cleanly on SIGTERM while it waits for Redis to reply', async (_name, command) => {
   const proxy = await Proxy.start(server.freshDb());
-  try {
-    const held = proxy.hold('command', named('INFO'));
-    const service = await start(interop, command, proxy.url);
-    await held;
-    expect([await service.stop(), service.output()]).toEqual([0, expect.not.stringMatching(/ERROR|CRITICAL|Error:/u)]);
-  } finally {
-    await proxy.close();
-  }
+  const held = proxy.hold('command', named('INFO'));
+  const service = await start(interop, command, proxy.url);
+  await held;
+  expect([await service.stop(), service.output()]).toEqual([0, expect.not.stringMatching(/ERROR|CRITICAL|Error:/u)]);
 });

@@ -1,18 +1,17 @@
 /** `--env-file`, and the warning about a `.env` that is not read. */
-import { afterAll, expect, test } from '@jest/globals';
+import { expect, test } from '@jest/globals';
 import { execFile } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { tempFolder } from '../../support/fixture.ts';
 
 const main = join(import.meta.dirname, '..', '..', '..', 'dist', 'cli', 'main.js');
-const folder = mkdtempSync(join(tmpdir(), 'celeriac-env-'));
+const folder = tempFolder();
 writeFileSync(
   join(folder, '.env'),
   '\uFEFFCELERY_TASK_TIME_LIMIT=77\r\n# a comment\r\nexport CELERY_RESULT_EXPIRES="88"\r\nSECRET=x\r\n',
 );
-afterAll(() => rmSync(folder, { recursive: true }));
 
 async function report(args: string[], env: NodeJS.ProcessEnv = {}): Promise<string> {
   const options = { cwd: folder, env: { ...process.env, ...env } };

@@ -1,37 +1,27 @@
 /** `celeriac jobs export` and `import` transfer all job data, even if either is interrupted and repeated. */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { spawnSync } from 'node:child_process';
-import { randomUUID } from 'node:crypto';
-import { readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Celeriac, JobManager } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { autoClose, tempFolder, useRedis } from '../../support/fixture.ts';
 
 const main = join(import.meta.dirname, '..', '..', '..', 'dist', 'cli', 'main.js');
-const file = join(tmpdir(), `celeriac-jobs-${randomUUID()}.jsonl`);
+const file = join(tempFolder(), 'jobs.jsonl');
 
-let server: TestRedis;
+const server = useRedis();
 let [from, to]: [string, string] = ['', ''];
 let [source, target]: RedisPort[] = [];
 let app: Celeriac;
 let manager: JobManager;
 
-beforeAll(async () => {
-  server = await testRedis();
+beforeAll(() => {
   [from, to] = [server.freshDb(), server.freshDb()];
   [source, target] = [testPort(from), testPort(to)];
-  app = new Celeriac('client', { brokerUrl: from, resultBackend: from });
-  manager = new JobManager(app);
-});
-afterAll(async () => {
-  rmSync(file, { force: true });
-  await manager.close();
-  await app.close();
-  await Promise.all([source?.close(), target?.close()]);
-  await server.stop();
+  app = autoClose(new Celeriac('client', { brokerUrl: from, resultBackend: from }));
+  manager = autoClose(new JobManager(app));
 });
 
 function jobs(
@@ -99,11 +89,9 @@ test('jobs export and import copy every value exactly, and both can be repeated 
   );
   expect(jobs(to, ['import', file])).toEqual({ code: 0, stdout: '3 jobs imported, 3 already existed\n', stderr: '' });
   expect(await stored(target)).toEqual(await stored(source));
-  const there = new Celeriac('client', { brokerUrl: to, resultBackend: to });
-  const theirs = new JobManager(there);
+  const there = autoClose(new Celeriac('client', { brokerUrl: to, resultBackend: to }));
+  const theirs = autoClose(new JobManager(there));
   expect((await theirs.listJobs()).jobs).toEqual((await manager.listJobs()).jobs);
-  await theirs.close();
-  await there.close();
 });
 
 test.each([

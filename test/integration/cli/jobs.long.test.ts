@@ -1,28 +1,22 @@
 /** The output and exit codes of `celeriac jobs`. The operations themselves are tested with the job manager. */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { Celeriac, JobManager } from '../../../src/index.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 
 const main = join(import.meta.dirname, '..', '..', '..', 'dist', 'cli', 'main.js');
 
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let app: Celeriac;
 let manager: JobManager;
 
 /** There is no worker: jobs wait. */
-beforeAll(async () => {
-  server = await testRedis();
+beforeAll(() => {
   url = server.freshDb();
-  app = new Celeriac('client', { brokerUrl: url, resultBackend: url });
-  manager = new JobManager(app);
-});
-afterAll(async () => {
-  await manager.close();
-  await app.close();
-  await server.stop();
+  app = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
+  manager = autoClose(new JobManager(app));
 });
 
 function jobs(args: readonly string[], at = url): { code: number | null; stdout: string; stderr: string } {

@@ -1,17 +1,16 @@
 /** An error in a user's module is shown with its file, line and stack, as Node.js shows it. */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { execFile } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { tempFolder } from '../../support/fixture.ts';
 
 const command = join(import.meta.dirname, '..', '..', '..', 'dist', 'cli', 'main.js');
 let folder: string;
 
 beforeAll(() => {
-  folder = mkdtempSync(join(tmpdir(), 'celeriac-errors-'));
+  folder = tempFolder();
 });
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 const report = (...args: string[]) =>
   new Promise<{ code: unknown; stderr: string }>((resolve) => {

@@ -1,24 +1,17 @@
 /** npm and npx exit on SIGTERM without forwarding it. A worker that they started must detect this and stop. */
-import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { beforeAll, expect, test } from '@jest/globals';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { killLeftovers, launch } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { tempFolder, useRedis } from '../../support/fixture.ts';
+import { launch } from '../../support/processes.ts';
 
 const root = join(import.meta.dirname, '..', '..', '..');
 const command = `node ${join(root, 'dist', 'cli', 'main.js')} -A ${join(root, 'test', 'fixtures', 'apps', 'interop.mjs')}`;
 
-let server: TestRedis;
+const server = useRedis();
 let folder: string;
-beforeAll(async () => {
-  server = await testRedis();
-  folder = mkdtempSync(join(tmpdir(), 'celeriac-npm-'));
-});
-afterEach(killLeftovers);
-afterAll(async () => {
-  await server.stop();
-  rmSync(folder, { recursive: true });
+beforeAll(() => {
+  folder = tempFolder();
 });
 
 test('a worker does a warm shutdown when the npm process that started it exits', async () => {

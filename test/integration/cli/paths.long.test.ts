@@ -1,23 +1,21 @@
 /** A wrong path or encoding ends every command with one sentence, which names the file and the fault. */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { gzipSync } from 'node:zlib';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { tempFolder, useRedis } from '../../support/fixture.ts';
 
 const dist = join(import.meta.dirname, '..', '..', '..', 'dist');
 const APP = `import { Celeriac } from '${pathToFileURL(join(dist, 'index.js')).href}';
   export const app = new Celeriac('shop');`;
 
-let server: TestRedis;
+const server = useRedis();
 let folder: string;
 
-beforeAll(async () => {
-  server = await testRedis();
-  folder = mkdtempSync(join(tmpdir(), 'celeriac-paths-'));
+beforeAll(() => {
+  folder = tempFolder();
   mkdirSync(join(folder, 'folder'));
   const files = {
     'tasks.mjs': APP,
@@ -27,10 +25,6 @@ beforeAll(async () => {
     empty: '',
   };
   for (const [name, content] of Object.entries(files)) writeFileSync(join(folder, name), content);
-});
-afterAll(async () => {
-  await server.stop();
-  rmSync(folder, { recursive: true });
 });
 
 function celeriac(line: string): { status: number | null; stdout: string; stderr: string } {

@@ -1,27 +1,21 @@
 /** Commands that only query Redis take its address from the project's app, and exit when they are done. */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { execFile } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
+import { tempFolder, useRedis } from '../../support/fixture.ts';
 import { launch } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 
 const dist = join(import.meta.dirname, '..', '..', '..', 'dist');
 const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(?:CELER|REDIS)/u.test(name)));
 
-let server: TestRedis;
+const server = useRedis();
 let folder: string;
 
-beforeAll(async () => {
-  server = await testRedis();
-  folder = mkdtempSync(join(tmpdir(), 'celeriac-project-'));
-});
-afterAll(async () => {
-  rmSync(folder, { recursive: true });
-  await server.stop();
+beforeAll(() => {
+  folder = tempFolder();
 });
 
 function celeriac(...args: string[]): Promise<{ stdout: string; stderr: string }> {

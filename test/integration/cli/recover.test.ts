@@ -1,29 +1,24 @@
 /**
  * With no celeriac worker alive, `celeriac recover` requeues the messages of dead workers for Python workers to take.
  */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { execFile, type ExecFileException } from 'node:child_process';
 import { join } from 'node:path';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { envelope, testChannel, testPort } from '../../support/channel.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { useRedis } from '../../support/fixture.ts';
 import { until } from '../../support/until.ts';
 
 const main = join(import.meta.dirname, '..', '..', '..', 'dist', 'cli', 'main.js');
 const keys = new BrokerKeys();
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let redis: RedisPort;
 
-beforeAll(async () => {
-  server = await testRedis();
+beforeAll(() => {
   url = server.freshDb();
   redis = testPort(url);
-});
-afterAll(async () => {
-  await redis.close();
-  await server.stop();
 });
 
 /** Avoids spawnSync, because a process that holds a lease is ended if its event loop blocks for too long. */

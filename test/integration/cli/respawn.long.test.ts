@@ -1,35 +1,28 @@
 /** Commands that respawn themselves, to detach or to reload, keep their arguments and working directory. */
-import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { execFileSync } from 'node:child_process';
-import { copyFileSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { copyFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { killLeftovers, launch } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { tempFolder, useRedis } from '../../support/fixture.ts';
+import { launch } from '../../support/processes.ts';
 import { until } from '../../support/until.ts';
 
 const dist = join(import.meta.dirname, '..', '..', '..', 'dist');
 const main = join(dist, 'cli', 'main.js');
 
-let server: TestRedis;
+const server = useRedis();
 let folder: string;
 let env: NodeJS.ProcessEnv;
 
-beforeAll(async () => {
-  server = await testRedis();
-  folder = mkdtempSync(join(tmpdir(), 'celeriac-again-'));
+beforeAll(() => {
+  folder = tempFolder();
   const others = Object.entries(process.env).filter(([name]) => !/^(?:CELER|REDIS)/u.test(name));
   env = { ...Object.fromEntries(others), CELERY_BROKER_URL: server.url, CELERY_RESULT_BACKEND: server.url };
   mkdirSync(join(folder, 'shop'));
   const app = `import { Celeriac } from ${JSON.stringify(pathToFileURL(join(dist, 'index.js')).href)};
     export const app = new Celeriac('shop', { beatSchedule: { often: { task: 'tasks.often', schedule: 0.1 } } });`;
   writeFileSync(join(folder, 'shop', 'tasks.mjs'), app);
-});
-afterEach(killLeftovers);
-afterAll(async () => {
-  await server.stop();
-  rmSync(folder, { recursive: true });
 });
 
 test.each([

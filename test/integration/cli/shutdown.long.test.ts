@@ -2,47 +2,28 @@
  * Signals to a busy worker: which tasks finish, which are requeued, and how it exits. Also covers routes and
  * annotations.
  */
-import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
+import { expect, test } from '@jest/globals';
 import { once } from 'node:events';
 import { Celeriac } from '../../../src/index.ts';
-import { openRedis } from '../../../src/redis/connection/connection.ts';
-import { parseRedisTarget } from '../../../src/redis/address/url.ts';
+import { testPort } from '../../support/channel.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 import { closedGate } from '../../support/gate.ts';
 import { startWorker, type RunningWorker } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
-let server: TestRedis;
+const server = useRedis();
 let broker: string;
 let app: Celeriac;
-const workers: RunningWorker[] = [];
 
-beforeAll(async () => {
-  server = await testRedis();
-});
-afterEach(async () => {
-  for (const worker of workers.splice(0)) if (worker.child.exitCode === null) await worker.kill();
-  await app.close();
-});
-afterAll(async () => {
-  await server.stop();
-});
-
-async function start(options: Parameters<typeof startWorker>[1] = {}): Promise<RunningWorker> {
+function start(options: Parameters<typeof startWorker>[1] = {}): Promise<RunningWorker> {
   broker = server.freshDb();
-  app = new Celeriac('shutdown', { brokerUrl: broker, resultBackend: broker });
-  const worker = await startWorker({ broker }, options);
-  workers.push(worker);
-  return worker;
+  app = autoClose(new Celeriac('shutdown', { brokerUrl: broker, resultBackend: broker }));
+  return startWorker({ broker }, options);
 }
 
-async function lengthOf(queue: string): Promise<unknown> {
-  const redis = openRedis(parseRedisTarget(broker, { setting: 'broker_url' }));
-  try {
-    return await redis.command('LLEN', queue);
-  } finally {
-    await redis.close();
-  }
+function lengthOf(queue: string): Promise<unknown> {
+  const redis = testPort(broker);
+  return redis.command('LLEN', queue);
 }
 
 async function exit(worker: RunningWorker, signals: readonly NodeJS.Signals[]): Promise<number | null> {
@@ -51,7 +32,8 @@ async function exit(worker: RunningWorker, signals: readonly NodeJS.Signals[]): 
     // Wait until the worker has logged each signal before sending the next.
     const before = worker.output().length;
     worker.child.kill(signal);
-    if (index < signals.length - 1) await until('it is heard', () => worker.output().includes('shutdown', before));
+    if (index < signals.length - 1)
+      await until('the signal is logged', () => worker.output().includes('shutdown', before));
   }
   return (await exited)[0];
 }
@@ -90,7 +72,7 @@ test('a soft shutdown lets a short task finish, and a second SIGQUIT requeues a 
   await app.sendTask('tasks.sleep_late', { args: [3600] });
   await until('both run', () => gate.hasBegun() && worker.output().split(' received').length === 3);
   worker.child.kill('SIGQUIT');
-  await until('it is heard', () => worker.output().includes('Cold shutdown'));
+  await until('the signal is logged', () => worker.output().includes('Cold shutdown'));
   gate.open();
   expect(await short.get({ timeout: 60 })).toBe('done');
   expect(await exit(worker, ['SIGQUIT'])).toBe(0);
@@ -117,21 +99,19 @@ test('REMAP_SIGTERM=SIGQUIT makes SIGTERM start a cold shutdown', async () => {
 test('task_routes and task_annotations apply to clients and workers', async () => {
   const settings = { task_annotations: { 'tasks.mark': { max_retries: 7 }, 'tasks.sleep': { time_limit: 0.3 } } };
   await start({ settings, args: ['-Q', 'sums,celery'] });
-  const client = new Celeriac('routed', {
-    brokerUrl: broker,
-    resultBackend: broker,
-    taskRoutes: [(name: string) => (name === 'tasks.echo' ? 'nobody' : null), { 'tasks.a*': { queue: 'sums' } }],
-    taskAnnotations: { 'mine.task': { queue: 'elsewhere' } },
-  });
-  try {
-    expect(await (await client.sendTask('tasks.add', { args: [2, 2] })).get({ timeout: 60 })).toBe(4);
-    await client.sendTask('tasks.echo', { args: [1] });
-    expect(await lengthOf('nobody')).toBe(1);
-    await client.task('mine.task', () => null).delay();
-    expect(await lengthOf('elsewhere')).toBe(1);
-    const limited = await client.sendTask('tasks.sleep', { args: [3600] });
-    await expect(limited.get({ timeout: 60 })).rejects.toThrow('TimeLimitExceeded');
-  } finally {
-    await client.close();
-  }
+  const client = autoClose(
+    new Celeriac('routed', {
+      brokerUrl: broker,
+      resultBackend: broker,
+      taskRoutes: [(name: string) => (name === 'tasks.echo' ? 'nobody' : null), { 'tasks.a*': { queue: 'sums' } }],
+      taskAnnotations: { 'mine.task': { queue: 'elsewhere' } },
+    }),
+  );
+  expect(await (await client.sendTask('tasks.add', { args: [2, 2] })).get({ timeout: 60 })).toBe(4);
+  await client.sendTask('tasks.echo', { args: [1] });
+  expect(await lengthOf('nobody')).toBe(1);
+  await client.task('mine.task', () => null).delay();
+  expect(await lengthOf('elsewhere')).toBe(1);
+  const limited = await client.sendTask('tasks.sleep', { args: [3600] });
+  await expect(limited.get({ timeout: 60 })).rejects.toThrow('TimeLimitExceeded');
 });

@@ -1,37 +1,25 @@
 /** The signal handlers of the app and its libraries run after the shutdown, and no exit ends a task without a log line. */
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { beforeEach, expect, test } from '@jest/globals';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Celeriac } from '../../../src/index.ts';
+import { autoClose, tempFolder, useRedis } from '../../support/fixture.ts';
 import { closedGate } from '../../support/gate.ts';
-import { killLeftovers, launch, type RunningWorker } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { launch, type RunningWorker } from '../../support/processes.ts';
 import { until } from '../../support/until.ts';
 
 const root = join(import.meta.dirname, '..', '..', '..');
 const command = [join(root, 'dist', 'cli', 'main.js'), '-A', join(root, 'test/fixtures/apps/signal-handlers.mjs')];
-const folder = mkdtempSync(join(tmpdir(), 'celeriac-handlers-'));
+const folder = tempFolder();
 const notesFile = join(folder, 'notes');
-let server: TestRedis;
+const server = useRedis();
 let broker: string;
 let app: Celeriac;
 
-beforeAll(async () => {
-  server = await testRedis();
-});
 beforeEach(() => {
   broker = server.freshDb();
-  app = new Celeriac('client', { brokerUrl: broker, resultBackend: broker });
+  app = autoClose(new Celeriac('client', { brokerUrl: broker, resultBackend: broker }));
   writeFileSync(notesFile, '');
-});
-afterEach(async () => {
-  await killLeftovers();
-  await app.close();
-});
-afterAll(async () => {
-  await server.stop();
-  rmSync(folder, { recursive: true });
 });
 
 function start(args: readonly string[], handlers: string, ready: RegExp): Promise<RunningWorker> {

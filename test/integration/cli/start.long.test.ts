@@ -1,38 +1,30 @@
 /** Starting a worker with different app modules, users and working directories. */
-import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { spawnSync } from 'node:child_process';
-import { chmodSync, copyFileSync, mkdtempSync, rmSync, statSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { chmodSync, copyFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { startWorker, type RunningWorker } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { tempFolder, useRedis } from '../../support/fixture.ts';
+import { startWorker } from '../../support/processes.ts';
 
 const root = join(import.meta.dirname, '..', '..', '..');
 const typed = join(root, 'test', 'fixtures', 'apps', 'typed.ts');
 const isRoot = process.getuid?.() === 0;
 
-let server: TestRedis;
-let worker: RunningWorker | undefined;
+const server = useRedis();
 let folder: string;
 
-beforeAll(async () => {
-  server = await testRedis();
-  folder = mkdtempSync(join(tmpdir(), 'celeriac-start-'));
+beforeAll(() => {
+  folder = tempFolder();
   chmodSync(folder, 0o777);
-});
-afterEach(async () => {
-  await worker?.kill();
-  worker = undefined;
-});
-afterAll(async () => {
-  await server.stop();
-  rmSync(folder, { recursive: true });
 });
 
 test.each(['async', 'prefork'])(
   'a worker with the %s pool loads a TypeScript app if a loader is installed',
   async (pool) => {
-    worker = await startWorker({ broker: server.url }, { app: typed, args: ['-P', pool], env: { NODE_OPTIONS: '' } });
+    const worker = await startWorker(
+      { broker: server.url },
+      { app: typed, args: ['-P', pool], env: { NODE_OPTIONS: '' } },
+    );
     expect(worker.output()).toContain('. tasks.typed');
   },
 );
@@ -50,7 +42,7 @@ test('loading a TypeScript app without a loader fails with the advice to install
 
 (isRoot ? test : test.skip)('--uid switches from root to the given user, who then owns the pid file', async () => {
   const pidfile = join(folder, 'user.pid');
-  worker = await startWorker({ broker: server.url }, { args: ['--uid', 'nobody', '--pidfile', pidfile] });
+  const worker = await startWorker({ broker: server.url }, { args: ['--uid', 'nobody', '--pidfile', pidfile] });
   const { uid } = statSync(pidfile);
   expect(uid).not.toBe(0);
   expect(statSync(`/proc/${worker.pid}`).uid).toBe(uid);

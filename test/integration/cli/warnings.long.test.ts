@@ -1,18 +1,13 @@
 /** Long-running commands warn once about each questionable setting at startup. */
-import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
+import { expect, test } from '@jest/globals';
 import { join } from 'node:path';
-import { killLeftovers, launch } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { useRedis } from '../../support/fixture.ts';
+import { launch } from '../../support/processes.ts';
 
 const root = join(import.meta.dirname, '..', '..', '..');
 const base = [join(root, 'dist', 'cli', 'main.js'), '-A', join(root, 'test', 'fixtures', 'apps', 'interop.mjs')];
 
-let server: TestRedis;
-beforeAll(async () => {
-  server = await testRedis();
-});
-afterEach(killLeftovers);
-afterAll(() => server.stop());
+const server = useRedis();
 
 /** Starts a command, and returns its output up to the point where it is ready. */
 async function outputOf(args: readonly string[], ready: RegExp, more: NodeJS.ProcessEnv = {}): Promise<string> {

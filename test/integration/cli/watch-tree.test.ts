@@ -1,30 +1,26 @@
 /** The file watcher detects every save, however the editor writes the file. */
-import { afterEach, beforeEach, expect, test } from '@jest/globals';
-import { appendFileSync, mkdirSync, mkdtempSync, renameSync, rmSync, unlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { beforeEach, expect, test } from '@jest/globals';
+import { appendFileSync, mkdirSync, renameSync, rmSync, unlinkSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { watchTree } from '../../../src/cli/process/watch-tree.ts';
+import { onCleanup, tempFolder } from '../../support/fixture.ts';
 import { until } from '../../support/until.ts';
 
 let folder: string;
 let heard: string[];
-let stop: () => void;
 
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'celeriac-saves-'));
+  folder = tempFolder();
   mkdirSync(join(folder, 'lib'));
   mkdirSync(join(folder, 'node_modules'));
   writeFileSync(join(folder, 'lib', 'tasks.mjs'), '0');
   heard = [];
-  stop = watchTree(
+  const stop = watchTree(
     folder,
     (path) => basename(path) !== 'node_modules',
     (path) => heard.push(path),
   );
-});
-afterEach(() => {
-  stop();
-  rmSync(folder, { recursive: true });
+  onCleanup(stop);
 });
 
 test.each<[editor: string, save: (path: string, text: string) => void]>([

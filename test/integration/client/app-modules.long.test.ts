@@ -1,9 +1,9 @@
 /** An app can be any kind of module in any type of project. If Node.js cannot load it, the error suggests a fix. */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { execFile } from 'node:child_process';
-import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { tempFolder } from '../../support/fixture.ts';
 
 const root = join(import.meta.dirname, '..', '..', '..');
 const isNative = Boolean(Reflect.get(process.features, 'typescript'));
@@ -11,9 +11,8 @@ let folder: string;
 let count = 0;
 
 beforeAll(() => {
-  folder = mkdtempSync(join(tmpdir(), 'celeriac-modules-'));
+  folder = tempFolder();
 });
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 type PackageType = 'module' | 'commonjs' | undefined;
 type Files = Readonly<Record<string, string>>;

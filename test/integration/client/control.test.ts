@@ -1,5 +1,5 @@
 /** Remote control broadcasts and their replies on a real Redis, with simulated workers. */
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, jest, test } from '@jest/globals';
+import { beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { sendReply } from '../../../src/broker/control/replies.ts';
 import { ReplyQueue, sweepReplyQueues } from '../../../src/broker/control/reply-queue.ts';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
@@ -9,8 +9,8 @@ import type { RedisPort, SubscriberPort } from '../../../src/redis/base/port.ts'
 import { openSubscriber } from '../../../src/redis/connection/subscriber.ts';
 import { parseRedisTarget } from '../../../src/redis/address/url.ts';
 import { testPort } from '../../support/channel.ts';
+import { autoClose, onCleanup, useRedis } from '../../support/fixture.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { SlowLine } from '../../support/slow-network.ts';
 import { until } from '../../support/until.ts';
 
@@ -20,7 +20,7 @@ interface Asked {
   readonly reply_to?: { readonly exchange: string; readonly routing_key: string };
 }
 
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let app: Celeriac;
 let admin: RedisPort;
@@ -32,28 +32,19 @@ let onAsked: (asked: Asked) => void;
 const keys = new BrokerKeys();
 const exchange = 'reply.celery.pidbox';
 
-beforeAll(async () => {
-  server = await testRedis();
-});
-afterAll(() => server.stop());
 beforeEach(async () => {
   url = server.freshDb();
   log = [];
   onAsked = () => undefined;
-  app = new Celeriac('asker', { brokerUrl: url });
+  app = autoClose(new Celeriac('asker', { brokerUrl: url }));
   app.configure({ logger: keepingLogger(log) });
   admin = testPort(url);
-  ear = openSubscriber(parseRedisTarget(url));
+  ear = autoClose(openSubscriber(parseRedisTarget(url)));
   ear.onMessage((_channel, payload) => {
     const { body } = decodeEnvelope(payload.toString());
     onAsked(JSON.parse(Buffer.from(body, 'base64').toString()) as Asked);
   });
   await ear.psubscribe(`/${parseRedisTarget(url).db}.celery.pidbox`);
-});
-afterEach(async () => {
-  await app.close();
-  await ear.close();
-  await admin.close();
 });
 
 function envelope(body: string, headers: Record<string, unknown>, contentType = 'application/json'): Envelope {
@@ -93,23 +84,19 @@ describe('a remote control request', () => {
   test('restarts its timeout after each reply', async () => {
     onAsked = (asked) => ['a', 'b', 'c'].forEach((node) => void answer(asked, { [node]: pong }));
     const [set, cleared] = [jest.spyOn(globalThis, 'setTimeout'), jest.spyOn(globalThis, 'clearTimeout')];
-    try {
-      const heard: unknown[] = [];
-      const replies = app.control.ping({ timeout: 600, callback: (reply) => heard.push(reply) });
-      await until('three answers', () => heard.length === 3);
-      const waits = set.mock.calls.flatMap(([end, ms], i) =>
-        // The client adds the network latency to the timeout.
-        Number(ms) >= 600_000 ? [{ end, timer: set.mock.results[i]?.value }] : [],
-      );
-      expect(waits).toHaveLength(4);
-      const isOver = waits.map(({ timer }) => cleared.mock.calls.some(([each]) => each === timer));
-      expect(isOver).toEqual([true, true, true, false]);
-      waits.at(-1)?.end();
-      expect(await replies).toHaveLength(3);
-    } finally {
-      set.mockRestore();
-      cleared.mockRestore();
-    }
+    onCleanup(() => jest.restoreAllMocks());
+    const heard: unknown[] = [];
+    const replies = app.control.ping({ timeout: 600, callback: (reply) => heard.push(reply) });
+    await until('three answers', () => heard.length === 3);
+    const waits = set.mock.calls.flatMap(([end, ms], i) =>
+      // The client adds the network latency to the timeout.
+      Number(ms) >= 600_000 ? [{ end, timer: set.mock.results[i]?.value }] : [],
+    );
+    expect(waits).toHaveLength(4);
+    const isOver = waits.map(({ timer }) => cleared.mock.calls.some(([each]) => each === timer));
+    expect(isOver).toEqual([true, true, true, false]);
+    waits.at(-1)?.end();
+    expect(await replies).toHaveLength(3);
   });
 
   test('without replies returns null from inspect and an empty list from control', async () => {
@@ -119,29 +106,19 @@ describe('a remote control request', () => {
 
   test('extends its timeout by the network latency', async () => {
     const line = await SlowLine.start(url, { delayMs: 300 });
-    const far = new Celeriac('far', { brokerUrl: line.url });
-    try {
-      // The simulated worker has the same latency as the client.
-      onAsked = (asked) => void setTimeout(() => void answer(asked, { a: pong }), 600);
-      expect(await far.control.inspect({ timeout: 0.05 }).ping()).toEqual({ a: pong });
-    } finally {
-      await far.close();
-      await line.close();
-    }
+    const far = autoClose(new Celeriac('far', { brokerUrl: line.url }));
+    // The simulated worker has the same latency as the client.
+    onAsked = (asked) => void setTimeout(() => void answer(asked, { a: pong }), 600);
+    expect(await far.control.inspect({ timeout: 0.05 }).ping()).toEqual({ a: pong });
   });
 
   test("gets replies after the network has silently dropped the client's idle connections", async () => {
     const line = await SlowLine.start(url);
-    const far = new Celeriac('far', { brokerUrl: line.url });
-    try {
-      onAsked = (asked) => void answer(asked, { a: pong });
-      expect(await far.control.ping({ limit: 1, timeout: 600 })).toEqual([{ a: pong }]);
-      line.forgetAll();
-      expect(await far.control.ping({ limit: 1, timeout: 1 })).toEqual([{ a: pong }]);
-    } finally {
-      await far.close();
-      await line.close();
-    }
+    const far = autoClose(new Celeriac('far', { brokerUrl: line.url }));
+    onAsked = (asked) => void answer(asked, { a: pong });
+    expect(await far.control.ping({ limit: 1, timeout: 600 })).toEqual([{ a: pong }]);
+    line.forgetAll();
+    expect(await far.control.ping({ limit: 1, timeout: 1 })).toEqual([{ a: pong }]);
   });
 
   test('gets only its own replies while other requests run concurrently', async () => {
@@ -250,20 +227,17 @@ describe('cleanup of reply queues', () => {
 
   test('no keys remain after a request that ran long enough to renew its reply queue', async () => {
     const clock = jest.spyOn(Date, 'now');
-    try {
-      const now = Date.now();
-      onAsked = () => void clock.mockReturnValue(now + 11_000);
-      await app.control.ping({ timeout: 0.05 });
-      await until(
-        'the reader has ended',
-        async () => !/flags=b .*cmd=brpop/.test(String(await admin.command('CLIENT', 'LIST'))),
-      );
-      // This uses the same connection, so the reader's earlier commands have completed when it returns.
-      await app.control.broadcast('after');
-      expect(await all()).toEqual([]);
-    } finally {
-      clock.mockRestore();
-    }
+    onCleanup(() => clock.mockRestore());
+    const now = Date.now();
+    onAsked = () => void clock.mockReturnValue(now + 11_000);
+    await app.control.ping({ timeout: 0.05 });
+    await until(
+      'the reader has ended',
+      async () => !/flags=b .*cmd=brpop/.test(String(await admin.command('CLIENT', 'LIST'))),
+    );
+    // This uses the same connection, so the reader's earlier commands have completed when it returns.
+    await app.control.broadcast('after');
+    expect(await all()).toEqual([]);
   });
 
   test('a sweep deletes the reply queue of a dead client, and keeps those of live and Python clients', async () => {
@@ -285,13 +259,11 @@ describe('cleanup of reply queues', () => {
 });
 
 test('a remote control request rejects if the broker is unreachable', async () => {
-  const lost = new Celeriac('lost', {
-    brokerUrl: 'redis://127.0.0.1:1/0',
-    broker_connection_retry_on_startup: false,
-  });
-  try {
-    await expect(lost.control.ping()).rejects.toMatchObject({ code: 'CELERIAC_BROKER_CONNECTION' });
-  } finally {
-    await lost.close();
-  }
+  const lost = autoClose(
+    new Celeriac('lost', {
+      brokerUrl: 'redis://127.0.0.1:1/0',
+      broker_connection_retry_on_startup: false,
+    }),
+  );
+  await expect(lost.control.ping()).rejects.toMatchObject({ code: 'CELERIAC_BROKER_CONNECTION' });
 });

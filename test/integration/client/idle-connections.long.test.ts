@@ -2,34 +2,29 @@
  * A script that never calls `app.close()` exits when its work is done, and no sooner. Idle connections do not keep it
  * alive.
  */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { Celeriac } from '../../../src/index.ts';
-import { startTestWorker, type TestWorker } from '../../../src/testing/index.ts';
-import { startServer, testRedis, type TestRedis } from '../../support/redis.ts';
+import { startTestWorker } from '../../../src/testing/index.ts';
+import { autoClose, onCleanup, useRedis } from '../../support/fixture.ts';
+import { startServer } from '../../support/redis.ts';
 import { testPort } from '../../support/channel.ts';
 import { until } from '../../support/until.ts';
 
 const dist = join(import.meta.dirname, '..', '..', '..', 'dist', 'index.js');
-let server: TestRedis;
-let worker: TestWorker;
+const server = useRedis();
 let url: string;
 let openGate: () => void;
 
 beforeAll(async () => {
-  server = await testRedis();
   url = server.freshDb();
   const app = new Celeriac('shop', { brokerUrl: url, resultBackend: url });
   app.task('add', (x: number, y: number) => x + y);
   const gate = new Promise<void>((resolve) => (openGate = resolve));
   app.task('gated', () => gate);
-  worker = await startTestWorker(app);
-});
-afterAll(async () => {
-  await worker.stop();
-  await server.stop();
+  autoClose(await startTestWorker(app));
 });
 
 /** Runs the code as a separate program, in which `app` is defined. */
@@ -41,6 +36,7 @@ function script(code: string, redis = url) {
   const child = spawn(process.execPath, ['--input-type=module', '-e', source], {
     stdio: ['ignore', 'pipe', 'pipe'],
   });
+  onCleanup(() => child.kill('SIGKILL'));
   let output = '';
   for (const stream of [child.stdout, child.stderr]) stream.on('data', (data: Buffer) => (output += data.toString()));
   const ended = once(child, 'close').then(([code]) => ({ code: code as number, output: output.trim() }));
@@ -71,6 +67,7 @@ test.each([
 });
 
 test('a script stays alive while it waits for a result', async () => {
+  onCleanup(openGate);
   const redis = testPort(url);
   const running = script(
     `const sent = [await app.sendTask('add', { args: [1, 2] }), await app.sendTask('gated', { taskId: 'gated' })];
@@ -84,7 +81,6 @@ test('a script stays alive while it waits for a result', async () => {
   });
   openGate();
   expect(await running.ended).toEqual({ code: 0, output: '3\nnull' });
-  await redis.close();
 });
 
 test('a script that has lost Redis gets a connection error from its next send, and exits', async () => {
@@ -101,5 +97,4 @@ test('a script that has lost Redis gets a connection error from its next send, a
   await until('the script has sent', () => running.output().includes('sent'));
   await own.kill();
   expect(await running.ended).toEqual({ code: 0, output: 'sent\nBrokerConnectionError' });
-  await own.stop();
 });

@@ -1,26 +1,21 @@
 /** A caller that waits for a result which is not stored learns why. */
-import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
+import { expect, test } from '@jest/globals';
 import type { Settings } from '../../../src/config/config.ts';
 import { Celeriac, chain, chord, group, TimeoutError } from '../../../src/index.ts';
 import { AsyncResult } from '../../../src/results/async-result.ts';
 import type { ResultBase } from '../../../src/results/result-base.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
-let server: TestRedis;
+const server = useRedis();
 let app: Celeriac;
 let lines: string[];
-beforeAll(async () => {
-  server = await testRedis();
-});
-afterEach(() => app.close());
-afterAll(() => server.stop());
 
 function open(settings: Settings = {}): void {
   const url = server.freshDb();
   const celeriacPythonTasks = { 'py.quiet': { ignore_result: true }, 'py.stored': { ignore_result: false } };
-  app = new Celeriac('shop', { brokerUrl: url, resultBackend: url, celeriacPythonTasks, ...settings });
+  app = autoClose(new Celeriac('shop', { brokerUrl: url, resultBackend: url, celeriacPythonTasks, ...settings }));
   app.configure({ logger: keepingLogger((lines = [])) });
   app.task('quiet', { ignoreResult: true }, () => 1);
   app.task('plain', () => 1);

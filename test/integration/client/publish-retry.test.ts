@@ -2,36 +2,33 @@
  * While the broker is unreachable, a client retries according to `task_publish_retry` and then throws. The message is
  * not sent later.
  */
-import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { beforeEach, expect, test } from '@jest/globals';
 import { Celeriac } from '../../../src/app/app.ts';
 import type { Settings } from '../../../src/config/config.ts';
 import { BrokerConnectionError } from '../../../src/errors.ts';
 import { keepBusy } from '../../support/busy.ts';
 import { testPort } from '../../support/channel.ts';
+import { autoClose } from '../../support/fixture.ts';
 import { freePort, startServer } from '../../support/redis.ts';
 
 let port: number;
 let url: string;
-let closing: (() => Promise<void>)[];
 
 beforeEach(async () => {
   port = await freePort();
   url = `redis://localhost:${port}/0`;
-  closing = [];
-});
-afterEach(async () => {
-  for (const close of closing.reverse()) await close();
 });
 
 function client(settings: Settings): Celeriac {
-  const app = new Celeriac('client', {
-    brokerUrl: url,
-    resultBackend: 'disabled',
-    // A slow server must not count as a failed attempt.
-    brokerConnectionTimeout: 60,
-    ...settings,
-  });
-  closing.push(() => app.close());
+  const app = autoClose(
+    new Celeriac('client', {
+      brokerUrl: url,
+      resultBackend: 'disabled',
+      // A slow server must not count as a failed attempt.
+      brokerConnectionTimeout: 60,
+      ...settings,
+    }),
+  );
   return app;
 }
 
@@ -46,11 +43,9 @@ test.each<[string, Settings]>([
   const app = client(settings);
   const sent = [app.sendTask('t.lost'), app.sendTask('t.lost')];
   for (const result of sent) await expect(result).rejects.toThrow(BrokerConnectionError);
-  const server = await startServer([], { port });
-  closing.push(() => server.stop());
+  await startServer([], { port });
   const { id } = await app.sendTask('t.sent');
   const redis = testPort(url);
-  closing.push(() => redis.close());
   const queued = (await redis.command('LRANGE', 'celery', 0, -1)) as string[];
   expect(queued.map((raw) => (JSON.parse(raw) as { headers: { id: string } }).headers.id)).toEqual([id]);
 });
@@ -59,14 +54,12 @@ test("a worker's app retries a send until the broker is reachable", async () => 
   const app = client({ taskPublishRetry: false });
   app.outlastOutages();
   const sent = app.sendTask('t.patient');
-  const server = await startServer([], { port });
-  closing.push(() => server.stop());
+  await startServer([], { port });
   expect((await sent).id).toHaveLength(36);
 });
 
 test('a send is retried while Redis is busy with a script, and is queued exactly once', async () => {
-  const server = await startServer([], { port });
-  closing.push(() => server.stop());
+  await startServer([], { port });
   const [known, fresh] = [client({}), client({})];
   await known.sendTask('t.before', { queue: 'other' });
   const end = await keepBusy(url);
@@ -76,7 +69,6 @@ test('a send is retried while Redis is busy with a script, and is queued exactly
   await end();
   const ids = (await sent).map(({ id }) => id);
   const redis = testPort(url);
-  closing.push(() => redis.close());
   const queued = (await redis.command('LRANGE', 'celery', 0, -1)) as string[];
   expect(queued.map((raw) => (JSON.parse(raw) as { headers: { id: string } }).headers.id).sort()).toEqual(ids.sort());
 });

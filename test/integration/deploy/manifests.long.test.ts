@@ -2,15 +2,15 @@
  * Validates deploy/kubernetes against the Kubernetes schemas, and deploy/systemd with systemd. Also runs each of their
  * commands with its configured settings, calls its probes, and checks that it stops within its grace period.
  */
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { beforeAll, describe, expect, test } from '@jest/globals';
 import { execFile, spawnSync } from 'node:child_process';
-import { chmodSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { chmodSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { parse, parseAllDocuments } from 'yaml';
-import { findPython, killLeftovers, launch } from '../../support/processes.ts';
-import { freePort, testRedis, type TestRedis } from '../../support/redis.ts';
+import { tempFolder, useRedis } from '../../support/fixture.ts';
+import { findPython, launch } from '../../support/processes.ts';
+import { freePort } from '../../support/redis.ts';
 import { script } from '../../support/scripts.ts';
 import { until } from '../../support/until.ts';
 
@@ -109,12 +109,11 @@ for manifest in json.loads(sys.argv[2]):
   });
 
   describe('container commands', () => {
-    let server: TestRedis;
+    const server = useRedis();
     let url: string;
-    const project = mkdtempSync(join(tmpdir(), 'celeriac-deploy-'));
+    const project = tempFolder();
 
-    beforeAll(async () => {
-      server = await testRedis();
+    beforeAll(() => {
       url = server.freshDb();
       writeFileSync(
         join(project, 'tasks.mjs'),
@@ -122,11 +121,6 @@ for manifest in json.loads(sys.argv[2]):
         export const app = new Celeriac('shop', { beat_schedule: { often: { task: 'tasks.add', schedule: 60 } } });
         app.task('tasks.add', (x, y) => x + y);`,
       );
-    });
-    afterAll(async () => {
-      await killLeftovers();
-      await server.stop();
-      rmSync(project, { recursive: true, force: true });
     });
 
     test.each(['worker', 'beat', 'manager'])(
@@ -173,24 +167,20 @@ for manifest in json.loads(sys.argv[2]):
 describe('systemd units', () => {
   const isThere = spawnSync('systemd-analyze', ['--version']).status === 0;
   (isThere ? test : test.skip)('systemd-analyze accepts every unit, and celeriac accepts its command', () => {
-    const folder = mkdtempSync(join(tmpdir(), 'celeriac-units-'));
-    try {
-      mkdirSync(join(folder, 'node_modules', '.bin'), { recursive: true });
-      const command = join(folder, 'node_modules', '.bin', 'celeriac');
-      writeFileSync(command, '');
-      chmodSync(command, 0o755);
-      for (const name of readdirSync(systemd)) {
-        const unit = readFileSync(join(systemd, name), 'utf8');
-        const path = join(folder, name);
-        writeFileSync(path, unit.replaceAll('/srv/shop', folder));
-        const { stdout, stderr } = spawnSync('systemd-analyze', ['verify', '--man=no', path], { encoding: 'utf8' });
-        expect([name, stdout + stderr]).toEqual([name, '']);
-        const [, words = ''] = /^ExecStart=\S+ (.+)$/mu.exec(unit) ?? [];
-        const { status } = spawnSync(process.execPath, [main, ...words.split(' '), '--help']);
-        expect([name, status]).toEqual([name, 0]);
-      }
-    } finally {
-      rmSync(folder, { recursive: true, force: true });
+    const folder = tempFolder();
+    mkdirSync(join(folder, 'node_modules', '.bin'), { recursive: true });
+    const command = join(folder, 'node_modules', '.bin', 'celeriac');
+    writeFileSync(command, '');
+    chmodSync(command, 0o755);
+    for (const name of readdirSync(systemd)) {
+      const unit = readFileSync(join(systemd, name), 'utf8');
+      const path = join(folder, name);
+      writeFileSync(path, unit.replaceAll('/srv/shop', folder));
+      const { stdout, stderr } = spawnSync('systemd-analyze', ['verify', '--man=no', path], { encoding: 'utf8' });
+      expect([name, stdout + stderr]).toEqual([name, '']);
+      const [, words = ''] = /^ExecStart=\S+ (.+)$/mu.exec(unit) ?? [];
+      const { status } = spawnSync(process.execPath, [main, ...words.split(' '), '--help']);
+      expect([name, status]).toEqual([name, 0]);
     }
   });
 });

@@ -2,18 +2,18 @@
  * Tests deploy/prometheus and deploy/grafana. promtool runs the rule tests, and Prometheus scrapes a
  * busy worker: every dashboard panel and every metric in the rules must have data.
  */
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
-import { spawn, type ChildProcess } from 'node:child_process';
+import { beforeAll, describe, expect, test } from '@jest/globals';
+import { spawn } from 'node:child_process';
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { parse, stringify } from 'yaml';
 import { Celeriac } from '../../../src/index.ts';
-import { killLeftovers, startWorker } from '../../support/processes.ts';
-import { freePort, testRedis, type TestRedis } from '../../support/redis.ts';
+import { autoClose, onCleanup, tempFolder, useRedis } from '../../support/fixture.ts';
+import { startWorker } from '../../support/processes.ts';
+import { freePort } from '../../support/redis.ts';
 import { script } from '../../support/scripts.ts';
 import { until } from '../../support/until.ts';
 
@@ -58,18 +58,16 @@ const scaling = parse(readFileSync(join(root, 'deploy', 'kubernetes', 'scaling.y
   });
 
   describe('that scrapes a busy worker', () => {
-    const data = mkdtempSync(join(tmpdir(), 'celeriac-prometheus-'));
-    let server: TestRedis;
+    const data = tempFolder();
+    const server = useRedis();
     let client: Celeriac;
-    let scraper: ChildProcess;
     let address: string;
 
     beforeAll(async () => {
-      server = await testRedis();
       const url = server.freshDb();
       const [port, metricsPort] = [await freePort(), await freePort()];
       await startWorker({ broker: url }, { args: ['--metrics-port', String(metricsPort)] });
-      client = new Celeriac('client', { brokerUrl: url, resultBackend: url });
+      client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
 
       const config = parse(readFileSync(join(folder, 'prometheus.yml'), 'utf8')) as Record<string, unknown>;
       const scraped = stringify({
@@ -80,7 +78,7 @@ const scaling = parse(readFileSync(join(root, 'deploy', 'kubernetes', 'scaling.y
       });
       writeFileSync(join(data, 'prometheus.yml'), scraped);
       address = `http://127.0.0.1:${port}`;
-      scraper = spawn(
+      const scraper = spawn(
         prometheus,
         [
           `--config.file=${join(data, 'prometheus.yml')}`,
@@ -89,16 +87,7 @@ const scaling = parse(readFileSync(join(root, 'deploy', 'kubernetes', 'scaling.y
         ],
         { stdio: 'ignore' },
       );
-    });
-    afterAll(async () => {
-      if (scraper.exitCode === null) {
-        scraper.kill();
-        await once(scraper, 'exit');
-      }
-      await killLeftovers();
-      await client.close();
-      await server.stop();
-      rmSync(data, { recursive: true, force: true });
+      onCleanup(() => scraper.kill() && once(scraper, 'exit'));
     });
 
     async function query(expr: string): Promise<readonly Sample[]> {
@@ -118,7 +107,7 @@ const scaling = parse(readFileSync(join(root, 'deploy', 'kubernetes', 'scaling.y
 
     test('every panel shows data, with the labels that its legend names', async () => {
       const empty = new Set(targets.map(({ expr }) => expr));
-      await until(`each panel to have data; still empty: ${[...empty].join('\n')}`, async () => {
+      await until('each panel to have data', async () => {
         // Keep sending tasks, so that rate queries have data.
         await client.sendTask('tasks.add', { args: [1, 2] });
         await client.sendTask('tasks.fail_again');
@@ -132,6 +121,8 @@ const scaling = parse(readFileSync(join(root, 'deploy', 'kubernetes', 'scaling.y
           if (isShown) empty.delete(expr);
         }
         return empty.size === 0;
+      }).catch((cause: unknown) => {
+        throw new Error(`these panel queries have no data:\n${[...empty].join('\n')}`, { cause });
       });
     });
 

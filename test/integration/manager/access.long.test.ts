@@ -1,12 +1,12 @@
 /** The API without a worker: authentication, rate limiting, and responses while Redis is unreachable. */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { exportJWK, generateKeyPair, SignJWT, type JWK } from 'jose';
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import WebSocket, { type ClientOptions } from 'ws';
 import { Celeriac, JobManager } from '../../../src/index.ts';
 import { serve, type RunningServer } from '../../../src/manager/api/server.ts';
-import { keepForFile } from '../../support/fixture.ts';
+import { autoClose, keepForFile, onCleanup } from '../../support/fixture.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { SECRET, tokenOf } from '../../support/job-api.ts';
 import { startServer, type TestServer } from '../../support/redis.ts';
@@ -22,7 +22,6 @@ let keySet: Server;
 /** The keys that the identity provider currently serves. Null simulates an outage. */
 let shown: JWK[] | null = [];
 const lines: string[] = [];
-const running: { server: RunningServer; app: Celeriac }[] = [];
 
 beforeAll(async () => {
   redis = await startServer();
@@ -31,28 +30,20 @@ beforeAll(async () => {
     response.setHeader('content-type', 'application/json').end(JSON.stringify({ keys: shown ?? [] }));
   });
   await new Promise<void>((resolve) => keySet.listen(0, '127.0.0.1', resolve));
-});
-
-afterAll(async () => {
-  for (const { server, app } of running) {
-    await server.stop();
-    await app.close();
-  }
-  await new Promise((resolve) => keySet.close(resolve));
-  await redis.stop();
+  onCleanup(() => new Promise((resolve) => keySet.close(resolve)));
 });
 
 async function start(settings: Record<string, unknown>): Promise<RunningServer> {
-  const app = new Celeriac('jobs', {
-    brokerUrl: redis.url,
-    resultBackend: redis.url,
-    celeriacManagerApiKeys: { alice: { key: ALICE }, bob: { key: BOB } },
-    ...settings,
-  });
+  const app = autoClose(
+    new Celeriac('jobs', {
+      brokerUrl: redis.url,
+      resultBackend: redis.url,
+      celeriacManagerApiKeys: { alice: { key: ALICE }, bob: { key: BOB } },
+      ...settings,
+    }),
+  );
   app.configure({ logger: keepingLogger(lines) });
-  const server = await serve(new JobManager(app), { port: 0 });
-  running.push({ server, app });
-  return server;
+  return autoClose(await serve(new JobManager(app), { port: 0 }));
 }
 
 async function ask(
@@ -234,7 +225,7 @@ test('during a Redis outage the API returns 503 without revealing the Redis addr
     expect(JSON.stringify(body)).not.toContain(String(port));
   }
   redis = await keepForFile(() => startServer([], { port }));
-  await until('Redis to be known as back', async () => (await ask(server, '/jobs', alice)).status === 200);
+  await until('the API to recover', async () => (await ask(server, '/jobs', alice)).status === 200);
   expect((await ask(server, '/jobs/some', alice)).status).toBe(404);
   expect((await ask(server, '/health-check/redis', {})).status).toBe(200);
 });

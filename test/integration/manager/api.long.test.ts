@@ -1,16 +1,16 @@
 /** Jobs over HTTP, from their creation to their end, with a real worker on a real Redis. */
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { beforeAll, describe, expect, test } from '@jest/globals';
 import { SignJWT } from 'jose';
 import WebSocket from 'ws';
 import { Celeriac, JobManager } from '../../../src/index.ts';
 import { OPERATIONS } from '../../../src/manager/api/operations/operations.ts';
 import { serve, type RunningServer } from '../../../src/manager/api/server.ts';
-import { startTestWorker, type TestWorker } from '../../../src/testing/index.ts';
+import { startTestWorker } from '../../../src/testing/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { deferred, type Deferred } from '../../../src/util/async/deferred.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { WhereaboutsDocument } from '../../../src/manager/api/documents.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { makeDue } from '../../support/time-passes.ts';
 import { until } from '../../support/until.ts';
 import { testPort } from '../../support/channel.ts';
@@ -22,9 +22,8 @@ const KEYS = {
   bob: { key: 'bob-key-0123456789ab' },
 };
 
-let redis: TestRedis;
+const redis = useRedis();
 let port: RedisPort;
-let worker: TestWorker;
 let server: RunningServer;
 let app: Celeriac;
 const lines: string[] = [];
@@ -34,13 +33,15 @@ const worked = new Map<string, number[]>();
 const gates = new Map<string, Deferred<undefined>>();
 
 function makeApp(url: string): Celeriac {
-  const made = new Celeriac('jobs', {
-    brokerUrl: url,
-    resultBackend: url,
-    celeriacManagerApiKeys: KEYS,
-    celeriacManagerJwtSecret: SECRET,
-    celeriacManagerMaxBodyBytes: 10_000,
-  });
+  const made = autoClose(
+    new Celeriac('jobs', {
+      brokerUrl: url,
+      resultBackend: url,
+      celeriacManagerApiKeys: KEYS,
+      celeriacManagerJwtSecret: SECRET,
+      celeriacManagerMaxBodyBytes: 10_000,
+    }),
+  );
   made.configure({ logger: keepingLogger(lines) });
   made.task('jobs.steps', { bind: true }, async (task, name: string, count: number, ms = 5) => {
     task.log.info(`works on ${count}`, { name });
@@ -62,20 +63,11 @@ function makeApp(url: string): Celeriac {
 }
 
 beforeAll(async () => {
-  redis = await testRedis();
   const url = redis.freshDb();
   port = testPort(url);
-  worker = await startTestWorker(makeApp(url), { concurrency: 2 });
+  autoClose(await startTestWorker(makeApp(url), { concurrency: 2 }));
   app = makeApp(url);
-  server = await serve(new JobManager(app), { port: 0 });
-});
-
-afterAll(async () => {
-  await server.stop();
-  await app.close();
-  await worker.stop();
-  await port.close();
-  await redis.stop();
+  server = autoClose(await serve(new JobManager(app), { port: 0 }));
 });
 
 interface Answer {
@@ -292,7 +284,7 @@ test('a new job cannot claim to continue another job, or use an internal Redis k
   await until('it to run', () => (worked.get('bobs')?.length ?? 0) > 0);
   await ask('POST', `/jobs/${id}/pause`, undefined, root);
   await until(
-    'it to stand',
+    'the job to pause',
     async () => (await ask('GET', `/jobs/${id}`, undefined, root)).body['status'] === 'paused',
   );
   // A worker closes the job that a new job claims to continue, so no user may make that claim, even for their own job.
@@ -361,7 +353,7 @@ test('job updates are streamed as server-sent events and over WebSocket until th
   socket.on('message', (data: Buffer) => heard.push((JSON.parse(data.toString()) as { status: string }).status));
   const closed = new Promise((resolve) => socket.on('close', resolve));
   const response = await fetch(`${server.url}/api/v1/jobs/${id}/events`, { headers: { 'x-api-key': KEYS.alice.key } });
-  await until('the socket to be told something', () => heard.length > 0);
+  await until('the first WebSocket message', () => heard.length > 0);
   let text = '';
   for await (const chunk of response.body ?? []) {
     text += Buffer.from(chunk).toString();
@@ -471,9 +463,8 @@ test('/openapi.json is an OpenAPI 3.1 document that lists every route', async ()
 
 test('the server refuses to start without authentication, and allows open access only on a loopback address', async () => {
   const url = redis.freshDb();
-  const closed = new Celeriac('closed', { brokerUrl: url, resultBackend: url });
+  const closed = autoClose(new Celeriac('closed', { brokerUrl: url, resultBackend: url }));
   await expect(serve(new JobManager(closed), { port: 0 })).rejects.toThrow('no authentication configured');
-  const open = new Celeriac('open', { brokerUrl: url, resultBackend: url, celeriacManagerOpenAccess: true });
+  const open = autoClose(new Celeriac('open', { brokerUrl: url, resultBackend: url, celeriacManagerOpenAccess: true }));
   await expect(serve(new JobManager(open), { host: '0.0.0.0', port: 0 })).rejects.toThrow('loopback');
-  await Promise.all([closed.close(), open.close()]);
 });

@@ -2,10 +2,10 @@
  * Authorization: calls each route of the OpenAPI document as every kind of user, on jobs of every kind of owner. A
  * route that has no rule here fails the first test.
  */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import WebSocket from 'ws';
+import { useRedis } from '../../support/fixture.ts';
 import { API_KEYS, keyOf, startJobApi, tokenOf, type Headers, type JobApi } from '../../support/job-api.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 
 /** The users who may call a route. */
 type Rule =
@@ -98,13 +98,12 @@ interface Operation {
 
 const OWNERS = ['alice', 'bob', null] as const;
 
-let redis: TestRedis;
+const redis = useRedis();
 let api: JobApi;
 let callers: Readonly<Record<string, Caller>>;
 let operations: readonly Operation[];
 
 beforeAll(async () => {
-  redis = await testRedis();
   api = await startJobApi(redis.freshDb());
   callers = {
     'an admin with a key': { headers: keyOf('root'), user: 'root', isAdmin: true },
@@ -134,11 +133,6 @@ beforeAll(async () => {
       path: path.replace('/api/v1', ''),
     })),
   );
-});
-
-afterAll(async () => {
-  await api.stop();
-  await redis.stop();
 });
 
 /** Returns 401, 403, or 'let in' if the request should pass authorization. */
@@ -199,14 +193,10 @@ test('every route admits exactly the users that its authorization rule allows', 
 
 test('celeriac_manager_jwt_viewer_claim lets a token grant the viewer role', async () => {
   const other = await startJobApi(redis.freshDb(), { celeriacManagerJwtViewerClaim: 'role' });
-  try {
-    expect((await other.ask(await tokenOf('vera', 'viewer'), 'GET', '/me')).body).toEqual({
-      user: 'vera',
-      role: 'viewer',
-    });
-  } finally {
-    await other.stop();
-  }
+  expect((await other.ask(await tokenOf('vera', 'viewer'), 'GET', '/me')).body).toEqual({
+    user: 'vera',
+    role: 'viewer',
+  });
 });
 
 test('a job list without user_id contains only the jobs that the caller may see', async () => {

@@ -1,37 +1,28 @@
 /** The result backend rejects a worker's writes for a starting job, temporarily or permanently. */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
 import { Celeriac, JobManager } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
-import { killLeftovers, startWorker, type RunningWorker } from '../../support/processes.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
+import { startWorker, type RunningWorker } from '../../support/processes.ts';
 import { Proxy } from '../../support/proxy.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
-import { startServer, testRedis, type TestRedis, type TestServer } from '../../support/redis.ts';
+import { startServer, type TestServer } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
-let redis: TestRedis;
+const redis = useRedis();
 let results: TestServer;
 let port: RedisPort;
 let app: Celeriac;
 let worker: RunningWorker;
 
 beforeAll(async () => {
-  redis = await testRedis();
   results = await startServer();
   const [broker, backend] = [redis.freshDb(), `${results.url}/0`];
   port = testPort(backend);
-  app = new Celeriac('client', { brokerUrl: broker, resultBackend: backend });
+  app = autoClose(new Celeriac('client', { brokerUrl: broker, resultBackend: backend }));
   worker = await startWorker({ broker, backend }, { args: ['-c', '2'] });
-});
-
-afterAll(async () => {
-  await worker.stop();
-  await app.close();
-  await port.close();
-  await killLeftovers();
-  await results.stop();
-  await redis.stop();
 });
 
 const sendJob = (taskId: string): Promise<unknown> =>
@@ -61,7 +52,7 @@ test("a job still runs if its record's key has the wrong Redis type", async () =
 
 test('createJob returns the job id if the result backend runs out of memory after the message was sent', async () => {
   const proxy = await Proxy.start(`${results.url}/0`);
-  const creator = new Celeriac('creator', { brokerUrl: app.config.brokerUrl, resultBackend: proxy.url });
+  const creator = autoClose(new Celeriac('creator', { brokerUrl: app.config.brokerUrl, resultBackend: proxy.url }));
   const lines: string[] = [];
   creator.configure({ logger: keepingLogger(lines) });
   const noting = proxy.hold('command', (command) => command.includes('sent') && command.includes('1'));
@@ -73,6 +64,4 @@ test('createJob returns the job id if the result backend runs out of memory afte
   expect(lines).toEqual([`WARNING Job ${id} was sent, but could not be marked as sent`]);
   await port.command('CONFIG', 'SET', 'maxmemory', '0');
   expect(await app.asyncResult(id).get({ timeout: 60 })).toBe(42);
-  await creator.close();
-  await proxy.close();
 });

@@ -1,16 +1,15 @@
 /** A job runs with exactly the values in the HTTP request body, or the request is rejected. */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import type { Celeriac } from '../../../src/index.ts';
-import { startTestWorker, type TestWorker } from '../../../src/testing/index.ts';
+import { startTestWorker } from '../../../src/testing/index.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 import { keyOf, startJobApi, tokenOf, type JobApi } from '../../support/job-api.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
 const alice = keyOf('alice');
 
-let redis: TestRedis;
+const redis = useRedis();
 let api: JobApi;
-let worker: TestWorker;
 
 function setUp(app: Celeriac): void {
   app.task('t.types', (...args: unknown[]) => args.map((arg) => `${typeof arg} ${String(arg)}`));
@@ -18,15 +17,8 @@ function setUp(app: Celeriac): void {
 }
 
 beforeAll(async () => {
-  redis = await testRedis();
   api = await startJobApi(redis.freshDb(), {}, setUp);
-  worker = await startTestWorker(api.app, { concurrency: 2 });
-});
-
-afterAll(async () => {
-  await worker.stop();
-  await api.stop();
-  await redis.stop();
+  autoClose(await startTestWorker(api.app, { concurrency: 2 }));
 });
 
 async function resultOf(id: string): Promise<unknown> {

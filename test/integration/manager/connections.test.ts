@@ -1,22 +1,16 @@
 /** HTTP edge cases: request bodies that never end, reverse proxies, and cross-origin requests. */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { connect, type Socket } from 'node:net';
 import WebSocket from 'ws';
+import { useRedis } from '../../support/fixture.ts';
 import { keyOf, startJobApi, type JobApi } from '../../support/job-api.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
-let redis: TestRedis;
+const redis = useRedis();
 let api: JobApi;
 
 beforeAll(async () => {
-  redis = await testRedis();
   api = await startJobApi(redis.freshDb(), { celeriacManagerMaxBodyBytes: 10_000 });
-});
-
-afterAll(async () => {
-  await api.stop();
-  await redis.stop();
 });
 
 /** Sends a request body until the server closes the connection. Returns the first line of the response. */
@@ -62,7 +56,6 @@ test('behind a trusted proxy, X-Forwarded-For identifies the client for rate lim
   const { store } = await trusting.manager.parts();
   const entries = JSON.stringify(await store.redis.command('XRANGE', store.keys.audit, '-', '+'));
   expect(entries).toContain('203.0.113.3');
-  await trusting.stop();
   await expect(startJobApi(url, { celeriacManagerTrustedProxies: ['nonsense'] })).rejects.toThrow('trusted_proxies');
 });
 
@@ -82,7 +75,6 @@ test('CORS allows only the configured origins, and responses have no HSTS header
   expect(headers.get('access-control-allow-headers')).toContain('traceparent');
   const other = await open.ask({ ...keyOf('alice'), origin: 'https://other.example' }, 'GET', '/jobs');
   expect([other.status, other.headers.get('access-control-allow-origin')]).toEqual([200, null]);
-  await open.stop();
 });
 
 test('DELETE with forget=true deletes a finished job, and refuses an unfinished one', async () => {

@@ -1,16 +1,15 @@
 /** A user cannot end another user's job over HTTP, whatever the messages of their own jobs contain. */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import type { Celeriac } from '../../../src/index.ts';
-import { startTestWorker, type TestWorker } from '../../../src/testing/index.ts';
+import { startTestWorker } from '../../../src/testing/index.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 import { keyOf, startJobApi, type JobApi } from '../../support/job-api.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
 const [alice, bob] = [keyOf('alice'), keyOf('bob')];
 
-let redis: TestRedis;
+const redis = useRedis();
 let api: JobApi;
-let worker: TestWorker;
 /** The number of `jobs.wait` handlers that are running. */
 let runs = 0;
 
@@ -30,15 +29,8 @@ function setUp(app: Celeriac): void {
 }
 
 beforeAll(async () => {
-  redis = await testRedis();
   api = await startJobApi(redis.freshDb(), {}, setUp);
-  worker = await startTestWorker(api.app, { concurrency: 2 });
-});
-
-afterAll(async () => {
-  await worker.stop();
-  await api.stop();
-  await redis.stop();
+  autoClose(await startTestWorker(api.app, { concurrency: 2 }));
 });
 
 async function untilStatus(caller: Record<string, string>, id: string, status: string): Promise<void> {

@@ -1,14 +1,14 @@
 /** Jobs that end before any worker has received their message. */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { Celeriac, chord, JobManager, signature } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { startTestWorker } from '../../../src/testing/index.ts';
 import { testPort } from '../../support/channel.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 
-let redis: TestRedis;
+const redis = useRedis();
 let url: string;
 let port: RedisPort;
 let app: Celeriac;
@@ -16,30 +16,22 @@ let manager: JobManager;
 const ran: string[] = [];
 
 function makeApp(): Celeriac {
-  const made = new Celeriac('client', { brokerUrl: url, resultBackend: url });
+  const made = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
   made.task('t.note', { ignoreResult: true }, (name: string) => void ran.push(name));
   made.task('t.sum', (numbers: number[]) => numbers.length);
   return made;
 }
 
-beforeAll(async () => {
-  redis = await testRedis();
+beforeAll(() => {
   url = redis.freshDb();
   port = testPort(url);
   app = makeApp();
-  manager = new JobManager(app);
-});
-
-afterAll(async () => {
-  await manager.close();
-  await app.close();
-  await port.close();
-  await redis.stop();
+  manager = autoClose(new JobManager(app));
 });
 
 /** Runs a worker until all messages sent so far are processed. */
 async function workOff(): Promise<void> {
-  const worker = await startTestWorker(makeApp());
+  const worker = autoClose(await startTestWorker(makeApp()));
   const last = await app.sendTask('t.sum', { args: [[]] });
   await last.get({ timeout: 60 });
   // A revoked part of a chord is parked for a grace period.

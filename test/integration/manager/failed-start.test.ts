@@ -1,7 +1,10 @@
 import { expect, test } from '@jest/globals';
 import { Celeriac, JobManager } from '../../../src/index.ts';
 import { serve } from '../../../src/manager/api/server.ts';
-import { freePort, testRedis } from '../../support/redis.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
+import { freePort } from '../../support/redis.ts';
+
+const redis = useRedis();
 
 class FailingManager extends JobManager {
   override start(): Promise<void> {
@@ -10,16 +13,12 @@ class FailingManager extends JobManager {
 }
 
 test('a server whose manager fails to start releases its port', async () => {
-  const redis = await testRedis();
-  const app = new Celeriac('shop', { brokerUrl: redis.url, resultBackend: redis.url, celeriacManagerOpenAccess: true });
-  try {
-    const port = await freePort();
-    await expect(serve(new FailingManager(app), { port })).rejects.toThrow('cannot start');
-    const server = await serve(new JobManager(app), { port });
-    await server.stop();
-    expect(server.port).toBe(port);
-  } finally {
-    await app.close();
-    await redis.stop();
-  }
+  const app = autoClose(
+    new Celeriac('shop', { brokerUrl: redis.url, resultBackend: redis.url, celeriacManagerOpenAccess: true }),
+  );
+  const port = await freePort();
+  await expect(serve(new FailingManager(app), { port })).rejects.toThrow('cannot start');
+  const server = await serve(new JobManager(app), { port });
+  await server.stop();
+  expect(server.port).toBe(port);
 });

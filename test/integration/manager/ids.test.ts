@@ -1,23 +1,17 @@
 /** User-supplied job ids, in each route and in lists. */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
+import { useRedis } from '../../support/fixture.ts';
 import { keyOf, startJobApi, type JobApi } from '../../support/job-api.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 
 const root = keyOf('root');
 const IDS = [' ', 'nightly report', 'Übersicht/März 🦊', '../x?y#z%20', 'line\nbreak\0', 'x'.repeat(2000)];
 
-let redis: TestRedis;
+const redis = useRedis();
 let api: JobApi;
 
 beforeAll(async () => {
-  redis = await testRedis();
   api = await startJobApi(redis.freshDb());
   for (const jobId of IDS) await api.manager.createJob('t.nobody', { jobId, jobType: 'typed' });
-});
-
-afterAll(async () => {
-  await api.stop();
-  await redis.stop();
 });
 
 test('pagination lists jobs whose ids contain special characters', async () => {

@@ -2,7 +2,7 @@
  * How a manager handles operations that were interrupted by a crash or are still in progress, and jobs that wait for
  * very long.
  */
-import { afterAll, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
 import { Celeriac, JobManager } from '../../../src/index.ts';
 import type { Backend } from '../../../src/backend/backend.ts';
@@ -11,12 +11,12 @@ import { closeJob } from '../../../src/features/jobs/store/ending.ts';
 import type { JobStore } from '../../../src/features/jobs/store/store.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 import { until } from '../../support/until.ts';
 
 const DAY = 86_400;
 
-let redis: TestRedis;
+const redis = useRedis();
 let port: RedisPort;
 let app: Celeriac;
 let manager: JobManager;
@@ -24,13 +24,12 @@ let store: JobStore;
 let backend: Backend;
 
 beforeAll(async () => {
-  redis = await testRedis();
   const url = redis.freshDb();
   port = testPort(url);
-  app = new Celeriac('client', { brokerUrl: url, resultBackend: url });
+  app = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
   // Register the task, so that a resume sends a new message.
   app.task('t.add', (x: number, y: number) => x + y);
-  manager = new JobManager(app);
+  manager = autoClose(new JobManager(app));
   ({ store, backend } = await manager.parts());
   // Without a lease, the instance that the tests start jobs on would count as dead once Redis has been up for a while.
   await port.command('ZADD', new BrokerKeys().members, Date.now() / 1000 + 86_400, 'worker');
@@ -38,13 +37,6 @@ beforeAll(async () => {
 
 /** The manager does no background maintenance until a test starts it. */
 beforeEach(() => manager.close());
-
-afterAll(async () => {
-  await manager.close();
-  await app.close();
-  await port.close();
-  await redis.stop();
-});
 
 const ttl = async (key: string): Promise<number> => Number(await port.command('TTL', key));
 

@@ -1,34 +1,26 @@
 /** Job lists and their index, including many jobs with the same timestamp, and expired jobs. */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { Celeriac, JobManager } from '../../../src/index.ts';
 import type { JobStore } from '../../../src/features/jobs/store/store.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 import { until } from '../../support/until.ts';
 
 const DAY_MS = 86_400_000;
 
-let redis: TestRedis;
+const redis = useRedis();
 let port: RedisPort;
 let app: Celeriac;
 let manager: JobManager;
 let store: JobStore;
 
 beforeAll(async () => {
-  redis = await testRedis();
   const url = redis.freshDb();
   port = testPort(url);
-  app = new Celeriac('client', { brokerUrl: url, resultBackend: url });
-  manager = new JobManager(app);
+  app = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
+  manager = autoClose(new JobManager(app));
   ({ store } = await manager.parts());
-});
-
-afterAll(async () => {
-  await manager.close();
-  await app.close();
-  await port.close();
-  await redis.stop();
 });
 
 const entry = (id: string, createdMs: number) =>

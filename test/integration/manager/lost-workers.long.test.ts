@@ -1,23 +1,21 @@
 /** Detecting jobs whose worker appears to be dead, from stored state alone. No worker runs. */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { Celeriac, JobManager } from '../../../src/index.ts';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { STANDARD_KEYS } from '../../../src/features/jobs/store/keys.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 import { Proxy } from '../../support/proxy.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
 const ID = 'taken-along';
 
-let redis: TestRedis;
+const redis = useRedis();
 let proxy: Proxy;
 let port: RedisPort;
-const managers: JobManager[] = [];
 
 beforeAll(async () => {
-  redis = await testRedis();
   const url = redis.freshDb();
   port = testPort(url);
   proxy = await Proxy.start(url);
@@ -31,21 +29,9 @@ beforeAll(async () => {
   await port.command('ZADD', new BrokerKeys().members, 1, 'dead');
 });
 
-afterAll(async () => {
-  for (const manager of managers) {
-    await manager.close();
-    await manager.app.close();
-  }
-  await proxy.close();
-  await port.close();
-  await redis.stop();
-});
-
 function managerWith(leaseSeconds: number): JobManager {
   const settings = { brokerUrl: proxy.url, resultBackend: proxy.url, celeriacLeaseSeconds: leaseSeconds };
-  const manager = new JobManager(new Celeriac('client', settings));
-  managers.push(manager);
-  return manager;
+  return autoClose(new JobManager(autoClose(new Celeriac('client', settings))));
 }
 
 const statusBy = async (manager: JobManager): Promise<string> => (await manager.getJob(ID)).status;
@@ -57,7 +43,7 @@ test("right after Redis starts, a job is reported as running even though its wor
 test("a job is reported as failed if its worker's lease has expired, except for a grace period after an outage", async () => {
   const manager = managerWith(5);
   await until('the lease to count', async () => (await statusBy(manager)) === 'failed');
-  await until('the doubt after an outage', async () => {
+  await until('the grace period after an outage', async () => {
     proxy.cutAll();
     return (await statusBy(manager)) === 'running';
   });

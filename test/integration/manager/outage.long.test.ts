@@ -1,17 +1,17 @@
 /** HTTP requests during a Redis outage: no change is applied partially, or without the caller being informed. */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { Celeriac, JobManager } from '../../../src/index.ts';
 import { serve, type RunningServer } from '../../../src/manager/api/server.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 import { Proxy } from '../../support/proxy.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
 const KEY = 'alice-key-0123456789';
 
-let redis: TestRedis;
+const redis = useRedis();
 let proxy: Proxy;
 let port: RedisPort;
 let app: Celeriac;
@@ -19,25 +19,18 @@ let server: RunningServer;
 const lines: string[] = [];
 
 beforeAll(async () => {
-  redis = await testRedis();
   const url = redis.freshDb();
   port = testPort(url);
   proxy = await Proxy.start(url);
-  app = new Celeriac('jobs', {
-    brokerUrl: proxy.url,
-    resultBackend: proxy.url,
-    celeriacManagerApiKeys: { alice: { key: KEY } },
-  });
+  app = autoClose(
+    new Celeriac('jobs', {
+      brokerUrl: proxy.url,
+      resultBackend: proxy.url,
+      celeriacManagerApiKeys: { alice: { key: KEY } },
+    }),
+  );
   app.configure({ logger: keepingLogger(lines) });
-  server = await serve(new JobManager(app), { port: 0 });
-});
-
-afterAll(async () => {
-  await server.stop();
-  await app.close();
-  await proxy.close();
-  await port.close();
-  await redis.stop();
+  server = autoClose(await serve(new JobManager(app), { port: 0 }));
 });
 
 const list = (): Promise<Response> => fetch(`${server.url}/api/v1/jobs`, { headers: { 'x-api-key': KEY } });
@@ -69,7 +62,7 @@ test('if Redis stalls during job creation, the caller gets 503, and a retry with
   await until('the job to be sent and noted', async () => (await audited()).length === 1);
   expect(await audited()).toEqual(['create done']);
   let again = await create(key);
-  await until('Redis to be known as back', async () => (again = await create(key)).status === 201);
+  await until('the API to recover', async () => (again = await create(key)).status === 201);
   expect(again.headers.get('idempotent-replayed')).toBe('true');
   expect(await waiting()).toBe(1);
 });
@@ -78,12 +71,12 @@ test('a request that is rejected during a Redis outage is logged, and is not exe
   const [before, known] = [await waiting(), (await audited()).length];
   lines.length = 0;
   proxy.refuse(true);
-  await until('Redis to be known as away', async () => (await list()).status === 503);
+  await until('the API to detect the outage', async () => (await list()).status === 503);
   for (let i = 0; i < 3; i += 1) expect((await create()).status).toBe(503);
   proxy.refuse(false);
   // A request that timed out may still create its job, so retries need an idempotency key.
   const key = { 'idempotency-key': 'back' };
-  await until('Redis to be known as back', async () => (await create(key)).status === 201);
+  await until('the API to recover', async () => (await create(key)).status === 201);
   expect(await waiting()).toBe(before + 1);
   expect((await audited()).slice(known)).toEqual(['create done']);
   expect(lines.filter((line) => line.includes('audit: alice create: 503')).length).toBeGreaterThanOrEqual(3);

@@ -2,7 +2,7 @@
  * Sends job operations in random order while workers and managers are stopped and replaced. A normal run uses a few
  * seeds; set JOB_SEEDS=1..500 for more. A failure reports its seed.
  */
-import { afterAll, beforeAll, test } from '@jest/globals';
+import { beforeAll, test } from '@jest/globals';
 import { playLives } from '../../support/job-life.ts';
 import { JobWorld } from '../../support/job-world.ts';
 
@@ -13,10 +13,6 @@ let world: JobWorld;
 
 beforeAll(async () => {
   world = await JobWorld.start();
-});
-
-afterAll(async () => {
-  await world.end();
 });
 
 test.each(seeds)(

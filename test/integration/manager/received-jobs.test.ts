@@ -3,40 +3,34 @@ import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
 import { Celeriac, chain, chord, JobManager, type AsyncResult } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
-import { startTestWorker, type TestWorker } from '../../../src/testing/index.ts';
+import { startTestWorker } from '../../../src/testing/index.ts';
 import { deferred } from '../../../src/util/async/deferred.ts';
 import { testPort } from '../../support/channel.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 import { until } from '../../support/until.ts';
 
-let server: TestRedis;
+const server = useRedis();
 let redis: RedisPort;
 let app: Celeriac;
 let manager: JobManager;
-let worker: TestWorker;
 const runs: string[] = [];
 const gate = deferred<undefined>();
 
 beforeAll(async () => {
-  server = await testRedis();
   const url = server.freshDb();
   redis = testPort(url);
-  app = new Celeriac('jobs', { brokerUrl: url, resultBackend: url });
+  app = autoClose(new Celeriac('jobs', { brokerUrl: url, resultBackend: url }));
   app.task('import', { job: true, limits: { concurrency: 1, by: 'shop' } }, async (shop: string, note: string) => {
     runs.push(note);
     if (note === 'slow') await gate.promise;
     return shop;
   });
   app.task('next', (value: unknown) => value);
-  manager = new JobManager(app);
-  worker = await startTestWorker(app, { concurrency: 4 });
+  manager = autoClose(new JobManager(app));
+  autoClose(await startTestWorker(app, { concurrency: 4 }));
 });
-afterAll(async () => {
+afterAll(() => {
   gate.resolve(undefined);
-  await worker.stop();
-  await manager.close();
-  await Promise.all([app.close(), redis.close()]);
-  await server.stop();
 });
 
 const reaches = (id: string, status: string): Promise<unknown> =>
@@ -112,20 +106,21 @@ test('a job that waits for a limit is listed, and can be cancelled, or paused an
 
 test('a worker removes expired jobs from the index', async () => {
   const url = server.freshDb();
-  const brief = new Celeriac('brief', {
-    brokerUrl: url,
-    resultBackend: url,
-    resultExpires: 1,
-    celeriacJobMetaExpires: 1,
-  });
+  const brief = autoClose(
+    new Celeriac('brief', {
+      brokerUrl: url,
+      resultBackend: url,
+      resultExpires: 1,
+      celeriacJobMetaExpires: 1,
+    }),
+  );
   const task = brief.task('job', { job: true }, () => 1);
-  const [own, port] = [await startTestWorker(brief), testPort(url)];
+  autoClose(await startTestWorker(brief));
+  const port = testPort(url);
   await task.applyAsync({ headers: { metadata: { user_id: 'ann', job_type: 'import' } } });
   const sets = async (): Promise<string[]> =>
     ((await port.command('KEYS', 'celeriac:jobs:*')) as string[]).filter((key) => !key.endsWith(':pruned'));
   await until('the job to be listed', async () => (await sets()).includes('celeriac:jobs:user:ann'));
   await until('the index to be empty', async () => (await sets()).length === 0);
   expect(await port.command('KEYS', '*job:*')).toEqual([]);
-  await own.stop();
-  await Promise.all([brief.close(), port.close()]);
 });

@@ -1,15 +1,15 @@
 /** A restart finds the job's original call wherever it is stored, and that data lives as long as the job. */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { Celeriac, JobManager } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { startTestWorker } from '../../../src/testing/index.ts';
 import { testPort } from '../../support/channel.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 import { until } from '../../support/until.ts';
 
 const DAY = 86_400;
 
-let redis: TestRedis;
+const redis = useRedis();
 let url: string;
 let port: RedisPort;
 let app: Celeriac;
@@ -17,24 +17,16 @@ let manager: JobManager;
 
 /** Creates a new app each time, because a worker closes its app when it stops. */
 function makeApp(): Celeriac {
-  const made = new Celeriac('client', { brokerUrl: url, resultBackend: url });
+  const made = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
   made.task('reports.sum', (x: number, y: number) => x + y);
   return made;
 }
 
-beforeAll(async () => {
-  redis = await testRedis();
+beforeAll(() => {
   url = redis.freshDb();
   port = testPort(url);
   app = makeApp();
-  manager = new JobManager(app);
-});
-
-afterAll(async () => {
-  await manager.close();
-  await app.close();
-  await port.close();
-  await redis.stop();
+  manager = autoClose(new JobManager(app));
 });
 
 /** Stores a failed job as a Python manager and worker would. */
@@ -64,7 +56,7 @@ test.each([{}, { name: 'reports.build', args: "('v1',)", kwargs: '{}' }])(
 );
 
 test('a job whose ETA is beyond the retention period is kept until that ETA, whichever client sent it', async () => {
-  const worker = await startTestWorker(makeApp());
+  const worker = autoClose(await startTestWorker(makeApp()));
   const eta = new Date(Date.now() + 30 * DAY * 1000);
   const ours = await manager.createJob('reports.sum', { args: [1, 2], eta });
   const { id: theirs } = await app.sendTask('reports.sum', { args: [1, 2], eta, headers: { metadata: {} } });
@@ -81,7 +73,7 @@ test('a job whose ETA is beyond the retention period is kept until that ETA, whi
 });
 
 test("the manager deletes a job's restart data after another program has deleted the job", async () => {
-  const worker = await startTestWorker(makeApp());
+  const worker = autoClose(await startTestWorker(makeApp()));
   const ids = [
     await manager.createJob('reports.sum', { args: [1, 2] }),
     await manager.createJob('reports.sum', { args: [3, 4] }),
@@ -108,7 +100,7 @@ test('concurrent or repeated restarts of a finished job return the same new job'
   expect(await manager.getJob('asked-twice')).toMatchObject({ status: 'failed', restartedAs: first });
   // The new job is paused, and continues under another id.
   await manager.pauseJob(first);
-  const worker = await startTestWorker(makeApp());
+  const worker = autoClose(await startTestWorker(makeApp()));
   await until('it to be held', async () => (await manager.getJob(first)).state === 'PAUSED');
   await worker.stop();
   const resumed = await manager.resumeJob(first);

@@ -1,8 +1,7 @@
 /** How task runs affect their jobs: cached results, worker crashes, and chords with a paused header task. */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
-import { rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import {
   Celeriac,
@@ -16,15 +15,14 @@ import {
 } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
-import { keepForFile } from '../../support/fixture.ts';
-import { killLeftovers, launch, startWorker, type RunningWorker } from '../../support/processes.ts';
+import { autoClose, keepForFile, tempFolder, useRedis } from '../../support/fixture.ts';
+import { launch, startWorker, type RunningWorker } from '../../support/processes.ts';
 import { Proxy } from '../../support/proxy.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { endLeases } from '../../support/time-passes.ts';
 import { until } from '../../support/until.ts';
 
 const dist = join(import.meta.dirname, '..', '..', '..', 'dist', 'index.js');
-const module = join(tmpdir(), `celeriac-runs-${randomUUID()}.mjs`);
+const module = join(tempFolder(), 'app.mjs');
 
 /** The tasks record each run in Redis. A task can be made to hang until its worker is killed. */
 const SOURCE = `
@@ -74,14 +72,15 @@ app.task('jobs.sum', async (numbers, name) => {
 });
 `;
 
-let redis: TestRedis;
+const redis = useRedis();
 let url: string;
 let port: RedisPort;
 let app: Celeriac;
 let manager: JobManager;
 let worker: RunningWorker;
 
-const startOne = (): Promise<RunningWorker> => startWorker({ broker: url }, { app: module, args: ['-c', '4'] });
+const startOne = (): Promise<RunningWorker> =>
+  keepForFile(() => startWorker({ broker: url }, { app: module, args: ['-c', '4'] }));
 /** Kills the worker and expires its lease. A worker that is merely stalled keeps its lease. */
 async function killWorker(): Promise<void> {
   await worker.kill();
@@ -91,23 +90,12 @@ const length = async (key: string): Promise<number> => Number(await port.command
 
 beforeAll(async () => {
   await writeFile(module, SOURCE);
-  redis = await testRedis();
   url = redis.freshDb();
   port = testPort(url);
-  app = new Celeriac('client', { brokerUrl: url, resultBackend: url, celeriacLeaseSeconds: 2 });
-  manager = new JobManager(app);
+  app = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url, celeriacLeaseSeconds: 2 }));
+  manager = autoClose(new JobManager(app));
   await manager.start();
   worker = await startOne();
-});
-
-afterAll(async () => {
-  await worker.stop();
-  await manager.close();
-  await app.close();
-  await port.close();
-  await killLeftovers();
-  await redis.stop();
-  await rm(module, { force: true });
 });
 
 async function untilStatus(id: string, status: JobStatus, timeoutMs = 15_000): Promise<void> {
@@ -147,7 +135,7 @@ test('after a worker is killed, its early-ack job fails and its late-ack job run
   expect(await waiting).toMatchObject({ message: expect.stringContaining('its message was acknowledged') });
   const { error } = await manager.getJob(early);
   expect(error).toMatchObject({ type: 'WorkerLostError' });
-  worker = await keepForFile(startOne);
+  worker = await startOne();
   await untilStatus(late, 'completed');
   expect(await length('hung:late')).toBe(2);
   expect(await length('hung:early')).toBe(1);
@@ -184,7 +172,7 @@ test('an early-ack job that is lost with its worker fails its chord and the rest
   const [ofChord, ofChain] = (await Promise.all(ends)).map(String);
   expect(ofChord).toContain('raised WorkerLostError(');
   expect(ofChain).toContain('its message was acknowledged');
-  worker = await keepForFile(startOne);
+  worker = await startOne();
   expect(await length('summed:lost')).toBe(0);
 });
 
@@ -202,8 +190,8 @@ test('a cancelled job fails its chord even if its worker dies before stopping it
   );
   const isStopping = async (): Promise<boolean> =>
     (await port.command('ZSCORE', 'celeriac:jobs:stopping', id)) !== null;
-  await until('nobody to look after it any more', async () => !(await isStopping()));
-  worker = await keepForFile(startOne);
+  await until('the job to leave the stopping index', async () => !(await isStopping()));
+  worker = await startOne();
 });
 
 /** Returns a chord of a checkpointing job and a quick task, and the id of that job. */
@@ -258,25 +246,16 @@ test('a manager whose resume is overtaken by another manager returns the same ne
   // Recreate the state between the two writes of a worker that holds the job.
   await port.command('DEL', `celery-task-meta-${id}`);
   const proxy = await Proxy.start(url);
-  const slowApp = new Celeriac('slow', { brokerUrl: proxy.url, resultBackend: proxy.url });
-  const slow = new JobManager(slowApp);
-  try {
-    const held = proxy.hold(
-      'command',
-      ([name, key]) => name?.toUpperCase() === 'HMGET' && key === `celeriac:job:${id}`,
-    );
-    const second = slow.resumeJob(id);
-    const look = await held;
-    const newId = await manager.resumeJob(id);
-    look.pass();
-    expect(await second).toBe(newId);
-    await untilStatus(newId, 'completed');
-    expect(await length('done:looked')).toBe(3);
-  } finally {
-    await slow.close();
-    await slowApp.close();
-    await proxy.close();
-  }
+  const slowApp = autoClose(new Celeriac('slow', { brokerUrl: proxy.url, resultBackend: proxy.url }));
+  const slow = autoClose(new JobManager(slowApp));
+  const held = proxy.hold('command', ([name, key]) => name?.toUpperCase() === 'HMGET' && key === `celeriac:job:${id}`);
+  const second = slow.resumeJob(id);
+  const look = await held;
+  const newId = await manager.resumeJob(id);
+  look.pass();
+  expect(await second).toBe(newId);
+  await untilStatus(newId, 'completed');
+  expect(await length('done:looked')).toBe(3);
 });
 
 test('a job that is resumed while it is still pausing continues under the same id', async () => {
@@ -328,7 +307,7 @@ test('a job that is cancelled while it is pausing stays cancelled, and fails its
   await port.command('RPUSH', 'sees-pause:cancelled', 'go');
   expect(String(await result.get({ timeout: 60, propagate: false }))).toContain('ChordError');
   expect(await manager.getJob(id)).toMatchObject({ status: 'cancelled' });
-  await until('its state to be that, too', async () => (await manager.getJob(id)).state === 'REVOKED');
+  await until('the state to be REVOKED', async () => (await manager.getJob(id)).state === 'REVOKED');
 });
 
 test('a job processes each item once despite 20 rapid pauses and resumes', async () => {
@@ -407,7 +386,7 @@ test('a cancelled job stays cancelled if its worker stores PAUSED afterwards', a
   await backend.store({ taskId: id, state: 'PAUSED', result: null, traceback: null, groupId: null, parentId: null });
   await store.index.put([{ id, createdMs: Date.now(), status: 'paused', jobType: null, userId: null, taskName: null }]);
   expect(await manager.getJob(id)).toMatchObject({ status: 'cancelled' });
-  await until('its state to be that, too', async () => (await manager.getJob(id)).state === 'REVOKED');
+  await until('the state to be REVOKED', async () => (await manager.getJob(id)).state === 'REVOKED');
 });
 
 test('cancelling a waiting job fails its chord, and revoking a paused job fails the rest of its chain', async () => {

@@ -1,14 +1,14 @@
 /** With high latency to Redis, the job manager's API is slow but still responds. */
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { Celeriac } from '../../../src/index.ts';
-import { startTestWorker, type TestWorker } from '../../../src/testing/index.ts';
+import { startTestWorker } from '../../../src/testing/index.ts';
+import { autoClose } from '../../support/fixture.ts';
 import { keyOf, startJobApi, type JobApi } from '../../support/job-api.ts';
 import { startServer, type TestServer } from '../../support/redis.ts';
 import { SlowLine } from '../../support/slow-network.ts';
 import { until } from '../../support/until.ts';
 
 let redis: TestServer;
-let worker: TestWorker;
 let line: SlowLine;
 let api: JobApi;
 
@@ -17,16 +17,12 @@ beforeEach(async () => {
   const url = `${redis.url}/0`;
   const app = new Celeriac('near', { brokerUrl: url, resultBackend: url });
   app.task('far.task', () => 1);
-  worker = await startTestWorker(app);
+  autoClose(await startTestWorker(app));
   line = await SlowLine.start(url, { delayMs: 300 });
   api = await startJobApi(line.url);
 });
-afterEach(async () => {
+afterEach(() => {
   line.line.delayMs = 0;
-  await api.stop();
-  await worker.stop();
-  await line.close();
-  await redis.stop();
 });
 
 test('the API can query workers over a slow network, and does not mistake seconds of latency for a Redis outage', async () => {

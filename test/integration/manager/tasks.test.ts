@@ -1,16 +1,15 @@
 /** Which tasks may be used to create or restart a job. */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import type { Celeriac } from '../../../src/index.ts';
-import { startTestWorker, type TestWorker } from '../../../src/testing/index.ts';
+import { startTestWorker } from '../../../src/testing/index.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 import { keyOf, startJobApi, type JobApi } from '../../support/job-api.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
 const [alice, root] = [keyOf('alice'), keyOf('root')];
 
-let redis: TestRedis;
+const redis = useRedis();
 let url: string;
-let worker: TestWorker;
 let api: JobApi;
 
 function setUp(app: Celeriac): void {
@@ -19,16 +18,9 @@ function setUp(app: Celeriac): void {
 }
 
 beforeAll(async () => {
-  redis = await testRedis();
   url = redis.freshDb();
   api = await startJobApi(url, { celeriacManagerTasks: ['t.q*'] }, setUp);
-  worker = await startTestWorker(api.app, { concurrency: 1 });
-});
-
-afterAll(async () => {
-  await worker.stop();
-  await api.stop();
-  await redis.stop();
+  autoClose(await startTestWorker(api.app, { concurrency: 1 }));
 });
 
 test('celeriac_manager_tasks restricts restarts as well as new jobs', async () => {
@@ -50,5 +42,4 @@ test("only admins can run Celery's built-in tasks, unless celeriac_manager_tasks
     ),
   );
   expect(statuses).toEqual([403, 201, 201, 201]);
-  await Promise.all([open.stop(), named.stop()]);
 });

@@ -1,30 +1,23 @@
 /** How the job manager discovers live workers and their registered tasks. */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { join } from 'node:path';
 import { backlogName } from '../../../src/broker/base/keys.ts';
 import { Celeriac } from '../../../src/index.ts';
 import { startTestWorker } from '../../../src/testing/index.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 import { keyOf, startJobApi, type JobApi } from '../../support/job-api.ts';
-import { killLeftovers, startWorker } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { startWorker } from '../../support/processes.ts';
 import { until } from '../../support/until.ts';
 
 const alice = keyOf('alice');
 
-let redis: TestRedis;
+const redis = useRedis();
 let url: string;
 let api: JobApi;
 
 beforeAll(async () => {
-  redis = await testRedis();
   url = redis.freshDb();
   api = await startJobApi(url);
-});
-
-afterAll(async () => {
-  await killLeftovers();
-  await api.stop();
-  await redis.stop();
 });
 
 test('a job for a task that no live worker knows is created with a warning, or rejected in strict mode', async () => {
@@ -62,19 +55,15 @@ test('a job for a task that no live worker knows is created with a warning, or r
 
 test('the manager recognizes task names that contain spaces, with or without a rate limit', async () => {
   const own = redis.freshDb();
-  const app = new Celeriac('reports', { brokerUrl: own, resultBackend: own });
+  const app = autoClose(new Celeriac('reports', { brokerUrl: own, resultBackend: own }));
   app.task('send report', () => null);
   app.task('send reminder', { rateLimit: '10/m' }, () => null);
-  const [worker, manager] = await Promise.all([startTestWorker(app), startJobApi(own)]);
-  try {
-    const create = (task_name: string) => manager.ask(alice, 'POST', '/jobs', { task_name, strict: true });
-    await until('its tasks to be known', async () => /no running worker knows/u.test((await create('other')).text));
-    const answers = await Promise.all(['send report', 'send reminder', 'send'].map(create));
-    expect(answers.map(({ status }) => status)).toEqual([201, 201, 400]);
-  } finally {
-    await Promise.all([manager.stop(), worker.stop()]);
-    await app.close();
-  }
+  autoClose(await startTestWorker(app));
+  const manager = await startJobApi(own);
+  const create = (task_name: string) => manager.ask(alice, 'POST', '/jobs', { task_name, strict: true });
+  await until('its tasks to be known', async () => /no running worker knows/u.test((await create('other')).text));
+  const answers = await Promise.all(['send report', 'send reminder', 'send'].map(create));
+  expect(answers.map(({ status }) => status)).toEqual([201, 201, 400]);
 });
 
 test('canceling a queue succeeds only if the worker confirms it', async () => {

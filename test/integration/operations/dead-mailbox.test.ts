@@ -1,39 +1,26 @@
 /** A killed worker leaves its remote control mailbox in Redis. Operations must not wait for it again and again. */
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { beforeEach, expect, test } from '@jest/globals';
 import { Fleet } from '../../../src/operations/base/fleet.ts';
 import { Celeriac } from '../../../src/index.ts';
 import { startTestWorker } from '../../../src/testing/index.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 import { until } from '../../support/until.ts';
 
 /** A request that waited for this many seconds would fail its test. */
 const FOREVER = 3600;
-const closers: (() => unknown)[] = [];
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let app: Celeriac;
 
-beforeAll(async () => {
-  server = await testRedis();
-});
 beforeEach(async () => {
   url = server.freshDb();
-  app = new Celeriac('shop', { brokerUrl: url });
+  app = autoClose(new Celeriac('shop', { brokerUrl: url }));
   await app.broker.command('SADD', '_kombu.binding.celery.pidbox', '\x06\x16\x06\x16killed@h.celery.pidbox');
 });
-afterEach(async () => {
-  for (const close of closers.splice(0).reverse()) await close();
-  await app.close();
-});
-afterAll(() => server.stop());
 
 async function start(hostname: string): Promise<void> {
-  const own = new Celeriac('shop', { brokerUrl: url });
-  const worker = await startTestWorker(own, { hostname });
-  closers.push(
-    () => own.close(),
-    () => worker.stop(),
-  );
+  const own = autoClose(new Celeriac('shop', { brokerUrl: url }));
+  autoClose(await startTestWorker(own, { hostname }));
   await until('the worker to reply', async () => (await own.control.ping({ destination: [hostname] })).length === 1);
 }
 

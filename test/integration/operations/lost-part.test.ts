@@ -1,28 +1,23 @@
 /** Failing the chord of a lost part, at the moments at which a worker or the client can die. No worker runs. */
-import { afterAll, afterEach, beforeAll, beforeEach, expect, jest, test } from '@jest/globals';
+import { beforeEach, expect, jest, test } from '@jest/globals';
 import type { Chords } from '../../../src/backend/chords.ts';
 import { chordAwaiting, failLostPart } from '../../../src/operations/rerun/lost-part.ts';
 import type { OperationsPorts } from '../../../src/operations/base/ports.ts';
 import { Celeriac } from '../../../src/index.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 
-let server: TestRedis;
+const server = useRedis();
 let app: Celeriac;
 let ports: OperationsPorts;
 let chords: Chords;
 
-beforeAll(async () => {
-  server = await testRedis();
-});
 beforeEach(async () => {
   const url = server.freshDb();
-  app = new Celeriac('shop', { brokerUrl: url, resultBackend: url, celeriacLeaseSeconds: 1 });
+  app = autoClose(new Celeriac('shop', { brokerUrl: url, resultBackend: url, celeriacLeaseSeconds: 1 }));
   ports = app.history.watchPorts(new AbortController().signal).operations;
   ({ chords } = await app.backend());
   await chords.setSize('group', 2);
 });
-afterEach(() => app.close());
-afterAll(() => server.stop());
 
 const fail = (id: string): Promise<void> => failLostPart(ports, id, { groupId: 'group', bodyId: 'body' });
 const finish = (taskId: string, groupIndex: number, state = 'SUCCESS'): Promise<string> =>

@@ -1,40 +1,31 @@
 /** Listing, pausing and resuming queues, with real workers. */
 import { execFile } from 'node:child_process';
-import { existsSync, mkdtempSync, readFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { beforeEach, expect, test } from '@jest/globals';
 import { Celeriac, chain, chord, type QueueStatus } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { envelope, testPort } from '../../support/channel.ts';
+import { autoClose, tempFolder, useRedis } from '../../support/fixture.ts';
 import { closedGate } from '../../support/gate.ts';
-import { killLeftovers, startWorker, type RunningWorker } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { startWorker, type RunningWorker } from '../../support/processes.ts';
 import { until } from '../../support/until.ts';
 
 const root = join(import.meta.dirname, '..', '..', '..');
 const module = join(root, 'test', 'fixtures', 'apps', 'limits.mjs');
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let redis: RedisPort;
 let app: Celeriac;
 let log: string;
 
-beforeAll(async () => {
-  server = await testRedis();
-});
 beforeEach(() => {
   url = server.freshDb();
   redis = testPort(url);
-  app = new Celeriac('queues', { brokerUrl: url, resultBackend: url });
-  log = join(mkdtempSync(join(tmpdir(), 'celeriac-queues-')), 'runs');
+  app = autoClose(new Celeriac('queues', { brokerUrl: url, resultBackend: url }));
+  log = join(tempFolder(), 'runs');
 });
-afterEach(async () => {
-  await killLeftovers();
-  await Promise.all([app.close(), redis.close()]);
-});
-afterAll(() => server.stop());
 
 function worker(name: string, settings = {}): Promise<RunningWorker> {
   return startWorker(

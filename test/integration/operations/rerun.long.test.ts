@@ -1,5 +1,5 @@
 /** A rerun is atomic, can follow a failure at once, and resets the results that it can still complete. */
-import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
+import { expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import type { Settings } from '../../../src/config/config.ts';
 import { HistoryKeys } from '../../../src/features/history/keys.ts';
@@ -7,9 +7,9 @@ import { BEGIN_RERUN, SEND_RERUN } from '../../../src/features/history/scripts.t
 import { Celeriac, chain, chord, group } from '../../../src/index.ts';
 import { startTestWorker } from '../../../src/testing/index.ts';
 import { deferred } from '../../../src/util/async/deferred.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 import { calls, Proxy } from '../../support/proxy.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
 const keys = new BrokerKeys();
@@ -22,23 +22,13 @@ const SOURCES = {
 } as const satisfies Record<string, Settings>;
 const SOURCE_NAMES = Object.keys(SOURCES) as (keyof typeof SOURCES)[];
 
-let server: TestRedis;
-const closers: (() => Promise<unknown>)[] = [];
-
-beforeAll(async () => {
-  server = await testRedis();
-});
-afterEach(async () => {
-  for (const close of closers.splice(0).reverse()) await close();
-});
-afterAll(() => server.stop());
+const server = useRedis();
 
 async function shop(settings: Settings = {}) {
   const url = server.freshDb();
   const open = (brokerUrl: string): Celeriac => {
-    const made = new Celeriac('shop', { brokerUrl, resultBackend: url, ...settings });
+    const made = autoClose(new Celeriac('shop', { brokerUrl, resultBackend: url, ...settings }));
     made.configure({ logger: keepingLogger([]) });
-    closers.push(() => made.close());
     return made;
   };
   const app = open(url);
@@ -52,8 +42,7 @@ async function shop(settings: Settings = {}) {
   const charge = app.task('charge', { params: ['order'] }, failsOnce);
   const hooked = app.task('hooked', { params: ['order'], onFailure: () => hook.hasEnded }, failsOnce);
   const echo = app.task('echo', (value: unknown) => value);
-  const worker = await startTestWorker(app);
-  closers.push(() => worker.stop());
+  const worker = autoClose(await startTestWorker(app));
   const outcome = (id: string): Promise<unknown> =>
     app
       .asyncResult(id)
@@ -67,7 +56,6 @@ async function shop(settings: Settings = {}) {
   const clientBehindProxy = async () => {
     const proxy = await Proxy.start(url);
     const client = open(proxy.url);
-    closers.push(() => proxy.close());
     return { proxy, client };
   };
   return { app, runs, hook, charge, hooked, echo, worker, outcome, fail, clientBehindProxy };
@@ -151,8 +139,7 @@ test('a rerun resets the later groups and chords of its chain to PENDING, and th
   await worker.stop();
   await app.history.rerun('first');
   expect(await Promise.all(later.map((id) => app.asyncResult(id).state()))).toEqual(later.map(() => 'PENDING'));
-  const next = await startTestWorker(app);
-  closers.push(() => next.stop());
+  autoClose(await startTestWorker(app));
   expect(await outcome('last')).toEqual(['x', 'x']);
 });
 

@@ -1,25 +1,20 @@
 /** `why` distinguishes the outcomes that Celery calls REVOKED, using the stored result or the event. No worker runs. */
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { beforeEach, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { encodeBatch } from '../../../src/features/history/batch.ts';
 import { changeOf } from '../../../src/features/history/changes.ts';
 import { HistoryKeys } from '../../../src/features/history/keys.ts';
 import { Celeriac } from '../../../src/index.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 import { until } from '../../support/until.ts';
 
-let server: TestRedis;
+const server = useRedis();
 let app: Celeriac;
 
-beforeAll(async () => {
-  server = await testRedis();
-});
 beforeEach(() => {
   const url = server.freshDb();
-  app = new Celeriac('shop', { brokerUrl: url, resultBackend: url });
+  app = autoClose(new Celeriac('shop', { brokerUrl: url, resultBackend: url }));
 });
-afterEach(() => app.close());
-afterAll(() => server.stop());
 
 function storeRevoked(reason: string): Promise<unknown> {
   const result = { exc_type: 'TaskRevokedError', exc_message: [reason], exc_module: 'celery.exceptions' };

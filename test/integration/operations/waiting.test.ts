@@ -1,24 +1,19 @@
 /** Paging through and searching the tasks that wait, while the queue changes. No worker runs. */
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { beforeEach, expect, test } from '@jest/globals';
 import type { WaitingQuery } from '../../../src/operations/waiting/waiting-list.ts';
 import { Celeriac } from '../../../src/index.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 import { keyOf, startJobApi } from '../../support/job-api.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
-let redis: TestRedis;
+const redis = useRedis();
 let url: string;
 let app: Celeriac;
 
-beforeAll(async () => {
-  redis = await testRedis();
-});
 beforeEach(() => {
   url = redis.freshDb();
-  app = new Celeriac('shop', { brokerUrl: url, celeriacSecretNames: ['iban'] });
+  app = autoClose(new Celeriac('shop', { brokerUrl: url, celeriacSecretNames: ['iban'] }));
 });
-afterEach(() => app.close());
-afterAll(() => redis.stop());
 
 const range = (from: number, to: number): string[] => Array.from({ length: to - from }, (_, i) => `t${from + i}`);
 const send = async (ids: readonly string[], name = 'mail', more = {}): Promise<void> => {
@@ -92,7 +87,7 @@ test('listWaiting neither shows nor searches secret and hidden arguments', async
   expect(await idsOf({ search: 'ann' })).toEqual(['masked']);
 
   await app.close();
-  app = new Celeriac('shop', { brokerUrl: url, celeriacHideArguments: true });
+  app = autoClose(new Celeriac('shop', { brokerUrl: url, celeriacHideArguments: true }));
   expect((await app.control.listWaiting({ limit: 1 })).tasks).toMatchObject([{ args: null, kwargs: null }]);
   expect(await idsOf({ search: 'ann' })).toEqual([]);
 });
@@ -162,19 +157,15 @@ test.each(['/history/revoke', '/waiting/revoke'])(
     await send(range(0, 600));
     await send(['elsewhere'], 'mail', { queue: 'unserved' });
     const api = await startJobApi(url);
-    try {
-      const ids = [...range(1, 600), 'elsewhere'];
-      const { body } = await api.ask(keyOf('root'), 'POST', path, { ids });
-      expect(body['message']).toBe('600 tasks revoked.');
-      const unexpired = async (): Promise<string[]> => {
-        const lists = await Promise.all(['celery', 'unserved'].map((key) => app.broker.command('LRANGE', key, 0, -1)));
-        return (lists.flat() as string[]).filter((raw) => !raw.includes('"expires": "2000-'));
-      };
-      await until('the messages to expire', async () => (await unexpired()).length <= 1);
-      expect(await unexpired()).toEqual([expect.stringContaining('"id": "t0"')]);
-    } finally {
-      await api.stop();
-    }
+    const ids = [...range(1, 600), 'elsewhere'];
+    const { body } = await api.ask(keyOf('root'), 'POST', path, { ids });
+    expect(body['message']).toBe('600 tasks revoked.');
+    const unexpired = async (): Promise<string[]> => {
+      const lists = await Promise.all(['celery', 'unserved'].map((key) => app.broker.command('LRANGE', key, 0, -1)));
+      return (lists.flat() as string[]).filter((raw) => !raw.includes('"expires": "2000-'));
+    };
+    await until('the messages to expire', async () => (await unexpired()).length <= 1);
+    expect(await unexpired()).toEqual([expect.stringContaining('"id": "t0"')]);
   },
 );
 
@@ -190,12 +181,8 @@ test('concurrent startWaiting calls queue a task once, and a revoked task cannot
 
 test("a task that an admin sends goes to the queue in the task's options, unless another is given", async () => {
   const api = await startJobApi(url, {}, (own) => void own.task('resize', { queue: 'images' }, () => null));
-  try {
-    const bodies = [{ name: 'resize' }, { name: 'resize', queue: 'urgent' }];
-    await Promise.all(bodies.map((body) => api.ask(keyOf('root'), 'POST', '/cluster/send-task', body)));
-    const { body } = await api.ask(keyOf('vera'), 'GET', '/waiting');
-    expect(body['tasks']).toMatchObject([{ queue: 'images' }, { queue: 'urgent' }]);
-  } finally {
-    await api.stop();
-  }
+  const bodies = [{ name: 'resize' }, { name: 'resize', queue: 'urgent' }];
+  await Promise.all(bodies.map((body) => api.ask(keyOf('root'), 'POST', '/cluster/send-task', body)));
+  const { body } = await api.ask(keyOf('vera'), 'GET', '/waiting');
+  expect(body['tasks']).toMatchObject([{ queue: 'images' }, { queue: 'urgent' }]);
 });

@@ -3,35 +3,30 @@ import { execFile } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { Celeriac, chain, chord, JobManager, type TaskPlace, type Whereabouts } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { envelope, testPort } from '../../support/channel.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 import { closedGate } from '../../support/gate.ts';
-import { killLeftovers, startWorker } from '../../support/processes.ts';
-import { freePort, testRedis, type TestRedis } from '../../support/redis.ts';
+import { startWorker } from '../../support/processes.ts';
+import { freePort } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
 const root = join(import.meta.dirname, '..', '..', '..');
 const module = join(root, 'test', 'fixtures', 'apps', 'limits.mjs');
 const node = expect.stringMatching(/^node@/u);
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let redis: RedisPort;
 let app: Celeriac;
 
 beforeAll(async () => {
-  server = await testRedis();
   url = server.freshDb();
   redis = testPort(url);
-  app = new Celeriac('why', { brokerUrl: url, resultBackend: url });
+  app = autoClose(new Celeriac('why', { brokerUrl: url, resultBackend: url }));
   const settings = { task_dead_letter_queue: 'failed' };
   await startWorker({ broker: url }, { app: module, settings, args: ['-c', '20'] });
-});
-afterAll(async () => {
-  await killLeftovers();
-  await Promise.all([app.close(), redis.close()]);
-  await server.stop();
 });
 
 /** Sends a task of limits.mjs that runs until the gate at `path` opens. */
@@ -196,7 +191,7 @@ test('why reports a job as paused, and names the new job after a resume', async 
 
 test('why reports a task that a dead worker holds, and suggests a rerun', async () => {
   const own = server.freshDb();
-  const client = new Celeriac('why', { brokerUrl: own, resultBackend: own });
+  const client = autoClose(new Celeriac('why', { brokerUrl: own, resultBackend: own }));
   const worker = await startWorker({ broker: own }, { settings: { celeriac_lease_seconds: 1 } });
   const { id } = await client.sendTask('tasks.sleep_late', { args: [600] });
   await until('the task to run', async () => (await client.why(id)).place === 'running');
@@ -210,7 +205,6 @@ test('why reports a task that a dead worker holds, and suggests a rerun', async 
   });
   await client.history.rerun(id);
   expect(await client.why(id)).toMatchObject({ place: 'queued' });
-  await client.close();
 });
 
 test('why reports its progress through a long queue, and says when it reaches maxMessages', async () => {

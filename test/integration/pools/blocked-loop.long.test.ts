@@ -2,35 +2,27 @@
  * While a task blocks the worker's event loop, lease renewals, heartbeats and `ping` continue, and the log names the
  * task. Also covers a worker that cannot start the thread for this, and one whose log output is not being read.
  */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { expect, test } from '@jest/globals';
 import { join } from 'node:path';
 import { Celeriac } from '../../../src/app/app.ts';
 import { testPort } from '../../support/channel.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 import { closedGate } from '../../support/gate.ts';
-import { killLeftovers, startWorker } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { startWorker } from '../../support/processes.ts';
 import { until } from '../../support/until.ts';
 
 const APP = join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'pools.mjs');
 
-let server: TestRedis;
-
-beforeAll(async () => {
-  server = await testRedis();
-});
-afterAll(async () => {
-  await killLeftovers();
-  await server.stop();
-});
+const server = useRedis();
 
 test('a worker answers ping and sends heartbeats while a task blocks its event loop', async () => {
   const url = server.freshDb();
   // A limit of 100 years does not fit 32 bits.
   const settings = { celeriac_lease_seconds: 3, celeriac_loop_block_limit: 3_153_600_000 };
   const worker = await startWorker({ broker: url }, { app: APP, args: ['-P', 'async'], settings });
-  const client = new Celeriac('client', { broker_url: url, result_backend: url });
+  const client = autoClose(new Celeriac('client', { broker_url: url, result_backend: url }));
   const beats: number[] = [];
-  const receiver = client.events.receiver({ 'worker-heartbeat': () => void beats.push(Date.now()) });
+  const receiver = autoClose(client.events.receiver({ 'worker-heartbeat': () => void beats.push(Date.now()) }));
   await receiver.start();
   const gate = closedGate();
   const result = await client.sendTask('pools.compute_gated', { args: [gate.path] });
@@ -51,8 +43,6 @@ test('a worker answers ping and sends heartbeats while a task blocks its event l
   // The worker has kept its lease, and its main thread answers again.
   await until('its own answer', async () => (await client.control.ping({ timeout: 1, limit: 1 })).length === 1);
   expect(worker.output()).not.toContain('membership');
-  await receiver.stop();
-  await client.close();
   expect(await worker.stop()).toBe(0);
 });
 
@@ -60,9 +50,8 @@ test('a worker exits when its event loop is blocked beyond the limit, even if it
   const url = server.freshDb();
   const worker = await startWorker({ broker: url }, { app: APP, settings: { celeriac_loop_block_limit: 1 } });
   worker.child.stderr?.destroy();
-  const client = new Celeriac('client', { broker_url: url });
+  const client = autoClose(new Celeriac('client', { broker_url: url }));
   await client.sendTask('pools.compute_gated', { args: [closedGate().path] });
-  await client.close();
   expect(await worker.ended).not.toBe(0);
 });
 
@@ -78,7 +67,7 @@ test('a worker that cannot start a thread still renews its lease, and logs the p
   const NODE_OPTIONS = `--import data:text/javascript,${encodeURIComponent(REFUSE_THREADS)}`;
   const settings = { celeriac_lease_seconds: 1 };
   const worker = await startWorker({ broker: url }, { app: APP, settings, env: { NODE_OPTIONS } });
-  const client = new Celeriac('client', { broker_url: url, result_backend: url });
+  const client = autoClose(new Celeriac('client', { broker_url: url, result_backend: url }));
   const redis = testPort(url);
   const gate = closedGate();
   const result = await client.sendTask('pools.gated', { args: [gate.path] });
@@ -90,7 +79,5 @@ test('a worker that cannot start a thread still renews its lease, and logs the p
   gate.open();
   expect(await result.get({ timeout: 60 })).toBe('done');
   expect(worker.output().match(/no more threads/gu)).toHaveLength(1);
-  await redis.close();
-  await client.close();
   expect(await worker.stop()).toBe(0);
 });

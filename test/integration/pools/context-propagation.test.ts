@@ -1,28 +1,21 @@
 /** In every pool, a canvas has one trace and one tenant, in handlers, hooks and log lines. Nothing buffered is lost at the end. */
-import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { beforeAll, expect, test } from '@jest/globals';
+import { mkdtempSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Celeriac, chain, chord } from '../../../src/index.ts';
-import { killLeftovers, startWorker } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { autoClose, tempFolder, useRedis } from '../../support/fixture.ts';
+import { startWorker } from '../../support/processes.ts';
 import { until } from '../../support/until.ts';
 
 const APP = join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'around.mjs');
 const TRACE = 'a'.repeat(32);
 const headers = { tenant: 'acme', traceparent: `00-${TRACE}-${'b'.repeat(16)}-01` };
 
-let server: TestRedis;
+const server = useRedis();
 let root: string;
 
-beforeAll(async () => {
-  server = await testRedis();
-  root = mkdtempSync(join(tmpdir(), 'celeriac-around-'));
-});
-afterEach(killLeftovers);
-afterAll(async () => {
-  await server.stop();
-  rmSync(root, { recursive: true });
+beforeAll(() => {
+  root = tempFolder();
 });
 
 type Item = Record<string, unknown>;
@@ -46,7 +39,7 @@ test.each([
       { broker: url },
       { app: APP, args: ['-P', pool, '-c', '1', ...args], env, awaitReady: false },
     );
-    const client = new Celeriac('client', { brokerUrl: url, resultBackend: url });
+    const client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
     const step = () => client.signature('around.step');
     const callback = client.signature('around.fail', { immutable: true, taskId: 'callback' });
     // Only the first message has the headers.
@@ -55,7 +48,6 @@ test.each([
     const result = await chain(first, chord([step(), step()], step()), last).applyAsync();
     expect(await result.get({ timeout: 120 })).toBe(23);
     await until('the callback has failed', async () => (await client.asyncResult('callback').state()) === 'FAILURE');
-    await client.close();
     expect(await worker.stop()).toBe(0);
 
     const lines = read('log').map((line): Item => ({ ...line, text: line['message'] ?? line['msg'] }));

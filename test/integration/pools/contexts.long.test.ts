@@ -1,23 +1,13 @@
 /** An async context that a task enters, directly or in a signal receiver, does not leak into other tasks. */
-import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
+import { expect, test } from '@jest/globals';
 import { join } from 'node:path';
 import { Celeriac } from '../../../src/app/app.ts';
-import { killLeftovers, startWorker } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
+import { startWorker } from '../../support/processes.ts';
 
 const APP = join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'contexts.mjs');
 
-let server: TestRedis;
-let client: Celeriac;
-
-beforeAll(async () => {
-  server = await testRedis();
-});
-afterEach(async () => {
-  await client.close();
-  await killLeftovers();
-});
-afterAll(() => server.stop());
+const server = useRedis();
 
 test.each([
   ['solo', []],
@@ -27,7 +17,7 @@ test.each([
   ['prefork', ['-c', '1', '--child-concurrency', '2']],
 ])("a task's async context does not leak into other tasks (pool %s %j)", async (pool, args) => {
   const url = server.freshDb();
-  client = new Celeriac('client', { brokerUrl: url, resultBackend: url });
+  const client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
   // Queue the tasks before the worker starts, so that each run begins right after another one ends.
   const names = Array.from({ length: 20 }, (_, nth) => (nth % 2 === 0 ? 'contexts.enter' : 'contexts.entered'));
   const sent = [];

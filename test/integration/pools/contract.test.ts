@@ -1,27 +1,17 @@
 /** The contract of all pools: a task has the same inputs and outcomes in each of them. */
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { readFileSync } from 'node:fs';
-import { mkdtemp } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Celeriac } from '../../../src/app/app.ts';
 import type { AsyncResult } from '../../../src/results/async-result.ts';
 import { DateTime, Decimal } from '../../../src/protocol/values/typed-values.ts';
-import { killLeftovers, startWorker, type RunningWorker } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { autoClose, tempFolder, useRedis } from '../../support/fixture.ts';
+import { startWorker, type RunningWorker } from '../../support/processes.ts';
 import { until } from '../../support/until.ts';
 
 const APP = join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'pools.mjs');
 
-let server: TestRedis;
-
-beforeAll(async () => {
-  server = await testRedis();
-});
-afterAll(async () => {
-  await killLeftovers();
-  await server.stop();
-});
+const server = useRedis();
 
 const POOLS = [
   ['solo', []],
@@ -40,13 +30,12 @@ describe.each(POOLS)('pool %s', (title, args) => {
 
   beforeAll(async () => {
     const url = server.freshDb();
-    notes = join(await mkdtemp(join(tmpdir(), 'celeriac-pools-')), 'notes');
+    notes = join(tempFolder(), 'notes');
     const options = { app: APP, env: { POOLS_NOTES: notes }, args: ['-P', pool, ...args, '-E'] };
     worker = await startWorker({ broker: url }, options);
-    client = new Celeriac('client', { broker_url: url, result_backend: url });
+    client = autoClose(new Celeriac('client', { broker_url: url, result_backend: url }));
   });
   afterAll(async () => {
-    await client.close();
     if (isOwn) await until('two to have begun', () => noted().filter((line) => line.startsWith('init ')).length >= 2);
     expect(await worker.stop()).toBe(0);
     if (pool === 'prefork') {
@@ -99,7 +88,11 @@ describe.each(POOLS)('pool %s', (title, args) => {
       [expect.stringContaining('a function is not serializable')],
       'kombu.exceptions',
     ]);
-    await (await send('unencodable_ignored')).forget();
+    const ignored = await send('unencodable_ignored');
+    await until('the task with the ignored result to succeed', () =>
+      worker.output().includes(`[${ignored.id}] succeeded`),
+    );
+    expect(await ignored.state()).toBe('PENDING');
     expect(await failed('expected')).toEqual(['ValueError', ['as ever'], 'builtins']);
     await until('the line in the log', () => worker.output().includes('INFO/MainProcess] Task pools.expected'));
   });

@@ -1,24 +1,16 @@
 /**
  * A worker reports at startup if the open file limit is too low. With the limit it asks for, it runs and exits cleanly.
  */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { expect, test } from '@jest/globals';
 import { join } from 'node:path';
 import { Celeriac } from '../../../src/app/app.ts';
-import { killLeftovers, launch, type RunningWorker } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
+import { launch, type RunningWorker } from '../../support/processes.ts';
 
 const root = join(import.meta.dirname, '..', '..', '..');
 const TOO_FEW = 36;
 
-let server: TestRedis;
-
-beforeAll(async () => {
-  server = await testRedis();
-});
-afterAll(async () => {
-  await killLeftovers();
-  await server.stop();
-});
+const server = useRedis();
 
 function start(url: string, pool: string, limit: number, ready: RegExp | null): Promise<RunningWorker> {
   const app = join(root, 'test', 'fixtures', 'apps', 'pools.mjs');
@@ -47,10 +39,9 @@ test.each(['async', 'threads', 'prefork'])(
         refused.output(),
       ) ?? [];
     const worker = await start(url, pool, TOO_FEW + Number(needed) - Number(free), / ready\./);
-    const client = new Celeriac('client', { broker_url: url, result_backend: url });
+    const client = autoClose(new Celeriac('client', { broker_url: url, result_backend: url }));
     const results = await Promise.all([1, 2, 3, 4].map((x) => client.sendTask('pools.add', { args: [x, 1] })));
     expect(await Promise.all(results.map((result) => result.get({ timeout: 60 })))).toEqual([2, 3, 4, 5]);
-    await client.close();
     expect(await worker.stop()).toBe(0);
     expect(worker.output()).not.toMatch(/EMFILE|descriptor|ERROR|CRITICAL/);
   },

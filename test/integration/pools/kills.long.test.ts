@@ -1,41 +1,29 @@
 /**
  * Tasks that crash their process or thread under load: only they fail, nothing else is lost, and the pool is refilled.
  */
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
+import { beforeEach, describe, expect, test } from '@jest/globals';
 import { existsSync, readdirSync, readFileSync, readlinkSync } from 'node:fs';
-import { mkdtemp } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Celeriac } from '../../../src/app/app.ts';
 import type { AsyncResult } from '../../../src/results/async-result.ts';
+import { autoClose, tempFolder, useRedis } from '../../support/fixture.ts';
 import { closedGate } from '../../support/gate.ts';
-import { killLeftovers, startWorker, type RunningWorker } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { startWorker, type RunningWorker } from '../../support/processes.ts';
 import { until } from '../../support/until.ts';
 
 const APP = join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'pools.mjs');
 
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let client: Celeriac;
 let worker: RunningWorker;
 let notes: string;
 
-beforeAll(async () => {
-  server = await testRedis();
-});
-afterAll(async () => {
-  await server.stop();
-});
-beforeEach(async () => {
+beforeEach(() => {
   url = server.freshDb();
-  notes = join(await mkdtemp(join(tmpdir(), 'celeriac-pools-')), 'notes');
-  client = new Celeriac('client', { broker_url: url, result_backend: url });
-});
-afterEach(async () => {
-  await client.close();
-  await killLeftovers();
+  notes = join(tempFolder(), 'notes');
+  client = autoClose(new Celeriac('client', { broker_url: url, result_backend: url }));
 });
 
 async function start(args: readonly string[], env: NodeJS.ProcessEnv = {}): Promise<void> {

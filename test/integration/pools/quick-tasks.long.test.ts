@@ -1,37 +1,27 @@
 /** Many quick tasks beside slow and fatal ones: none is held up, lost or run twice, whatever process dies. */
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
+import { beforeEach, describe, expect, test } from '@jest/globals';
 import { existsSync, readFileSync } from 'node:fs';
-import { mkdtemp } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Celeriac } from '../../../src/app/app.ts';
 import type { AsyncResult } from '../../../src/results/async-result.ts';
 import { testPort } from '../../support/channel.ts';
+import { autoClose, tempFolder, useRedis } from '../../support/fixture.ts';
 import { closedGate } from '../../support/gate.ts';
 import { seededRandom } from '../../support/random.ts';
-import { killLeftovers, startWorker, type RunningWorker } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { startWorker, type RunningWorker } from '../../support/processes.ts';
 import { until } from '../../support/until.ts';
 
 const APP = join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'quick.mjs');
 
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let client: Celeriac;
 let notes: string;
 
-beforeAll(async () => {
-  server = await testRedis();
-});
-afterAll(() => server.stop());
-beforeEach(async () => {
+beforeEach(() => {
   url = server.freshDb();
-  notes = join(await mkdtemp(join(tmpdir(), 'celeriac-quick-')), 'notes');
-  client = new Celeriac('client', { broker_url: url, result_backend: url });
-});
-afterEach(async () => {
-  await client.close();
-  await killLeftovers();
+  notes = join(tempFolder(), 'notes');
+  client = autoClose(new Celeriac('client', { broker_url: url, result_backend: url }));
 });
 
 const ACKS = ['early', 'late'] as const;
@@ -142,7 +132,6 @@ describe.each(['prefork', 'threads'])('pool %s', (pool) => {
     expect(begun.length + back).toBeGreaterThanOrEqual(texts.length - 2);
     expect(begun.length + back).toBeLessThanOrEqual(texts.length);
     expect(back).toBeGreaterThan(0);
-    await redis.close();
   });
 });
 

@@ -1,33 +1,25 @@
 /** Sentry reports for runs that are terminated, for child processes that are replaced, and for many concurrent runs. */
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { beforeEach, expect, test } from '@jest/globals';
 import { join } from 'node:path';
 import { Celeriac } from '../../../src/index.ts';
-import { killLeftovers, startWorker, type RunningWorker } from '../../support/processes.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
+import { startWorker, type RunningWorker } from '../../support/processes.ts';
 import { seededRandom } from '../../support/random.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { startSentrySink, type SentrySink } from '../../support/sentry-sink.ts';
 import { until } from '../../support/until.ts';
 
 const APP = join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'sentry.mjs');
 const TRACE = 'c'.repeat(32);
 
-let redis: TestRedis;
+const redis = useRedis();
 let sink: SentrySink;
 let url: string;
 let client: Celeriac;
 
-beforeAll(async () => {
-  redis = await testRedis();
-});
-afterAll(() => redis.stop());
 beforeEach(async () => {
   sink = await startSentrySink();
   url = redis.freshDb();
-  client = new Celeriac('client', { brokerUrl: url, resultBackend: url });
-});
-afterEach(async () => {
-  await Promise.all([client.close(), killLeftovers()]);
-  sink.stop();
+  client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
 });
 
 const start = (args: readonly string[], settings = {}): Promise<RunningWorker> =>

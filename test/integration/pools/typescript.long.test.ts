@@ -1,11 +1,10 @@
 /** Child processes and threads load the app with the same loader as the worker. */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { beforeAll, expect, test } from '@jest/globals';
+import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Celeriac } from '../../../src/app/app.ts';
-import { killLeftovers, startWorker } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { autoClose, tempFolder, useRedis } from '../../support/fixture.ts';
+import { startWorker } from '../../support/processes.ts';
 
 const root = join(import.meta.dirname, '..', '..', '..');
 const APP = join(root, 'test', 'fixtures', 'apps', 'typed.ts');
@@ -13,21 +12,15 @@ const COMMONJS = `import { Celeriac } from 'celeriac';
 export const app: Celeriac = new Celeriac('typed');
 app.task('tasks.typed', (x: number): number => x + 1);`;
 
-let server: TestRedis;
+const server = useRedis();
 let project: string;
 
-beforeAll(async () => {
-  server = await testRedis();
-  project = mkdtempSync(join(tmpdir(), 'celeriac-typed-'));
+beforeAll(() => {
+  project = tempFolder();
   mkdirSync(join(project, 'node_modules'));
   symlinkSync(root, join(project, 'node_modules', 'celeriac'));
   symlinkSync(join(root, 'node_modules', 'tsx'), join(project, 'node_modules', 'tsx'));
   writeFileSync(join(project, 'tasks.cts'), COMMONJS);
-});
-afterAll(async () => {
-  await killLeftovers();
-  await server.stop();
-  rmSync(project, { recursive: true, force: true });
 });
 
 test.each([
@@ -42,9 +35,8 @@ test.each([
     const env = { CELERY_BROKER_URL: url, CELERY_RESULT_BACKEND: url };
     const app = kind === 'an ES module' ? APP : join(project, 'tasks.cts');
     const worker = await startWorker({ broker: url }, { app, args: ['-P', pool, '-c', '1'], env });
-    const client = new Celeriac('client', { broker_url: url, result_backend: url });
+    const client = autoClose(new Celeriac('client', { broker_url: url, result_backend: url }));
     expect(await (await client.sendTask('tasks.typed', { args: [1] })).get({ timeout: 60 })).toBe(2);
-    await client.close();
     expect(await worker.stop()).toBe(0);
   },
   300_000,

@@ -1,22 +1,17 @@
 /** Runs the `npm test` runner on sample test files that fail in various ways on their first attempt. */
-import { afterEach, expect, test } from '@jest/globals';
-import { mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
+import { expect, test } from '@jest/globals';
+import { writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
+import { tempFolder } from '../../support/fixture.ts';
 import { script } from '../../support/scripts.ts';
 
 const { runJest } = await script('test/jest-run');
 const { tryAgain } = await script('test/second-try');
 
-const folders: string[] = [];
-afterEach(() => {
-  for (const folder of folders.splice(0)) rmSync(folder, { recursive: true, force: true });
-});
-
 /** Creates a jest project with these test files. `FIRST` in their code is true only in the first run. */
 function project(files: Record<string, string>) {
-  const folder = realpathSync(mkdtempSync(join(tmpdir(), 'celeriac-jest-')));
-  folders.push(folder);
+  const folder = tempFolder();
   const config = join(folder, 'jest.config.json');
   writeFileSync(config, JSON.stringify({ projects: [{ displayName: 'tried', rootDir: folder, transform: {} }] }));
   for (const [name, code] of Object.entries(files)) {

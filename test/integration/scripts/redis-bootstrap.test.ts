@@ -1,12 +1,12 @@
 /** How the bootstrap obtains a Redis, tested with real servers: one found on the PATH, or one given by a URL. */
-import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
+import { afterEach, beforeAll, describe, expect, test } from '@jest/globals';
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { autoClose, tempFolder } from '../../support/fixture.ts';
 import { keptLog, script } from '../../support/scripts.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'celeriac-bootstrap-'));
+const folder = tempFolder();
 process.env['CELERIAC_CACHE_DIR'] = join(folder, 'cache');
 
 const { startRedis } = await script('bootstrap/redis/redis');
@@ -23,7 +23,6 @@ afterEach(() => {
   delete process.env[VARIABLE];
   delete process.env['CELERIAC_BOOTSTRAP_SKIP'];
 });
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 const hasServer = which('redis-server', 'valkey-server') !== undefined;
 const withServer = hasServer ? describe : describe.skip;
@@ -31,9 +30,8 @@ const withServer = hasServer ? describe : describe.skip;
 withServer('with a server on the PATH', () => {
   let started: Awaited<ReturnType<typeof startRedis>>;
   beforeAll(async () => {
-    started = await startRedis({ log: keptLog(), urlFrom: VARIABLE });
+    started = autoClose(await startRedis({ log: keptLog(), urlFrom: VARIABLE }));
   });
-  afterAll(() => started.stop());
 
   test('the server starts on a free loopback port, without persistence', async () => {
     expect(started.kind).toBe('path');

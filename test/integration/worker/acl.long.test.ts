@@ -2,7 +2,7 @@
  * A worker can run as a Redis user with only the ACL rule given in docs/reference/redis-keys.md and in error messages.
  */
 import { readFileSync } from 'node:fs';
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { beforeAll, describe, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { aclRule } from '../../../src/broker/base/error-hints.ts';
 import { Celeriac } from '../../../src/app/app.ts';
@@ -10,6 +10,7 @@ import { JobManager } from '../../../src/index.ts';
 import { serve } from '../../../src/manager/api/server.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
+import { autoClose } from '../../support/fixture.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { startWorker } from '../../support/processes.ts';
 import { startServer, type TestServer } from '../../support/redis.ts';
@@ -21,10 +22,6 @@ let admin: RedisPort;
 beforeAll(async () => {
   server = await startServer();
   admin = testPort(`${server.url}/0`);
-});
-afterAll(async () => {
-  await admin.close();
-  await server.stop();
 });
 
 describe.each([
@@ -40,22 +37,17 @@ describe.each([
       result_backend_transport_options: { global_keyprefix: prefix },
     };
     const worker = await startWorker({ broker: url }, { settings });
-    const app = new Celeriac('acl', { ...settings, broker_url: url, result_backend: url });
+    const app = autoClose(new Celeriac('acl', { ...settings, broker_url: url, result_backend: url }));
     const asUser = testPort(url);
-    try {
-      const result = await app.sendTask('tasks.add', { args: [2, 3] });
-      expect(await result.get({ timeout: 60 })).toBe(5);
-      const channel = `${prefix}/${database}.celery.pidbox`;
-      const listeners = async (): Promise<unknown> => admin.command('PUBSUB', 'NUMSUB', channel);
-      // While the worker is stalled, a second thread of it also subscribes for a while.
-      await until('it alone to listen', async () => String(await listeners()) === `${channel},1`);
-      await expect(asUser.command('FLUSHDB')).rejects.toThrow(/NOPERM|lacks a permission/);
-      if (prefix !== '') await expect(asUser.command('GET', 'other')).rejects.toThrow(/NOPERM|lacks a permission/);
-    } finally {
-      await asUser.close();
-      await app.close();
-      expect(await worker.stop()).toBe(0);
-    }
+    const result = await app.sendTask('tasks.add', { args: [2, 3] });
+    expect(await result.get({ timeout: 60 })).toBe(5);
+    const channel = `${prefix}/${database}.celery.pidbox`;
+    const listeners = async (): Promise<unknown> => admin.command('PUBSUB', 'NUMSUB', channel);
+    // While the worker is stalled, a second thread of it also subscribes for a while.
+    await until('it alone to listen', async () => String(await listeners()) === `${channel},1`);
+    await expect(asUser.command('FLUSHDB')).rejects.toThrow(/NOPERM|lacks a permission/);
+    if (prefix !== '') await expect(asUser.command('GET', 'other')).rejects.toThrow(/NOPERM|lacks a permission/);
+    expect(await worker.stop()).toBe(0);
     expect(worker.output()).not.toMatch(/NOPERM|permission/);
   });
 });
@@ -73,35 +65,34 @@ test('the documented ACL rule for jobs is enough to create a job over HTTP and r
     result_backend_transport_options: { global_keyprefix: prefix },
   };
   const lines: string[] = [];
-  const app = new Celeriac('jobs', {
-    ...settings,
-    broker_url: url,
-    result_backend: url,
-    celeriac_manager_api_keys: { key: { key: 'a-key-of-16-chars', role: 'admin' } },
-  });
+  const app = autoClose(
+    new Celeriac('jobs', {
+      ...settings,
+      broker_url: url,
+      result_backend: url,
+      celeriac_manager_api_keys: { key: { key: 'a-key-of-16-chars', role: 'admin' } },
+    }),
+  );
   app.configure({ logger: keepingLogger(lines) });
   const worker = await startWorker({ broker: url }, { settings });
-  const manager = await serve(new JobManager(app), { port: 0 });
-  try {
-    const ask = async (path: string, init: RequestInit = {}): Promise<{ status: number; body: Answer }> => {
-      const headers = {
-        'X-API-Key': 'a-key-of-16-chars',
-        'Content-Type': 'application/json',
-        'Idempotency-Key': 'one',
-      };
-      const response = await fetch(`${manager.url}/api/v1/jobs${path}`, { ...init, headers });
-      return { status: response.status, body: (await response.json()) as Answer };
+  const manager = autoClose(await serve(new JobManager(app), { port: 0 }));
+  const ask = async (path: string, init: RequestInit = {}): Promise<{ status: number; body: Answer }> => {
+    const headers = {
+      'X-API-Key': 'a-key-of-16-chars',
+      'Content-Type': 'application/json',
+      'Idempotency-Key': 'one',
     };
-    const create = { method: 'POST', body: JSON.stringify({ task_name: 'tasks.add', args: [2, 3] }) };
-    const first = await ask('', create);
-    const { job_id: id } = first.body;
-    expect([first.status, typeof id, (await ask('', create)).body.job_id]).toEqual([201, 'string', id]);
-    await until('it is done', async () => (await ask(`/${id}/status`)).body.status === 'completed');
-  } finally {
-    await manager.stop();
-    await app.close();
-    expect(await worker.stop()).toBe(0);
-  }
+    const response = await fetch(`${manager.url}/api/v1/jobs${path}`, { ...init, headers });
+    return { status: response.status, body: (await response.json()) as Answer };
+  };
+  const create = { method: 'POST', body: JSON.stringify({ task_name: 'tasks.add', args: [2, 3] }) };
+  const first = await ask('', create);
+  const { job_id: id } = first.body;
+  expect([first.status, typeof id, (await ask('', create)).body.job_id]).toEqual([201, 'string', id]);
+  await until('it is done', async () => (await ask(`/${id}/status`)).body.status === 'completed');
+  await manager.stop();
+  await app.close();
+  expect(await worker.stop()).toBe(0);
   expect(`${worker.output()}${lines.join('\n')}`).not.toMatch(/NOPERM|permission/);
 });
 

@@ -1,17 +1,12 @@
 /** Tasks that a cold shutdown interrupts, and the events that monitors receive for them. */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { expect, test } from '@jest/globals';
 import { Celeriac } from '../../../src/index.ts';
 import { testPort } from '../../support/channel.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 import { until } from '../../support/until.ts';
 import { testWorker } from '../../support/worker.ts';
 
-let server: TestRedis;
-
-beforeAll(async () => {
-  server = await testRedis();
-});
-afterAll(() => server.stop());
+const server = useRedis();
 
 test('task-cancelled is the last event of each task that a cold shutdown interrupts', async () => {
   const url = server.freshDb();
@@ -25,27 +20,28 @@ test('task-cancelled is the last event of each task that a cold shutdown interru
   const early = app.task('tasks.early', runs, forever);
   const late = app.task('tasks.late', { ...runs, acksLate: true }, forever);
 
-  const monitor = new Celeriac('monitor', { brokerUrl: url });
+  const monitor = autoClose(new Celeriac('monitor', { brokerUrl: url }));
   const heard: Record<string, string[]> = {};
   let isOffline = false;
-  const events = monitor.events.receiver({
-    '*': ({ type, uuid }) => {
-      if (type === 'worker-offline') isOffline = true;
-      if (typeof uuid === 'string') (heard[uuid] ??= []).push(type);
-    },
-  });
+  const events = autoClose(
+    monitor.events.receiver({
+      '*': ({ type, uuid }) => {
+        if (type === 'worker-offline') isOffline = true;
+        if (typeof uuid === 'string') (heard[uuid] ??= []).push(type);
+      },
+    }),
+  );
   await events.start();
 
   const worker = testWorker(app);
   await worker.start();
-  const client = new Celeriac('client', { brokerUrl: url, resultBackend: url });
+  const client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
   const ids = [(await client.sendTask(early.name)).id, (await client.sendTask(late.name)).id];
   await until('both run', () => running.size === 2);
   await worker.stop('cold');
   await until('its last event', () => isOffline);
   const life = ['task-received', 'task-started', 'task-cancelled'];
   expect(ids.map((id) => heard[id])).toEqual([life, life]);
-  await Promise.all([events.stop(), monitor.close(), client.close()]);
 });
 
 test('a cold shutdown requeues acknowledged tasks that have not started because the event loop was busy', async () => {
@@ -60,7 +56,7 @@ test('a cold shutdown requeues acknowledged tasks that have not started because 
     while (performance.now() < end);
     stopped ??= worker.stop('cold');
   });
-  const client = new Celeriac('client', { brokerUrl: url, resultBackend: url });
+  const client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
   await Promise.all(Array.from({ length: count }, () => client.sendTask(task.name)));
   const worker = testWorker(app, { concurrency: count });
   await worker.start();
@@ -70,5 +66,4 @@ test('a cold shutdown requeues acknowledged tasks that have not started because 
   const back = Number(await redis.command('LLEN', 'celery'));
   expect(begun + back).toBe(count);
   expect(back).toBeGreaterThan(0);
-  await Promise.all([redis.close(), client.close()]);
 });

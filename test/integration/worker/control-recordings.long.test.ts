@@ -2,7 +2,7 @@
  * Replays each remote control request recorded with a Python worker, byte for byte, to a celeriac worker in the same
  * state. The reply must match the recording in envelope, fields and wording.
  */
-import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
+import { beforeAll, describe, expect, test } from '@jest/globals';
 import { join } from 'node:path';
 import { Celeriac } from '../../../src/app/app.ts';
 import { loads } from '../../../src/protocol/serializers/json.ts';
@@ -11,7 +11,8 @@ import { openSubscriber } from '../../../src/redis/connection/subscriber.ts';
 import { parseRedisTarget } from '../../../src/redis/address/url.ts';
 import { readRecording, type Recorded } from '../../golden/recordings.ts';
 import { testPort } from '../../support/channel.ts';
-import { killLeftovers, startWorker, type RunningWorker } from '../../support/processes.ts';
+import { autoClose } from '../../support/fixture.ts';
+import { startWorker, type RunningWorker } from '../../support/processes.ts';
 import { startServer, type TestServer } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
@@ -65,20 +66,13 @@ beforeAll(async () => {
   // The requests go to the channels of database 0.
   broker = `${server.url}/0`;
   redis = testPort(broker);
-  app = new Celeriac('client', { brokerUrl: broker, resultBackend: broker });
-  listener = openSubscriber(parseRedisTarget(broker));
+  app = autoClose(new Celeriac('client', { brokerUrl: broker, resultBackend: broker }));
+  listener = autoClose(openSubscriber(parseRedisTarget(broker)));
   listener.onMessage((_channel, payload) => {
     const { body } = JSON.parse(payload.toString()) as { readonly body: string };
     events.push(...[JSON.parse(Buffer.from(body, 'base64').toString()) as Recorded].flat());
   });
   await listener.psubscribe('/0.celeryev/*');
-});
-afterEach(killLeftovers);
-afterAll(async () => {
-  listener.destroy();
-  await app.close();
-  await redis.close();
-  await server.stop();
 });
 
 const start = (name: string, ...args: string[]): Promise<RunningWorker> =>

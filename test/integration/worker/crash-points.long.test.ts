@@ -3,9 +3,9 @@
  * run it but before the reply arrives. In each case another celeriac worker takes over the unfinished work within the
  * lease, and no keys are left behind.
  */
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { hostname, tmpdir } from 'node:os';
+import { beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { STORE } from '../../../src/backend/redis/scripts.ts';
 import { TAKE_DUE, TAKE } from '../../../src/broker/fetching/scripts.ts';
@@ -22,10 +22,10 @@ import {
 import { JOIN, LEAVE, RENEW } from '../../../src/broker/leases/scripts.ts';
 import { Celeriac } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
-import { testChannel, testPort, type TestChannel } from '../../support/channel.ts';
-import { killLeftovers, startWorker, type RunningWorker } from '../../support/processes.ts';
+import { testChannel, testPort } from '../../support/channel.ts';
+import { autoClose, tempFolder, useRedis } from '../../support/fixture.ts';
+import { startWorker, type RunningWorker } from '../../support/processes.ts';
 import { calls, popsFrom, Proxy, type Held, type Instant, type Matcher } from '../../support/proxy.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { makeDue } from '../../support/time-passes.ts';
 import { until } from '../../support/until.ts';
 
@@ -35,7 +35,7 @@ const scripts = [
   ...[TAKE, CLAIM, REVEAL, TAKE_DUE, REQUEUE_INBOXES, REQUEUE_ASIDE, JOIN, LEAVE, RENEW, ACK, PARK, REQUEUE, STORE],
   DEAD_LETTER_FAILED,
 ];
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let redis: RedisPort;
 let proxy: Proxy;
@@ -44,13 +44,11 @@ let folder: string;
 let marks: string;
 /** The path prefix of the gate files of tasks.gated_late. */
 let gate: string;
-let survivor: TestChannel | undefined;
 
-beforeAll(async () => {
-  server = await testRedis();
+beforeAll(() => {
   url = server.freshDb();
   redis = testPort(url);
-  folder = mkdtempSync(join(tmpdir(), 'celeriac-'));
+  folder = tempFolder();
   marks = join(folder, 'marks');
   gate = join(folder, 'gate');
 });
@@ -59,22 +57,9 @@ beforeEach(async () => {
   // Preload the scripts, so that the first call of each one runs instead of failing with NOSCRIPT.
   for (const script of scripts) await redis.command('SCRIPT', 'LOAD', script.lua);
   proxy = await Proxy.start(url);
-  client = new Celeriac('client', { brokerUrl: url, resultBackend: url });
+  client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
   writeFileSync(marks, '');
   for (const file of [gateOfVictim(), `${gateOfVictim()}.begun`]) rmSync(file, { force: true });
-});
-afterEach(async () => {
-  await killLeftovers();
-  await survivor?.channel.stopTaking();
-  await survivor?.channel.leave();
-  survivor = undefined;
-  await client.close();
-  await proxy.close();
-});
-afterAll(async () => {
-  await redis.close();
-  await server.stop();
-  rmSync(folder, { recursive: true });
 });
 
 const ids = ['a', 'b', 'c', 'd', 'e'];
@@ -139,7 +124,7 @@ async function killAt(held: Promise<Held>, victim: RunningWorker): Promise<void>
 /** Starts another consumer, which acknowledges every message. Returns a getter for the task ids that it received. */
 async function survive(): Promise<() => string[]> {
   const ran: string[] = [];
-  survivor = testChannel(url, {
+  const survivor = testChannel(url, {
     leaseSeconds: 2,
     deliver: (deliveries) => {
       for (const delivery of deliveries) {
@@ -153,7 +138,7 @@ async function survive(): Promise<() => string[]> {
 }
 
 async function expectNothingLeft(): Promise<void> {
-  await until('nothing is held, queued or anybody’s', async () => {
+  await until('no message or dead worker remains', async () => {
     const own = (await redis.command('KEYS', 'celeriac:*')) as string[];
     const left = own.filter((key) => /:(held|inbox|aside|parked|member):/.test(key));
     const counts = (await redis.pipeline([
@@ -340,7 +325,7 @@ test('a delayed ack from a suspended worker does not affect a message that anoth
   const worker = await startVictim(1);
   const ack = await held;
   await worker.kill('SIGSTOP');
-  survivor = testChannel(url, { leaseSeconds: 2 });
+  const survivor = testChannel(url, { leaseSeconds: 2 });
   await survivor.channel.start();
   const { deliveries } = survivor;
   await until('taken over', () => deliveries.length === ids.length);

@@ -1,16 +1,16 @@
 /**
  * Replays the recorded task messages to one celeriac worker. Its events must match the Python worker's, field by field.
  */
-import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
+import { expect, test } from '@jest/globals';
 import { Celeriac, type TaskContext } from '../../../src/index.ts';
-import type { RedisPort, SubscriberPort } from '../../../src/redis/base/port.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { openSubscriber } from '../../../src/redis/connection/subscriber.ts';
 import { parseRedisTarget } from '../../../src/redis/address/url.ts';
-import { startTestWorker, type TestWorker } from '../../../src/testing/index.ts';
+import { startTestWorker } from '../../../src/testing/index.ts';
 import { readRecording, type Recorded, type Scenario, type Step } from '../../golden/recordings.ts';
 import { testPort } from '../../support/channel.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 import { defineRecordedTasks } from '../canvas/recorded-app.ts';
 
@@ -43,21 +43,8 @@ type Told = Step & { readonly by: string };
 const scenarios = readRecording<Scenario>('scenarios').filter(({ scenario }) => SCENARIOS.includes(scenario));
 const steps = scenarios.flatMap((scenario) => scenario.steps as Told[]);
 
-let server: TestRedis;
+const server = useRedis();
 let redis: RedisPort;
-let listener: SubscriberPort;
-let worker: TestWorker | undefined;
-
-beforeAll(async () => {
-  server = await testRedis();
-});
-afterEach(async () => {
-  await worker?.stop();
-  worker = undefined;
-  listener.destroy();
-  await redis.close();
-});
-afterAll(() => server.stop());
 
 const eventsOf = (body: unknown): Recorded[] => [body as Recorded].flat();
 
@@ -84,7 +71,7 @@ function byTask(events: readonly Recorded[]): Record<string, string[]> {
 async function listen(): Promise<[url: string, events: Recorded[]]> {
   const url = server.freshDb();
   redis = testPort(url);
-  listener = openSubscriber(parseRedisTarget(url));
+  const listener = autoClose(openSubscriber(parseRedisTarget(url)));
   const events: Recorded[] = [];
   listener.onMessage((_channel, payload) => {
     const { body } = JSON.parse(payload.toString()) as { readonly body: string };
@@ -103,7 +90,7 @@ test('a worker sends the same events, with the same fields, as the recorded Pyth
     await task.sendEvent('task-custom-thing', { foo: 1, bar: 'b' });
     return 'sent';
   });
-  worker = await startTestWorker(app);
+  autoClose(await startTestWorker(app));
 
   for (const { by, cmd, key, envelope_without_body: envelope, body_decoded: body } of steps) {
     if (by !== 'client' || cmd !== 'LPUSH' || envelope === undefined) continue;
@@ -135,10 +122,10 @@ test('with task_send_sent_event, a client sends the same task-sent event as Cele
     .filter(({ by, channel }) => by === 'client' && channel === '/0.celeryev/task.sent')
     .map(({ body_decoded: body }) => body as Recorded);
   const [url, events] = await listen();
-  const app = new Celeriac('sending', { brokerUrl: url, taskSendSentEvent: true });
+  const app = autoClose(new Celeriac('sending', { brokerUrl: url, taskSendSentEvent: true }));
   const args = JSON.parse(String(recorded?.['args']).replace('(', '[').replace(')', ']')) as unknown[];
   await app.sendTask(String(recorded?.['name']), { args, taskId: String(recorded?.['uuid']) });
-  await until('it is told', () => events.length > 0);
+  await until('the event arrives', () => events.length > 0);
   await app.close();
   expect(events.map((event) => JSON.stringify(comparable(event)))).toEqual([
     JSON.stringify(comparable(recorded ?? {})),

@@ -3,7 +3,7 @@
  * none, so no running task is run again. The `allkeys-*` policies can evict any key, so the worker must warn about
  * them.
  */
-import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
+import { afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -13,9 +13,10 @@ import type { Settings } from '../../../src/config/config.ts';
 import { Celeriac } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { infoFields, infoText } from '../../../src/redis/connection/server-info.ts';
-import { startTestWorker, type TestWorker } from '../../../src/testing/index.ts';
+import { startTestWorker } from '../../../src/testing/index.ts';
 import { testPort } from '../../support/channel.ts';
-import { killLeftovers, startWorker } from '../../support/processes.ts';
+import { autoClose } from '../../support/fixture.ts';
+import { startWorker } from '../../support/processes.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { freePort, startServer, type TestServer } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
@@ -26,34 +27,26 @@ const BALLAST = 'x'.repeat(100_000);
 
 let server: TestServer;
 let admin: RedisPort;
-const apps: Celeriac[] = [];
-const workers: TestWorker[] = [];
 beforeAll(async () => {
   server = await startServer();
   admin = testPort(`${server.url}/0`);
 });
+beforeEach(() => admin.command('FLUSHALL'));
 afterEach(async () => {
   await admin.command('CONFIG', 'SET', 'maxmemory', '0');
-  await Promise.all(workers.splice(0).map((worker) => worker.stop()));
-  await Promise.all(apps.splice(0).map((app) => app.close()));
-  await admin.command('FLUSHALL');
-});
-afterAll(async () => {
-  await killLeftovers();
-  await admin.close();
-  await server.stop();
 });
 
 function appOf(lines: string[], settings: Settings = {}): Celeriac {
   const url = `${server.url}/0`;
-  const app = new Celeriac('shop', { broker_url: url, result_backend: url, task_acks_late: true, ...settings });
+  const app = autoClose(
+    new Celeriac('shop', { broker_url: url, result_backend: url, task_acks_late: true, ...settings }),
+  );
   app.configure({ logger: keepingLogger(lines), env: {} });
-  apps.push(app);
   return app;
 }
 
 async function start(app: Celeriac, hostname: string): Promise<void> {
-  workers.push(await startTestWorker(app, { hostname }));
+  autoClose(await startTestWorker(app, { hostname }));
 }
 
 const memberLeases = async (): Promise<number[]> =>

@@ -1,21 +1,19 @@
 /** If configured, a permanently failed task is kept as a dead letter with its error, and can run again under its id. */
-import { afterAll, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { Celeriac, JobManager, Reject, type DeadLetter } from '../../../src/index.ts';
-import { startTestWorker, type TestWorker } from '../../../src/testing/index.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { startTestWorker } from '../../../src/testing/index.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 import { until } from '../../support/until.ts';
 
-let redis: TestRedis;
+const redis = useRedis();
 let app: Celeriac;
-let worker: TestWorker;
 /** The retry count of each run. */
 let runs: number[];
 let isMended: boolean;
 
 beforeAll(async () => {
-  redis = await testRedis();
   const url = redis.freshDb();
-  app = new Celeriac('failed', { brokerUrl: url, resultBackend: url, taskDeadLetterQueue: 'failed_tasks' });
+  app = autoClose(new Celeriac('failed', { brokerUrl: url, resultBackend: url, taskDeadLetterQueue: 'failed_tasks' }));
   const failing = { bind: true, maxRetries: 2, defaultRetryDelay: 0 } as const;
   for (const acksLate of [false, true]) {
     app.task(acksLate ? 'late' : 'early', { ...failing, acksLate }, async (task, name: string) => {
@@ -30,16 +28,11 @@ beforeAll(async () => {
   app.task('dropped', { deadLetterQueue: null }, () => {
     throw new Error('for nobody');
   });
-  worker = await startTestWorker(app, { concurrency: 2 });
+  autoClose(await startTestWorker(app, { concurrency: 2 }));
 });
 beforeEach(() => {
   runs = [];
   isMended = false;
-});
-afterAll(async () => {
-  await worker.stop();
-  await app.close();
-  await redis.stop();
 });
 
 async function letterOf(id: string): Promise<DeadLetter> {
@@ -73,9 +66,8 @@ test.each([
     expect(runs).toEqual([0, 1, 2, 0]);
     expect(await app.deadLetters.list()).toEqual([]);
     if (!('headers' in options)) return;
-    const manager = new JobManager(app);
+    const manager = autoClose(new JobManager(app));
     await until('the job to be completed', async () => (await manager.findJob(sent.id))?.status === 'completed');
-    await manager.close();
   },
 );
 

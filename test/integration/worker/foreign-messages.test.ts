@@ -1,24 +1,11 @@
 /** Messages from clients other than Celery still run, even if fields are missing or in other locations. */
-import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
+import { expect, test } from '@jest/globals';
 import { Celeriac, type TaskContext } from '../../../src/index.ts';
-import type { RedisPort } from '../../../src/redis/base/port.ts';
-import { startTestWorker, type TestWorker } from '../../../src/testing/index.ts';
+import { startTestWorker } from '../../../src/testing/index.ts';
 import { testPort } from '../../support/channel.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 
-let server: TestRedis;
-let worker: TestWorker | undefined;
-let redis: RedisPort | undefined;
-
-beforeAll(async () => {
-  server = await testRedis();
-});
-afterEach(async () => {
-  await worker?.stop();
-  await redis?.close();
-  worker = redis = undefined;
-});
-afterAll(() => server.stop());
+const server = useRedis();
 
 test.each<[string, Record<string, unknown>, Record<string, unknown>, unknown]>([
   ['without delivery_info', {}, {}, {}],
@@ -33,7 +20,7 @@ test.each<[string, Record<string, unknown>, Record<string, unknown>, unknown]>([
   ['with custom top-level headers', { tenant: 'b' }, { delivery_info: {} }, { tenant: 'b' }],
 ])('a worker runs a message %s', async (_what, headers, properties, seen) => {
   const url = server.freshDb();
-  redis = testPort(url);
+  const redis = testPort(url);
   const app = new Celeriac('foreign', { brokerUrl: url, resultBackend: url });
   app.task('t.headers', { bind: true }, (task: TaskContext) => task.request.headers);
   const body = Buffer.from(JSON.stringify([[], {}, {}])).toString('base64');
@@ -45,7 +32,7 @@ test.each<[string, Record<string, unknown>, Record<string, unknown>, unknown]>([
     properties: { delivery_tag: 'tag', body_encoding: 'base64', ...properties },
   };
   await redis.command('LPUSH', 'celery', JSON.stringify(envelope));
-  worker = await startTestWorker(app, { concurrency: 1 });
+  autoClose(await startTestWorker(app, { concurrency: 1 }));
   expect(await app.asyncResult('one').get({ timeout: 20 })).toEqual(seen);
   expect(await redis.command('EXISTS', 'unacked', 'celery')).toBe(0);
 });

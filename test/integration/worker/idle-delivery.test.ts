@@ -3,31 +3,27 @@
  * usual guarantees apply: the checks before a start run, an early ack keeps its meaning, and no running task is
  * requeued.
  */
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
 import { CLAIM } from '../../../src/broker/holding/scripts.ts';
 import { Celeriac } from '../../../src/app/app.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
-import { startTestWorker, type TestWorker } from '../../../src/testing/index.ts';
+import { startTestWorker } from '../../../src/testing/index.ts';
 import { deferred, type Deferred } from '../../../src/util/async/deferred.ts';
 import { envelope, testPort } from '../../support/channel.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 import { calls, Proxy } from '../../support/proxy.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
-let server: TestRedis;
+const server = useRedis();
 let redis: RedisPort;
 let proxy: Proxy;
 let app: Celeriac;
-let worker: TestWorker;
 let runs: string[];
 let begun: Deferred<void>;
 let end: Deferred<void>;
 
-beforeAll(async () => {
-  server = await testRedis();
-});
 beforeEach(async () => {
   const url = server.freshDb();
   redis = testPort(url);
@@ -36,7 +32,7 @@ beforeEach(async () => {
   runs = [];
   begun = deferred();
   end = deferred();
-  app = new Celeriac('landed', { brokerUrl: proxy.url, resultBackend: url });
+  app = autoClose(new Celeriac('landed', { brokerUrl: proxy.url, resultBackend: url }));
   app.configure({ logger: keepingLogger([]) });
   app.task('tasks.add', { bind: true }, (task, x = 0, y = 0) => {
     runs.push(task.request.id);
@@ -47,17 +43,12 @@ beforeEach(async () => {
     begun.resolve();
     await end.promise;
   });
-  worker = await startTestWorker(app, {});
+  autoClose(await startTestWorker(app, {}));
   await idle();
 });
-afterEach(async () => {
+afterEach(() => {
   end.resolve();
-  await worker.stop();
-  await app.close();
-  await proxy.close();
-  await redis.close();
 });
-afterAll(() => server.stop());
 
 /** Waits until the worker blocks on all four priority lists of the queue. */
 async function idle(): Promise<void> {

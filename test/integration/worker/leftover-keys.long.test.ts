@@ -2,31 +2,24 @@
  * As long as one worker is alive, killed workers and clients killed while awaiting a reply leave no permanent keys in
  * Redis. For a thousand kills, run `npm run soak -- --churn 1000`.
  */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { expect, test } from '@jest/globals';
 import { join } from 'node:path';
 import { Celeriac } from '../../../src/app/app.ts';
 import { testPort } from '../../support/channel.ts';
-import { killLeftovers, launch, startWorker } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
+import { launch, startWorker } from '../../support/processes.ts';
 import { script } from '../../support/scripts.ts';
 import { until } from '../../support/until.ts';
 
 const { findLeftovers } = await script('soak/leftovers');
 const members = join(import.meta.dirname, '..', '..', '..', 'scripts', 'soak', 'members.mjs');
 
-let server: TestRedis;
-beforeAll(async () => {
-  server = await testRedis();
-});
-afterAll(async () => {
-  await killLeftovers();
-  await server.stop();
-});
+const server = useRedis();
 
 test('a live worker cleans up all permanent keys of killed workers and clients', async () => {
   const broker = server.freshDb();
   const redis = testPort(broker);
-  const app = new Celeriac('asking', { brokerUrl: broker });
+  const app = autoClose(new Celeriac('asking', { brokerUrl: broker }));
   await startWorker({ broker }, { args: ['-n', 'living@soak'] });
   const inspect = app.control.inspect({ destination: ['living@soak'], timeout: 60 });
   const left = (): Promise<string[]> =>
@@ -40,6 +33,4 @@ test('a live worker cleans up all permanent keys of killed workers and clients',
   }
   expect((await left()).length).toBeGreaterThanOrEqual(5);
   await until('nothing is left', async () => (await left()).length === 0, 250_000);
-  await app.close();
-  await redis.close();
 });

@@ -1,18 +1,18 @@
 /** Limits in a worker, combined with retries, revokes, time limits, a lost lease and tasks that no worker runs. */
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { once } from 'node:events';
 import { Celeriac } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { deferred, type Deferred } from '../../../src/util/async/deferred.ts';
 import type { Worker } from '../../../src/app/worker.ts';
 import { testPort } from '../../support/channel.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 import { testWorker } from '../../support/worker.ts';
 
 const ORDERED = { concurrency: 1, by: 'doc', keepOrder: true };
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let redis: RedisPort;
 let client: Celeriac;
@@ -20,21 +20,15 @@ let workers: Worker[];
 let ran: unknown[];
 let release: Deferred<undefined>;
 
-beforeAll(async () => {
-  server = await testRedis();
-});
 beforeEach(() => {
   url = server.freshDb();
   redis = testPort(url);
-  client = new Celeriac('client', { brokerUrl: url, resultBackend: url });
+  client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
   [workers, ran, release] = [[], [], deferred()];
 });
-afterEach(async () => {
+afterEach(() => {
   release.resolve(undefined);
-  await Promise.all(workers.map((worker) => worker.stop()));
-  await Promise.all([client.close(), redis.close()]);
 });
-afterAll(() => server.stop());
 
 async function start(define: (app: Celeriac) => void, settings: object = {}): Promise<Worker> {
   const app = new Celeriac('test', { brokerUrl: url, resultBackend: url, celeriacRecoveryInterval: 0.2, ...settings });

@@ -1,34 +1,27 @@
 /** 100,000 tasks with an ETA use almost no worker memory, delay no other task, and survive the worker's death. */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { beforeAll, expect, test } from '@jest/globals';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { Celeriac } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { envelope, testPort } from '../../support/channel.ts';
+import { autoClose, tempFolder, useRedis } from '../../support/fixture.ts';
 import { startWorker } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { makeDue } from '../../support/time-passes.ts';
 import { until } from '../../support/until.ts';
 
 const keys = new BrokerKeys();
 const COUNT = 100_000;
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let redis: RedisPort;
 let client: Celeriac;
 
-beforeAll(async () => {
-  server = await testRedis();
+beforeAll(() => {
   url = server.freshDb();
   redis = testPort(url);
-  client = new Celeriac('client', { brokerUrl: url, resultBackend: url });
-});
-afterAll(async () => {
-  await client.close();
-  await redis.close();
-  await server.stop();
+  client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
 });
 
 function residentMiB(pid: number): number {
@@ -72,7 +65,7 @@ test(`${COUNT} delayed tasks use less than 20 MB of worker memory, block no othe
 }, 900_000);
 
 test('the delayed tasks of a killed worker run once on another worker when they are due', async () => {
-  const marks = join(mkdtempSync(join(tmpdir(), 'celeriac-')), 'marks');
+  const marks = join(tempFolder(), 'marks');
   writeFileSync(marks, '');
   const first = await startWorker({ broker: url });
   const ids = Array.from({ length: 50 }, (_, i) => `p${i}`);

@@ -2,20 +2,19 @@
  * Tasks that crash their process are redelivered a limited number of times. Tasks that ran beside them still complete,
  * and stopping a worker does not count as a crash.
  */
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
-import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { beforeEach, expect, test } from '@jest/globals';
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Celeriac, chord, type TaskSignature } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
-import { killLeftovers, startWorker, type RunningWorker } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { autoClose, tempFolder, useRedis } from '../../support/fixture.ts';
+import { startWorker, type RunningWorker } from '../../support/processes.ts';
 import { until } from '../../support/until.ts';
 
 const APP = join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'poison.mjs');
 
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let redis: RedisPort;
 let client: Celeriac;
@@ -23,23 +22,13 @@ let folder: string;
 /** The file to which the tasks write one line per run. */
 let file: string;
 
-beforeAll(async () => {
-  server = await testRedis();
-});
 beforeEach(() => {
   url = server.freshDb();
   redis = testPort(url);
-  client = new Celeriac('client', { brokerUrl: url, resultBackend: url });
-  folder = mkdtempSync(join(tmpdir(), 'celeriac-poison-'));
+  client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
+  folder = tempFolder();
   file = join(folder, 'killed');
 });
-afterEach(async () => {
-  await killLeftovers();
-  await client.close();
-  await redis.close();
-  rmSync(folder, { recursive: true });
-});
-afterAll(() => server.stop());
 
 const start = (...args: string[]): Promise<RunningWorker> =>
   startWorker({ broker: url }, { app: APP, args: ['-c', '2', ...args] });

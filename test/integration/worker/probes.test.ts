@@ -1,13 +1,13 @@
 /** The HTTP probes and metrics of a worker process while it runs tasks, is busy, loses Redis, and shuts down. */
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { beforeAll, describe, expect, test } from '@jest/globals';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { once } from 'node:events';
 import { getPriority, hostname, setPriority } from 'node:os';
 import { Celeriac } from '../../../src/app/app.ts';
-import { keepForFile } from '../../support/fixture.ts';
+import { autoClose, keepForFile } from '../../support/fixture.ts';
 import { closedGate } from '../../support/gate.ts';
-import { killLeftovers, SHORT_GRACE, startWorker, type RunningWorker } from '../../support/processes.ts';
+import { SHORT_GRACE, startWorker, type RunningWorker } from '../../support/processes.ts';
 import { freePort, startServer, type TestServer } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
@@ -25,12 +25,7 @@ beforeAll(async () => {
     { broker },
     { args: ['--health-port', String(port), '--metrics-port', String(port)], env: SHORT_GRACE },
   );
-  app = new Celeriac('probing', { brokerUrl: broker, resultBackend: broker });
-});
-afterAll(async () => {
-  await app.close();
-  await killLeftovers();
-  await server.stop();
+  app = autoClose(new Celeriac('probing', { brokerUrl: broker, resultBackend: broker }));
 });
 
 interface Answer {
@@ -161,7 +156,7 @@ test('during a Redis outage, /readyz fails and /livez still passes', async () =>
   await until('it is not ready', async () => (await statusOf('/readyz')) === 503);
   expect(await ask('/readyz')).toEqual({ status: 503, text: 'the worker does not consume\n' });
   expect([await statusOf('/livez'), await statusOf('/metrics')]).toEqual([200, 200]);
-  await until('the queues are not told of', async () => isNaN(await metric('celery_queue_length{queue="celery"}')));
+  await until('the queue metrics are omitted', async () => isNaN(await metric('celery_queue_length{queue="celery"}')));
   server = await keepForFile(() => startServer([], { port: server.port }));
   await until('it is ready again', async () => (await statusOf('/readyz')) === 200);
   await until('that is counted', async () => (await metric('celery_broker_reconnects_total')) === 1);
@@ -183,24 +178,21 @@ test('/livez passes before Redis is reachable, and /readyz passes once it is', a
   const redisPort = await freePort();
   const url = `redis://127.0.0.1:${redisPort}/0`;
   const args = ['--health-port', String(port)];
-  const early = await startWorker({ broker: url }, { args, awaitReady: false });
+  autoClose(await startWorker({ broker: url }, { args, awaitReady: false }));
   await until('it listens', () => statusOf('/livez').catch(() => 0));
   expect([await statusOf('/livez'), await statusOf('/readyz'), await statusOf('/metrics')]).toEqual([200, 503, 404]);
-  const late = await startServer([], { port: redisPort });
+  await startServer([], { port: redisPort });
   await until('it is ready', async () => (await statusOf('/readyz')) === 200);
-  await early.stop();
-  await late.stop();
 });
 
 test('a worker exits with EADDRINUSE if its health port is in use', async () => {
-  const taken = createServer().listen(0, '127.0.0.1');
+  const taken = autoClose(createServer().listen(0, '127.0.0.1'));
   await once(taken, 'listening');
   const { port: number } = taken.address() as { port: number };
   const args = ['--health-port', String(number), 'celeriac_probe_host=127.0.0.1'];
   const refused = await startWorker({ broker }, { args, awaitReady: false });
   await until('it has ended', () => refused.child.exitCode !== null);
   expect([refused.child.exitCode, refused.output()]).toEqual([1, expect.stringContaining('EADDRINUSE')]);
-  taken.close();
 });
 
 /** Advances the probe thread's clock by an hour on every read. */
@@ -211,7 +203,6 @@ if (workerData && 'healthPort' in workerData) Date.now = () => now() + (ahead +=
 
 test('/livez still passes if the system clock jumps forward', async () => {
   const env = { NODE_OPTIONS: `--import data:text/javascript,${encodeURIComponent(JUMPING_CLOCK)}` };
-  const jumping = await startWorker({ broker }, { args: ['--health-port', String(port)], env });
+  autoClose(await startWorker({ broker }, { args: ['--health-port', String(port)], env }));
   expect(await ask('/livez')).toEqual({ status: 200, text: 'ok\n' });
-  await jumping.stop();
 });

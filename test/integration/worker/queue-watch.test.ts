@@ -1,28 +1,21 @@
 /** Only one of a queue's workers exports its metrics to Prometheus, so that a sum over all workers is correct. */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { brokerSettings } from '../../../src/broker/base/settings.ts';
 import { Celeriac } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { QueueWatch } from '../../../src/worker/metrics/queue-watch.ts';
 import { testPort } from '../../support/channel.ts';
-import { killLeftovers, startWorker } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { useRedis } from '../../support/fixture.ts';
+import { startWorker } from '../../support/processes.ts';
 import { until } from '../../support/until.ts';
 
-let redis: TestRedis;
+const redis = useRedis();
 let port: RedisPort;
 let url: string;
 
-beforeAll(async () => {
-  redis = await testRedis();
+beforeAll(() => {
   url = redis.freshDb();
   port = testPort(url);
-});
-
-afterAll(async () => {
-  await killLeftovers();
-  await port.close();
-  await redis.stop();
 });
 
 test("the oldest worker exports a queue's metrics, and the next worker takes over when it dies", async () => {
@@ -41,5 +34,8 @@ test("the oldest worker exports a queue's metrics, and the next worker takes ove
   expect([...(await one.collect(['celery'])).keys()]).toEqual(['celery']);
   expect([...(await two.collect(['celery', 'mails'])).keys()]).toEqual(['mails']);
   await first.kill();
-  await until('the second to tell of both', async () => (await two.collect(['celery', 'mails'])).size === 2);
+  await until(
+    'the second worker to export both queues',
+    async () => (await two.collect(['celery', 'mails'])).size === 2,
+  );
 });

@@ -1,37 +1,29 @@
 /** A revoke still applies to messages that were already queued, even after it has expired for new messages. */
 import { randomUUID } from 'node:crypto';
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { beforeEach, expect, test } from '@jest/globals';
 import { Celeriac, type AsyncResult } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import type { Worker } from '../../../src/app/worker.ts';
 import { testPort } from '../../support/channel.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 import { testWorker } from '../../support/worker.ts';
 
-let server: TestRedis;
+const server = useRedis();
 let redis: RedisPort;
 let settings: Record<string, unknown>;
 let client: Celeriac;
 let workers: Worker[];
 let ran: string[];
 
-beforeAll(async () => {
-  server = await testRedis();
-});
 beforeEach(() => {
   const url = server.freshDb();
   redis = testPort(url);
   settings = { brokerUrl: url, resultBackend: url, workerRevokeExpires: 1, workerRevokesMax: 40 };
-  client = new Celeriac('client', settings);
+  client = autoClose(new Celeriac('client', settings));
   [workers, ran] = [[], []];
 });
-afterEach(async () => {
-  await Promise.all(workers.map((worker) => worker.stop()));
-  await Promise.all([client.close(), redis.close()]);
-});
-afterAll(() => server.stop());
 
 async function start(): Promise<Worker> {
   const app = new Celeriac('test', settings);

@@ -1,17 +1,17 @@
 /** Celery's `rate_limit`: all but a few of the tasks that wait for it stay in their list. */
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { REQUEUE } from '../../../src/broker/holding/scripts.ts';
 import { Celeriac } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import type { Worker } from '../../../src/app/worker.ts';
 import { testPort } from '../../support/channel.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 import { calls, Proxy } from '../../support/proxy.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 import { testWorker } from '../../support/worker.ts';
 
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let redis: RedisPort;
 let proxy: Proxy;
@@ -20,25 +20,18 @@ let worker: Worker;
 let ran: unknown[];
 let lines: string[];
 
-beforeAll(async () => {
-  server = await testRedis();
-});
 beforeEach(async () => {
   url = server.freshDb();
   redis = testPort(url);
   proxy = await Proxy.start(url);
-  client = new Celeriac('client', { brokerUrl: url });
+  client = autoClose(new Celeriac('client', { brokerUrl: url }));
   ran = [];
   lines = [];
   worker = newWorker();
 });
 afterEach(async () => {
   await worker.stop('cold');
-  await client.close();
-  await proxy.close();
-  await redis.close();
 });
-afterAll(() => server.stop());
 
 function newWorker(): Worker {
   const app = new Celeriac('test', { brokerUrl: proxy.url, resultBackend: url });

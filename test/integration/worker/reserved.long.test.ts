@@ -3,34 +3,25 @@
  * Celery does: 8 unacknowledged messages at `-c 2`, so two fewer wait if tasks acknowledge late. With other consumers,
  * it leaves them their share.
  */
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { beforeEach, expect, test } from '@jest/globals';
 import { Celeriac } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { prefetchBytes } from '../../../src/worker/consumer/prefetch-bytes.ts';
 import { testPort } from '../../support/channel.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 import { closedGate } from '../../support/gate.ts';
-import { killLeftovers, startWorker } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { startWorker } from '../../support/processes.ts';
 import { until } from '../../support/until.ts';
 
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let redis: RedisPort;
 let client: Celeriac;
-beforeAll(async () => {
-  server = await testRedis();
-});
 beforeEach(() => {
   url = server.freshDb();
   redis = testPort(url);
-  client = new Celeriac('client', { broker_url: url, result_backend: url });
+  client = autoClose(new Celeriac('client', { broker_url: url, result_backend: url }));
 });
-afterEach(async () => {
-  await killLeftovers();
-  await client.close();
-  await redis.close();
-});
-afterAll(() => server.stop());
 
 const queued = async (): Promise<number> => (await redis.command('LLEN', 'celery')) as number;
 async function reserved(): Promise<string[]> {

@@ -2,27 +2,21 @@
  * A retry finishes before the previous attempt gets the confirmation that it was sent. The retry's outcome is not
  * overwritten.
  */
-import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
 import { Celeriac, JobManager } from '../../../src/index.ts';
-import { killLeftovers, startWorker } from '../../support/processes.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
+import { startWorker } from '../../support/processes.ts';
 import { Proxy } from '../../support/proxy.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
-let redis: TestRedis;
+const redis = useRedis();
 let url: string;
 let app: Celeriac;
 
-beforeAll(async () => {
-  redis = await testRedis();
+beforeAll(() => {
   url = redis.freshDb();
-  app = new Celeriac('client', { brokerUrl: url, resultBackend: url });
-});
-afterEach(killLeftovers);
-afterAll(async () => {
-  await app.close();
-  await redis.stop();
+  app = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
 });
 
 test.each([
@@ -41,5 +35,4 @@ test.each([
   expect(await app.asyncResult(id).state()).toBe('FAILURE');
   if ('headers' in options) expect((await new JobManager(app).getJob(id)).status).toBe('failed');
   expect(await worker.stop()).toBe(0);
-  await proxy.close();
 });

@@ -1,17 +1,17 @@
 /** A revoke removes the message wherever it waits, so the task stays revoked after workers have forgotten its id. */
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { Celeriac, chord } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { deferred, type Deferred } from '../../../src/util/async/deferred.ts';
 import type { Worker } from '../../../src/app/worker.ts';
 import { testPort } from '../../support/channel.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 import { testWorker } from '../../support/worker.ts';
 
 const A_WEEK = 7 * 86_400;
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let redis: RedisPort;
 let client: Celeriac;
@@ -19,21 +19,15 @@ let workers: Worker[];
 let ran: unknown[];
 let release: Deferred<undefined>;
 
-beforeAll(async () => {
-  server = await testRedis();
-});
 beforeEach(() => {
   url = server.freshDb();
   redis = testPort(url);
-  client = new Celeriac('client', { brokerUrl: url, resultBackend: url });
+  client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
   [workers, ran, release] = [[], [], deferred()];
 });
-afterEach(async () => {
+afterEach(() => {
   release.resolve(undefined);
-  await Promise.all(workers.map((worker) => worker.stop()));
-  await Promise.all([client.close(), redis.close()]);
 });
-afterAll(() => server.stop());
 
 async function start(): Promise<Worker> {
   const app = new Celeriac('test', { brokerUrl: url, resultBackend: url });

@@ -1,29 +1,19 @@
 /** The states that the remote command `revoke` stores. A running or finished task keeps its state. */
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { beforeEach, expect, test } from '@jest/globals';
 import { Celeriac } from '../../../src/app/app.ts';
-import { startTestWorker, type TestWorker } from '../../../src/testing/index.ts';
+import { startTestWorker } from '../../../src/testing/index.ts';
 import { deferred } from '../../../src/util/async/deferred.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 
-let redis: TestRedis;
+const redis = useRedis();
 let app: Celeriac;
-let worker: TestWorker | undefined;
 
-beforeAll(async () => {
-  redis = await testRedis();
-});
 beforeEach(() => {
   const url = redis.freshDb();
-  app = new Celeriac('revoked-states', { brokerUrl: url, resultBackend: url });
+  app = autoClose(new Celeriac('revoked-states', { brokerUrl: url, resultBackend: url }));
   app.configure({ logger: keepingLogger([]) });
 });
-afterEach(async () => {
-  await worker?.stop();
-  worker = undefined;
-  await app.close();
-});
-afterAll(() => redis.stop());
 
 const revoke = (id: string): Promise<unknown> => app.control.revoke(id, { reply: true, limit: 1, timeout: 60 });
 
@@ -34,7 +24,7 @@ test('a revoke without terminate does not change the state or result of a runnin
     started.resolve(undefined);
     return end.promise;
   });
-  worker = await startTestWorker(app, {});
+  autoClose(await startTestWorker(app, {}));
   const result = await app.sendTask('tasks.slow');
   await started.promise;
   await revoke(result.id);
@@ -46,7 +36,7 @@ test('a revoke without terminate does not change the state or result of a runnin
 });
 
 test('a revoke stores REVOKED for a task that no worker is running', async () => {
-  worker = await startTestWorker(app, {});
+  autoClose(await startTestWorker(app, {}));
   const result = await app.sendTask('tasks.elsewhere', { queue: 'elsewhere' });
   await revoke(result.id);
   expect(await result.state()).toBe('REVOKED');
@@ -66,7 +56,7 @@ test.each([
     results.push(await task.applyAsync());
   }
   await revokeNow(results[0]?.id as string);
-  worker = await startTestWorker(app, {});
+  autoClose(await startTestWorker(app, {}));
   expect(await results[1]?.get({ timeout: 60 })).toBe(3);
   await expect(results[0]?.get({ timeout: 60 })).rejects.toThrow('revoked');
 });

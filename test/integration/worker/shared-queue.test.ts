@@ -1,46 +1,36 @@
 /** Celeriac workers with different tasks on one queue: each message waits for the one that runs it. */
-import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
+import { expect, test } from '@jest/globals';
 import { join } from 'node:path';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { Celeriac } from '../../../src/index.ts';
 import { testPort } from '../../support/channel.ts';
-import { killLeftovers, startWorker } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
+import { startWorker } from '../../support/processes.ts';
 
 const POOLS = join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'pools.mjs');
 const keys = new BrokerKeys();
-let server: TestRedis;
-beforeAll(async () => {
-  server = await testRedis();
-});
-afterEach(killLeftovers);
-afterAll(() => server.stop());
+const server = useRedis();
 
 test('workers with different tasks share one queue, at every priority and with delayed tasks', async () => {
   const url = server.freshDb();
   const redis = testPort(url);
-  const client = new Celeriac('client', { broker_url: url, result_backend: url });
+  const client = autoClose(new Celeriac('client', { broker_url: url, result_backend: url }));
   const workers = await Promise.all([
     startWorker({ broker: url }, { args: ['-c', '2', '-n', 'one@h'] }),
     startWorker({ broker: url }, { args: ['-c', '2', '-n', 'other@h'], app: POOLS }),
   ]);
-  try {
-    const sent = await Promise.all(
-      Array.from({ length: 60 }, (_item, i) =>
-        client.sendTask<number>(i % 2 === 0 ? 'tasks.add' : 'pools.add', {
-          args: [i, 1],
-          priority: (i % 4) * 3,
-          ...(i % 5 === 0 ? { countdown: 1 } : {}),
-        }),
-      ),
-    );
-    const results = await Promise.all(sent.map((result) => result.get({ timeout: 120 })));
-    expect(results).toEqual(sent.map((_result, i) => i + 1));
-    expect(await Promise.all(workers.map((worker) => worker.stop()))).toEqual([0, 0]);
-    expect(workers[0].output()).not.toContain('pools.add');
-    expect(await redis.command('EXISTS', 'unacked', 'unacked_index', keys.quarantine, keys.parked('celery'))).toBe(0);
-  } finally {
-    await client.close();
-    await redis.close();
-  }
+  const sent = await Promise.all(
+    Array.from({ length: 60 }, (_item, i) =>
+      client.sendTask<number>(i % 2 === 0 ? 'tasks.add' : 'pools.add', {
+        args: [i, 1],
+        priority: (i % 4) * 3,
+        ...(i % 5 === 0 ? { countdown: 1 } : {}),
+      }),
+    ),
+  );
+  const results = await Promise.all(sent.map((result) => result.get({ timeout: 120 })));
+  expect(results).toEqual(sent.map((_result, i) => i + 1));
+  expect(await Promise.all(workers.map((worker) => worker.stop()))).toEqual([0, 0]);
+  expect(workers[0].output()).not.toContain('pools.add');
+  expect(await redis.command('EXISTS', 'unacked', 'unacked_index', keys.quarantine, keys.parked('celery'))).toBe(0);
 });

@@ -1,27 +1,23 @@
 /** Workers that a program starts itself. */
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { beforeEach, expect, test } from '@jest/globals';
 import { Celeriac, startWorker, type StartWorkerOptions } from '../../../src/index.ts';
 import type { Settings } from '../../../src/config/config.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
-import { freePort, testRedis, type TestRedis } from '../../support/redis.ts';
+import { freePort } from '../../support/redis.ts';
 
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let lines: string[];
 let app: Celeriac;
 
-beforeAll(async () => {
-  server = await testRedis();
-});
 beforeEach(() => {
   url = server.freshDb();
   lines = [];
 });
-afterEach(() => app.close());
-afterAll(() => server.stop());
 
 function newApp(settings: Settings = {}): Celeriac {
-  app = new Celeriac('test', { broker_url: url, result_backend: url, ...settings });
+  app = autoClose(new Celeriac('test', { broker_url: url, result_backend: url, ...settings }));
   app.configure({ logger: keepingLogger(lines) });
   app.task('tasks.add', (a: number, b: number) => a + b);
   return app;
@@ -45,17 +41,15 @@ test('startWorker rejects a queue name and handler in place of an app', async ()
 });
 
 test.each([0, 0.5])('startWorker runs tasks with a concurrency of %p', async (concurrency) => {
-  const worker = await startWorker(newApp(), { concurrency });
+  autoClose(await startWorker(newApp(), { concurrency }));
   expect(await (await app.sendTask('tasks.add', { args: [1, 2] })).get({ timeout: 60 })).toBe(3);
-  await worker.stop();
 });
 
 test('startWorker logs the same warnings about settings as `celeriac worker`', async () => {
-  const worker = await startWorker(newApp({ task_routes: { 'tasks.*': { queu: 'a' } } }));
+  autoClose(await startWorker(newApp({ task_routes: { 'tasks.*': { queu: 'a' } } })));
   expect(lines.filter((line) => line.startsWith('WARNING task_routes'))).toEqual([
     expect.stringContaining('a route has no field "queu", did you mean "queue"?'),
   ]);
-  await worker.stop();
 });
 
 test('after startWorker fails, the app still reads results, and does not retry sends forever', async () => {

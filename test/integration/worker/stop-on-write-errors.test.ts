@@ -1,5 +1,5 @@
 /** Stopping a worker while Redis is reachable but rejects writes, like a primary that has lost its replicas. */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { Celeriac } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { deferred } from '../../../src/util/async/deferred.ts';
@@ -15,10 +15,6 @@ let redis: RedisPort;
 beforeAll(async () => {
   server = await startServer();
   redis = testPort(server.url);
-});
-afterAll(async () => {
-  await redis.close();
-  await server.stop();
 });
 
 test('a worker that stops while Redis rejects writes finishes its task, logs the failed cleanup, and disconnects', async () => {
@@ -38,7 +34,7 @@ test('a worker that stops while Redis rejects writes finishes its task, logs the
   await until('it to run', () => told.length > 0);
   await redis.command('CONFIG', 'SET', 'min-replicas-to-write', 1);
   const stopped = worker.stop().then(() => told.push('stopped'));
-  await until('the refusal to be told', () =>
+  await until('the failed cleanup to be logged', () =>
     lines.some((line) => /cannot clean up, .* in Redis: .*NOREPLICAS/u.test(line)),
   );
   gate.resolve(undefined);

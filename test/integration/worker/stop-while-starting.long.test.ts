@@ -2,42 +2,32 @@
  * Calls `stop()` at each await in `start()`. Both promises settle, no connections or keys remain, and no error is
  * logged.
  */
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { beforeEach, expect, test } from '@jest/globals';
+import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Celeriac, signals } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import type { Worker, WorkerOptions } from '../../../src/app/worker.ts';
 import { testPort } from '../../support/channel.ts';
+import { onCleanup, tempFolder, useRedis } from '../../support/fixture.ts';
 import { Proxy } from '../../support/proxy.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
-import { freePort, testRedis, type TestRedis } from '../../support/redis.ts';
+import { freePort } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 import { testWorker } from '../../support/worker.ts';
 
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let redis: RedisPort;
 let proxy: Proxy;
 let lines: string[];
-const disconnects: (() => void)[] = [];
 
-beforeAll(async () => {
-  server = await testRedis();
-});
 beforeEach(async () => {
   url = server.freshDb();
   redis = testPort(url);
   proxy = await Proxy.start(url);
   lines = [];
 });
-afterEach(async () => {
-  for (const disconnect of disconnects.splice(0)) disconnect();
-  await proxy.close();
-  await redis.close();
-});
-afterAll(() => server.stop());
 
 const hung = new Promise<never>(() => undefined);
 
@@ -81,20 +71,17 @@ test('a starting worker can be stopped while Redis refuses any one of its connec
   const clients = async (): Promise<number> =>
     ((await redis.command('CLIENT', 'LIST')) as string).trim().split('\n').length;
   const [, most] = (await redis.command('CONFIG', 'GET', 'maxclients')) as [string, string];
-  try {
-    let hasStarted = false;
-    for (let room = 0; !hasStarted; room += 1) {
-      await until('only this test to be connected', async () => (await clients()) === 1);
-      await redis.command('CONFIG', 'SET', 'maxclients', 1 + room);
-      const worker = newWorker({}, url);
-      const started = worker.start().then(() => lines.push('started'));
-      await until('started, or refused', () => lines.some((line) => /^started|max number of clients/u.test(line)));
-      hasStarted = lines.includes('started');
-      await Promise.all([started, worker.stop()]);
-      lines.length = 0;
-    }
-  } finally {
-    await redis.command('CONFIG', 'SET', 'maxclients', most);
+  onCleanup(() => redis.command('CONFIG', 'SET', 'maxclients', most));
+  let hasStarted = false;
+  for (let room = 0; !hasStarted; room += 1) {
+    await until('only this test to be connected', async () => (await clients()) === 1);
+    await redis.command('CONFIG', 'SET', 'maxclients', 1 + room);
+    const worker = newWorker({}, url);
+    const started = worker.start().then(() => lines.push('started'));
+    await until('started, or refused', () => lines.some((line) => /^started|max number of clients/u.test(line)));
+    hasStarted = lines.includes('started');
+    await Promise.all([started, worker.stop()]);
+    lines.length = 0;
   }
 }, 300_000);
 
@@ -110,7 +97,7 @@ test.each(['workerInit', 'workerProcessInit', 'celerydAfterSetup', 'workerReady'
   'a starting worker stops cleanly while a receiver of the signal %s hangs',
   async (name) => {
     const begun = new Promise<void>((resolve) => {
-      disconnects.push(
+      onCleanup(
         signals[name].connect(() => {
           resolve();
           return hung;
@@ -129,7 +116,7 @@ test.each(['workerInit', 'workerProcessInit', 'celerydAfterSetup', 'workerReady'
 test.each(['threads', 'prefork'] as const)(
   'a starting worker stops cleanly while the children of its %s pool are still loading',
   async (pool) => {
-    const folder = mkdtempSync(join(tmpdir(), 'celeriac-hung-'));
+    const folder = tempFolder();
     const begun = join(folder, 'begun');
     const spec = join(folder, 'app.mjs');
     const source = `import { writeFileSync } from 'node:fs';
@@ -142,7 +129,6 @@ test.each(['threads', 'prefork'] as const)(
     await worker.stop();
     await started;
     await expectNothingLeft();
-    rmSync(folder, { recursive: true });
   },
 );
 

@@ -2,11 +2,11 @@
  * `worker_cancel_long_running_tasks_on_connection_loss`, for a worker that was suspended until its peers took over its
  * tasks.
  */
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { beforeEach, expect, test } from '@jest/globals';
 import { Celeriac } from '../../../src/app/app.ts';
 import { testChannel, type TestChannel } from '../../support/channel.ts';
-import { killLeftovers, startWorker } from '../../support/processes.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
+import { startWorker } from '../../support/processes.ts';
 import { until } from '../../support/until.ts';
 
 const settings = {
@@ -14,27 +14,17 @@ const settings = {
   celeriac_recovery_interval: 0.5,
   worker_cancel_long_running_tasks_on_connection_loss: true,
 };
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let client: Celeriac;
 let other: TestChannel;
 
-beforeAll(async () => {
-  server = await testRedis();
-});
 beforeEach(() => {
   url = server.freshDb();
-  client = new Celeriac('client', { brokerUrl: url, resultBackend: url });
+  client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
   // The lease outlasts any stall, so that the worker cannot take the task back.
   other = testChannel(url, { leaseSeconds: 600 });
 });
-afterEach(async () => {
-  await killLeftovers();
-  await other.channel.stopTaking();
-  await other.channel.leave();
-  await client.close();
-});
-afterAll(() => server.stop());
 
 test.each(['async', 'prefork'])(
   'a worker cancels a task that another worker has taken over, stores no state for it, and keeps running (pool %s)',

@@ -1,5 +1,5 @@
 /** Tasks that have a slot but still wait for Redis to confirm their start, and two tasks with the same id. */
-import { afterAll, afterEach, beforeAll, beforeEach, expect, jest, test } from '@jest/globals';
+import { beforeEach, expect, jest, test } from '@jest/globals';
 import { ACK, REQUEUE_INBOXES } from '../../../src/broker/holding/scripts.ts';
 import { Celeriac } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
@@ -7,13 +7,13 @@ import { Dispatcher } from '../../../src/worker/consumer/dispatcher.ts';
 import type { Worker, WorkerOptions } from '../../../src/app/worker.ts';
 import { deferred, type Deferred } from '../../../src/util/async/deferred.ts';
 import { testPort } from '../../support/channel.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 import { calls, Proxy, type Held } from '../../support/proxy.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 import { testWorker } from '../../support/worker.ts';
 
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let redis: RedisPort;
 let proxy: Proxy;
@@ -23,24 +23,15 @@ let ran: string[];
 /** tasks.gated waits for this. */
 let gate: Deferred<unknown>;
 
-beforeAll(async () => {
-  server = await testRedis();
-});
 beforeEach(async () => {
   url = server.freshDb();
   redis = testPort(url);
   proxy = await Proxy.start(url);
-  client = new Celeriac('client', { brokerUrl: url, resultBackend: url });
+  client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
   lines = [];
   ran = [];
   gate = deferred();
 });
-afterEach(async () => {
-  await client.close();
-  await proxy.close();
-  await redis.close();
-});
-afterAll(() => server.stop());
 
 async function start(
   urls: { broker?: string; backend?: string } = {},

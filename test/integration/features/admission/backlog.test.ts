@@ -2,7 +2,7 @@
  * Flower and autoscalers measure a queue with LLEN. For a queue whose tasks are in wait lists, a mirror list has the
  * backlog's length.
  */
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { beforeEach, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
 import { requeueAbandoned } from '../../../../src/broker/places/abandoned.ts';
 import { Places } from '../../../../src/broker/places/places.ts';
@@ -10,30 +10,22 @@ import { brokerSettings } from '../../../../src/broker/base/settings.ts';
 import { Celeriac } from '../../../../src/index.ts';
 import type { RedisPort } from '../../../../src/redis/base/port.ts';
 import { testChannel, testPort } from '../../../support/channel.ts';
+import { autoClose, useRedis } from '../../../support/fixture.ts';
 import { openLines, stand } from '../../../support/lines.ts';
-import { killLeftovers, startWorker } from '../../../support/processes.ts';
+import { startWorker } from '../../../support/processes.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
-import { testRedis, type TestRedis } from '../../../support/redis.ts';
 import { until } from '../../../support/until.ts';
 
 const keys = new BrokerKeys();
 const backlog = 'celeriac:backlog:celery';
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let redis: RedisPort;
 
-beforeAll(async () => {
-  server = await testRedis();
-});
 beforeEach(async () => {
   url = server.freshDb();
   redis = testPort(url);
   await redis.command('HSET', keys.member('w'), 'node', 'w');
-});
-afterEach(() => redis.close());
-afterAll(async () => {
-  await killLeftovers();
-  await server.stop();
 });
 
 /** Returns the length that monitors see, and the actual number of waiting tasks. */
@@ -50,7 +42,7 @@ async function wait(count: number): Promise<void> {
 }
 
 test("the backlog list's length follows the number of tasks that wait for a limit", async () => {
-  const lines = openLines(url, redis, { shownQueues: ['celery'] });
+  const lines = autoClose(openLines(url, redis, { shownQueues: ['celery'] }));
   for (const key of ['a', 'a', 'a', 'b']) await stand(lines, redis, `${key}${Math.random()}`, `turns:${key}`);
   await lines.idle();
   expect(await lengths()).toEqual([4, 4]);
@@ -59,11 +51,10 @@ test("the backlog list's length follows the number of tasks that wait for a limi
   await wait(12_000);
   await lines.maintain();
   expect(await lengths()).toEqual([12_001, 12_001]);
-  lines.destroy();
 });
 
 test('a queue without a limit gets no backlog list, and a leftover list is deleted once it drains', async () => {
-  const lines = openLines(url, redis);
+  const lines = autoClose(openLines(url, redis));
   await stand(lines, redis, 'waits', 'api');
   await lines.idle();
   await lines.maintain();
@@ -78,13 +69,11 @@ test('a queue without a limit gets no backlog list, and a leftover list is delet
   expect(await channel.hasWaiting()).toBe(true);
   await lines.maintain();
   expect(await channel.hasWaiting()).toBe(false);
-  channel.destroy();
-  lines.destroy();
 });
 
 test('purge and recover empty the backlog list', async () => {
   const settings = brokerSettings(new Celeriac('test', { brokerUrl: url }).config, 'write');
-  const lines = openLines(url, redis, { shownQueues: ['celery'] });
+  const lines = autoClose(openLines(url, redis, { shownQueues: ['celery'] }));
   await wait(700);
   await lines.maintain();
   expect(await new Places(redis, settings).purge(['celery'])).toBe(700);
@@ -94,24 +83,22 @@ test('purge and recover empty the backlog list', async () => {
   expect(await lengths()).toEqual([700, 700]);
   await requeueAbandoned({ redis, settings, logger: keepingLogger(), quarantineMaxLength: 10 });
   expect(await lengths()).toEqual([0, 0]);
-  lines.destroy();
 });
 
 test('waiting tasks still start if the backlog key has the wrong Redis type', async () => {
   await redis.command('SET', backlog, 'mine');
-  const lines = openLines(url, redis, { shownQueues: ['celery'] });
+  const lines = autoClose(openLines(url, redis, { shownQueues: ['celery'] }));
   await stand(lines, redis, 'waits', 'turns:a');
   await lines.idle();
   await lines.maintain();
   expect(await lines.take('w', ['celery'], 1, 1e6)).toHaveLength(1);
   expect(await redis.command('GET', backlog)).toBe('mine');
-  lines.destroy();
 });
 
 test('the backlog length stays correct when the last worker stops or is killed, and activeQueues lists the backlog', async () => {
   const settings = { celeriac_queue_limits: { celery: { fairBy: '0' } } };
   const start = (): ReturnType<typeof startWorker> => startWorker({ broker: url }, { settings, args: ['-c', '1'] });
-  const client = new Celeriac('client', { brokerUrl: url, resultBackend: url });
+  const client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
   const first = await start();
   for (let i = 0; i < 50; i += 1) await client.sendTask('tasks.sleep', { args: [600] });
   await until('all but one to wait', async () => (await redis.command('LLEN', backlog)) === 49);
@@ -126,5 +113,4 @@ test('the backlog length stays correct when the last worker stops or is killed, 
   const [shown, waiting] = await lengths();
   expect(shown).toBe(waiting);
   expect(shown).toBeGreaterThanOrEqual(48);
-  await client.close();
 });

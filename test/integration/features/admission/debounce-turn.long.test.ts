@@ -1,14 +1,14 @@
 /** After `maxWait`, a debounced call takes over the turn of the call that it replaces. Records do not pile up. */
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { CLOSE_DEBOUNCED } from '../../../../src/features/admission/debounce/debounced.ts';
 import { Celeriac, type AsyncResult, type SendOptions } from '../../../../src/index.ts';
 import { ADMIT } from '../../../../src/features/admission/limits/scripts.ts';
 import { ENTER_UNIQUE } from '../../../../src/features/admission/unique/scripts.ts';
 import { deferred, type Deferred } from '../../../../src/util/async/deferred.ts';
 import type { Worker } from '../../../../src/app/worker.ts';
+import { autoClose, useRedis } from '../../../support/fixture.ts';
 import { calls, Proxy } from '../../../support/proxy.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
-import { testRedis, type TestRedis } from '../../../support/redis.ts';
 import { until } from '../../../support/until.ts';
 import { testWorker } from '../../../support/worker.ts';
 
@@ -16,7 +16,7 @@ type Settings = ConstructorParameters<typeof Celeriac>[1];
 
 const OVERDUE = { key: 'k', wait: 0.001, maxWait: 0.001 };
 const FOR_AN_HOUR = { debounce: { key: 'k', wait: 3600 } };
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let proxy: Proxy;
 let client: Celeriac;
@@ -24,21 +24,15 @@ let worker: Worker | undefined;
 let ran: string[];
 let gates: Map<string, Deferred<undefined>>;
 
-beforeAll(async () => {
-  server = await testRedis();
-});
 beforeEach(async () => {
   url = server.freshDb();
   proxy = await Proxy.start(url);
-  client = new Celeriac('client', { brokerUrl: url, resultBackend: url });
+  client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
   [ran, gates, worker] = [[], new Map<string, Deferred<undefined>>(), undefined];
 });
-afterEach(async () => {
+afterEach(() => {
   for (const gate of gates.values()) gate.resolve(undefined);
-  await worker?.stop();
-  await Promise.all([client.close(), proxy.close()]);
 });
-afterAll(() => server.stop());
 
 async function start(concurrency: number, settings: Settings = {}): Promise<void> {
   const app = new Celeriac('test', {

@@ -1,18 +1,18 @@
 /** A debounced call can be replaced wherever it waits, and never by an older call. */
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { Celeriac, type AsyncResult, type SendOptions } from '../../../../src/index.ts';
 import type { RedisPort } from '../../../../src/redis/base/port.ts';
 import { deferred, type Deferred } from '../../../../src/util/async/deferred.ts';
 import type { Worker } from '../../../../src/app/worker.ts';
 import { testPort } from '../../../support/channel.ts';
+import { autoClose, useRedis } from '../../../support/fixture.ts';
 import { Proxy, type Instant } from '../../../support/proxy.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
-import { testRedis, type TestRedis } from '../../../support/redis.ts';
 import { makeDue } from '../../../support/time-passes.ts';
 import { until } from '../../../support/until.ts';
 import { testWorker } from '../../../support/worker.ts';
 
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let redis: RedisPort;
 let client: Celeriac;
@@ -20,13 +20,10 @@ let worker: Worker;
 let ran: string[];
 let release: Deferred<undefined>;
 
-beforeAll(async () => {
-  server = await testRedis();
-});
 beforeEach(async () => {
   url = server.freshDb();
   redis = testPort(url);
-  client = new Celeriac('client', { brokerUrl: url, resultBackend: url });
+  client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
   [ran, release] = [[], deferred()];
   const app = new Celeriac('test', { brokerUrl: url, resultBackend: url });
   app.configure({ logger: keepingLogger() });
@@ -44,12 +41,9 @@ beforeEach(async () => {
   worker = testWorker(app, { nodename: 'w@h' });
   await worker.start();
 });
-afterEach(async () => {
+afterEach(() => {
   release.resolve(undefined);
-  await worker.stop();
-  await Promise.all([client.close(), redis.close()]);
 });
-afterAll(() => server.stop());
 
 function call(task: string, name: string, more: SendOptions = {}, sender = client): Promise<AsyncResult> {
   return sender.sendTask(task, { args: [name, 'key'], debounce: { key: 'k', wait: 0.001 }, ...more });
@@ -146,7 +140,7 @@ test.each<[string, Instant, number]>([
   ['the reply to its write', 'reply', 8],
 ])('a call that is resent after %s was lost does not replace a newer one', async (_what, instant, keyCount) => {
   const proxy = await Proxy.start(url);
-  const slow = new Celeriac('slow', { brokerUrl: proxy.url, resultBackend: url });
+  const slow = autoClose(new Celeriac('slow', { brokerUrl: proxy.url, resultBackend: url }));
   slow.configure({ logger: keepingLogger() });
   await call('plain', 'loads the scripts', FOR_AN_HOUR, slow);
   const holding = proxy.hold(
@@ -162,8 +156,6 @@ test.each<[string, Instant, number]>([
   expect((await old).id).toBe(newer.id);
   await makeDue(redis);
   expect(await newer.get({ timeout: 60 })).toBe('new');
-  await slow.close();
-  await proxy.close();
 });
 
 test('a call that has expired ends as revoked, and the next one is a new task', async () => {

@@ -1,14 +1,14 @@
 /** Of the calls with one debounce key, only the last runs, whichever client sent it. All callers get its result. */
-import { afterAll, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { Celeriac, type AsyncResult } from '../../../../src/index.ts';
 import type { RedisPort } from '../../../../src/redis/base/port.ts';
 import { startTestWorker, type TestWorker } from '../../../../src/testing/index.ts';
 import { testPort } from '../../../support/channel.ts';
-import { testRedis, type TestRedis } from '../../../support/redis.ts';
+import { autoClose, keepForFile, useRedis } from '../../../support/fixture.ts';
 import { makeDue } from '../../../support/time-passes.ts';
 import { until } from '../../../support/until.ts';
 
-let server: TestRedis;
+const server = useRedis();
 let redis: RedisPort;
 let app: Celeriac;
 let other: Celeriac;
@@ -16,10 +16,9 @@ let worker: TestWorker;
 let runs: string[];
 
 beforeAll(async () => {
-  server = await testRedis();
   const url = server.freshDb();
   redis = testPort(url);
-  [app, other] = [1, 2].map(() => new Celeriac('notes', { brokerUrl: url, resultBackend: url })) as [
+  [app, other] = [1, 2].map(() => autoClose(new Celeriac('notes', { brokerUrl: url, resultBackend: url }))) as [
     Celeriac,
     Celeriac,
   ];
@@ -27,15 +26,10 @@ beforeAll(async () => {
     runs.push(note);
     return `${note} is indexed`;
   });
-  worker = await startTestWorker(app);
+  worker = autoClose(await startTestWorker(app));
 });
 beforeEach(() => {
   runs = [];
-});
-afterAll(async () => {
-  await worker.stop();
-  await Promise.all([app.close(), other.close(), redis.close()]);
-  await server.stop();
 });
 
 const index = (client: Celeriac, note: string, debounce: { key: string | number; wait: number; maxWait?: number }) =>
@@ -103,7 +97,7 @@ test('a debounced call replaces a call that a stopping worker has requeued', asy
   expect(await redis.command('LLEN', 'celery')).toBe(1);
   const second = await index(other, 'after the restart', { key: 'restart', wait: 0.01 });
   expect([second.id, await redis.command('LLEN', 'celery')]).toEqual([first.id, 0]);
-  worker = await startTestWorker(app);
+  worker = await keepForFile(async () => autoClose(await startTestWorker(app)));
   expect(await first.get({ timeout: 60 })).toBe('after the restart is indexed');
   expect(runs).toEqual(['after the restart']);
 });

@@ -1,5 +1,5 @@
 /** Limits while Redis is out of memory. Workers must still be able to start and stop, because they drain the queues. */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { Celeriac } from '../../../../src/index.ts';
 import type { RedisPort } from '../../../../src/redis/base/port.ts';
 import { testPort } from '../../../support/channel.ts';
@@ -14,10 +14,6 @@ let redis: RedisPort;
 beforeAll(async () => {
   server = await startServer(['--maxmemory-policy', 'noeviction']);
   redis = testPort(server.url);
-});
-afterAll(async () => {
-  await redis.close();
-  await server.stop();
 });
 
 test('a worker starts and runs limited tasks in order while Redis is out of memory', async () => {

@@ -1,5 +1,5 @@
 /** The limit configuration that workers write to Redis at startup. */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
 import { Celeriac } from '../../../../src/app/app.ts';
 import { inspectLimits } from '../../../../src/features/admission/limits/inspect-limits.ts';
@@ -10,18 +10,14 @@ import {
 } from '../../../../src/features/admission/limits/limit-config.ts';
 import { startTestWorker } from '../../../../src/testing/index.ts';
 import { testPort } from '../../../support/channel.ts';
+import { autoClose, useRedis } from '../../../support/fixture.ts';
 import { openLines, stand } from '../../../support/lines.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
-import { testRedis, type TestRedis } from '../../../support/redis.ts';
 import { until } from '../../../support/until.ts';
 import { admissionKeys } from '../../../../src/features/admission/keys.ts';
 
 const keys = new BrokerKeys();
-let server: TestRedis;
-beforeAll(async () => {
-  server = await testRedis();
-});
-afterAll(() => server.stop());
+const server = useRedis();
 
 const allowance = { concurrency: 5 };
 const given = JSON.stringify(allowance);
@@ -36,7 +32,6 @@ test.each([
   if (before !== undefined) await redis.command('HSET', admissionKeys.limits(keys), 'api', before);
   await declareLimits(redis, keys, new Map([['api', allowance]]));
   expect(await readLimitConfig(redis, keys, 'api')).toEqual({ concurrency, given });
-  await redis.close();
 });
 
 test.each<[string, readonly [string, ...string[]], number]>([
@@ -51,7 +46,7 @@ test.each<[string, readonly [string, ...string[]], number]>([
   await redis.command('HSET', keys.member('w'), 'node', 'w');
   await declareLimits(redis, keys, new Map([['api', { concurrency: 3, interval: 0.0001, tolerance: 1 }]]));
   await redis.command(...damage);
-  const lines = openLines(url, redis);
+  const lines = autoClose(openLines(url, redis));
   let started = 0;
   const answer = (starts: boolean): number => (started += Number(starts));
   for (const field of ['first', 'second', 'third']) await stand(lines, redis, field, 'api', false, '{}', answer);
@@ -59,8 +54,6 @@ test.each<[string, readonly [string, ...string[]], number]>([
   expect(started).toBe(expected);
   expect(await redis.command('ZCARD', keys.waiting('celery'))).toBe(3 - expected);
   expect(Object.keys(await inspectLimits(redis, keys, ['celery'], () => false))).toEqual(['api']);
-  lines.destroy();
-  await redis.close();
 });
 
 test('restoreLimits rewrites missing limits, and keeps runtime changes', async () => {
@@ -77,13 +70,12 @@ test('restoreLimits rewrites missing limits, and keeps runtime changes', async (
   );
   expect(await readLimitConfig(redis, keys, 'lost')).toEqual({ concurrency: 5, given });
   expect(await readLimitConfig(redis, keys, 'changed')).toEqual({ concurrency: 9, given });
-  await redis.close();
 });
 
 test('a running worker restores and enforces its limits after Redis loses its data', async () => {
   const url = server.freshDb();
   const redis = testPort(url);
-  const app = new Celeriac('limited', { brokerUrl: url, resultBackend: url, celeriacLeaseSeconds: 1 });
+  const app = autoClose(new Celeriac('limited', { brokerUrl: url, resultBackend: url, celeriacLeaseSeconds: 1 }));
   app.configure({ logger: keepingLogger() });
   let running = 0;
   const add = app.task('limited', { limits: { concurrency: 1 } }, async () => {
@@ -91,7 +83,7 @@ test('a running worker restores and enforces its limits after Redis loses its da
     await new Promise((resolve) => setImmediate(resolve));
     return running--;
   });
-  const worker = await startTestWorker(app);
+  autoClose(await startTestWorker(app));
   await redis.command('FLUSHDB');
   await until(
     'the limit to be written again',
@@ -99,6 +91,4 @@ test('a running worker restores and enforces its limits after Redis loses its da
   );
   const sent = await Promise.all(Array.from({ length: 20 }, () => add.delay()));
   expect(await Promise.all(sent.map((result) => result.get({ timeout: 60 })))).toEqual(sent.map(() => 1));
-  await worker.stop();
-  await Promise.all([app.close(), redis.close()]);
 });

@@ -1,10 +1,11 @@
 /** The items of `map`, `starmap` and `chunks` obey the limits of their task, and no slot waits for a limit. */
-import { afterAll, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { Redis } from 'ioredis';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Celeriac, chain } from '../../../../src/index.ts';
 import { deferred, type Deferred } from '../../../../src/util/async/deferred.ts';
 import type { Worker } from '../../../../src/app/worker.ts';
+import { autoClose } from '../../../support/fixture.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
 import { ask, startServer, testRedis } from '../../../support/redis.ts';
 import { until } from '../../../support/until.ts';
@@ -30,7 +31,7 @@ async function run(key: string, item: string): Promise<string> {
   return item.toUpperCase();
 }
 
-const app = new Celeriac('maps', { brokerUrl: url, resultBackend: url });
+const app = autoClose(new Celeriac('maps', { brokerUrl: url, resultBackend: url }));
 const single = app.task('single', { limits: { concurrency: 1 } }, run);
 const keyed = app.task('keyed', { limits: { concurrency: 1, by: 'key' } }, run);
 const ordered = app.task('ordered', { limits: { concurrency: 1, by: 'key', keepOrder: true, rate: '100/s' } }, run);
@@ -44,11 +45,6 @@ beforeAll(async () => {
 });
 beforeEach(() => {
   [starts, peak, release] = [[], 0, deferred()];
-});
-afterAll(async () => {
-  await worker.stop();
-  await app.close();
-  await server.stop();
 });
 
 const pairs = (...items: string[]): [string, string][] => items.map((item) => [item.charAt(0), item]);
@@ -131,19 +127,13 @@ test('a map of a keepOrder task gets an ordering position, like a single call', 
 test("an idle worker claims a map's message before it requests the limit's permit", async () => {
   // A new server must first load the script that claims a popped message, so a request for a permit would overtake it.
   const fresh = await startServer();
-  const other = new Celeriac('idle', { brokerUrl: fresh.url, resultBackend: fresh.url });
+  const other = autoClose(new Celeriac('idle', { brokerUrl: fresh.url, resultBackend: fresh.url }));
   other.configure({ logger: keepingLogger() });
   const limited = other.task('limited', { limits: { concurrency: 1 } }, run);
   const idle = testWorker(other, { concurrency: 2 });
-  try {
-    await idle.start();
-    await (await limited.delay('a', 'a1')).get({ timeout: 60 });
-    const clients = async (): Promise<string> => (await ask(fresh.port, '127.0.0.1', [['CLIENT', 'LIST']])).join();
-    await until('the worker to be idle', async () => (await clients()).includes('cmd=blmove'));
-    expect(await (await limited.starmap(pairs('a2')).applyAsync()).get({ timeout: 15 })).toEqual(['A2']);
-  } finally {
-    await idle.stop();
-    await other.close();
-    await fresh.stop();
-  }
+  await idle.start();
+  await (await limited.delay('a', 'a1')).get({ timeout: 60 });
+  const clients = async (): Promise<string> => (await ask(fresh.port, '127.0.0.1', [['CLIENT', 'LIST']])).join();
+  await until('the worker to be idle', async () => (await clients()).includes('cmd=blmove'));
+  expect(await (await limited.starmap(pairs('a2')).applyAsync()).get({ timeout: 15 })).toEqual(['A2']);
 });

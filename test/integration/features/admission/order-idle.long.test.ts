@@ -1,11 +1,12 @@
 /** An idle worker that has ordered or unique tasks receives its other tasks exactly as any worker does. */
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { TAKE } from '../../../../src/broker/fetching/scripts.ts';
 import { Celeriac } from '../../../../src/index.ts';
 import type { RedisPort } from '../../../../src/redis/base/port.ts';
 import type { Worker } from '../../../../src/app/worker.ts';
 import { envelope, testPort } from '../../../support/channel.ts';
 import { TestCluster, type ClusterNode } from '../../../support/cluster.ts';
+import { autoClose } from '../../../support/fixture.ts';
 import { calls, popsFrom, Proxy } from '../../../support/proxy.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
 import { startServer } from '../../../support/redis.ts';
@@ -30,15 +31,10 @@ beforeAll(async () => {
 });
 beforeEach(async () => {
   [redis, proxy] = [testPort(server.url), await Proxy.start(server.url)];
-  client = new Celeriac('client', { brokerUrl: server.url });
+  client = autoClose(new Celeriac('client', { brokerUrl: server.url }));
   [workers, starts, onStart] = [[], [], () => undefined];
   await redis.command('FLUSHALL');
 });
-afterEach(async () => {
-  await Promise.all(workers.map((worker) => worker.stop()));
-  await Promise.all([client.close(), redis.close(), proxy.close()]);
-});
-afterAll(() => server.stop());
 
 /** Waits until each worker blocks on the four lists of its queue. */
 const untilIdle = (): Promise<void> =>
@@ -173,7 +169,9 @@ test('on Redis Cluster, plain and ordered tasks reach an idle worker', async () 
   const cluster = await TestCluster.start(1, 0);
   const [node] = cluster.nodes as [ClusterNode];
   const log: string[] = [];
-  const app = new Celeriac('test', { brokerUrl: node.url, brokerTransportOptions: { global_keyprefix: '{app}' } });
+  const app = autoClose(
+    new Celeriac('test', { brokerUrl: node.url, brokerTransportOptions: { global_keyprefix: '{app}' } }),
+  );
   app.configure({ logger: keepingLogger(log) });
   const note = (label: string): void => void starts.push(label);
   const [plain, ordered] = [
@@ -181,20 +179,14 @@ test('on Redis Cluster, plain and ordered tasks reach an idle worker', async () 
     app.task('ordered', { limits: { concurrency: 1, by: 0, keepOrder: true } }, note),
   ];
   const worker = testWorker(app, { concurrency: 8 });
-  try {
-    await worker.start();
-    await until('the worker to be idle', async () =>
-      String(await node.call('INFO', 'clients')).includes('blocked_clients:4'),
-    );
-    await plain.delay('plain');
-    await until('the plain task to start', () => starts.length === 1);
-    await ordered.applyAsync({ args: ['a'], countdown: 0.1 });
-    for (const key of ['a', 'a', 'b', 'b']) await ordered.delay(key);
-    await until('the ordered tasks to start', () => starts.length === 6);
-    expect(log.filter((line) => /^(ERROR|CRITICAL)|cut short/u.test(line))).toEqual([]);
-  } finally {
-    await worker.stop();
-    await app.close();
-    await cluster.stop();
-  }
+  await worker.start();
+  await until('the worker to be idle', async () =>
+    String(await node.call('INFO', 'clients')).includes('blocked_clients:4'),
+  );
+  await plain.delay('plain');
+  await until('the plain task to start', () => starts.length === 1);
+  await ordered.applyAsync({ args: ['a'], countdown: 0.1 });
+  for (const key of ['a', 'a', 'b', 'b']) await ordered.delay(key);
+  await until('the ordered tasks to start', () => starts.length === 6);
+  expect(log.filter((line) => /^(ERROR|CRITICAL)|cut short/u.test(line))).toEqual([]);
 });

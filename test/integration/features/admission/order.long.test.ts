@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { TAKE } from '../../../../src/broker/fetching/scripts.ts';
 import { DROP_WAIT_LISTS, PARK } from '../../../../src/broker/holding/scripts.ts';
 import { Celeriac, JobManager, type AsyncResult } from '../../../../src/index.ts';
@@ -12,15 +12,15 @@ import type { RedisPort } from '../../../../src/redis/base/port.ts';
 import { deferred, type Deferred } from '../../../../src/util/async/deferred.ts';
 import type { Worker, WorkerOptions } from '../../../../src/app/worker.ts';
 import { testPort } from '../../../support/channel.ts';
+import { autoClose, useRedis } from '../../../support/fixture.ts';
 import { calls, popsFrom, Proxy } from '../../../support/proxy.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
-import { testRedis, type TestRedis } from '../../../support/redis.ts';
 import { until } from '../../../support/until.ts';
 import { testWorker } from '../../../support/worker.ts';
 
 const CLI = join(import.meta.dirname, '..', '..', '..', '..', 'dist', 'cli', 'main.js');
 const limits = { name: 'docs', concurrency: 1, by: 'doc', keepOrder: true };
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let redis: RedisPort;
 let proxy: Proxy;
@@ -29,23 +29,17 @@ let workers: Worker[];
 let starts: string[];
 let gates: Map<string, Deferred<undefined>>;
 
-beforeAll(async () => {
-  server = await testRedis();
-});
 beforeEach(async () => {
   url = server.freshDb();
   [redis, proxy] = [testPort(url), await Proxy.start(url)];
-  client = new Celeriac('client', { brokerUrl: url, resultBackend: url });
+  client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
   [workers, starts] = [[], []];
   gates = new Map();
   for (const { lua } of [ADMIT, PARK, START_WAITING, TAKE]) await redis.command('SCRIPT', 'LOAD', lua);
 });
-afterEach(async () => {
+afterEach(() => {
   for (const gate of gates.values()) gate.resolve(undefined);
-  await Promise.all(workers.map((worker) => worker.stop()));
-  await Promise.all([client.close(), redis.close(), proxy.close()]);
 });
-afterAll(() => server.stop());
 
 async function note(label: string): Promise<void> {
   starts.push(label);
@@ -342,7 +336,7 @@ test.each([
   ['cancelJob', ['job', 'next']],
 ] as const)('a paused keepOrder job blocks later tasks of its key until %s is called', async (action, expected) => {
   await start();
-  const manager = new JobManager(client);
+  const manager = autoClose(new JobManager(client));
   const open = close('job');
   const id = await manager.createJob('job', { args: ['job', 'd'] });
   await untilStarts(1);
@@ -359,7 +353,6 @@ test.each([
   await check();
   await untilStarts(expected.length);
   expect(starts).toEqual(expected);
-  await manager.close();
 });
 
 describe('a keepOrder job that is paused while it waits for its limit', () => {
@@ -370,7 +363,7 @@ describe('a keepOrder job that is paused while it waits for its limit', () => {
   // A manager that does not know the task only withdraws the pause, and sends no new message.
   const managerOf = (app: Celeriac): JobManager => {
     app.task('job', { job: true }, (label: string, doc: string) => [label, doc]);
-    return new JobManager(app);
+    return autoClose(new JobManager(app));
   };
   beforeEach(async () => {
     await start();
@@ -382,7 +375,6 @@ describe('a keepOrder job that is paused while it waits for its limit', () => {
     await untilWaiting(2);
     await manager.pauseJob(id);
   });
-  afterEach(() => manager.close());
 
   test('keeps its position after each resume, and is counted once', async () => {
     for (let resumes = 0; resumes < 2; resumes += 1) {
@@ -403,7 +395,7 @@ describe('a keepOrder job that is paused while it waits for its limit', () => {
 
   test('keeps its position if its turn comes before the resume message arrives', async () => {
     const sent = proxy.hold('command', (command) => String(command).includes('delivery_tag'));
-    const slowClient = new Celeriac('slow', { brokerUrl: proxy.url, resultBackend: url });
+    const slowClient = autoClose(new Celeriac('slow', { brokerUrl: proxy.url, resultBackend: url }));
     const slowManager = managerOf(slowClient);
     const resumed = slowManager.resumeJob(id);
     const late = await sent;
@@ -411,7 +403,6 @@ describe('a keepOrder job that is paused while it waits for its limit', () => {
     await until('the old message to be dropped', async () => starts.length > 1 || (await isRetained(id)));
     late.pass();
     await Promise.all([resumed, untilStarts(3)]);
-    await slowManager.close().finally(() => slowClient.close());
     expect(starts).toEqual(['first', 'job', 'next']);
   });
 

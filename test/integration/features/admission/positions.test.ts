@@ -2,7 +2,7 @@
  * How the scripts assign positions (sequence numbers) to messages, and sort wait lists by them. A message is
  * "unsorted" from its take until its admission, and later ordered messages wait for it. No worker runs.
  */
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { beforeEach, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
 import { repeatable } from '../../../../src/broker/base/once.ts';
 import { Sources } from '../../../../src/broker/base/sources.ts';
@@ -15,18 +15,15 @@ import { declareLimits } from '../../../../src/features/admission/limits/limit-c
 import { ADMIT } from '../../../../src/features/admission/limits/scripts.ts';
 import type { RedisPort } from '../../../../src/redis/base/port.ts';
 import { testPort } from '../../../support/channel.ts';
+import { useRedis } from '../../../support/fixture.ts';
 import { seededRandom } from '../../../support/random.ts';
-import { testRedis, type TestRedis } from '../../../support/redis.ts';
 
 const keys = new BrokerKeys();
 const sources = new Sources(keys, [0], 'round_robin', ['celery']);
-let server: TestRedis;
+const server = useRedis();
 let redis: RedisPort;
 let numbering: Numbering;
 
-beforeAll(async () => {
-  server = await testRedis();
-});
 beforeEach(async () => {
   redis = testPort(server.freshDb());
   await redis.command('HSET', keys.member('w'), 'node', 'w');
@@ -36,8 +33,6 @@ beforeEach(async () => {
   ] as const);
   numbering = new Numbering(redis, keys, sources, { tasks, orderedQueues: new Set(), memorySeconds: 600 });
 });
-afterEach(() => redis.close());
-afterAll(() => server.stop());
 
 const messageOf = (tag: string, headers: object): string =>
   JSON.stringify({ headers, properties: { delivery_tag: tag } });

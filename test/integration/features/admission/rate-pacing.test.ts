@@ -1,5 +1,5 @@
 /** Rate limits are paced by Redis' clock, however irregularly workers request permits. */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
 import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
 import {
@@ -10,18 +10,14 @@ import {
 import type { RedisPort } from '../../../../src/redis/base/port.ts';
 import { parseLimitConfig } from '../../../../src/features/admission/limits/options.ts';
 import { testPort } from '../../../support/channel.ts';
+import { autoClose, useRedis } from '../../../support/fixture.ts';
 import { openLines, stand } from '../../../support/lines.ts';
 import { seededRandom } from '../../../support/random.ts';
-import { testRedis, type TestRedis } from '../../../support/redis.ts';
 import { until } from '../../../support/until.ts';
 import { admissionKeys } from '../../../../src/features/admission/keys.ts';
 
 const keys = new BrokerKeys();
-let server: TestRedis;
-beforeAll(async () => {
-  server = await testRedis();
-});
-afterAll(() => server.stop());
+const server = useRedis();
 
 test('a rate of 10/s lets at most 11 tasks start in any second', async () => {
   const url = server.freshDb();
@@ -29,7 +25,7 @@ test('a rate of 10/s lets at most 11 tasks start in any second', async () => {
   const allowance = parseLimitConfig('limits', { rate: '10/s', concurrency: 1000 });
   await redis.command('HSET', admissionKeys.limits(keys), 'api', JSON.stringify(allowance));
   await redis.command('HSET', keys.member('w'), 'node', 'w');
-  const lines = openLines(url, redis);
+  const lines = autoClose(openLines(url, redis));
   const fields = Array.from({ length: 60 }, (_, i) => `m${i}`);
   for (const field of fields) await stand(lines, redis, field, 'api');
   await lines.idle();
@@ -44,8 +40,6 @@ test('a rate of 10/s lets at most 11 tasks start in any second', async () => {
   const inASecondFrom = (from: number): number => starts.filter((at) => at >= from && at < from + 1).length;
   expect(Math.max(...starts.map(inASecondFrom))).toBeLessThanOrEqual(11);
   expect((starts.at(-1) as number) - (starts[0] as number)).toBeGreaterThan(4.1);
-  lines.destroy();
-  await redis.close();
 });
 
 test('a limit with corrupt configuration admits all tasks, and does not affect other limits', async () => {
@@ -53,14 +47,12 @@ test('a limit with corrupt configuration admits all tasks, and does not affect o
   const redis = testPort(url);
   await redis.command('HSET', admissionKeys.limits(keys), 'whole', '{"concurrency":1}', 'damaged', '{"concurrency":');
   await redis.command('HSET', keys.member('w'), 'node', 'w');
-  const lines = openLines(url, redis);
+  const lines = autoClose(openLines(url, redis));
   for (const limit of ['whole', 'whole', 'damaged', 'damaged']) await stand(lines, redis, randomUUID(), limit);
   await lines.idle();
   const started = [...(await lines.take('w', ['celery'], 100, 1e6)), ...(await lines.take('w', ['celery'], 100, 1e6))];
   expect(started).toHaveLength(3);
   expect(await redis.command('ZCARD', keys.held('w'))).toBe(3);
-  lines.destroy();
-  await redis.close();
 });
 
 const perHour = parseLimitConfig('limits', { rate: '1/h' });
@@ -79,8 +71,8 @@ test.each<[string, readonly string[], (redis: RedisPort) => Promise<unknown>]>([
   const redis = testPort(url);
   await declareLimits(redis, keys, new Map([['api', perHour]]));
   await redis.command('HSET', keys.member('w'), 'node', 'w');
-  const before = openLines(url, redis);
-  const after = openLines(url, redis, { ended });
+  const before = autoClose(openLines(url, redis));
+  const after = autoClose(openLines(url, redis, { ended }));
   for (const key of ['a', 'a', 'a', 'b']) await stand(before, redis, randomUUID(), `api:${key}`);
   await before.idle();
   expect(await before.take('w', ['celery'], 100, 1e6)).toHaveLength(2);
@@ -97,8 +89,6 @@ test.each<[string, readonly string[], (redis: RedisPort) => Promise<unknown>]>([
   // Workers do this periodically, because other workers may still use a limit that was removed.
   await after.maintain();
   await until('the next to start', async () => (await after.take('w', ['celery'], 100, 1e6)).length === 1);
-  for (const lines of [before, after]) lines.destroy();
-  await redis.close();
 });
 
 test('a new task does not overtake a waiting task, even if a permit is free', async () => {
@@ -106,12 +96,10 @@ test('a new task does not overtake a waiting task, even if a permit is free', as
   const redis = testPort(url);
   await declareLimits(redis, keys, new Map([['api', parseLimitConfig('limits', { concurrency: 1 })]]));
   await redis.command('HSET', keys.member('w'), 'node', 'w');
-  const lines = openLines(url, redis);
+  const lines = autoClose(openLines(url, redis));
   await stand(lines, redis, 'first', 'api');
   await lines.idle();
   await stand(lines, redis, 'second', 'api', false);
   await lines.idle();
   expect((await lines.take('w', ['celery'], 100, 1e6)).map(({ field }) => field)).toEqual(['first']);
-  lines.destroy();
-  await redis.close();
 });

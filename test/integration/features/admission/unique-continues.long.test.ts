@@ -1,5 +1,5 @@
 /** Unique tasks that continue (retry, replace, resume) or are repeated (rerun, restart), in every mode. */
-import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
+import { afterEach, beforeAll, describe, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
 import {
   Celeriac,
@@ -14,10 +14,10 @@ import {
 import type { AnySignature } from '../../../../src/canvas/signature.ts';
 import type { PlaceSettings } from '../../../../src/broker/places/place.ts';
 import { Uniques } from '../../../../src/features/admission/unique/uniques.ts';
-import { startTestWorker, type TestWorker } from '../../../../src/testing/index.ts';
+import { startTestWorker } from '../../../../src/testing/index.ts';
 import { deferred, type Deferred } from '../../../../src/util/async/deferred.ts';
+import { autoClose, useRedis } from '../../../support/fixture.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
-import { testRedis, type TestRedis } from '../../../support/redis.ts';
 import { until } from '../../../support/until.ts';
 import { admissionKeys } from '../../../../src/features/admission/keys.ts';
 
@@ -25,10 +25,9 @@ const MODES = ['skip', 'join', 'after'] as const;
 const UNTILS = ['done', 'started'] as const;
 const keys = new BrokerKeys();
 
-let server: TestRedis;
+const server = useRedis();
 let app: Celeriac;
 let manager: JobManager;
-let worker: TestWorker;
 let runs: string[] = [];
 const gates = new Map<string, Deferred<undefined>>();
 /** The action that a run performs after its gate opens, keyed by its note. Each action is used once. */
@@ -45,11 +44,10 @@ async function work(task: TaskContext, _key: string, note: string): Promise<unkn
 }
 
 beforeAll(async () => {
-  server = await testRedis();
   const url = server.freshDb();
-  app = new Celeriac('unique', { brokerUrl: url, resultBackend: url });
+  app = autoClose(new Celeriac('unique', { brokerUrl: url, resultBackend: url }));
   app.configure({ logger: keepingLogger([]) });
-  manager = new JobManager(app);
+  manager = autoClose(new JobManager(app));
   const options = { bind: true, params: ['key', 'note'] } as const;
   for (const onDuplicate of MODES) {
     for (const end of UNTILS) {
@@ -62,7 +60,7 @@ beforeAll(async () => {
   app.task('after.ordered', { ...options, limits, unique: { by: 'key', onDuplicate: 'after' } }, work);
   app.task('plain', options, work);
   app.task('echo', (value: unknown) => value);
-  worker = await startTestWorker(app, { concurrency: 10 });
+  autoClose(await startTestWorker(app, { concurrency: 10 }));
   key = 'first';
 });
 afterEach(async () => {
@@ -74,12 +72,6 @@ afterEach(async () => {
   gates.clear();
   actions.clear();
   [runs, key] = [[], `${key}+`];
-});
-afterAll(async () => {
-  await worker.stop();
-  await manager.close();
-  await app.close();
-  await server.stop();
 });
 
 const call = (task: string, note: string, ownKey = key) =>
@@ -649,7 +641,9 @@ test.each(['after.done', 'after.ordered'])(
   'a unique call with a future ETA does not supersede a call that was sent later (task %s)',
   async (task) => {
     // Like Python, this sender does not know the task's options, so its messages have no send time.
-    const sender = new Celeriac('sender', { brokerUrl: app.config.brokerUrl, resultBackend: app.config.resultBackend });
+    const sender = autoClose(
+      new Celeriac('sender', { brokerUrl: app.config.brokerUrl, resultBackend: app.config.resultBackend }),
+    );
     await sender.control.pauseQueue('celery', { timeout: 60 });
     const older = await sender.sendTask(task, { args: [key, 'older'], countdown: 3600 });
     const newer = await sender.sendTask(task, { args: [key, 'newer'] });
@@ -657,7 +651,6 @@ test.each(['after.done', 'after.ordered'])(
     await until('the newer call to wait', async () => (await sender.why(newer.id)).waitsFor?.kind === 'unique');
     await older.revoke();
     expect(await outcome(newer)).toBe('newer');
-    await sender.close();
   },
 );
 

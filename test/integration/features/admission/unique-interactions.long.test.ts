@@ -1,26 +1,25 @@
 /** The option `unique` together with retries, revokes, time limits, dead letters, chords and jobs, on one real worker. */
-import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
+import { afterEach, beforeAll, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
 import { Celeriac, chord, group, JobManager, type AsyncResult } from '../../../../src/index.ts';
 import { changeCrashes, addCrash } from '../../../../src/protocol/crashes.ts';
 import type { RedisPort } from '../../../../src/redis/base/port.ts';
-import { startTestWorker, type TestWorker } from '../../../../src/testing/index.ts';
+import { startTestWorker } from '../../../../src/testing/index.ts';
 import { deferred } from '../../../../src/util/async/deferred.ts';
 import { testPort } from '../../../support/channel.ts';
-import { testRedis, type TestRedis } from '../../../support/redis.ts';
+import { autoClose, useRedis } from '../../../support/fixture.ts';
 import { makeDue } from '../../../support/time-passes.ts';
 import { until } from '../../../support/until.ts';
 import { admissionKeys } from '../../../../src/features/admission/keys.ts';
 
 const MODES = ['skip', 'join', 'after'] as const;
 const keys = new BrokerKeys();
-let server: TestRedis;
+const server = useRedis();
 let redis: RedisPort;
 let app: Celeriac;
 /** Does not know the tasks' options, like a Python program. */
 let stranger: Celeriac;
 let manager: JobManager;
-let worker: TestWorker;
 let runs: string[] = [];
 /** A run whose note begins with "slow" ends when this resolves. */
 let gate = deferred<undefined>();
@@ -32,12 +31,11 @@ async function work(note: string): Promise<string> {
 }
 
 beforeAll(async () => {
-  server = await testRedis();
   const url = server.freshDb();
   redis = testPort(url);
-  app = new Celeriac('unique', { brokerUrl: url, resultBackend: url });
-  stranger = new Celeriac('stranger', { brokerUrl: url, resultBackend: url });
-  manager = new JobManager(app);
+  app = autoClose(new Celeriac('unique', { brokerUrl: url, resultBackend: url }));
+  stranger = autoClose(new Celeriac('stranger', { brokerUrl: url, resultBackend: url }));
+  manager = autoClose(new JobManager(app));
   for (const onDuplicate of MODES) {
     const options = { bind: true, unique: { by: '0', onDuplicate }, deadLetterQueue: 'failed' } as const;
     app.task(onDuplicate, options, (task, _key: string, note: string, moveTo: string | null = null) => {
@@ -53,7 +51,7 @@ beforeAll(async () => {
     });
   }
   app.task('all', (notes: string[]) => notes);
-  worker = await startTestWorker(app, { concurrency: 10 });
+  autoClose(await startTestWorker(app, { concurrency: 10 }));
 });
 afterEach(async () => {
   gate.resolve(undefined);
@@ -62,12 +60,6 @@ afterEach(async () => {
     return left.length === 0 && (await redis.command('EXISTS', admissionKeys.uniques(keys), keys.unacked)) === 0;
   });
   [runs, gate] = [[], deferred()];
-});
-afterAll(async () => {
-  await worker.stop();
-  await manager.close();
-  await Promise.all([app.close(), stranger.close(), redis.close()]);
-  await server.stop();
 });
 
 const send = (task: string, key: string, note: string, options = {}): Promise<AsyncResult<string>> =>

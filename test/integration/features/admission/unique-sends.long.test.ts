@@ -1,16 +1,16 @@
 /**
  * A unique task holds its key from the moment it is sent, in any queue. A message that no longer exists holds no key.
  */
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { beforeEach, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
 import { Celeriac, group, type AsyncResult } from '../../../../src/index.ts';
 import { SEND_UNIQUE } from '../../../../src/features/admission/unique/scripts.ts';
 import { Uniques } from '../../../../src/features/admission/unique/uniques.ts';
 import type { RedisPort } from '../../../../src/redis/base/port.ts';
-import { startTestWorker, type TestWorker } from '../../../../src/testing/index.ts';
+import { startTestWorker } from '../../../../src/testing/index.ts';
 import { testPort } from '../../../support/channel.ts';
+import { autoClose, useRedis } from '../../../support/fixture.ts';
 import { calls, Proxy } from '../../../support/proxy.ts';
-import { testRedis, type TestRedis } from '../../../support/redis.ts';
 import { until } from '../../../support/until.ts';
 import { admissionKeys } from '../../../../src/features/admission/keys.ts';
 
@@ -25,31 +25,21 @@ const KINDS = {
   'after.started': [null, 2],
 } as const;
 
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let redis: RedisPort;
 let client: Celeriac;
-let workers: TestWorker[];
 
-beforeAll(async () => {
-  server = await testRedis();
-});
 beforeEach(async () => {
   url = server.freshDb();
   redis = testPort(url);
   client = app();
-  workers = [];
   // Simulate a worker that consumes this queue but is too busy to take its messages.
   await redis.command('ZADD', keys.consumers('slow'), 1e11, 'busy');
 });
-afterEach(async () => {
-  await Promise.all(workers.map((worker) => worker.stop()));
-  await Promise.all([client.close(), redis.close()]);
-});
-afterAll(() => server.stop());
 
 function app(name = 'unique'): Celeriac {
-  const made = new Celeriac(name, { brokerUrl: url, resultBackend: url });
+  const made = autoClose(new Celeriac(name, { brokerUrl: url, resultBackend: url }));
   for (const kind of Object.keys(KINDS)) {
     const [onDuplicate, end] = kind.split('.') as ['skip', 'done'];
     const unique = { by: 'key', until: end, onDuplicate };
@@ -59,7 +49,7 @@ function app(name = 'unique'): Celeriac {
 }
 
 async function startWorker(queue: string): Promise<void> {
-  workers.push(await startTestWorker(app(), { queues: [queue], hostname: `${queue}@%h` }));
+  autoClose(await startTestWorker(app(), { queues: [queue], hostname: `${queue}@%h` }));
 }
 
 const send = (queue: string, write: number, key: unknown = 'a', kind = 'skip.done', options = {}) =>
@@ -111,14 +101,13 @@ test('a sweep deletes the unique keys of purged messages', async () => {
 });
 
 test('a duplicate is detected even if its sender, like Python, does not know the unique option', async () => {
-  const other = new Celeriac('other', { brokerUrl: url, resultBackend: url });
+  const other = autoClose(new Celeriac('other', { brokerUrl: url, resultBackend: url }));
   const first = await send('slow', 1);
   const second = await other.sendTask<number>('skip.done', { kwargs: { key: 'a', write: 2 }, queue: 'fast' });
   await startWorker('fast');
   expect(await outcome(second)).toBeNull();
   await startWorker('slow');
   expect(await outcome(first)).toBe(1);
-  await other.close();
 });
 
 test('a call loses its unique key if it is purged, revoked, expired, or in a queue without consumers', async () => {
@@ -187,7 +176,7 @@ test('unique keys work with date arguments, msgpack, compression and large messa
 
 test("with 'after', a call that is sent again after a lost reply does not replace a newer one", async () => {
   const proxy = await Proxy.start(url);
-  const far = new Celeriac('far', { brokerUrl: proxy.url, resultBackend: url });
+  const far = autoClose(new Celeriac('far', { brokerUrl: proxy.url, resultBackend: url }));
   far.task('after.done', { unique: { by: 'key', onDuplicate: 'after' } }, (key: string, _write: number) => key);
   await send('celery', 1, 'a', 'after.done');
   const sending = proxy.hold('reply', calls(SEND_UNIQUE));
@@ -198,22 +187,28 @@ test("with 'after', a call that is sent again after a lost reply does not replac
   await older;
   await startWorker('celery');
   expect(await outcome(newer)).toBe(3);
-  await far.close();
-  await proxy.close();
 });
 
 test('the expired record of a waiting call is deleted, even if other calls still wait for its unique key', async () => {
-  const save = `redis.call('HSET', KEYS[1], ARGV[1], cmsgpack.pack({ tag = ARGV[1], queue = 'celery', since = 1 }))`;
-  for (const tag of ['purged', 'waits'])
-    await redis.command('EVAL', save, 1, admissionKeys.waitingUnique(keys, 'k'), tag);
-  await redis.command('SET', admissionKeys.awaitedUnique(keys, 'waits'), 'k');
-  await new Uniques(redis, { keys, prioritySteps: [0] }).wake('k');
+  const uniques = new Uniques(redis, { keys, prioritySteps: [0] });
+  const sentAt = String(Date.now() / 1000 - 2 * 86_400);
+  const call = { key: 'k', queue: 'celery', instance: 'w', onDuplicate: 'join', isUntilStarted: false } as const;
+  await redis.command('ZADD', keys.members, 1e11, 'w');
+  for (const id of ['holder', 'purged', 'waits']) {
+    await redis.command('HSET', keys.unacked, id, '[]');
+    await redis.command('ZADD', keys.unackedIndex, 1, id);
+    await uniques.enter({ ...call, id, tag: id, sentAt });
+  }
+  expect(await redis.command('HLEN', admissionKeys.waitingUnique(keys, 'k'))).toBe(2);
+  // This key expires a day after a worker last checked the call.
+  await redis.command('DEL', admissionKeys.awaitedUnique(keys, 'purged'));
+  await uniques.wake('k');
   expect(await redis.command('HKEYS', admissionKeys.waitingUnique(keys, 'k'))).toEqual(['waits']);
 });
 
 test('a unique call is queued once after a lost reply, and a send that Redis rejects takes no key', async () => {
   const proxy = await Proxy.start(url);
-  const far = new Celeriac('far', { brokerUrl: proxy.url, resultBackend: 'disabled' });
+  const far = autoClose(new Celeriac('far', { brokerUrl: proxy.url, resultBackend: 'disabled' }));
   const task = far.task('skip.done', { unique: { by: 'key' } }, (key: string) => key);
   const losing = proxy.lose('reply', calls(SEND_UNIQUE));
   await task.delay('a');
@@ -232,8 +227,6 @@ test('a unique call is queued once after a lost reply, and a send that Redis rej
   expect(sent.map(({ status }) => status)).toEqual(['fulfilled', 'rejected', 'fulfilled']);
   expect(await redis.command('LLEN', 'celery')).toBe(3);
   expect(await redis.command('HLEN', admissionKeys.uniques(keys))).toBe(3);
-  await far.close();
-  await proxy.close();
 });
 
 test('sending 1,000 unique calls at once takes fewer than 12 script calls', async () => {

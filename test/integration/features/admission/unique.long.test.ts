@@ -1,7 +1,7 @@
 /**
  * Unique keys under worker crashes, lost replies and purges. A simulated broker runs the real scripts in a real Redis.
  */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
 import type { EnteringCall, UniqueCall } from '../../../../src/features/admission/unique/scripts.ts';
 import type { OnDuplicate } from '../../../../src/tasks/options/feature-types.ts';
@@ -9,18 +9,14 @@ import { uniqueSends, type UniqueSends } from '../../../../src/features/admissio
 import { blockerOf, takenKeys, Uniques } from '../../../../src/features/admission/unique/uniques.ts';
 import type { RedisPort } from '../../../../src/redis/base/port.ts';
 import { testPort } from '../../../support/channel.ts';
+import { useRedis } from '../../../support/fixture.ts';
 import { seededRandom } from '../../../support/random.ts';
-import { testRedis, type TestRedis } from '../../../support/redis.ts';
 import { until } from '../../../support/until.ts';
 import { admissionKeys } from '../../../../src/features/admission/keys.ts';
 
 const keys = new BrokerKeys();
 const settings = { keys, prioritySteps: [0] };
-let server: TestRedis;
-beforeAll(async () => {
-  server = await testRedis();
-});
-afterAll(() => server.stop());
+const server = useRedis();
 
 type Place = 'queue' | 'waiting' | 'reserved' | 'running' | 'ran' | 'duplicate' | 'purged' | 'lost';
 const ENDS: ReadonlySet<Place> = new Set(['ran', 'duplicate', 'purged', 'lost']);
@@ -321,7 +317,6 @@ test.each([3, 10])(
     );
     await Promise.all(Array.from({ length: 8 }, () => work(() => last.every(({ place }) => ENDS.has(place)))));
     expect(last.filter(({ place }) => place !== 'ran' && place !== 'purged')).toEqual([]);
-    await redis.close();
   },
 );
 
@@ -344,7 +339,6 @@ test('a corrupt unique key in Redis does not prevent other tasks from starting',
   expect(damaged).toEqual({ status: 'fulfilled', value: { kind: 'run' } });
   expect(taken.status).toBe('rejected');
   expect(other).toEqual({ status: 'fulfilled', value: { kind: 'run' } });
-  await redis.close();
 });
 
 /** Returns helpers for calls with one key, each received by a different live worker. */
@@ -372,7 +366,6 @@ test("with onDuplicate 'after', only the last of several concurrent calls keeps 
   const sentAt = String(Date.now() / 1000 + 60);
   await Promise.all(['d', 'e'].map((id) => enter(id, { sentAt })));
   expect(await Promise.all(['d', 'e'].map((id) => enter(id, { sentAt })))).toEqual(['duplicate', 'wait']);
-  await redis.close();
 });
 
 test("with onDuplicate 'after', calls with the same id keep their order, and a superseded one stores no result", async () => {
@@ -381,7 +374,6 @@ test("with onDuplicate 'after', calls with the same id keep their order, and a s
   const answers = [];
   for (const tag of ['1', '2', '3', '2', '3']) answers.push(await enter('same', { tag }));
   expect(answers).toEqual(['run', 'wait', 'wait', 'copy', 'wait']);
-  await redis.close();
 });
 
 test("with onDuplicate 'after', queue order decides which call is newest, regardless of which is checked first", async () => {
@@ -403,7 +395,6 @@ test("with onDuplicate 'after', queue order decides which call is newest, regard
   expect(await enter('rerun', { ...from(8), origin: 'rerun' })).toBe('run');
   await uniques.release({ ...call('rerun'), run: 'ended', storesOutcome: true });
   expect([await enter('e', from(5)), await enter('g', from(7))]).toEqual(['duplicate', 'run']);
-  await redis.close();
 });
 
 test('a call that is about to wait for a unique key does not miss an earlier wake-up', async () => {
@@ -416,7 +407,6 @@ test('a call that is about to wait for a unique key does not miss an earlier wak
   for (const key of [keys.parked('celery'), keys.unackedIndex]) await redis.command('ZADD', key, 1e11, 'b');
   expect(await uniques.parked(call('b'))).toEqual({ isWoken: true });
   expect(Number(await redis.command('ZSCORE', keys.parked('celery'), 'b'))).toBeLessThan(1e10);
-  await redis.close();
 });
 
 test("with until 'started', a joined call waits for the run that it joined, and runs itself if that run is lost", async () => {
@@ -451,7 +441,6 @@ test("with until 'started', a joined call waits for the run that it joined, and 
   await uniques.sweep(false);
   expect(await redis.command('KEYS', `${keys.own}*-unique:*`)).toEqual([]);
   expect(await redis.command('HLEN', admissionKeys.uniques(keys))).toBe(0);
-  await redis.close();
 });
 
 test.each([

@@ -1,26 +1,23 @@
 /** An ordered message that ends between its take and its admission does not hold up the queue's other ordered tasks. */
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { beforeEach, expect, test } from '@jest/globals';
 import { Celeriac, type AsyncResult, type SendOptions } from '../../../../src/index.ts';
 import { ADMIT } from '../../../../src/features/admission/limits/scripts.ts';
 import type { Worker } from '../../../../src/app/worker.ts';
+import { autoClose, useRedis } from '../../../support/fixture.ts';
 import { calls, Proxy } from '../../../support/proxy.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
-import { testRedis, type TestRedis } from '../../../support/redis.ts';
 import { testWorker } from '../../../support/worker.ts';
 
 const UNSORTED = 'celeriac:unsorted:celery';
-let server: TestRedis;
+const server = useRedis();
 let proxy: Proxy;
 let client: Celeriac;
 let worker: Worker;
 
-beforeAll(async () => {
-  server = await testRedis();
-});
 beforeEach(async () => {
   const url = server.freshDb();
   proxy = await Proxy.start(url);
-  client = new Celeriac('client', { brokerUrl: url, resultBackend: url });
+  client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
   // The periodic maintenance would delete the record too.
   const app = new Celeriac('test', { brokerUrl: proxy.url, resultBackend: url, celeriacRecoveryInterval: 3600 });
   app.configure({ logger: keepingLogger() });
@@ -29,11 +26,6 @@ beforeEach(async () => {
   await worker.start();
   await (await change('first')).get({ timeout: 60 });
 });
-afterEach(async () => {
-  await worker.stop();
-  await Promise.all([client.close(), proxy.close()]);
-});
-afterAll(() => server.stop());
 
 const change = (doc: string, more: SendOptions = {}): Promise<AsyncResult> =>
   client.sendTask('change', { args: [doc], ...more });

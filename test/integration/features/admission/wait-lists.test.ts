@@ -1,5 +1,5 @@
 /** The order in which wait lists release messages, and the cost of a message that does not run. */
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
+import { beforeEach, describe, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
 import { Places } from '../../../../src/broker/places/places.ts';
 import { inspectLimits } from '../../../../src/features/admission/limits/inspect-limits.ts';
@@ -8,38 +8,27 @@ import type { WaitLists, WaitListsOptions } from '../../../../src/features/admis
 import type { RedisPort } from '../../../../src/redis/base/port.ts';
 import { parseLimitConfig } from '../../../../src/features/admission/limits/options.ts';
 import { testPort } from '../../../support/channel.ts';
+import { autoClose, useRedis } from '../../../support/fixture.ts';
 import { openLines, stand } from '../../../support/lines.ts';
 import { seededRandom } from '../../../support/random.ts';
-import { testRedis, type TestRedis } from '../../../support/redis.ts';
 import { until } from '../../../support/until.ts';
 import { admissionKeys } from '../../../../src/features/admission/keys.ts';
 
 const keys = new BrokerKeys();
 const RAN = { hasRun: true, comesAgain: false };
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let redis: RedisPort;
-let opened: WaitLists[];
 
-beforeAll(async () => {
-  server = await testRedis();
-});
 beforeEach(async () => {
   url = server.freshDb();
   redis = testPort(url);
-  opened = [];
   await redis.command('HSET', keys.member('w'), 'node', 'w');
 });
-afterEach(async () => {
-  for (const lines of opened) lines.destroy();
-  await redis.close();
-});
-afterAll(() => server.stop());
 
 async function open(limits: Record<string, LimitConfig>, options: Partial<WaitListsOptions> = {}): Promise<WaitLists> {
   await declareLimits(redis, keys, new Map(Object.entries(limits)));
-  opened.push(openLines(url, redis, options));
-  return opened.at(-1) as WaitLists;
+  return autoClose(openLines(url, redis, options));
 }
 
 const take = (lines: WaitLists) => lines.take('w', ['celery'], 100, 1e6);

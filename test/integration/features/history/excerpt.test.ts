@@ -1,25 +1,22 @@
 /** `why` reads an excerpt of the history, so that a program that calls it keeps no copy of all tasks. */
-import { afterAll, afterEach, beforeAll, beforeEach, expect, jest, test } from '@jest/globals';
+import { beforeEach, expect, jest, test } from '@jest/globals';
 import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
 import { encodeBatch, type Batch } from '../../../../src/features/history/batch.ts';
 import { storeFailure } from '../../../../src/features/history/failures.ts';
 import { HistoryKeys } from '../../../../src/features/history/keys.ts';
 import { Celeriac } from '../../../../src/index.ts';
-import { testRedis, type TestRedis } from '../../../support/redis.ts';
+import { autoClose, useRedis } from '../../../support/fixture.ts';
 
 const keys = new HistoryKeys(new BrokerKeys());
 const now = Date.now();
-let server: TestRedis;
+const server = useRedis();
 let app: Celeriac;
 
 const record = (batch: Partial<Batch>): Promise<unknown> =>
   app.broker.command('XADD', keys.events, '*', 'tasks', 0, 'batch', encodeBatch(batch));
 
-beforeAll(async () => {
-  server = await testRedis();
-});
 beforeEach(async () => {
-  app = new Celeriac('shop', { brokerUrl: server.freshDb() });
+  app = autoClose(new Celeriac('shop', { brokerUrl: server.freshDb() }));
   await record({
     changes: [
       ['mail', 'RECEIVED', now, 'w', { name: 'mails.send' }],
@@ -36,8 +33,6 @@ beforeEach(async () => {
   for (const id of ['kept', 'kept too'])
     await storeFailure(app.broker, keys, { seconds: 600, tasks: 10, bytes: 100_000 }, { id, facts, message: '{}' });
 });
-afterEach(() => app.close());
-afterAll(() => server.stop());
 
 test('a history excerpt contains the requested task, the tasks that refer to it, and the recording gaps', async () => {
   const [mail, kept, body] = await Promise.all(['mail', 'kept', 'body'].map((id) => app.history.pastAbout(id)()));

@@ -1,5 +1,5 @@
 /** The history with real workers and managers: stored data, retention limits, and reruns of failed tasks. */
-import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
+import { describe, expect, test } from '@jest/globals';
 import express from 'express';
 import { execFile } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
@@ -15,25 +15,16 @@ import { HistoryKeys } from '../../../../src/features/history/keys.ts';
 import { Recorder } from '../../../../src/features/history/recorder.ts';
 import { ORIGINAL_KEYWORD } from '../../../../src/protocol/job-message.ts';
 import { startTestWorker } from '../../../../src/testing/index.ts';
-import { API_KEYS, keyOf, startJobApi, type JobApi } from '../../../support/job-api.ts';
+import { autoClose, onCleanup, useRedis } from '../../../support/fixture.ts';
+import { API_KEYS, keyOf, startJobApi } from '../../../support/job-api.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
-import { testRedis, type TestRedis } from '../../../support/redis.ts';
 import { until } from '../../../support/until.ts';
 
-let server: TestRedis;
-const closers: (() => Promise<unknown>)[] = [];
-
-beforeAll(async () => {
-  server = await testRedis();
-});
-afterEach(async () => {
-  for (const close of closers.splice(0).reverse()) await close();
-});
-afterAll(() => server.stop());
+const server = useRedis();
 
 async function shop(settings: Settings = {}, error = 'declined') {
   const url = server.freshDb();
-  const app = new Celeriac('shop', { brokerUrl: url, resultBackend: url, ...settings });
+  const app = autoClose(new Celeriac('shop', { brokerUrl: url, resultBackend: url, ...settings }));
   app.configure({ logger: keepingLogger([]) });
   const state = { isMended: false, runs: 0 };
   const work = (order: unknown, password = ''): unknown => {
@@ -49,23 +40,13 @@ async function shop(settings: Settings = {}, error = 'declined') {
     job: app.task('job', { params, job: true }, work),
     echo: app.task('echo', (value: unknown) => value),
   };
-  const worker = await startTestWorker(app);
-  closers.push(
-    () => app.close(),
-    () => worker.stop(),
-  );
+  autoClose(await startTestWorker(app));
   const fail = async (name: keyof typeof tasks, order: unknown, kwargs = {}): Promise<string> => {
     const { id } = await app.sendTask(name, { args: [order], kwargs });
     await until('the failure to be kept', async () => (await app.history.get(id))?.state === 'FAILURE');
     return id;
   };
   return { app, url, state, tasks, fail, result: (id: string) => app.asyncResult(id).get({ timeout: 60 }) };
-}
-
-async function manager(url: string, settings = {}): Promise<JobApi> {
-  const api = await startJobApi(url, settings);
-  closers.push(() => api.stop());
-  return api;
 }
 
 describe('the task history without a manager', () => {
@@ -108,7 +89,7 @@ describe('the task history without a manager', () => {
       await app.broker.command('HSET', 'celeriac:failed', `f:${ids[at]}`, text);
     await app.broker.command('HSET', 'celeriac:failed', `m:${ids[4]}`, 'no message');
 
-    const api = await manager(url);
+    const api = await startJobApi(url);
     const { body } = await api.ask(keyOf('root'), 'GET', '/history/tasks?search=charge');
     expect((body['tasks'] as { id: string }[]).map(({ id }) => id).sort()).toEqual(ids.slice(3).sort());
     expect((await api.ask(keyOf('root'), 'GET', '/history/error-groups')).status).toBe(200);
@@ -133,8 +114,7 @@ describe('the task history without a manager', () => {
   test('a rerun from an extended result sets the task to PENDING only if its message was sent', async () => {
     const { app, url, result } = await shop({ resultExtended: true, celeriacKeepFailed: false });
     // Like an operator's command, this client does not have the workers' settings.
-    const client = new Celeriac('client', { brokerUrl: url, resultBackend: url });
-    closers.push(() => client.close());
+    const client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
     const { id } = await app.sendTask('charge', { args: [7] });
     await expect(result(id)).rejects.toThrow('declined');
     const key = `celery-task-meta-${id}`;
@@ -263,9 +243,9 @@ describe('the task history with managers', () => {
   test('two managers count each task once, and a failover between them is recorded as a gap', async () => {
     const world = await shop(withEvents);
     const { app, url, tasks } = world;
-    const first = await manager(url);
+    const first = await startJobApi(url);
     await whenRecorded(world);
-    await manager(url);
+    await startJobApi(url);
     const countsEachOnce = async (value: string): Promise<void> => {
       const before = await succeeded(app);
       await Promise.all(Array.from({ length: 50 }, () => tasks.echo.delay(value)));
@@ -307,7 +287,7 @@ describe('the task history with managers', () => {
         ),
     });
     recorder.start();
-    closers.push(() => recorder.stop());
+    autoClose(recorder);
     await until('a gap', async () => (await app.history.coverage()).gaps.length > 0);
     expect((await app.history.coverage()).gaps).toMatchObject([{ fromMs: 1000, reason: 'no-recorder' }]);
   });
@@ -315,7 +295,7 @@ describe('the task history with managers', () => {
   test('events are bounded in bytes, and hidden arguments are neither stored nor found', async () => {
     const world = await shop(withEvents);
     const { app, url, tasks } = world;
-    await manager(url, { celeriacHistoryMaxBytes: 1500, celeriacHideArguments: true });
+    await startJobApi(url, { celeriacHistoryMaxBytes: 1500, celeriacHideArguments: true });
     await whenRecorded(world);
     const ids = [];
     for (let round = 0; round < 4; round += 1) {
@@ -333,7 +313,7 @@ describe('the task history with managers', () => {
 
   test('a purge over HTTP fails the rest of a chain, as the command does', async () => {
     const { url, tasks, result } = await shop();
-    const api = await manager(url);
+    const api = await startJobApi(url);
     const { id } = await chain(tasks.echo.s(1).set({ queue: 'idle' }), tasks.echo.s()).applyAsync();
     await api.app.broker.command('SADD', '_kombu.binding.idle', 'idle\x06\x16\x06\x16idle');
     expect((await api.ask(keyOf('root'), 'POST', '/cluster/queues/idle/purge', {})).status).toBe(200);
@@ -344,7 +324,7 @@ describe('the task history with managers', () => {
     const { app } = await shop({ celeriacManagerApiKeys: API_KEYS });
     const mounted = await mountManager(app);
     const own = express().use('/ops', mounted.handler).listen(0, '127.0.0.1');
-    closers.push(async () => {
+    onCleanup(async () => {
       own.close().closeAllConnections();
       await mounted.close();
     });
@@ -364,7 +344,7 @@ describe('the task history with managers', () => {
   test('a rerun over HTTP cannot set the keywords that continue a job', async () => {
     const { url, fail, state } = await shop();
     const ids = [await fail('charge', 1)];
-    const api = await manager(url);
+    const api = await startJobApi(url);
     const rerun = (kwargs: object) => api.ask(keyOf('root'), 'POST', '/history/rerun', { ids, kwargs });
     const { status, text } = await rerun({ [ORIGINAL_KEYWORD]: 'another-job' });
     expect([status, text, state.runs]).toEqual([403, expect.stringContaining('is reserved'), 1]);
@@ -373,7 +353,7 @@ describe('the task history with managers', () => {
 
   test('a rerun over HTTP obeys celeriac_manager_tasks, and leaves an audit entry without arguments', async () => {
     const { url, fail, result } = await shop();
-    const api = await manager(url, { celeriacManagerTasks: ['charge'] });
+    const api = await startJobApi(url, { celeriacManagerTasks: ['charge'] });
     const [allowed, other, letter] = [await fail('charge', 1), await fail('once', 2), await fail('listed', 3)];
     const ask = (path: string, body: unknown) => api.ask(keyOf('root'), 'POST', path, body);
     expect((await ask('/history/rerun', { ids: [other] })).status).toBe(403);

@@ -1,5 +1,5 @@
 /** The cost of keeping the history up to date, in a manager and in a program without one. */
-import { afterAll, afterEach, beforeAll, beforeEach, expect, jest, test } from '@jest/globals';
+import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { once } from 'node:events';
 import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
@@ -12,36 +12,29 @@ import type { HistoryState } from '../../../../src/features/history/record.ts';
 import { Celeriac } from '../../../../src/index.ts';
 import { EventSenders } from '../../../../src/manager/api/event-senders.ts';
 import { startTestWorker } from '../../../../src/testing/index.ts';
+import { autoClose, onCleanup, useRedis } from '../../../support/fixture.ts';
 import { startJobApi } from '../../../support/job-api.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
-import { testRedis, type TestRedis } from '../../../support/redis.ts';
 import { until } from '../../../support/until.ts';
 
 const keys = new HistoryKeys(new BrokerKeys({}));
-const closers: (() => unknown)[] = [];
-let redis: TestRedis;
+const redis = useRedis();
 let url: string;
 let app: Celeriac;
 
 function open(settings = {}, lines: string[] = []): Celeriac {
-  const opened = new Celeriac('shop', { brokerUrl: url, ...settings });
+  const opened = autoClose(new Celeriac('shop', { brokerUrl: url, ...settings }));
   opened.configure({ logger: keepingLogger(lines) });
-  closers.push(() => opened.close());
   return opened;
 }
 
-beforeAll(async () => {
-  redis = await testRedis();
-});
 beforeEach(() => {
   url = redis.freshDb();
   app = open();
 });
-afterEach(async () => {
-  for (const close of closers.splice(0).reverse()) await close();
+afterEach(() => {
   jest.restoreAllMocks();
 });
-afterAll(() => redis.stop());
 
 function record(id: string, state: HistoryState, entryId = '*'): Promise<unknown> {
   const batch = encodeBatch({ changes: [[id, state, Date.now() - 60_000, 'w@h', { name: 'mail' }]], gaps: [] });
@@ -71,8 +64,7 @@ test('an idle manager does not rescan its tasks, but still checks a new one', as
   await record('done', 'SUCCESS');
   const walks = jest.spyOn(TaskStates.prototype, Symbol.iterator);
   const rounds = jest.spyOn(TaskStates.prototype, 'past');
-  const api = await startJobApi(url);
-  closers.push(() => api.stop());
+  await startJobApi(url);
   await until('three rounds of checks', () => rounds.mock.calls.length >= 3);
   expect(walks).toHaveBeenCalledTimes(1);
   await record('vanished', 'PENDING');
@@ -84,8 +76,7 @@ test('each manager decodes a task event once, whether it records or not', async 
   const observed = jest.spyOn(EventSenders.prototype, 'observe');
   const fed = jest.spyOn(EventSenders.prototype, 'setFed');
   for (let count = 0; count < 2; count += 1) {
-    const api = await startJobApi(url);
-    closers.push(() => api.stop());
+    await startJobApi(url);
     await until('a manager to record', () => fed.mock.calls.length > 0);
   }
   await Promise.allSettled(starts.mock.results.map(({ value }) => value));
@@ -94,8 +85,7 @@ test('each manager decodes a task event once, whether it records or not', async 
 
   const sender = open({ workerSendTaskEvents: true });
   const task = sender.task('mail', () => null);
-  const worker = await startTestWorker(sender);
-  closers.push(() => worker.stop());
+  autoClose(await startTestWorker(sender));
   await task.delay();
   const observers = () =>
     observed.mock.contexts.filter((_, i) => observed.mock.calls[i]?.[0].type === 'task-succeeded');
@@ -109,7 +99,7 @@ test('without a manager, history.list returns with a warning if checking task st
   await once(silent, 'listening');
   const lines: string[] = [];
   const reader = open({ resultBackend: `redis://127.0.0.1:${(silent.address() as AddressInfo).port}/0` }, lines);
-  closers.push(() => {
+  onCleanup(() => {
     silent.close();
     for (const socket of sockets) socket.destroy();
   });

@@ -1,5 +1,5 @@
 /** Reading the history in a long-running process, or in one whose clock differs from Redis' clock. */
-import { afterAll, afterEach, beforeAll, beforeEach, expect, jest, test } from '@jest/globals';
+import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
 import { withFindings } from '../../../../src/features/history/task-view.ts';
 import { openRunOf } from '../../../../src/operations/state/liveness.ts';
@@ -10,23 +10,18 @@ import { applyChange, type TaskRecord } from '../../../../src/features/history/r
 import type { WorkerProcess } from '../../../../src/features/history/roster.ts';
 import { BEGIN_RECORDING } from '../../../../src/features/history/scripts.ts';
 import { Celeriac } from '../../../../src/index.ts';
-import { testRedis, type TestRedis } from '../../../support/redis.ts';
+import { autoClose, useRedis } from '../../../support/fixture.ts';
 
 const keys = new HistoryKeys(new BrokerKeys());
-let server: TestRedis;
+const server = useRedis();
 let app: Celeriac;
 
-beforeAll(async () => {
-  server = await testRedis();
-});
 beforeEach(() => {
-  app = new Celeriac('shop', { brokerUrl: server.freshDb() });
+  app = autoClose(new Celeriac('shop', { brokerUrl: server.freshDb() }));
 });
-afterEach(async () => {
+afterEach(() => {
   jest.restoreAllMocks();
-  await app.close();
 });
-afterAll(() => server.stop());
 
 test('cached state checks are freed for tasks that have left the history, even if an older task remains', async () => {
   const findings = new Findings(app.broker, keys);

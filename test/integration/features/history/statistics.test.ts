@@ -1,5 +1,5 @@
 /** The storage of statistics and the sampling of queues, with a real Redis and without workers. */
-import { afterAll, afterEach, beforeAll, beforeEach, expect, jest, test } from '@jest/globals';
+import { beforeEach, expect, jest, test } from '@jest/globals';
 import { createHash } from 'node:crypto';
 import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
 import { HistoryKeys } from '../../../../src/features/history/keys.ts';
@@ -7,22 +7,17 @@ import { QueueSampler } from '../../../../src/features/history/statistics/queue-
 import { countRun, RUNS_BY_NAME, type Runs } from '../../../../src/features/history/statistics/runs.ts';
 import { TableWriter } from '../../../../src/features/history/statistics/table-writer.ts';
 import { Celeriac } from '../../../../src/index.ts';
-import { testRedis, type TestRedis } from '../../../support/redis.ts';
+import { autoClose, useRedis } from '../../../support/fixture.ts';
 
 const DAY_MS = 86_400_000;
 const brokerKeys = new BrokerKeys();
 const keys = new HistoryKeys(brokerKeys);
-let server: TestRedis;
+const server = useRedis();
 let app: Celeriac;
 
-beforeAll(async () => {
-  server = await testRedis();
-});
 beforeEach(() => {
-  app = new Celeriac('shop', { brokerUrl: server.freshDb() });
+  app = autoClose(new Celeriac('shop', { brokerUrl: server.freshDb() }));
 });
-afterEach(() => app.close());
-afterAll(() => server.stop());
 
 type Run = readonly [name: string, daysAgo: number, seconds: number | 'failed'];
 

@@ -2,10 +2,8 @@
  * Kills the worker of a resumed job between two of its writes. While the job's message awaits recovery, a manager that
  * is unaware of celeriac pauses the job and resumes it. The job still gets an outcome under each of its ids, and its chord ends.
  */
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
-import { randomUUID } from 'node:crypto';
-import { rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { STORE } from '../../../../src/backend/redis/scripts.ts';
 import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
@@ -14,13 +12,13 @@ import { STANDARD_KEYS as keys } from '../../../../src/features/jobs/store/keys.
 import { NAME_SUCCESSOR } from '../../../../src/features/jobs/store/scripts.ts';
 import type { RedisPort } from '../../../../src/redis/base/port.ts';
 import { testPort } from '../../../support/channel.ts';
-import { killLeftovers, startWorker, type RunningWorker } from '../../../support/processes.ts';
+import { autoClose, tempFolder, useRedis } from '../../../support/fixture.ts';
+import { startWorker, type RunningWorker } from '../../../support/processes.ts';
 import { calls, named, Proxy, type Instant, type Matcher } from '../../../support/proxy.ts';
-import { testRedis, type TestRedis } from '../../../support/redis.ts';
 import { until } from '../../../support/until.ts';
 
 const dist = join(import.meta.dirname, '..', '..', '..', '..', 'dist', 'index.js');
-const module = join(tmpdir(), `celeriac-instants-${randomUUID()}.mjs`);
+const module = join(tempFolder(), 'app.mjs');
 
 /** The lease never ends by itself, so the test decides when the message is recovered. */
 const SOURCE = `
@@ -37,7 +35,7 @@ app.task('body', (results) => results);
 `;
 
 const brokerKeys = new BrokerKeys();
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let redis: RedisPort;
 let proxy: Proxy;
@@ -45,7 +43,6 @@ let client: Celeriac;
 
 beforeAll(async () => {
   await writeFile(module, SOURCE);
-  server = await testRedis();
   url = server.freshDb();
   redis = testPort(url);
 });
@@ -53,17 +50,7 @@ beforeEach(async () => {
   await redis.command('FLUSHDB');
   for (const script of [STORE, NAME_SUCCESSOR]) await redis.command('SCRIPT', 'LOAD', script.lua);
   proxy = await Proxy.start(url);
-  client = new Celeriac('client', { brokerUrl: url, resultBackend: url });
-});
-afterEach(async () => {
-  await killLeftovers();
-  await client.close();
-  await proxy.close();
-});
-afterAll(async () => {
-  await redis.close();
-  await server.stop();
-  await rm(module, { force: true });
+  client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
 });
 
 const start = (broker: string, name: string): Promise<RunningWorker> =>

@@ -1,21 +1,19 @@
 /** A revoked job with follow-up tasks is parked for a grace period, in which an older manager may mark it as paused. */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { expect, test } from '@jest/globals';
 import { Celeriac, chord } from '../../../../src/index.ts';
 import { startTestWorker } from '../../../../src/testing/index.ts';
 import { deferred } from '../../../../src/util/async/deferred.ts';
+import { autoClose, onCleanup, useRedis } from '../../../support/fixture.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
-import { testRedis, type TestRedis } from '../../../support/redis.ts';
 import { until } from '../../../support/until.ts';
 
-let redis: TestRedis;
-beforeAll(async () => {
-  redis = await testRedis();
-});
-afterAll(() => redis.stop());
+const redis = useRedis();
 
 test('a revoked job fails its chord after the grace period, even if all worker slots are busy', async () => {
   const url = redis.freshDb();
-  const app = new Celeriac('revoked-job', { brokerUrl: url, resultBackend: url, workerPrefetchMultiplier: 1 });
+  const app = autoClose(
+    new Celeriac('revoked-job', { brokerUrl: url, resultBackend: url, workerPrefetchMultiplier: 1 }),
+  );
   app.configure({ logger: keepingLogger([]) });
   const [started, end] = [deferred<undefined>(), deferred<undefined>()];
   const job = app.task('job', { job: true }, () => 1);
@@ -24,19 +22,14 @@ test('a revoked job fails its chord after the grace period, even if all worker s
     started.resolve(undefined);
     return end.promise;
   });
-  const worker = await startTestWorker(app, { concurrency: 1 });
-  try {
-    const joined = await chord([job.s().set({ taskId: 'parked', countdown: 600 })], body.s()).applyAsync();
-    const inspect = app.control.inspect({ timeout: 60, limit: 1 });
-    await until('the job to be parked', async () => Object.values((await inspect.scheduled()) ?? {}).flat().length > 0);
-    await slow.delay();
-    await started.promise;
-    await app.control.revoke('parked');
-    await until('the chord to fail', async () => (await joined.state()) === 'FAILURE');
-    expect(await app.asyncResult('parked').state()).toBe('REVOKED');
-  } finally {
-    end.resolve(undefined);
-    await worker.stop();
-    await app.close();
-  }
+  autoClose(await startTestWorker(app, { concurrency: 1 }));
+  onCleanup(() => end.resolve(undefined));
+  const joined = await chord([job.s().set({ taskId: 'parked', countdown: 600 })], body.s()).applyAsync();
+  const inspect = app.control.inspect({ timeout: 60, limit: 1 });
+  await until('the job to be parked', async () => Object.values((await inspect.scheduled()) ?? {}).flat().length > 0);
+  await slow.delay();
+  await started.promise;
+  await app.control.revoke('parked');
+  await until('the chord to fail', async () => (await joined.state()) === 'FAILURE');
+  expect(await app.asyncResult('parked').state()).toBe('REVOKED');
 });
