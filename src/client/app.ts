@@ -126,7 +126,9 @@ export abstract class CoreApp {
     results: {
       backend: () => this.backend(),
       errors: this.errors,
-      revoke: async (ids, options) => void (await this.control.revoke(ids, options)),
+      revoke: async (ids, options) => {
+        await this.control.revoke(ids, options);
+      },
       whyPending: (result) => this.#unserved.reasonFor(result),
       ignored: new IgnoredResults(
         this,
