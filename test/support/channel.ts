@@ -59,6 +59,12 @@ export function testChannel(url: string, overrides: Partial<ChannelOptions> = {}
   return Object.assign(test, { channel });
 }
 
+/** Shuts a channel down as a stopping worker does. */
+export async function stopChannel(channel: Channel): Promise<void> {
+  await channel.stopTaking();
+  await channel.leave();
+}
+
 export function testPort(url: string): RedisPort {
   return autoClose(openRedis(parseRedisTarget(url)));
 }

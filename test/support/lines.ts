@@ -7,6 +7,7 @@ import type { AdmissionRequest } from '../../src/features/admission/limits/scrip
 import type { RedisPort } from '../../src/redis/base/port.ts';
 import { openSubscriber } from '../../src/redis/connection/subscriber.ts';
 import { parseRedisTarget } from '../../src/redis/address/url.ts';
+import { onCleanup } from './cleanup.ts';
 import { keepingLogger } from './quiet-logger.ts';
 
 const keys = new BrokerKeys();
@@ -38,6 +39,7 @@ export function openLines(url: string, redis: RedisPort, overrides: Partial<Wait
     ...overrides,
   });
   workers.set(lines, worker);
+  onCleanup(() => lines.destroy());
   return lines;
 }
 

@@ -1,25 +1,18 @@
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
+import { beforeEach, describe, expect, test } from '@jest/globals';
 import type { ChordPart } from '../../../src/backend/chords.ts';
 import { BackendError, EncodeError } from '../../../src/errors.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
-import { Harness, lifetime } from './harness.ts';
+import { useRedis } from '../../support/fixture.ts';
+import { lifetime, testBackend, testConnection } from './harness.ts';
 
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let redis: RedisPort;
-let harness: Harness;
 
-beforeAll(async () => {
-  server = await testRedis();
-});
-afterAll(() => server.stop());
 beforeEach(() => {
-  harness = new Harness();
   url = server.freshDb();
-  redis = harness.redis(url);
+  redis = testConnection(url);
 });
-afterEach(() => harness.closeAll());
 
 const key = (suffix: string): string => `celery-taskset-meta-g${suffix}`;
 const part = (index: number | null, result: unknown, fields: Partial<ChordPart> = {}): ChordPart => ({
@@ -34,7 +27,7 @@ const failed = { state: 'FAILURE', result: { exc_type: 'ValueError', exc_message
 
 describe("a chord's header results (parts)", () => {
   test("parts are stored in Celery's format and in header order, with the TTL of results", async () => {
-    const { chords } = harness.backend(url, { settings: { resultExpires: 6000 } }).backend;
+    const { chords } = testBackend(url, { settings: { resultExpires: 6000 } }).backend;
     await chords.setSize('g', 3);
     expect(await chords.add(part(1, { a: 'é' }), 'one')).toBe('counted');
     expect(await chords.add(part(0, 2), 'two')).toBe('counted');
@@ -55,14 +48,14 @@ describe("a chord's header results (parts)", () => {
   });
 
   test("a part that arrives before the chord's size is set still counts", async () => {
-    const { chords } = harness.backend(url).backend;
+    const { chords } = testBackend(url).backend;
     expect(await chords.add(part(0, 1), 'one')).toBe('counted');
     await chords.setSize('g', 2);
     expect(await chords.add(part(1, 1), 'two')).toBe('complete');
   });
 
   test('addToSize makes the chord wait for one more part', async () => {
-    const { chords } = harness.backend(url).backend;
+    const { chords } = testBackend(url).backend;
     await chords.setSize('g', 1);
     await chords.addToSize('g');
     expect(await chords.size('g')).toBe(2);
@@ -71,7 +64,7 @@ describe("a chord's header results (parts)", () => {
   });
 
   test('a redelivered part counts once and keeps its first result', async () => {
-    const { chords } = harness.backend(url).backend;
+    const { chords } = testBackend(url).backend;
     await chords.setSize('g', 2);
     await chords.add(part(0, 'first'), 'one');
     expect(await chords.add(part(0, 'first'), 'again')).toBe('counted');
@@ -82,7 +75,7 @@ describe("a chord's header results (parts)", () => {
   });
 
   test('a success replaces a failed part, but a failure does not replace a success', async () => {
-    const { chords } = harness.backend(url).backend;
+    const { chords } = testBackend(url).backend;
     await chords.setSize('g', 2);
     await chords.add(part(0, null, failed), 'one');
     await chords.add(part(0, 'now'), 'two');
@@ -91,7 +84,7 @@ describe("a chord's header results (parts)", () => {
   });
 
   test('a redelivered part without a group index counts once', async () => {
-    const { chords } = harness.backend(url).backend;
+    const { chords } = testBackend(url).backend;
     await chords.setSize('g', 2);
     await chords.add(part(null, 1, { taskId: 'a' }), 'one');
     expect(await chords.add(part(null, 2, { taskId: 'a' }), 'two')).toBe('counted');
@@ -100,7 +93,7 @@ describe("a chord's header results (parts)", () => {
   });
 
   test('an unordered chord stores its parts in a list, in completion order', async () => {
-    const { chords } = harness.backend(url, { chordOrdered: false }).backend;
+    const { chords } = testBackend(url, { chordOrdered: false }).backend;
     await chords.setSize('g', 2);
     await chords.add(part(1, 'late'), 'one');
     expect(await chords.add(part(1, 'late'), 'again')).toBe('counted');
@@ -113,7 +106,7 @@ describe("a chord's header results (parts)", () => {
   });
 
   test.each(['msgpack', 'yaml'])('parts are written and read with the result serializer %s', async (serializer) => {
-    const { chords } = harness.backend(url, { meta: { serializer } }).backend;
+    const { chords } = testBackend(url, { meta: { serializer } }).backend;
     await chords.setSize('g', 2);
     await chords.add(part(0, null, failed), 'one');
     await chords.add(part(0, { a: [1, 'x'] }), 'two');
@@ -122,14 +115,14 @@ describe("a chord's header results (parts)", () => {
   });
 
   test('a task that another worker recorded twice is read once, as its success', async () => {
-    const { chords } = harness.backend(url).backend;
+    const { chords } = testBackend(url).backend;
     await redis.command('ZADD', key('.j'), 0, '[1, "t0", "FAILURE", null]');
     await redis.command('ZADD', key('.j'), 0, '[1, "t0", "SUCCESS", 1]');
     expect((await chords.read('g')).map(({ taskId, state }) => [taskId, state])).toEqual([['t0', 'SUCCESS']]);
   });
 
   test('a chord with 2,500 concurrent parts completes once, with its results in order', async () => {
-    const { chords } = harness.backend(url).backend;
+    const { chords } = testBackend(url).backend;
     await chords.setSize('g', 2500);
     const answers = await Promise.all(Array.from({ length: 2500 }, (_, i) => chords.add(part(i, i), `token${i}`)));
     expect(answers.filter((answer) => answer === 'complete')).toHaveLength(1);
@@ -137,7 +130,7 @@ describe("a chord's header results (parts)", () => {
   });
 
   test('an unserializable part is rejected and not stored', async () => {
-    const { chords } = harness.backend(url).backend;
+    const { chords } = testBackend(url).backend;
     await expect(chords.add(part(0, 1n), 'one')).resolves.toBe('counted');
     await expect(chords.add(part(1, Symbol('x')), 'two')).rejects.toThrow(EncodeError);
     expect(await redis.command('ZCARD', key('.j'))).toBe(1);
@@ -146,7 +139,7 @@ describe("a chord's header results (parts)", () => {
 
 describe("the lock for sending a complete chord's body", () => {
   test('only one caller gets the lock, and gets it again when it repeats the call', async () => {
-    const { chords } = harness.backend(url, { settings: { celeriacLeaseSeconds: 600 } }).backend;
+    const { chords } = testBackend(url, { settings: { celeriacLeaseSeconds: 600 } }).backend;
     await chords.setSize('g', 1);
     expect(await chords.add(part(0, 1), 'mine')).toBe('complete');
     expect(await chords.add(part(0, 1), 'mine')).toBe('complete');
@@ -159,7 +152,7 @@ describe("the lock for sending a complete chord's body", () => {
   test.each(['celeriac:chord:g', key('.c')])(
     "a redelivered part takes over the lock when a dead owner's key %s expires",
     async (claim) => {
-      const { chords } = harness.backend(url, { settings: { celeriacLeaseSeconds: 600 } }).backend;
+      const { chords } = testBackend(url, { settings: { celeriacLeaseSeconds: 600 } }).backend;
       await chords.setSize('g', 1);
       await chords.add(part(0, 1), 'dead');
       expect([await lifetime(redis, 'celeriac:chord:g'), await lifetime(redis, key('.c'))]).toEqual([600, 600]);
@@ -176,7 +169,7 @@ describe("the lock for sending a complete chord's body", () => {
   );
 
   test('the owner can regain an expired lock, unless the chord has ended', async () => {
-    const { chords } = harness.backend(url).backend;
+    const { chords } = testBackend(url).backend;
     await chords.setSize('g', 1);
     await chords.add(part(0, 1), 'slow');
     await redis.command('DEL', 'celeriac:chord:g', key('.c'));
@@ -188,7 +181,7 @@ describe("the lock for sending a complete chord's body", () => {
   });
 
   test('another caller can take a released lock', async () => {
-    const { chords } = harness.backend(url).backend;
+    const { chords } = testBackend(url).backend;
     await chords.setSize('g', 1);
     await chords.add(part(0, 1), 'one');
     await chords.end('g', 'one', 'released');
@@ -196,7 +189,7 @@ describe("the lock for sending a complete chord's body", () => {
   });
 
   test('a redelivered part does not complete a failed chord again', async () => {
-    const { chords } = harness.backend(url, { settings: { resultExpires: 5000 } }).backend;
+    const { chords } = testBackend(url, { settings: { resultExpires: 5000 } }).backend;
     await chords.setSize('g', 1);
     await chords.add(part(0, null, failed), 'one');
     await chords.end('g', 'one', 'failed');
@@ -209,7 +202,7 @@ describe("the lock for sending a complete chord's body", () => {
 
 describe('a chord that is sent again under the same id', () => {
   test.each(['sent', 'failed'] as const)('counting restarts after the first run ended as "%s"', async (how) => {
-    const { chords } = harness.backend(url).backend;
+    const { chords } = testBackend(url).backend;
     for (const run of ['first', 'second']) {
       await chords.setSize('g', 2);
       expect(await chords.add(part(0, run), `${run} one`)).toBe('counted');
@@ -220,7 +213,7 @@ describe('a chord that is sent again under the same id', () => {
   });
 
   test('counting restarts after a Python worker failed the chord and left its parts behind', async () => {
-    const { chords } = harness.backend(url).backend;
+    const { chords } = testBackend(url).backend;
     // Celery 5.7 deletes only the size. Its lock remains for a few seconds.
     await redis.command('SET', key('.c'), 'token');
     await redis.command('SADD', key('.d'), 't0:0', 't1:1');
@@ -234,7 +227,7 @@ describe('a chord that is sent again under the same id', () => {
   test.each(['sent', 'failed'] as const)(
     'counting restarts after the outcome "%s" when a Python client sets the size late',
     async (how) => {
-      const { chords } = harness.backend(url).backend;
+      const { chords } = testBackend(url).backend;
       for (const run of ['first', 'second']) {
         expect(await chords.add(part(0, run), `${run} one`)).toBe('counted');
         // Celery 5.7: set_chord_size.
@@ -248,7 +241,7 @@ describe('a chord that is sent again under the same id', () => {
   );
 
   test('counting restarts even if the sender leaves the previous run\'s "done" marker', async () => {
-    const { chords } = harness.backend(url).backend;
+    const { chords } = testBackend(url).backend;
     await redis.command('SET', key('.c'), 'done');
     await redis.command('SET', key('.s'), 1);
     expect(await chords.add(part(0, 1), 'one')).toBe('complete');
@@ -257,7 +250,7 @@ describe('a chord that is sent again under the same id', () => {
 
 describe("a task id that appears twice in a chord's header", () => {
   test.each([true, false])('each index counts once, even when redelivered (ordered: %s)', async (chordOrdered) => {
-    const { chords } = harness.backend(url, { chordOrdered }).backend;
+    const { chords } = testBackend(url, { chordOrdered }).backend;
     await chords.setSize('g', 3);
     const twin = { taskId: 'twin' };
     for (const [index, token] of [
@@ -278,7 +271,7 @@ describe('corrupt chord keys', () => {
     ['a parts key of the wrong type', ['SET', key('.j'), 'x']],
     ['a size key of the wrong type', ['RPUSH', key('.s'), '1']],
   ] as const)('with %s, the chord fails once and other chords are unaffected', async (_, [name, ...args]) => {
-    const { chords } = harness.backend(url).backend;
+    const { chords } = testBackend(url).backend;
     await redis.command(name, ...args);
     const good = chords.add(part(0, 1, { groupId: 'sound' }), 'one');
     await expect(chords.add(part(0, 1), 'two')).rejects.toThrow(BackendError);

@@ -1,44 +1,32 @@
 /** `result_compression`: compressed results are read and preserved regardless of the reader's settings. */
 import zlib from 'node:zlib';
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
+import { beforeEach, describe, expect, test } from '@jest/globals';
 import type { Backend } from '../../../src/backend/backend.ts';
 import { openBackend } from '../../../src/backend/open.ts';
 import type { Config } from '../../../src/config/config.ts';
 import { ConfigError, DecodeError } from '../../../src/errors.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 import { configWith } from '../../unit/backend/config-with.ts';
 import { recordingLogger, type LogLine } from '../../unit/backend/recording-logger.ts';
-import { Harness, until, noBroker } from './harness.ts';
+import { noBroker, testConnection, until } from './harness.ts';
 
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let redis: RedisPort;
-let harness: Harness;
 let log: LogLine[];
-const opened: Backend[] = [];
 
-beforeAll(async () => {
-  server = await testRedis();
-});
 beforeEach(() => {
-  harness = new Harness();
   url = server.freshDb();
-  redis = harness.redis(url);
+  redis = testConnection(url);
   log = [];
 });
-afterEach(async () => {
-  for (const backend of opened.splice(0)) await backend.close();
-  await harness.closeAll();
-});
-afterAll(() => server.stop());
 
 async function open(config: Partial<Config> = {}): Promise<Backend> {
   const backend = await openBackend(configWith({ resultBackend: url, ...config }), recordingLogger(log), {
     broker: noBroker,
   });
-  opened.push(backend);
-  return backend;
+  return autoClose(backend);
 }
 
 const key = (id: string): string => `celery-task-meta-${id}`;

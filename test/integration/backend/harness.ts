@@ -1,4 +1,4 @@
-/** Creates result backends on a real Redis, each with its own log. `closeAll` closes all their connections. */
+/** Creates result backends on a real Redis, each with its own log. The fixture closes their connections. */
 import { ResultKeys } from '../../../src/backend/redis/keys.ts';
 import { MetaCodec, type MetaCodecOptions } from '../../../src/backend/meta-codec.ts';
 import { RedisBackend, type RedisBackendOptions } from '../../../src/backend/redis/redis-backend.ts';
@@ -7,6 +7,7 @@ import { openRedis } from '../../../src/redis/connection/connection.ts';
 import type { RedisPort, SubscriberPort } from '../../../src/redis/base/port.ts';
 import { openSubscriber } from '../../../src/redis/connection/subscriber.ts';
 import { parseRedisTarget } from '../../../src/redis/address/url.ts';
+import { autoClose } from '../../support/fixture.ts';
 import { configWith } from '../../unit/backend/config-with.ts';
 import { recordingLogger, type LogLine } from '../../unit/backend/recording-logger.ts';
 
@@ -21,44 +22,31 @@ interface BackendOptions extends Partial<RedisBackendOptions> {
   readonly settings?: Partial<Config>;
 }
 
-export class Harness {
-  readonly #opened: (() => Promise<void>)[] = [];
+/** Opens a separate connection with which the test reads and changes keys. */
+export function testConnection(url: string): RedisPort {
+  return autoClose(openRedis(parseRedisTarget(url), { backoff: QUICK }));
+}
 
-  /** Opens a separate connection with which the test reads and changes keys. */
-  redis(url: string): RedisPort {
-    const redis = openRedis(parseRedisTarget(url), { backoff: QUICK });
-    this.#opened.push(() => redis.close());
-    return redis;
-  }
+export function testSubscriber(url: string): SubscriberPort {
+  return autoClose(openSubscriber(parseRedisTarget(url), { backoff: QUICK }));
+}
 
-  subscriber(url: string): SubscriberPort {
-    const subscriber = openSubscriber(parseRedisTarget(url), { backoff: QUICK });
-    this.#opened.push(() => subscriber.close());
-    return subscriber;
-  }
-
-  backend(url: string, options: BackendOptions = {}): TestBackend {
-    const log: LogLine[] = [];
-    const redis = openRedis(parseRedisTarget(url), { backoff: QUICK, clientName: 'backend' });
-    const backend = new RedisBackend({
-      redis,
-      openSubscriber: () => openSubscriber(parseRedisTarget(url), { backoff: QUICK, clientName: 'waiter' }),
-      codec: new MetaCodec(options.meta),
-      keys: new ResultKeys(),
-      logger: recordingLogger(log),
-      config: configWith(options.settings),
-      chordOrdered: true,
-      retryForever: true,
-      closeTimeoutMs: 500,
-      ...options,
-    });
-    this.#opened.push(() => backend.close());
-    return { backend, redis, log };
-  }
-
-  async closeAll(): Promise<void> {
-    for (const close of this.#opened.splice(0)) await close();
-  }
+export function testBackend(url: string, options: BackendOptions = {}): TestBackend {
+  const log: LogLine[] = [];
+  const redis = openRedis(parseRedisTarget(url), { backoff: QUICK, clientName: 'backend' });
+  const backend = new RedisBackend({
+    redis,
+    openSubscriber: () => openSubscriber(parseRedisTarget(url), { backoff: QUICK, clientName: 'waiter' }),
+    codec: new MetaCodec(options.meta),
+    keys: new ResultKeys(),
+    logger: recordingLogger(log),
+    config: configWith(options.settings),
+    chordOrdered: true,
+    retryForever: true,
+    closeTimeoutMs: 500,
+    ...options,
+  });
+  return { backend: autoClose(backend), redis, log };
 }
 
 const QUICK = { startMs: 10, stepMs: 10, maxMs: 50, jitter: 0 };

@@ -1,23 +1,13 @@
 /** The key-value store next to the results: in Redis, and in memory for direct calls. */
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
+import { describe, expect, test } from '@jest/globals';
 import { MemoryKeyValue, type KeyValue } from '../../../src/backend/key-value.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
-import { Harness, lifetime } from './harness.ts';
+import { useRedis } from '../../support/fixture.ts';
+import { lifetime, testBackend, testConnection } from './harness.ts';
 
-let server: TestRedis;
-let harness: Harness;
-
-beforeAll(async () => {
-  server = await testRedis();
-});
-beforeEach(() => {
-  harness = new Harness();
-});
-afterEach(() => harness.closeAll());
-afterAll(() => server.stop());
+const server = useRedis();
 
 describe.each<[string, () => KeyValue]>([
-  ['Redis', () => harness.backend(server.freshDb()).backend.values],
+  ['Redis', () => testBackend(server.freshDb()).backend.values],
   ['memory', () => new MemoryKeyValue()],
 ])('the key-value store in %s', (_, open) => {
   test('setWithFields replaces the value and merges the hash fields, and delete removes both', async () => {
@@ -35,8 +25,8 @@ describe.each<[string, () => KeyValue]>([
 
 test('setWithFields gives the value and the hash the same TTL', async () => {
   const url = server.freshDb();
-  const { values } = harness.backend(url).backend;
+  const { values } = testBackend(url).backend;
   await values.setWithFields('point', '1', 'items', { a: '1' }, 600);
-  const redis = harness.redis(url);
+  const redis = testConnection(url);
   expect([await lifetime(redis, 'point'), await lifetime(redis, 'items')]).toEqual([600, 600]);
 });

@@ -1,28 +1,18 @@
 /** Redis has run a write, but its reply is lost with the connection, so the write is sent again. */
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { beforeEach, expect, test } from '@jest/globals';
 import type { RedisBackend } from '../../../src/backend/redis/redis-backend.ts';
+import { useRedis } from '../../support/fixture.ts';
 import { Proxy } from '../../support/proxy.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
-import { Harness } from './harness.ts';
+import { testBackend } from './harness.ts';
 
-let server: TestRedis;
-let harness: Harness;
+const server = useRedis();
 let proxy: Proxy;
 let backend: RedisBackend;
 
-beforeAll(async () => {
-  server = await testRedis();
-});
 beforeEach(async () => {
-  harness = new Harness();
   proxy = await Proxy.start(server.freshDb());
-  ({ backend } = harness.backend(proxy.url));
+  ({ backend } = testBackend(proxy.url));
 });
-afterEach(async () => {
-  await harness.closeAll();
-  await proxy.close();
-});
-afterAll(() => server.stop());
 
 async function losingReply(key: string, write: () => Promise<void>): Promise<void> {
   await Promise.all([proxy.lose('reply', (command) => command.includes(key)), write()]);

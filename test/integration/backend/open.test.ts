@@ -1,28 +1,23 @@
-import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
+import { beforeAll, describe, expect, test } from '@jest/globals';
 import { DisabledBackend, type Backend } from '../../../src/backend/backend.ts';
 import { openBackend } from '../../../src/backend/open.ts';
 import type { Config } from '../../../src/config/config.ts';
 import { BackendError, BrokerConnectionError, ConfigError } from '../../../src/errors.ts';
+import { autoClose } from '../../support/fixture.ts';
 import { freePort, startServer, type TestServer } from '../../support/redis.ts';
 import { configWith } from '../../unit/backend/config-with.ts';
 import { recordingLogger, type LogLine } from '../../unit/backend/recording-logger.ts';
-import { Harness, lifetime, noBroker } from './harness.ts';
+import { lifetime, noBroker, testConnection } from './harness.ts';
 
 let server: TestServer;
-const opened: Backend[] = [];
 
 beforeAll(async () => {
   server = await startServer(['--requirepass', 'secret']);
 });
-afterEach(async () => {
-  for (const backend of opened.splice(0)) await backend.close();
-});
-afterAll(() => server.stop());
 
 async function open(config: Partial<Config>, retryForever = false, lines: LogLine[] = []): Promise<Backend> {
   const backend = await openBackend(configWith(config), recordingLogger(lines), { retryForever, broker: noBroker });
-  opened.push(backend);
-  return backend;
+  return autoClose(backend);
 }
 
 describe('without result_backend', () => {
@@ -55,15 +50,13 @@ describe('backend settings', () => {
     expect(backend.displayUrl).not.toContain('secret');
     const extended = { name: 't', args: [], kwargs: {}, worker: 'w', retries: 0, queue: 'q' };
     await backend.store({ taskId: 'a', state: 'SUCCESS', result: 1, extended });
-    const harness = new Harness();
-    const redis = harness.redis(`redis://:secret@127.0.0.1:${server.port}/3`);
+    const redis = testConnection(`redis://:secret@127.0.0.1:${server.port}/3`);
     const stored = JSON.parse((await redis.command('GET', 'app_celery-task-meta-a')) as string) as {
       date_done: string;
     };
     expect(stored).toMatchObject({ name: 't', queue: 'q' });
     expect(stored.date_done).toMatch(/\+05:30$/);
     expect(await lifetime(redis, 'app_celery-task-meta-a')).toBe(7700);
-    await harness.closeAll();
   });
 
   test.each([
@@ -79,8 +72,7 @@ describe('backend settings', () => {
       const resultBackend = `redis://:secret@127.0.0.1:${server.port}/4`;
       const settings = { resultExpires: expires, resultFailureExpires: failure, resultChordExpires: chord };
       const backend = await open({ resultBackend, ...settings });
-      const harness = new Harness();
-      const redis = harness.redis(resultBackend);
+      const redis = testConnection(resultBackend);
       await redis.command('FLUSHDB');
       await backend.store({ taskId: 'a', state: 'SUCCESS', result: 1 });
       await backend.store({ taskId: 'b', state: 'FAILURE', result: null });
@@ -91,7 +83,6 @@ describe('backend settings', () => {
       expect(await lifetimes()).toEqual(expected);
       await backend.chords.add({ groupId: 'g', groupIndex: 0, taskId: 'a', state: 'SUCCESS', result: 1 }, 'token');
       expect(await lifetimes()).toEqual(expected);
-      await harness.closeAll();
     },
   );
 
@@ -127,13 +118,11 @@ describe("a worker's backend", () => {
       { level: 'warn', message: expect.stringMatching(/results are buffered: .*password/) },
     ]);
     const store = backend.store({ taskId: 'mended', state: 'SUCCESS', result: 1 });
-    const harness = new Harness();
-    const admin = harness.redis(`redis://:secret@127.0.0.1:${server.port}/0`);
+    const admin = testConnection(`redis://:secret@127.0.0.1:${server.port}/0`);
     await admin.command('CONFIG', 'SET', 'requirepass', 'wrong');
     await store;
     expect(await backend.fetch('mended')).toMatchObject({ result: 1 });
     await admin.command('CONFIG', 'SET', 'requirepass', 'secret');
-    await harness.closeAll();
   });
 
   test('the backend opens while Redis is down, and writes its results once Redis starts', async () => {
@@ -142,10 +131,8 @@ describe("a worker's backend", () => {
     const backend = await open({ resultBackend: `redis://127.0.0.1:${port}/0` }, true, lines);
     expect(lines).toMatchObject([{ level: 'warn' }]);
     const store = backend.store({ taskId: 'a', state: 'SUCCESS', result: 1 });
-    const late = await startServer([], { port });
+    await startServer([], { port });
     await store;
     expect(await backend.fetch('a')).toMatchObject({ result: 1 });
-    await opened.pop()?.close();
-    await late.stop();
   });
 });

@@ -1,24 +1,18 @@
-import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { beforeEach, describe, expect, test } from '@jest/globals';
 import { BackendError } from '../../../src/errors.ts';
 import type { ResultRecord } from '../../../src/protocol/result-meta.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { startServer, type TestServer } from '../../support/redis.ts';
-import { Harness, until } from './harness.ts';
+import { testBackend, testConnection, until } from './harness.ts';
 
 let server: TestServer;
 let url: string;
 let redis: RedisPort;
-let harness: Harness;
 
 beforeEach(async () => {
-  harness = new Harness();
   server = await startServer();
   url = `${server.url}/0`;
-  redis = harness.redis(url);
-});
-afterEach(async () => {
-  await harness.closeAll();
-  await server.stop();
+  redis = testConnection(url);
 });
 
 const ONE_RETRY = { resultBackendTransportOptions: { retry_policy: { max_retries: 1 } } };
@@ -28,7 +22,7 @@ const levels = (log: readonly { level: string }[]): string[] => log.map(({ level
 
 describe('when the server dies', () => {
   test('results are buffered and written in order after the restart, and the outage and recovery are logged once', async () => {
-    const { backend, log } = harness.backend(url);
+    const { backend, log } = testBackend(url);
     await backend.store(record('before', 'SUCCESS', 0));
     await server.kill();
     const stores = Array.from({ length: 50 }, (_, i) => backend.store(record(`id${i}`, 'FAILURE')));
@@ -44,8 +38,8 @@ describe('when the server dies', () => {
   });
 
   test('a pending wait receives a result that is stored after the restart', async () => {
-    const { backend } = harness.backend(url);
-    const worker = harness.backend(url).backend;
+    const { backend } = testBackend(url);
+    const worker = testBackend(url).backend;
     const result = backend.wait('a', { timeoutMs: 60_000 });
     await until(async () => String(await redis.command('PUBSUB', 'CHANNELS')) === key('a'), 'the subscription');
     await server.kill();
@@ -55,7 +49,7 @@ describe('when the server dies', () => {
   });
 
   test("a client's store, fetch and forget fail once its retry policy is exhausted", async () => {
-    const { backend } = harness.backend(url, { retryForever: false, settings: ONE_RETRY });
+    const { backend } = testBackend(url, { retryForever: false, settings: ONE_RETRY });
     await backend.store(record('before', 'SUCCESS', 0));
     await server.kill();
     await until(async () => (await Promise.allSettled([backend.fetch('before')]))[0].status === 'rejected', 'a loss');
@@ -65,7 +59,7 @@ describe('when the server dies', () => {
   });
 
   test('close gives up after its timeout, and logs the results that were not stored', async () => {
-    const { backend, log } = harness.backend(url, { closeTimeoutMs: 100 });
+    const { backend, log } = testBackend(url, { closeTimeoutMs: 100 });
     await backend.store(record('before', 'SUCCESS', 0));
     await server.kill();
     const store = backend.store(record('a', 'SUCCESS', 1));
@@ -78,7 +72,7 @@ describe('when the server dies', () => {
   });
 
   test('repeated disconnects lose no result', async () => {
-    const { backend } = harness.backend(url);
+    const { backend } = testBackend(url);
     const stores: Promise<void>[] = [];
     for (let round = 0; round < 20; round += 1) {
       for (let i = 0; i < 20; i += 1) stores.push(backend.store(record(`r${round}-${i}`, 'SUCCESS', i)));
@@ -92,7 +86,7 @@ describe('when the server dies', () => {
 
 describe('when Redis rejects writes', () => {
   test('results are buffered while Redis is out of memory, and written afterwards', async () => {
-    const { backend, log } = harness.backend(url);
+    const { backend, log } = testBackend(url);
     await redis.command('CONFIG', 'SET', 'maxmemory', '1');
     const stores = ['a', 'b'].map((id) => backend.store(record(id, 'SUCCESS', id)));
     await until(() => log.length > 0, 'the outage is told');
@@ -104,7 +98,7 @@ describe('when Redis rejects writes', () => {
   });
 
   test('the backend buffers results and reconnects while Redis is a read-only replica', async () => {
-    const { backend } = harness.backend(url);
+    const { backend } = testBackend(url);
     await backend.store(record('a', 'STARTED'));
     const connection = async (): Promise<string | undefined> =>
       /id=(\d+) .*name=backend /.exec(String(await redis.command('CLIENT', 'LIST')))?.[1];
@@ -120,7 +114,7 @@ describe('when Redis rejects writes', () => {
   });
 
   test("a client's store fails after max_retries attempts", async () => {
-    const { backend } = harness.backend(url, { retryForever: false, settings: ONE_RETRY });
+    const { backend } = testBackend(url, { retryForever: false, settings: ONE_RETRY });
     await redis.command('CONFIG', 'SET', 'maxmemory', '1');
     await expect(backend.store(record('a', 'SUCCESS', 1))).rejects.toThrow(/failed after 2 attempts: .*OOM/);
     await redis.command('CONFIG', 'SET', 'maxmemory', '0');
@@ -132,7 +126,7 @@ describe('when the Redis user lacks a permission', () => {
 
   test('a forbidden key fails only its own result in a batch', async () => {
     await redis.command('ACL', 'SETUSER', 'some', 'on', '>secret', '+@all', '&*', '~celery-task-meta-ok*');
-    const { backend } = harness.backend(as('some'));
+    const { backend } = testBackend(as('some'));
     const settled = await Promise.allSettled(
       ['ok1', 'no', 'ok2'].map((id) => backend.store(record(id, 'SUCCESS', id))),
     );
@@ -145,7 +139,7 @@ describe('when the Redis user lacks a permission', () => {
 
   test('results are stored without channel access, and the failure to publish is logged once', async () => {
     await redis.command('ACL', 'SETUSER', 'mute', 'on', '>secret', '+@all', '~*', 'resetchannels');
-    const { backend, log } = harness.backend(as('mute'));
+    const { backend, log } = testBackend(as('mute'));
     await backend.store(record('a', 'SUCCESS', 1));
     await backend.store(record('b', 'SUCCESS', 1));
     expect(await redis.command('DBSIZE')).toBe(2);
@@ -155,7 +149,7 @@ describe('when the Redis user lacks a permission', () => {
 
   test('every store fails with a permission error if scripts are forbidden', async () => {
     await redis.command('ACL', 'SETUSER', 'plain', 'on', '>secret', '+@all', '-@scripting', '~*', '&*');
-    const { backend } = harness.backend(as('plain'));
+    const { backend } = testBackend(as('plain'));
     const settled = await Promise.allSettled(['a', 'b'].map((id) => backend.store(record(id, 'SUCCESS', id))));
     expect(settled.map(({ status }) => status)).toEqual(['rejected', 'rejected']);
     expect(String((settled[0] as PromiseRejectedResult).reason)).toMatch(/permission/);

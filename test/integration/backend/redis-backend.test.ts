@@ -1,27 +1,20 @@
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
+import { beforeEach, describe, expect, test } from '@jest/globals';
 import { ResultKeys } from '../../../src/backend/redis/keys.ts';
 import { BackendError, ConfigError, DecodeError, EncodeError } from '../../../src/errors.ts';
 import type { ResultRecord } from '../../../src/protocol/result-meta.ts';
 import { resultCompressor } from '../../../src/protocol/compression/result-compression.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
-import { Harness, lifetime, until } from './harness.ts';
+import { useRedis } from '../../support/fixture.ts';
+import { lifetime, testBackend, testConnection, testSubscriber, until } from './harness.ts';
 
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let redis: RedisPort;
-let harness: Harness;
 
-beforeAll(async () => {
-  server = await testRedis();
-});
-afterAll(() => server.stop());
 beforeEach(() => {
-  harness = new Harness();
   url = server.freshDb();
-  redis = harness.redis(url);
+  redis = testConnection(url);
 });
-afterEach(() => harness.closeAll());
 
 const key = (id: string): string => `celery-task-meta-${id}`;
 const exception = { exc_type: 'ValueError', exc_message: ['bad'], exc_module: 'builtins' };
@@ -30,14 +23,14 @@ const record = (taskId: string, state: string, result: unknown = null): ResultRe
 /** Collects all later messages on the tasks' result channels. */
 async function listen(): Promise<[string, string][]> {
   const heard: [string, string][] = [];
-  const subscriber = harness.subscriber(url);
+  const subscriber = testSubscriber(url);
   subscriber.onMessage((channel, payload) => heard.push([channel, payload.toString()]));
   await subscriber.psubscribe('celery-task-meta-*');
   return heard;
 }
 
 test('the result cache serves successful results until forget(), and does not cache other states', async () => {
-  const { backend } = harness.backend(url, { settings: { resultCacheMax: 10 } });
+  const { backend } = testBackend(url, { settings: { resultCacheMax: 10 } });
   for (const [id, state] of [
     ['a', 'SUCCESS'],
     ['b', 'SUCCESS'],
@@ -67,7 +60,7 @@ describe('store', () => {
   ])('a %s result is stored for one day, and the same bytes are published', async (state, result) => {
     const id = `store-${state}`;
     const heard = await listen();
-    const { backend } = harness.backend(url);
+    const { backend } = testBackend(url);
     await backend.store({ ...record(id, state, result), groupId: 'g', parentId: 'p' });
     const stored = (await redis.command('GET', key(id))) as string;
     expect(JSON.parse(stored)).toMatchObject({ status: state, result, group_id: 'g', parent_id: 'p', task_id: id });
@@ -79,7 +72,7 @@ describe('store', () => {
 
   test('a stored SUCCESS is not overwritten, and the ignored writes are not published', async () => {
     const heard = await listen();
-    const { backend } = harness.backend(url);
+    const { backend } = testBackend(url);
     await backend.store(record('a', 'SUCCESS', 1));
     for (const state of ['FAILURE', 'STARTED', 'REVOKED', 'SUCCESS'])
       await backend.store(record('a', state, exception));
@@ -90,7 +83,7 @@ describe('store', () => {
   });
 
   test('any state can overwrite a FAILURE', async () => {
-    const { backend } = harness.backend(url);
+    const { backend } = testBackend(url);
     for (const state of ['FAILURE', 'STARTED', 'RETRY', 'REVOKED', 'FAILURE', 'SUCCESS']) {
       await backend.store(record('a', state, state === 'SUCCESS' ? 1 : exception));
       expect((await backend.fetch('a')).status).toBe(state);
@@ -106,7 +99,7 @@ describe('store', () => {
     'a revoke with onlyIfWaiting overwrites only the states of waiting tasks (%s, compression %s)',
     async (serializer, compression) => {
       const compress = compression === null ? null : await resultCompressor(compression);
-      const { backend } = harness.backend(url, { meta: { serializer, compress } });
+      const { backend } = testBackend(url, { meta: { serializer, compress } });
       const states = ['PENDING', 'RECEIVED', 'RETRY', 'REJECTED', 'STARTED', 'PROGRESS', 'SUCCESS', 'FAILURE'];
       await Promise.all(states.map((state) => backend.store(record(state, state, exception))));
       // The same batch contains a write without `onlyIfWaiting`.
@@ -146,7 +139,7 @@ describe('store', () => {
     ['deeply nested JSON', '['.repeat(5000), false],
     ['JSON without a status', '{"__proto__": {"status": "SUCCESS"}}', false],
   ])('an existing value is kept only if its status is SUCCESS: %s', async (_what, stored, isSuccess) => {
-    const { backend } = harness.backend(url);
+    const { backend } = testBackend(url);
     await redis.command('SET', key('a'), stored);
     await backend.store(record('a', 'FAILURE', exception));
     const after = (await redis.commandBuffers('GET', key('a'))) as Buffer;
@@ -157,7 +150,7 @@ describe('store', () => {
   test.each(['yaml', 'msgpack'])(
     'a JSON backend reads a SUCCESS that was stored as %s, and does not overwrite it',
     async (serializer) => {
-      const { backend } = harness.backend(url, { meta: { acceptContent: ['json', serializer] } });
+      const { backend } = testBackend(url, { meta: { acceptContent: ['json', serializer] } });
       await backend.store(record('a', 'SUCCESS', { deep: [1, 'ä'] }), { serializer });
       await backend.store(record('a', 'FAILURE', exception));
       const stored = (await redis.commandBuffers('GET', key('a'))) as Buffer;
@@ -171,7 +164,7 @@ describe('store', () => {
   test.each(['yaml', 'msgpack'])(
     'a %s backend writes and reads results, and does not overwrite a SUCCESS',
     async (serializer) => {
-      const { backend } = harness.backend(url, { meta: { serializer } });
+      const { backend } = testBackend(url, { meta: { serializer } });
       await backend.store(record('a', 'STARTED', { pid: 1 }));
       await backend.store(record('a', 'SUCCESS', { text: 'status: SUCCESS', n: [1, 2.5, null] }));
       await backend.store(record('a', 'FAILURE', exception));
@@ -189,13 +182,13 @@ describe('store', () => {
     [6000.9, 6000],
     [0.5, -1],
   ])('result_expires %j sets a TTL of %j', async (expiresSeconds, ttl) => {
-    const { backend } = harness.backend(url, { settings: { resultExpires: expiresSeconds } });
+    const { backend } = testBackend(url, { settings: { resultExpires: expiresSeconds } });
     await backend.store(record('a', 'SUCCESS', 1));
     expect(await lifetime(redis, key('a'))).toBe(ttl);
   });
 
   test('expiresSeconds overrides the TTL of one result, and must not be negative', async () => {
-    const { backend } = harness.backend(url);
+    const { backend } = testBackend(url);
     await backend.store(record('a', 'SUCCESS', 1), { expiresSeconds: 500 });
     await backend.store(record('b', 'SUCCESS', 1), { expiresSeconds: null });
     expect(await lifetime(redis, key('a'))).toBe(500);
@@ -204,11 +197,11 @@ describe('store', () => {
   });
 
   test.each([-1, Number.NaN, Infinity])('result_expires %j throws ConfigError', (expiresSeconds) => {
-    expect(() => harness.backend(url, { settings: { resultExpires: expiresSeconds } })).toThrow(ConfigError);
+    expect(() => testBackend(url, { settings: { resultExpires: expiresSeconds } })).toThrow(ConfigError);
   });
 
   test('an unserializable result and an empty task id are rejected, and the rest of the batch is stored', async () => {
-    const { backend } = harness.backend(url);
+    const { backend } = testBackend(url);
     const settled = await Promise.allSettled([
       backend.store(record('a', 'SUCCESS', () => 1)),
       backend.store(record('', 'SUCCESS', 1)),
@@ -222,7 +215,7 @@ describe('store', () => {
   });
 
   test('a result key of the wrong Redis type fails only that result in a batch', async () => {
-    const { backend } = harness.backend(url);
+    const { backend } = testBackend(url);
     await redis.command('RPUSH', key('id50'), 'x');
     const settled = await Promise.allSettled(
       Array.from({ length: 100 }, (_, i) => backend.store(record(`id${i}`, 'SUCCESS', i))),
@@ -233,7 +226,7 @@ describe('store', () => {
   });
 
   test('1,000 results that are stored at once take five script calls', async () => {
-    const { backend } = harness.backend(url);
+    const { backend } = testBackend(url);
     await backend.store(record('first', 'SUCCESS', 1));
     await redis.command('CONFIG', 'RESETSTAT');
     await Promise.all(Array.from({ length: 1000 }, (_, i) => backend.store(record(`id${i}`, 'SUCCESS', i))));
@@ -243,8 +236,8 @@ describe('store', () => {
   });
 
   test('SUCCESS wins when two workers store different states for one task concurrently', async () => {
-    const one = harness.backend(url).backend;
-    const two = harness.backend(url).backend;
+    const one = testBackend(url).backend;
+    const two = testBackend(url).backend;
     const ids = Array.from({ length: 300 }, (_, i) => `id${i}`);
     await Promise.all(
       ids.flatMap((id, i) => [
@@ -258,7 +251,7 @@ describe('store', () => {
   });
 
   test('a backend with a key prefix stores and finds results under that prefix', async () => {
-    const { backend } = harness.backend(url, { keys: new ResultKeys('app') });
+    const { backend } = testBackend(url, { keys: new ResultKeys('app') });
     await backend.store(record('a', 'SUCCESS', 1));
     expect(await redis.command('KEYS', '*')).toEqual(['app_celery-task-meta-a']);
     await expect(backend.wait('a', { timeoutMs: 60_000 })).resolves.toMatchObject({ result: 1 });
@@ -278,10 +271,10 @@ describe('result_extended', () => {
   };
 
   test('the name, arguments and other request fields are stored only when the setting is on', async () => {
-    const { backend } = harness.backend(url);
+    const { backend } = testBackend(url);
     await backend.store({ ...record('a', 'SUCCESS', 3), extended });
     expect((await backend.fetch('a')).extra).toEqual({});
-    const second = harness.backend(url, { meta: { extended: true } }).backend;
+    const second = testBackend(url, { meta: { extended: true } }).backend;
     await second.store({ ...record('b', 'SUCCESS', 3), extended });
     const stored = (await redis.command('GET', key('b'))) as string;
     expect(Object.keys(JSON.parse(stored) as object).slice(5)).toEqual([
@@ -300,12 +293,12 @@ describe('result_extended', () => {
 
 describe('reading', () => {
   test('a task without a stored result is PENDING', async () => {
-    const { backend } = harness.backend(url);
+    const { backend } = testBackend(url);
     expect(await backend.fetch('nobody')).toMatchObject({ taskId: 'nobody', status: 'PENDING', result: null });
   });
 
   test('fetchMany keeps the order of the ids, and returns an error in place of an unreadable result', async () => {
-    const { backend } = harness.backend(url);
+    const { backend } = testBackend(url);
     await backend.store(record('a', 'SUCCESS', 1));
     await redis.command('SET', key('bad'), 'rubbish');
     const metas = await backend.fetchMany(['a', 'nobody', 'bad', 'a']);
@@ -323,14 +316,14 @@ describe('reading', () => {
     ['{"status": 7}', 'a status that is no string'],
     ['['.repeat(100_000), 'nesting'],
   ])('fetch and wait reject a malformed result with DecodeError (case %#)', async (stored) => {
-    const { backend } = harness.backend(url);
+    const { backend } = testBackend(url);
     await redis.command('SET', key('a'), stored);
     await expect(backend.fetch('a')).rejects.toBeInstanceOf(DecodeError);
     await expect(backend.wait('a', { timeoutMs: 60_000 })).rejects.toBeInstanceOf(DecodeError);
   });
 
   test('an unregistered __type__ makes wait fail in a final result, but not in a progress update', async () => {
-    const { backend } = harness.backend(url);
+    const { backend } = testBackend(url);
     const tell = async (status: string): Promise<void> => {
       const meta = JSON.stringify({ status, result: { __type__: 'cash', __value__: '5' }, task_id: 'a' });
       await redis.transaction([
@@ -352,19 +345,19 @@ describe('reading', () => {
   });
 
   test('fetch reports WRONGTYPE for a result key of the wrong Redis type', async () => {
-    const { backend } = harness.backend(url);
+    const { backend } = testBackend(url);
     await redis.command('RPUSH', key('a'), 'x');
     await expect(backend.fetch('a')).rejects.toThrow(/WRONGTYPE/);
   });
 
   test('a serializer outside of result_accept_content is refused', async () => {
-    const { backend } = harness.backend(url, { meta: { serializer: 'yaml', acceptContent: ['json'] } });
+    const { backend } = testBackend(url, { meta: { serializer: 'yaml', acceptContent: ['json'] } });
     await backend.store(record('a', 'SUCCESS', 1));
     await expect(backend.fetch('a')).rejects.toMatchObject({ code: 'CELERIAC_CONTENT_DISALLOWED' });
   });
 
   test('forget deletes a result, and can be called twice', async () => {
-    const { backend } = harness.backend(url);
+    const { backend } = testBackend(url);
     await backend.store(record('a', 'SUCCESS', 1));
     await backend.forget('a');
     expect(await redis.command('EXISTS', key('a'))).toBe(0);
@@ -374,8 +367,8 @@ describe('reading', () => {
 
 describe('waiting', () => {
   test('3,000 concurrent waits get their results with batched commands, and then unsubscribe', async () => {
-    const { backend } = harness.backend(url);
-    const worker = harness.backend(url).backend;
+    const { backend } = testBackend(url);
+    const worker = testBackend(url).backend;
     const ids = Array.from({ length: 3000 }, (_, i) => `id${i}`);
     await worker.store(record('id0', 'SUCCESS', 0));
     await redis.command('CONFIG', 'RESETSTAT');
@@ -393,8 +386,8 @@ describe('waiting', () => {
   });
 
   test('a result that is stored while the subscriber is disconnected is found after it reconnects', async () => {
-    const { backend } = harness.backend(url);
-    const worker = harness.backend(url).backend;
+    const { backend } = testBackend(url);
+    const worker = testBackend(url).backend;
     const result = backend.wait('a', { timeoutMs: 60_000 });
     const later = backend.wait('b', { timeoutMs: 60_000 });
     const numsub = async (): Promise<unknown> => redis.command('PUBSUB', 'NUMSUB', key('a'));
@@ -411,8 +404,8 @@ describe('waiting', () => {
   });
 
   test('wait does not miss a result that is stored just as the wait starts', async () => {
-    const { backend } = harness.backend(url);
-    const worker = harness.backend(url).backend;
+    const { backend } = testBackend(url);
+    const worker = testBackend(url).backend;
     for (let round = 0; round < 100; round += 1) {
       const stores = [worker.store(record(`r${round}`, 'SUCCESS', round))];
       for (let turns = round % 10; turns > 0; turns -= 1) await new Promise((resolve) => setImmediate(resolve));
@@ -423,7 +416,7 @@ describe('waiting', () => {
 });
 
 test('close writes the pending results, rejects open waits and closes all connections', async () => {
-  const { backend } = harness.backend(url, { closeTimeoutMs: 60_000 });
+  const { backend } = testBackend(url, { closeTimeoutMs: 60_000 });
   const waiting = backend.wait('never');
   const rejected = expect(waiting).rejects.toBeInstanceOf(BackendError);
   await until(async () => String(await redis.command('CLIENT', 'LIST')).includes('name=waiter'), 'the subscriber');

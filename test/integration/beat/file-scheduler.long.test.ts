@@ -1,7 +1,6 @@
 /** The file scheduler with a fake clock, sending to a real Redis. */
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { beforeEach, describe, expect, test } from '@jest/globals';
+import { mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Clocks } from '../../../src/beat/clock-steps.ts';
 import { FileScheduler } from '../../../src/beat/file-scheduler.ts';
@@ -12,14 +11,15 @@ import type { Settings } from '../../../src/config/config.ts';
 import { signals } from '../../../src/signals/signals.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
+import { autoClose, onCleanup, tempFolder, useRedis } from '../../support/fixture.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { readGolden } from '../../support/recorded.ts';
-import { startServer, testRedis, type TestRedis } from '../../support/redis.ts';
+import { startServer } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
 const START = Date.UTC(2026, 0, 1, 12);
 
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let admin: RedisPort;
 let folder: string;
@@ -28,30 +28,21 @@ let now: number;
 let stepped: number;
 const clocks: Clocks = { wall: () => now, steady: () => now - stepped };
 let log: string[];
-const apps: Celeriac[] = [];
 
-beforeAll(async () => {
-  server = await testRedis();
-});
-afterAll(() => server.stop());
 beforeEach(() => {
   url = server.freshDb();
   admin = testPort(url);
-  folder = mkdtempSync(join(tmpdir(), 'celeriac-beat-'));
+  folder = tempFolder();
   now = START;
   stepped = 0;
   log = [];
 });
-afterEach(async () => {
-  await Promise.all(apps.splice(0).map((app) => app.close()));
-  await admin.close();
-  rmSync(folder, { recursive: true });
-});
 
 function appOf(settings: Settings): Celeriac {
-  const app = new Celeriac('beat', { brokerUrl: url, beatScheduleFilename: join(folder, 'schedule'), ...settings });
+  const app = autoClose(
+    new Celeriac('beat', { brokerUrl: url, beatScheduleFilename: join(folder, 'schedule'), ...settings }),
+  );
   app.configure({ logger: keepingLogger(log), env: {} });
-  apps.push(app);
   return app;
 }
 
@@ -90,14 +81,11 @@ test('a new entry is sent after its first full interval, and then once per inter
 
 test('tasks that are due at the same time are sent concurrently and in order', async () => {
   const heard: string[] = [];
-  const off = [
-    signals.beforeTaskPublish.connect(({ sender }) => heard.push(`send ${sender}`)),
-    signals.afterTaskPublish.connect(({ sender }) => heard.push(`sent ${sender}`)),
-  ];
+  onCleanup(signals.beforeTaskPublish.connect(({ sender }) => heard.push(`send ${sender}`)));
+  onCleanup(signals.afterTaskPublish.connect(({ sender }) => heard.push(`sent ${sender}`)));
   const scheduler = await opened({ beatSchedule: { a: every(10, 'a'), b: every(10, 'b') } });
   now += 10_000;
   expect(await scheduler.tick()).toBe(0);
-  for (const disconnect of off) disconnect();
   expect(heard).toEqual(['send a', 'send b', 'sent a', 'sent b']);
   expect(await sent()).toEqual(['a', 'b']);
 });
@@ -350,14 +338,12 @@ test('a task stays due while the broker is down, and is sent when the broker ret
   expect(await tickAll(scheduler)).toBe(1);
   expect(scheduler.entries).toMatchObject([{ lastRunAt: START, totalRunCount: 0 }]);
   expect(log).toContainEqual(expect.stringMatching(/^ERROR beat: Connection error: .*Trying again in 1 seconds\.\.\./));
-  const back = await startServer([], { port: own.port });
+  await startServer([], { port: own.port });
   await until('it is sent', async () => {
     now += 1_000;
     await tickAll(scheduler);
     return scheduler.entries[0]?.totalRunCount === 1;
   });
-  await app.close();
-  await back.stop();
 });
 
 describe('task messages', () => {
@@ -422,17 +408,15 @@ describe('task messages', () => {
 describe('the Beat service', () => {
   test('a beat emits its init signals, sends tasks until it is stopped, and saves the run count', async () => {
     const heard: string[] = [];
-    const off = [
-      signals.beatInit.connect(({ instance }) => heard.push(`init ${instance.scheduler}`)),
-      signals.beatEmbeddedInit.connect(() => heard.push('embedded')),
-    ];
+    onCleanup(signals.beatInit.connect(({ instance }) => heard.push(`init ${instance.scheduler}`)));
+    onCleanup(signals.beatEmbeddedInit.connect(() => heard.push('embedded')));
     const app = appOf({ beatSchedule: { a: every(0.01) } });
     const beat = new Beat(app, new FileScheduler(app), { isEmbedded: true, stopTimeoutMs: 60_000 });
+    onCleanup(() => beat.stop());
     const running = beat.run();
     await until('several are sent', async () => (await sent()).length > 2);
     await beat.stop();
     await running;
-    off.forEach((disconnect) => disconnect());
     const count = (await sent()).length;
     const { entries } = JSON.parse(readFileSync(join(folder, 'schedule'), 'utf8')) as {
       entries: Record<string, { totalRunCount: number }>;

@@ -1,47 +1,31 @@
 /** How the API reports overdue periodic tasks and beat processes. */
-import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { expect, test } from '@jest/globals';
 import { join } from 'node:path';
 import { readEntries } from '../../../src/beat/entries.ts';
 import { FileScheduler } from '../../../src/beat/file-scheduler.ts';
 import { RedBeatScheduler } from '../../../src/beat/redbeat/scheduler.ts';
 import { Beat } from '../../../src/beat/service.ts';
 import { Celeriac, RedBeat } from '../../../src/index.ts';
+import { autoClose, onCleanup, tempFolder, useRedis } from '../../support/fixture.ts';
 import { keyOf, startJobApi, type JobApi } from '../../support/job-api.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
 const HOUR_MS = 3_600_000;
 const root = keyOf('root');
-const folder = mkdtempSync(join(tmpdir(), 'beat-overview-'));
-const cleanups: (() => Promise<unknown>)[] = [];
-let redis: TestRedis;
+const folder = tempFolder();
+const redis = useRedis();
 let api: JobApi;
 
-beforeAll(async () => {
-  redis = await testRedis();
-});
-afterEach(async () => {
-  for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
-  await api.stop();
-});
-afterAll(async () => {
-  rmSync(folder, { recursive: true });
-  await redis.stop();
-});
-
 function beatApp(brokerUrl: string, settings: Record<string, unknown>): Celeriac {
-  const app = new Celeriac('jobs', { brokerUrl, ...settings });
+  const app = autoClose(new Celeriac('jobs', { brokerUrl, ...settings }));
   app.configure({ logger: keepingLogger([]) });
-  cleanups.push(() => app.close());
   return app;
 }
 
 function run(beat: Beat): Beat {
   void beat.run();
-  cleanups.push(() => beat.stop());
+  onCleanup(() => beat.stop());
   return beat;
 }
 
@@ -95,8 +79,7 @@ test("a manager finds RedBeat entries without configuration, and derives the bea
   const url = redis.freshDb();
   api = await startJobApi(url);
   const app = beatApp(url, { beatScheduler: 'redbeat' });
-  const redbeat = new RedBeat(app);
-  cleanups.push(() => redbeat.close());
+  const redbeat = autoClose(new RedBeat(app));
   for (const name of ['bill', 'never-ran', 'off']) await redbeat.save({ name, task: 'bill', schedule: 3600 });
   const makeLate = (name: string) =>
     app.broker.command('ZADD', 'redbeat::schedule', Date.now() / 1000 - 3600, `redbeat:${name}`);
@@ -122,8 +105,7 @@ test("a manager finds RedBeat entries without configuration, and derives the bea
 test('a manager finds RedBeat entries under a custom prefix, and does not warn if the lock is disabled', async () => {
   const [url, settings] = [redis.freshDb(), { redbeat_key_prefix: 'shop:', redbeat_lock_key: null }];
   api = await startJobApi(url, settings);
-  const redbeat = new RedBeat(beatApp(url, settings));
-  cleanups.push(() => redbeat.close());
+  const redbeat = autoClose(new RedBeat(beatApp(url, settings)));
   await redbeat.save({ name: 'bill', task: 'bill', schedule: 3600 });
   expect(await overview()).toMatchObject({
     schedules: [{ name: 'bill', source: 'redbeat' }],
@@ -141,8 +123,7 @@ test('a manager lists both beat_schedule and RedBeat entries, and warns when onl
   run(new Beat(app, new FileScheduler(app)));
   await beatIs('running');
 
-  const redbeat = new RedBeat(beatApp(url, prefix));
-  cleanups.push(() => redbeat.close());
+  const redbeat = autoClose(new RedBeat(beatApp(url, prefix)));
   await redbeat.save({ name: 'bill', task: 'bill', schedule: 3600 });
   await redbeat.reschedule('bill', new Date(Date.now() - 2 * HOUR_MS));
   const otherApp = beatApp(url, { ...prefix, beatScheduler: 'redbeat' });

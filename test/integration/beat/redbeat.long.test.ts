@@ -2,7 +2,7 @@
  * The RedBeat scheduler with a real Redis and a fake clock: only one beat sends, nothing is sent twice, and errors do
  * not stop it.
  */
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
+import { beforeEach, describe, expect, test } from '@jest/globals';
 import { RedBeatKeys } from '../../../src/beat/redbeat/keys.ts';
 import { RedBeat } from '../../../src/app/redbeat.ts';
 import { RedBeatScheduler } from '../../../src/beat/redbeat/scheduler.ts';
@@ -17,58 +17,46 @@ import { ConfigError } from '../../../src/errors.ts';
 import type { RedisCommand, RedisPort } from '../../../src/redis/base/port.ts';
 import { signals } from '../../../src/signals/signals.ts';
 import { testPort } from '../../support/channel.ts';
+import { autoClose, onCleanup, useRedis } from '../../support/fixture.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
-import { startServer, testRedis, type TestRedis } from '../../support/redis.ts';
+import { startServer } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
 const START = Date.UTC(2026, 0, 1, 12);
 const SCHEDULE = 'redbeat::schedule';
 const LOCK = 'redbeat::lock';
 
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let admin: RedisPort;
 let now: number;
 /** The part of `now` that comes from clock adjustments. */
 let stepped: number;
 let log: string[];
-let closing: (() => Promise<unknown>)[];
 
-beforeAll(async () => {
-  server = await testRedis();
-});
-afterAll(() => server.stop());
 beforeEach(() => {
   url = server.freshDb();
   admin = testPort(url);
   now = START;
   stepped = 0;
   log = [];
-  closing = [() => admin.close()];
-});
-afterEach(async () => {
-  for (const close of closing.toReversed()) await close();
 });
 
 function appOf(settings: Settings = {}): Celeriac {
   // The timeout is longer than any test, so the lock never expires by itself.
-  const app = new Celeriac('beat', { brokerUrl: url, redbeatLockTimeout: 3600, ...settings });
+  const app = autoClose(new Celeriac('beat', { brokerUrl: url, redbeatLockTimeout: 3600, ...settings }));
   app.configure({ logger: keepingLogger(log), env: {} });
-  closing.push(() => app.close());
   return app;
 }
 
 async function opened(settings: Settings = {}): Promise<RedBeatScheduler> {
-  const scheduler = new RedBeatScheduler(appOf(settings), { wall: () => now, steady: () => now - stepped });
-  closing.push(() => scheduler.close());
+  const scheduler = autoClose(new RedBeatScheduler(appOf(settings), { wall: () => now, steady: () => now - stepped }));
   await scheduler.open();
   return scheduler;
 }
 
 function programs(): RedBeat {
-  const redbeat = new RedBeat(appOf());
-  closing.push(() => redbeat.close());
-  return redbeat;
+  return autoClose(new RedBeat(appOf()));
 }
 
 async function sent(port = admin): Promise<string[]> {
@@ -111,12 +99,9 @@ describe('due entries', () => {
     await scheduler.tick();
     now += 4000;
     const heard: string[] = [];
-    const off = [
-      signals.beforeTaskPublish.connect(({ sender }) => heard.push(`send ${sender}`)),
-      signals.afterTaskPublish.connect(({ sender }) => heard.push(`sent ${sender}`)),
-    ];
+    onCleanup(signals.beforeTaskPublish.connect(({ sender }) => heard.push(`send ${sender}`)));
+    onCleanup(signals.afterTaskPublish.connect(({ sender }) => heard.push(`sent ${sender}`)));
     expect(await scheduler.tick()).toBe(4);
-    for (const disconnect of off) disconnect();
     expect(heard.join()).toBe('send a,sent a,send b,send c,send d,sent b,sent c,sent d');
     expect(await sent()).toEqual(names);
   });
@@ -331,8 +316,7 @@ describe('beat_schedule', () => {
   test.each(['redbeat.RedBeatScheduler', 'redbeat.schedulers:RedBeatScheduler', 'redbeat'])(
     'beat_scheduler %s selects the RedBeat scheduler',
     async (beatScheduler) => {
-      const scheduler = await createScheduler(appOf({ beatScheduler }));
-      closing.push(() => scheduler.close());
+      const scheduler = autoClose(await createScheduler(appOf({ beatScheduler })));
       expect(scheduler).toBeInstanceOf(RedBeatScheduler);
       expect(scheduler.info).toBe(`redis -> ${url}\nlock -> ${LOCK} 1.00 hour (3600s)`);
     },
@@ -404,8 +388,7 @@ describe('failures of the Redis that stores the schedule', () => {
     await first.kill();
     const ticking = other.tick();
     await until('the outage is told', () => log.some((line) => line.startsWith('ERROR beat: no access')));
-    const second = await startServer([], { port: first.port });
-    closing.push(() => second.stop());
+    await startServer([], { port: first.port });
     await ticking;
     await until('the schedule is stored anew', async () => (await other.tick()) > 0);
     now += 4000;
@@ -426,9 +409,7 @@ describe('failures of the Redis that stores the schedule', () => {
 
   test('a due task is delayed while Redis is out of memory, and then sent once', async () => {
     const full = await startServer();
-    closing.push(() => full.stop());
     const port = testPort(`${full.url}/0`);
-    closing.push(() => port.close());
     const scheduler = await opened({ redbeatRedisUrl: `${full.url}/0`, beatSchedule: { a: every(4, 'a') } });
     await scheduler.tick();
     now += 4000;
@@ -448,9 +429,7 @@ describe('when the broker is out of memory', () => {
 
   beforeEach(async () => {
     const full = await startServer();
-    closing.push(() => full.stop());
     broker = testPort(`${full.url}/0`);
-    closing.push(() => broker.close());
     settings = { brokerUrl: `${full.url}/0`, redbeatRedisUrl: url, beatSchedule: { a: every(4, 'a') } };
   });
 

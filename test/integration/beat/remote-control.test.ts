@@ -1,29 +1,20 @@
 /** A beat that answers `celery inspect ping`, for health checks. */
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { beforeEach, expect, test } from '@jest/globals';
 import type { Scheduler } from '../../../src/beat/scheduler.ts';
 import { Beat } from '../../../src/beat/service.ts';
 import { Celeriac } from '../../../src/app/app.ts';
 import { deferred, type Deferred } from '../../../src/util/async/deferred.ts';
+import { autoClose, onCleanup, useRedis } from '../../support/fixture.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
-let server: TestRedis;
+const server = useRedis();
 let log: string[];
 let asker: Celeriac;
 let beat: Beat;
 let app: Celeriac;
 /** The scheduler's current tick. It finishes when the test resolves it. */
 let look: Deferred<number> | undefined;
-beforeAll(async () => {
-  server = await testRedis();
-});
-afterAll(() => server.stop());
-afterEach(async () => {
-  look?.resolve(300);
-  await Promise.all([beat.stop(), asker.close()]);
-  await app.close();
-});
 
 const scheduler: Scheduler = {
   displayName: 'test',
@@ -42,23 +33,21 @@ const ping = (timeout: number): Promise<unknown> => asker.control.inspect({ time
 beforeEach(() => {
   log = [];
   const url = server.freshDb();
-  asker = new Celeriac('asker', { brokerUrl: url });
-  app = new Celeriac('beat', { brokerUrl: url, beat_remote_control_max_tick_age: 0.5 });
+  asker = autoClose(new Celeriac('asker', { brokerUrl: url }));
+  app = autoClose(new Celeriac('beat', { brokerUrl: url, beat_remote_control_max_tick_age: 0.5 }));
   app.configure({ logger: keepingLogger(log) });
-  beat = new Beat(app, scheduler, { nodename: 'celerybeat@h' });
+  beat = autoClose(new Beat(app, scheduler, { nodename: 'celerybeat@h' }));
   void beat.run();
+  onCleanup(() => look?.resolve(300));
 });
 
 test('a healthy beat replies to ping, but not to inspect active', async () => {
   const heard = until('an answer', async () => (await ping(1)) !== null);
   const looking = setInterval(() => look?.resolve(0), 20);
-  try {
-    await heard;
-    expect(await ping(5)).toEqual({ 'celerybeat@h': { ok: 'pong' } });
-    expect(await asker.control.inspect({ timeout: 0.2 }).active()).toBeNull();
-  } finally {
-    clearInterval(looking);
-  }
+  onCleanup(() => clearInterval(looking));
+  await heard;
+  expect(await ping(5)).toEqual({ 'celerybeat@h': { ok: 'pong' } });
+  expect(await asker.control.inspect({ timeout: 0.2 }).active()).toBeNull();
 });
 
 test('a beat whose scheduler is stuck stops replying to ping, and logs why', async () => {

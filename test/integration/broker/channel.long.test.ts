@@ -2,21 +2,19 @@
  * Taking, acknowledging and requeueing messages on a real Redis. No message is lost or duplicated, and those of other
  * members are left alone.
  */
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
+import { beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { BrokerKeys, SEPARATOR } from '../../../src/broker/base/keys.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
-import { envelope, testChannel, testPort, type TestChannel } from '../../support/channel.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { envelope, stopChannel, testChannel, testPort, type TestChannel } from '../../support/channel.ts';
+import { onCleanup, useRedis } from '../../support/fixture.ts';
 import { until } from '../../support/until.ts';
 
 const keys = new BrokerKeys();
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let redis: RedisPort;
-let opened: TestChannel[] = [];
 
-beforeAll(async () => {
-  server = await testRedis();
+beforeAll(() => {
   url = server.freshDb();
   redis = testPort(url);
 });
@@ -25,22 +23,9 @@ beforeEach(async () => {
   await redis.command('FLUSHDB');
 });
 
-afterEach(async () => {
-  for (const { channel } of opened) {
-    await channel.stopTaking().catch(() => undefined);
-    await channel.leave().catch(() => undefined);
-  }
-  opened = [];
-});
-
-afterAll(async () => {
-  await redis.close();
-  await server.stop();
-});
-
 function open(overrides: Parameters<typeof testChannel>[1] = {}): TestChannel {
   const opening = testChannel(url, overrides);
-  opened.push(opening);
+  onCleanup(() => stopChannel(opening.channel).catch(() => undefined));
   return opening;
 }
 
@@ -415,7 +400,6 @@ describe('parking messages until their ETA', () => {
     expect(await queued()).toHaveLength(1);
     expect(await held()).toEqual({ entries: 0, index: 0 });
     expect(second.log).toContainEqual(expect.stringMatching(/Handed 1 parked .* run only if a worker .* -Q celery$/u));
-    opened = [];
   });
 });
 
@@ -430,7 +414,6 @@ describe('worker leases and recovery', () => {
     await channel.stopTaking();
     await channel.leave();
     expect(await redis.command('KEYS', '*celeriac:*')).toEqual([]);
-    opened = [];
   });
 
   test("recovery requeues a dead worker's unacked messages oldest first, and those in its inbox and aside lists", async () => {

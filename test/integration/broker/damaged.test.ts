@@ -2,21 +2,20 @@
  * Regression tests for corrupt messages that the fuzz test found. Each is delivered or quarantined, and leaves no hold
  * behind.
  */
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
-import { envelope, testChannel, testPort, type TestChannel } from '../../support/channel.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { envelope, stopChannel, testChannel, testPort, type TestChannel } from '../../support/channel.ts';
+import { onCleanup, useRedis } from '../../support/fixture.ts';
 import { until } from '../../support/until.ts';
 
 const keys = new BrokerKeys();
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let redis: RedisPort;
 let opened: TestChannel;
 
-beforeAll(async () => {
-  server = await testRedis();
+beforeAll(() => {
   url = server.freshDb();
   redis = testPort(url);
 });
@@ -24,16 +23,7 @@ beforeAll(async () => {
 beforeEach(async () => {
   await redis.command('FLUSHDB');
   opened = testChannel(url);
-});
-
-afterEach(async () => {
-  await opened.channel.stopTaking();
-  await opened.channel.leave();
-});
-
-afterAll(async () => {
-  await redis.close();
-  await server.stop();
+  onCleanup(() => stopChannel(opened.channel));
 });
 
 async function quarantined(): Promise<Buffer[]> {

@@ -1,25 +1,24 @@
 /** Dead letters can be inspected, and are requeued intact and exactly once, even if commands or replies are lost. */
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { RELEASE_DEAD_LETTER } from '../../../src/broker/admin/scripts.ts';
 import { Celeriac } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
-import { envelope, testChannel, testPort } from '../../support/channel.ts';
+import { envelope, stopChannel, testChannel, testPort } from '../../support/channel.ts';
+import { autoClose, onCleanup, useRedis } from '../../support/fixture.ts';
 import { calls, Proxy, type Instant } from '../../support/proxy.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
 const keys = new BrokerKeys();
 const instants: Instant[] = ['command', 'reply'];
-let server: TestRedis;
+const server = useRedis();
 let redis: RedisPort;
 let proxy: Proxy;
 let app: Celeriac;
 let log: string[];
 
 beforeAll(async () => {
-  server = await testRedis();
   const url = server.freshDb();
   redis = testPort(url);
   proxy = await Proxy.start(url);
@@ -28,17 +27,11 @@ beforeEach(async () => {
   await redis.command('FLUSHDB');
   await redis.command('SCRIPT', 'LOAD', RELEASE_DEAD_LETTER.lua);
   log = [];
-  app = new Celeriac('dead', { broker_url: proxy.url });
+  app = autoClose(new Celeriac('dead', { broker_url: proxy.url }));
   app.configure({ logger: keepingLogger(log) });
 });
-afterEach(async () => {
+afterEach(() => {
   proxy.disarm();
-  await app.close();
-});
-afterAll(async () => {
-  await proxy.close();
-  await redis.close();
-  await server.stop();
 });
 
 async function condemn(queue: string, message: string | Buffer, field = 'message'): Promise<string> {
@@ -122,10 +115,9 @@ test('requeue("all") requeues each dead letter once, even if a worker immediatel
     demand: () => ({ free: 10, room: 0, ahead: 0 }),
   });
   await worker.channel.start();
+  onCleanup(() => stopChannel(worker.channel));
   for (let i = 0; i < 20; i += 1) await condemn('celery', envelope());
   expect(await app.deadLetters.requeue('all')).toHaveLength(20);
   await until('all are back', async () => (await redis.command('XLEN', keys.quarantine)) === 20);
   expect((await app.deadLetters.list()).map(({ reason }) => reason)).toEqual(Array(20).fill('again'));
-  await worker.channel.stopTaking();
-  await worker.channel.leave();
 });

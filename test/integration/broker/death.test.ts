@@ -1,26 +1,22 @@
 /** Crash information that recovery passes to the next worker, and workers that were wrongly declared dead. */
-import { afterAll, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { beforeEach, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import type { Envelope } from '../../../src/protocol/envelope.ts';
 import { readCrashes } from '../../../src/protocol/crashes.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { envelope, testChannel, testPort, type TestChannel } from '../../support/channel.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { useRedis } from '../../support/fixture.ts';
 import { until } from '../../support/until.ts';
 
 const keys = new BrokerKeys();
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let redis: RedisPort;
 
-beforeAll(async () => {
-  server = await testRedis();
-});
 beforeEach(() => {
   url = server.freshDb();
   redis = testPort(url);
 });
-afterAll(() => server.stop());
 
 /** Returns a channel that holds messages with these tags. */
 async function holding(...tags: string[]): Promise<TestChannel> {
@@ -35,7 +31,6 @@ async function leave({ channel, deliveries }: TestChannel): Promise<void> {
   await Promise.all(deliveries.map((delivery) => delivery.ack()));
   await channel.stopTaking();
   await channel.leave();
-  await redis.close();
 }
 
 test('recovery requeues first the task that ran alone when its worker crashed, and records the crash in its message', async () => {

@@ -2,14 +2,14 @@
  * Keys that must not disappear early have no TTL, because a full Redis may evict keys that have one. Workers delete
  * them instead, and the last worker to exit sets a TTL.
  */
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { beforeEach, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { PeerRegistry } from '../../../src/broker/control/neighbour-memory.ts';
 import { ACK } from '../../../src/broker/holding/scripts.ts';
 import { EXPIRE, LEAVE } from '../../../src/broker/leases/scripts.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { envelope, testChannel, testPort, type TestChannel } from '../../support/channel.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { useRedis } from '../../support/fixture.ts';
 import { until } from '../../support/until.ts';
 import { admissionKeys } from '../../../src/features/admission/keys.ts';
 
@@ -18,26 +18,16 @@ const keys = new BrokerKeys();
 const MOST_LEFT = 5000;
 const DAY = 86_400;
 
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let redis: RedisPort;
-const opened: TestChannel[] = [];
-beforeAll(async () => {
-  server = await testRedis();
-});
 beforeEach(() => {
   url = server.freshDb();
   redis = testPort(url);
 });
-afterEach(async () => {
-  for (const { channel } of opened.splice(0)) channel.destroy();
-  await redis.close();
-});
-afterAll(() => server.stop());
 
 async function start(): Promise<TestChannel> {
   const started = testChannel(url);
-  opened.push(started);
   await started.channel.start();
   return started;
 }

@@ -1,20 +1,19 @@
 /**
  * Broadcasts on a real Redis: each worker gets a copy and none is held. Also covers broadcasts that cannot run at once.
  */
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
+import { beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { FanoutChannels } from '../../../src/broker/base/fanout.ts';
 import type { QueueDeclaration } from '../../../src/broker/routing/queue.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { parseRedisTarget } from '../../../src/redis/address/url.ts';
-import { envelope, testChannel, testPort, type TestChannel } from '../../support/channel.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { envelope, stopChannel, testChannel, testPort, type TestChannel } from '../../support/channel.ts';
+import { onCleanup, useRedis } from '../../support/fixture.ts';
 import { until } from '../../support/until.ts';
 
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let redis: RedisPort;
 let channels: FanoutChannels;
-let opened: TestChannel[] = [];
 
 const fanout = (name: string, more: Partial<QueueDeclaration> = {}): QueueDeclaration => ({
   name,
@@ -25,8 +24,7 @@ const fanout = (name: string, more: Partial<QueueDeclaration> = {}): QueueDeclar
 });
 const CELERY: QueueDeclaration = { name: 'celery', exchange: 'celery', exchangeType: 'direct', routingKey: 'celery' };
 
-beforeAll(async () => {
-  server = await testRedis();
+beforeAll(() => {
   url = server.freshDb();
   redis = testPort(url);
   channels = new FanoutChannels({ database: parseRedisTarget(url).db });
@@ -34,28 +32,15 @@ beforeAll(async () => {
 beforeEach(async () => {
   await redis.command('FLUSHDB');
 });
-afterEach(async () => {
-  for (const { channel } of opened) await stop(channel);
-  opened = [];
-});
-afterAll(async () => {
-  await redis.close();
-  await server.stop();
-});
 
 async function start(
   queues: readonly QueueDeclaration[],
   overrides: Parameters<typeof testChannel>[1] = {},
 ): Promise<TestChannel> {
   const opening = testChannel(url, { queues, ...overrides });
-  opened.push(opening);
+  onCleanup(() => stopChannel(opening.channel).catch(() => undefined));
   await opening.channel.start();
   return opening;
-}
-
-async function stop(channel: TestChannel['channel']): Promise<void> {
-  await channel.stopTaking().catch(() => undefined);
-  await channel.leave().catch(() => undefined);
 }
 
 function publish(text: string, key = 'celery', exchange = 'news'): Promise<unknown> {

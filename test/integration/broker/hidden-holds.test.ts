@@ -1,5 +1,5 @@
 /** A message is hidden from Python's sweep from the moment it is taken until the worker has validated it. */
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { DEFAULT_PRIORITY_STEPS } from '../../../src/broker/base/priorities.ts';
 import { TAKE } from '../../../src/broker/fetching/scripts.ts';
@@ -9,19 +9,17 @@ import { readDeadLetterEntry, type DeadLetterEntry } from '../../../src/broker/p
 import { Places } from '../../../src/broker/places/places.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { envelope, testChannel, testPort, type TestChannel } from '../../support/channel.ts';
+import { useRedis } from '../../support/fixture.ts';
 import { calls, Proxy, type Held, type Matcher } from '../../support/proxy.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
 const keys = new BrokerKeys();
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let redis: RedisPort;
 let proxy: Proxy;
-let opened: TestChannel[] = [];
 
 beforeAll(async () => {
-  server = await testRedis();
   url = server.freshDb();
   redis = testPort(url);
   for (const { lua } of [TAKE, REVEAL]) await redis.command('SCRIPT', 'LOAD', lua);
@@ -29,15 +27,6 @@ beforeAll(async () => {
 beforeEach(async () => {
   await redis.command('FLUSHDB');
   proxy = await Proxy.start(url);
-});
-afterEach(async () => {
-  for (const { channel } of opened) channel.destroy();
-  opened = [];
-  await proxy.close();
-});
-afterAll(async () => {
-  await redis.close();
-  await server.stop();
 });
 
 const tagged = (tag: string, overrides = {}): string => envelope(overrides, { delivery_tag: tag });
@@ -48,7 +37,6 @@ const reveals =
 
 async function start(overrides: Parameters<typeof testChannel>[1] = {}): Promise<TestChannel> {
   const worker = testChannel(proxy.url, overrides);
-  opened.push(worker);
   await worker.channel.start();
   return worker;
 }

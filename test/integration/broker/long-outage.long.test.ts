@@ -1,10 +1,8 @@
 /** After an outage that outlasts all leases, the first worker to reconnect does not recover the others' messages. */
-import { afterEach, beforeEach, expect, test } from '@jest/globals';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { beforeEach, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { envelope, testChannel, testPort, type TestChannel } from '../../support/channel.ts';
+import { tempFolder } from '../../support/fixture.ts';
 import { freePort, startServer, type TestServer } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
@@ -12,18 +10,11 @@ const keys = new BrokerKeys();
 let data: string;
 let port: number;
 let server: TestServer;
-let opened: TestChannel[] = [];
 
 beforeEach(async () => {
-  data = mkdtempSync(join(tmpdir(), 'celeriac-data-'));
+  data = tempFolder();
   port = await freePort();
   server = await start(port);
-});
-afterEach(async () => {
-  for (const { channel } of opened) channel.destroy();
-  opened = [];
-  await server.stop();
-  rmSync(data, { recursive: true, force: true });
 });
 
 function start(at: number): Promise<TestServer> {
@@ -33,13 +24,11 @@ function start(at: number): Promise<TestServer> {
 /** Opens a channel that waits `pauseMs` between attempts to reconnect. */
 function open(pauseMs: number): TestChannel {
   const connection = { backoff: { startMs: pauseMs, stepMs: 0, maxMs: pauseMs, jitter: 0 } };
-  const opening = testChannel(`redis://127.0.0.1:${port}/0`, {
+  return testChannel(`redis://127.0.0.1:${port}/0`, {
     connection,
     recoveryIntervalSeconds: 0.1,
     unackedRestoreIntervalSeconds: 0.1,
   });
-  opened.push(opening);
-  return opening;
 }
 
 /** Simulates a Redis outage of one day, without waiting. */

@@ -3,7 +3,7 @@
  * command. In both cases each message is delivered once, each operation returns the correct result, and no keys are
  * left behind.
  */
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
+import { afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import type { Delivery } from '../../../src/broker/holding/delivery.ts';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { TAKE_DUE, TAKE } from '../../../src/broker/fetching/scripts.ts';
@@ -19,21 +19,20 @@ import {
 import { readDeadLetterEntry } from '../../../src/broker/places/dead-letter-entry.ts';
 import { JOIN, LEAVE, RENEW } from '../../../src/broker/leases/scripts.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
-import { envelope, testChannel, testPort, type TestChannel } from '../../support/channel.ts';
+import { envelope, stopChannel, testChannel, testPort, type TestChannel } from '../../support/channel.ts';
+import { onCleanup, useRedis } from '../../support/fixture.ts';
 import { calls, popsFrom, Proxy, type Instant } from '../../support/proxy.ts';
-import { startServer, testRedis, type TestRedis } from '../../support/redis.ts';
+import { startServer } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
 const keys = new BrokerKeys();
 const instants: Instant[] = ['command', 'reply'];
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let redis: RedisPort;
 let proxy: Proxy;
-let opened: TestChannel[] = [];
 
 beforeAll(async () => {
-  server = await testRedis();
   url = server.freshDb();
   redis = testPort(url);
   proxy = await Proxy.start(url);
@@ -57,26 +56,14 @@ beforeEach(async () => {
   ])
     await redis.command('SCRIPT', 'LOAD', script.lua);
 });
-afterEach(async () => {
+afterEach(() => {
   proxy.disarm();
   proxy.refuse(false);
-  for (const { channel } of opened) {
-    await channel.stopTaking().catch(() => undefined);
-    await channel.leave().catch(() => undefined);
-    // Some tests make `leave()` fail, which leaves the connection open.
-    channel.destroy();
-  }
-  opened = [];
-});
-afterAll(async () => {
-  await proxy.close();
-  await redis.close();
-  await server.stop();
 });
 
 function open(overrides: Parameters<typeof testChannel>[1] = {}): TestChannel {
   const opening = testChannel(proxy.url, overrides);
-  opened.push(opening);
+  onCleanup(() => stopChannel(opening.channel).catch(() => undefined));
   return opening;
 }
 
@@ -379,7 +366,6 @@ describe.each(instants)('when a disconnect loses a %s', (instant) => {
     expect(await tagsIn()).toEqual(['a', 'b']);
     expect(await redis.command('KEYS', 'celeriac:*')).toEqual([]);
     expect(await fieldsHeld()).toEqual([]);
-    opened = [];
   });
 
   test('recovery delivers each message of a dead worker once', async () => {
@@ -457,7 +443,7 @@ describe('a worker that was declared dead while it was disconnected', () => {
       await cutOff;
       const other = testChannel(url, { leaseSeconds: 1 });
       other.demand = { free: 0, room: 0, ahead: 0 };
-      opened.push(other);
+      onCleanup(() => stopChannel(other.channel).catch(() => undefined));
       await other.channel.start();
       await until('buried', async () => (await redis.command('ZSCORE', keys.members, instance)) === null);
       // Otherwise it could declare the first channel dead again, if both stalled for the length of a lease.
@@ -537,7 +523,7 @@ describe('acknowledging and releasing messages', () => {
     await carriedOut;
     proxy.refuse(true);
     const other = testChannel(url, { leaseSeconds: 1 });
-    opened.push(other);
+    onCleanup(() => stopChannel(other.channel).catch(() => undefined));
     await other.channel.start();
     await until('buried', async () => (await redis.command('ZSCORE', keys.members, instance)) === null);
     proxy.refuse(false);
@@ -564,26 +550,20 @@ describe('acknowledging and releasing messages', () => {
     const full = await startServer();
     const port = testPort(full.url);
     const { channel, deliveries } = testChannel(full.url);
-    try {
-      await channel.start();
-      for (const tag of ['acked', 'parked', 'requeued', 'condemned'])
-        await port.command('LPUSH', 'celery', envelope({}, { delivery_tag: tag }));
-      await until('delivered', () => deliveries.length === 4);
-      const of = (tag: string): Delivery => deliveries.find((delivery) => delivery.field === tag) as Delivery;
-      await port.command('CONFIG', 'SET', 'maxmemory', '1');
-      await expect(port.command('LPUSH', 'celery', 'x')).rejects.toThrow('OOM');
-      expect(
-        await Promise.all([
-          of('acked').ack(),
-          of('parked').park(Date.now() / 1000 + 3600),
-          of('requeued').requeue(),
-          of('condemned').deadLetter('why'),
-        ]),
-      ).toEqual([true, true, true, true]);
-    } finally {
-      channel.destroy();
-      await port.close();
-      await full.stop();
-    }
+    await channel.start();
+    for (const tag of ['acked', 'parked', 'requeued', 'condemned'])
+      await port.command('LPUSH', 'celery', envelope({}, { delivery_tag: tag }));
+    await until('delivered', () => deliveries.length === 4);
+    const of = (tag: string): Delivery => deliveries.find((delivery) => delivery.field === tag) as Delivery;
+    await port.command('CONFIG', 'SET', 'maxmemory', '1');
+    await expect(port.command('LPUSH', 'celery', 'x')).rejects.toThrow('OOM');
+    expect(
+      await Promise.all([
+        of('acked').ack(),
+        of('parked').park(Date.now() / 1000 + 3600),
+        of('requeued').requeue(),
+        of('condemned').deadLetter('why'),
+      ]),
+    ).toEqual([true, true, true, true]);
   });
 });

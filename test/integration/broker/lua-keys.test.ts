@@ -3,8 +3,10 @@ import { expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { readLua } from '../../../src/redis/scripting/lua-files.ts';
 import { testPort } from '../../support/channel.ts';
-import { testRedis } from '../../support/redis.ts';
+import { useRedis } from '../../support/fixture.ts';
 import { admissionKeys } from '../../../src/features/admission/keys.ts';
+
+const server = useRedis();
 
 test('each function of keys.lua returns the same key as its namesake in keys.ts', async () => {
   const keys = new BrokerKeys({ globalKeyprefix: 'app:' });
@@ -18,13 +20,7 @@ test('each function of keys.lua returns the same key as its namesake in keys.ts'
     return typeof member === 'function' ? (member.call(keys, 'a', 'b') as unknown) : member;
   });
 
-  const server = await testRedis();
   const redis = testPort(server.freshDb());
-  try {
-    const calls = names.map((name) => `key_${name}(ARGV[1], 'a', 'b')`);
-    expect(await redis.command('EVAL', `${lua}return { ${calls.join(', ')} }`, 0, keys.own)).toEqual(expected);
-  } finally {
-    await redis.close();
-    await server.stop();
-  }
+  const calls = names.map((name) => `key_${name}(ARGV[1], 'a', 'b')`);
+  expect(await redis.command('EVAL', `${lua}return { ${calls.join(', ')} }`, 0, keys.own)).toEqual(expected);
 });

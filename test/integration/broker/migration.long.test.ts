@@ -1,5 +1,5 @@
 /** Migrating messages from one Redis to another loses none, at whichever step a failure occurs. */
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
+import { afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
@@ -13,17 +13,18 @@ import { Celeriac } from '../../../src/index.ts';
 import type { WaitLists } from '../../../src/features/admission/limits/wait-lists.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { envelope, testPort } from '../../support/channel.ts';
+import { useRedis } from '../../support/fixture.ts';
 import { openLines, stand } from '../../support/lines.ts';
-import { killLeftovers, launch } from '../../support/processes.ts';
+import { launch } from '../../support/processes.ts';
 import { calls, named, Proxy, type Held, type Instant, type Matcher } from '../../support/proxy.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
-import { startServer, testRedis, type TestRedis } from '../../support/redis.ts';
+import { startServer } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
 const keys = new BrokerKeys();
 const main = join(import.meta.dirname, '..', '..', '..', 'dist', 'cli', 'main.js');
 const celery = { name: 'celery', exchange: 'celery', exchangeType: 'direct', routingKey: 'celery' } as const;
-let server: TestRedis;
+const server = useRedis();
 let from: string;
 let source: RedisPort;
 let destination: RedisPort;
@@ -32,7 +33,6 @@ let after: Proxy;
 let log: string[];
 
 beforeAll(async () => {
-  server = await testRedis();
   from = server.freshDb();
   const to = server.freshDb();
   source = testPort(from);
@@ -46,13 +46,8 @@ beforeEach(async () => {
   for (const script of [READ_LIST_PAGE, HOLD_QUEUED, HOLD_DEFERRED, ACK, REQUEUE])
     await source.command('SCRIPT', 'LOAD', script.lua);
 });
-afterEach(async () => {
+afterEach(() => {
   for (const proxy of [before, after]) proxy.disarm();
-  await killLeftovers();
-});
-afterAll(async () => {
-  for (const port of [before, after, source, destination]) await port.close();
-  await server.stop();
 });
 
 const settingsOf = (url: string): BrokerSettings =>
@@ -201,8 +196,6 @@ test('a migration calls LREM once per page of messages, not once per message', a
   const stats = (await port.command('INFO', 'commandstats')) as string;
   // One call for the page, and one for the permission check at the start.
   expect(stats).toContain('cmdstat_lrem:calls=2,');
-  await port.close();
-  await own.stop();
 });
 
 test('a migration skips messages that workers consume meanwhile, and moves the rest, including duplicates', async () => {
@@ -248,7 +241,6 @@ test.each([true, false])('a migration includes messages that wait for a limit, i
   expect(await run({ isMove })).toBe(250);
   expect(await idsIn(destination)).toEqual(ids);
   expect(await lines.take('w', ['celery'], 1000, 1e6)).toHaveLength(isMove ? 0 : 250);
-  lines.destroy();
 });
 
 test('requeueAbandoned requeues messages that wait for a limit in order, after the last worker has died', async () => {

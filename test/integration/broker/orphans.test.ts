@@ -1,15 +1,11 @@
 /** `celeriac recover --orphans` finds and removes unused keys, and nothing else. */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { findOrphans, removeOrphans } from '../../../src/broker/admin/orphans.ts';
 import { testPort } from '../../support/channel.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { useRedis } from '../../support/fixture.ts';
 
-let redis: TestRedis;
-beforeAll(async () => {
-  redis = await testRedis();
-});
-afterAll(() => redis.stop());
+const redis = useRedis();
 
 test('mailboxes of dead workers and abandoned reply queues are found and removed, and those in use stay', async () => {
   const port = testPort(redis.freshDb());
@@ -44,5 +40,4 @@ test('mailboxes of dead workers and abandoned reply queues are found and removed
   expect(await port.command('SMEMBERS', mailboxes)).toEqual([mailbox('alive@h')]);
   expect(await port.command('EXISTS', replies, 'old.reply.celery.pidbox')).toBe(0);
   expect(await port.command('EXISTS', 'ours.reply.celery.pidbox', 'read.reply.celery.pidbox')).toBe(2);
-  await port.close();
 });

@@ -3,13 +3,14 @@
  * with backoff, and loses nothing. The tests start their own servers, because they kill them and exhaust their
  * resources.
  */
-import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { hostname, tmpdir } from 'node:os';
+import { beforeEach, describe, expect, test } from '@jest/globals';
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { Celeriac } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
+import { autoClose, tempFolder } from '../../support/fixture.ts';
 import { startWorker, type RunningWorker } from '../../support/processes.ts';
 import { Proxy } from '../../support/proxy.ts';
 import { ask, freePort, startServer, type TestServer } from '../../support/redis.ts';
@@ -17,31 +18,17 @@ import { until } from '../../support/until.ts';
 
 let directory: string;
 let marks: string;
-let servers: TestServer[];
-let workers: RunningWorker[];
-let clients: { close: () => Promise<void> }[];
 
 beforeEach(() => {
-  directory = mkdtempSync(join(tmpdir(), 'celeriac-outage-'));
+  directory = tempFolder();
   marks = join(directory, 'marks');
   writeFileSync(marks, '');
-  servers = [];
-  workers = [];
-  clients = [];
-});
-afterEach(async () => {
-  await Promise.all(clients.map((client) => client.close()));
-  await Promise.all(workers.map((worker) => worker.kill()));
-  await Promise.all(servers.map((server) => server.stop()));
-  rmSync(directory, { recursive: true, force: true });
 });
 
 const PATIENT = { broker_connection_timeout: 60, redis_socket_connect_timeout: 60 };
 
 async function server(args: readonly string[] = [], port?: number): Promise<TestServer> {
-  const started = await startServer(args, port === undefined ? {} : { port });
-  servers.push(started);
-  return started;
+  return startServer(args, port === undefined ? {} : { port });
 }
 
 async function worker(
@@ -49,25 +36,15 @@ async function worker(
   { args = [], settings = {}, ...rest }: Parameters<typeof startWorker>[1] = {},
 ): Promise<RunningWorker> {
   // Log at debug level to see repeated attempts too. A server that is merely slow must not count as a failure.
-  const started = await startWorker(urls, {
+  return startWorker(urls, {
     args: ['-l', 'debug', ...args],
     settings: { ...PATIENT, ...settings },
     ...rest,
   });
-  workers.push(started);
-  return started;
 }
 
 function client(broker: string, backend = broker): Celeriac {
-  const app = new Celeriac('client', { brokerUrl: broker, resultBackend: backend, ...PATIENT });
-  clients.push(app);
-  return app;
-}
-
-function admin(url: string): RedisPort {
-  const port = testPort(url);
-  clients.push(port);
-  return port;
+  return autoClose(new Celeriac('client', { brokerUrl: broker, resultBackend: backend, ...PATIENT }));
 }
 
 /** Waits until the worker has logged `count` more failed attempts. Repeated failures are logged at debug level. */
@@ -231,14 +208,13 @@ describe('when Redis is reachable again', () => {
   test('a stopping worker skips its reconnect delay and deregisters', async () => {
     const url = `${(await server()).url}/0`;
     const proxy = await Proxy.start(url);
-    clients.push(proxy);
     const stopping = await worker({ broker: proxy.url });
     proxy.refuse(true);
     await until('a delay that is longer than a shutdown waits', () => pauses(stopping).some((seconds) => seconds >= 6));
     proxy.refuse(false);
     expect(await stopping.stop()).toBe(0);
     expect(stopping.output()).not.toContain('Redis is unreachable');
-    expect(await admin(url).command('KEYS', 'celeriac:member*')).toEqual([]);
+    expect(await testPort(url).command('KEYS', 'celeriac:member*')).toEqual([]);
   });
 });
 
@@ -260,7 +236,7 @@ describe('when Redis restarts', () => {
     }
     await expectResults(app, ids);
     expectEachOnce(ids);
-    await nothingHeld(admin(url));
+    await nothingHeld(testPort(url));
     expect(lines(running, 'WARNING', /Connection to broker lost/).length).toBeLessThanOrEqual(3);
     expect(lines(running, 'ERROR|CRITICAL', /Cannot connect/).length).toBeLessThanOrEqual(6);
     expect(running.output()).not.toMatch(/Unexpected failure|INTERNAL ERROR|Lease lost/);
@@ -272,7 +248,7 @@ describe('when Redis restarts', () => {
     const port = await freePort();
     const first = await server(args, port);
     const url = `${first.url}/0`;
-    const redis = admin(url);
+    const redis = testPort(url);
     await redis.pipeline(Array.from({ length: 60_000 }, (_, i) => ['SET', `ballast${i}`, 'x'] as const));
     const running = await worker({ broker: url });
     const app = client(url);
@@ -298,7 +274,7 @@ describe('when Redis rejects writes', () => {
     const own = await server();
     const url = `${own.url}/0`;
     const app = client(url);
-    const redis = admin(url);
+    const redis = testPort(url);
     const running = await worker({ broker: url });
     const { ids, letEnd } = await runMarks(app, 'o', 6);
     await redis.command('REPLICAOF', '127.0.0.1', await freePort());
@@ -325,7 +301,7 @@ describe('when Redis rejects writes', () => {
     const own = await server(['--maxmemory-policy', 'noeviction']);
     const url = `${own.url}/0`;
     const app = client(url);
-    const redis = admin(url);
+    const redis = testPort(url);
     const settings = { celeriac_lease_seconds: 20, celeriac_recovery_interval: 0.5 };
     const running = await worker({ broker: url }, { settings, args: ['-c', '4', '-n', 'one@%h'] });
     const ids = await sendMarks(app, 'm', 12, 0.5);
@@ -355,11 +331,11 @@ describe('when Redis rejects writes', () => {
   });
 
   test('a worker logs MISCONF while Redis cannot save to disk, and completes all tasks afterwards', async () => {
-    const saves = mkdtempSync(join(tmpdir(), 'celeriac-saves-'));
+    const saves = tempFolder();
     const own = await server(['--dir', saves]);
     const url = `${own.url}/0`;
     const app = client(url);
-    const redis = admin(url);
+    const redis = testPort(url);
     const running = await worker({ broker: url }, { args: ['-c', '2'] });
     const { ids, letEnd } = await runMarks(app, 's', 3);
     ids.push(...(await sendMarks(app, 'queued', 3, 0)));
@@ -396,7 +372,7 @@ describe('when Redis denies access', () => {
       const told = lines(waiting, 'ERROR|CRITICAL', /./);
       expect(told).toEqual([expect.stringMatching(reason)]);
       expect(waiting.output()).not.toContain('wrong@');
-      const redis = admin(`redis://:secret@127.0.0.1:${own.port}/0`);
+      const redis = testPort(`redis://:secret@127.0.0.1:${own.port}/0`);
       await redis.command('CONFIG', 'SET', 'requirepass', base.includes('wrong') ? 'wrong' : '');
       await until('ready', () => / ready\./.test(waiting.output()));
       const app = client(url);
@@ -408,7 +384,7 @@ describe('when Redis denies access', () => {
     const own = await server(['--requirepass', 'secret']);
     const url = `redis://:secret@127.0.0.1:${own.port}/0`;
     const app = client(url);
-    const redis = admin(url);
+    const redis = testPort(url);
     const running = await worker({ broker: url });
     const { ids, letEnd } = await runMarks(app, 'p', 4);
     await redis.command('CONFIG', 'SET', 'requirepass', 'changed');
@@ -427,7 +403,7 @@ describe('when Redis denies access', () => {
 
   test('a worker without access to the celeriac:* keys exits at startup, and prints the missing ACL rule', async () => {
     const own = await server();
-    await admin(own.url).command('ACL', 'SETUSER', 'limited', 'on', '>pw', ...kombuOnly);
+    await testPort(own.url).command('ACL', 'SETUSER', 'limited', 'on', '>pw', ...kombuOnly);
     const refused = await worker({ broker: `redis://limited:pw@127.0.0.1:${own.port}/0` }, { awaitReady: false });
     await until('its end', () => refused.child.exitCode !== null);
     expect(refused.child.exitCode).toBe(1);
@@ -439,7 +415,7 @@ describe('when Redis denies access', () => {
     'a worker that may not call %s exits at startup with an ACL hint, and loses no message',
     async (command) => {
       const own = await server();
-      const redis = admin(own.url);
+      const redis = testPort(own.url);
       await redis.command('ACL', 'SETUSER', 'limited', 'on', '>pw', '~*', '&*', '+@all', `-${command}`);
       const ids = await sendMarks(client(`${own.url}/0`), command, 3, 0);
       const refused = await worker({ broker: `redis://limited:pw@127.0.0.1:${own.port}/0` }, { awaitReady: false });
@@ -451,7 +427,7 @@ describe('when Redis denies access', () => {
 
   test('a running worker that loses access to the celeriac:* keys logs it once, and continues when access returns', async () => {
     const own = await server();
-    const redis = admin(own.url);
+    const redis = testPort(own.url);
     await redis.command('ACL', 'SETUSER', 'limited', 'on', '>pw', ...kombuOnly, '~celeriac:*');
     const running = await worker({ broker: `redis://limited:pw@127.0.0.1:${own.port}/0` });
     const app = client(`${own.url}/0`);
@@ -474,7 +450,7 @@ describe('with a separate Redis for results', () => {
   test('results are buffered while the worker has no write permission', async () => {
     const broker = await server();
     const backend = await server();
-    const redis = admin(backend.url);
+    const redis = testPort(backend.url);
     await redis.command('ACL', 'SETUSER', 'limited', 'on', '>pw', '~*', '&*', '+@all');
     const urls = { broker: `${broker.url}/0`, backend: `redis://limited:pw@127.0.0.1:${backend.port}/0` };
     const app = client(urls.broker, `${backend.url}/0`);
@@ -487,7 +463,7 @@ describe('with a separate Redis for results', () => {
     await redis.command('ACL', 'SETUSER', 'limited', '+@write');
     await expectResults(app, ids);
     expectEachOnce(ids);
-    await nothingHeld(admin(urls.broker));
+    await nothingHeld(testPort(urls.broker));
     expect(told()).toEqual([expect.stringMatching(/cannot write results to redis:.*, buffering them/)]);
   });
 
@@ -497,7 +473,7 @@ describe('with a separate Redis for results', () => {
     const backend = await server([], port);
     const urls = { broker: `${broker.url}/0`, backend: `${backend.url}/0` };
     const app = client(urls.broker, urls.backend);
-    const redis = admin(urls.broker);
+    const redis = testPort(urls.broker);
     const running = await worker(urls);
     await backend.kill();
     const ids = await sendMarks(app, 'b', 10, 0.2);

@@ -1,6 +1,6 @@
 /** Counts, finds and moves messages in each place, on a real Redis. */
 import { randomUUID } from 'node:crypto';
-import { afterAll, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { DEFAULT_PRIORITY_STEPS } from '../../../src/broker/base/priorities.ts';
 import type { DeferredMessage, Found } from '../../../src/broker/places/place.ts';
@@ -8,18 +8,17 @@ import { Places } from '../../../src/broker/places/places.ts';
 import { entryText } from '../../../src/protocol/redelivery.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { envelope, testPort } from '../../support/channel.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { useRedis } from '../../support/fixture.ts';
 
 const keys = new BrokerKeys({ globalKeyprefix: 'shop:' });
 const queue = 'mail:s';
 const queues = [queue];
 const list = keys.list(queue, 0);
-let server: TestRedis;
+const server = useRedis();
 let redis: RedisPort;
 let places: Places;
 
-beforeAll(async () => {
-  server = await testRedis();
+beforeAll(() => {
   redis = testPort(server.freshDb());
 });
 beforeEach(async () => {
@@ -27,10 +26,6 @@ beforeEach(async () => {
   places = new Places(redis, { keys, prioritySteps: DEFAULT_PRIORITY_STEPS });
   await redis.command('ZADD', keys.members, 9e9, 'w');
   await redis.command('HSET', keys.member('w'), 'queues', JSON.stringify(queues), 'lists', JSON.stringify([list]));
-});
-afterAll(async () => {
-  await redis.close();
-  await server.stop();
 });
 
 const message = (id: unknown, more = {}): string => envelope({ headers: { task: 't', id, ...more } });

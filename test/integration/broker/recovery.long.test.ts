@@ -1,21 +1,17 @@
 /**
  * A worker may die while it recovers a dead member. The remaining work stays recorded, and another worker finishes it.
  */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { Recovery } from '../../../src/broker/leases/recovery.ts';
 import { JOIN } from '../../../src/broker/leases/scripts.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
+import { useRedis } from '../../support/fixture.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
-let server: TestRedis;
-beforeAll(async () => {
-  server = await testRedis();
-});
-afterAll(() => server.stop());
+const server = useRedis();
 
 const keys = new BrokerKeys();
 const MAILBOXES = '_kombu.binding.celery.pidbox';
@@ -70,6 +66,5 @@ test('a second worker completes a recovery that crashed at any step', async () =
     expect([steps, await redis.command('SMEMBERS', MAILBOXES)]).toEqual([steps, ['back@h-mailbox']]);
     expect([steps, await redis.command('ZRANGE', keys.members, 0, -1)]).toEqual([steps, ['living']]);
     expect(handedBack.length).toBeGreaterThanOrEqual(2);
-    await redis.close();
   }
 });

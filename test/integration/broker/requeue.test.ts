@@ -1,29 +1,25 @@
 /**
  * A message that cannot be requeued does not affect other messages, and is not given up on because of a Redis error.
  */
-import { afterAll, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { beforeEach, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { JOIN } from '../../../src/broker/leases/scripts.ts';
 import type { Envelope } from '../../../src/protocol/envelope.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { envelope, testChannel, testPort } from '../../support/channel.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { onCleanup, useRedis } from '../../support/fixture.ts';
 import { until } from '../../support/until.ts';
 
 const keys = new BrokerKeys();
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let redis: RedisPort;
 
-beforeAll(async () => {
-  server = await testRedis();
-});
 beforeEach(() => {
   url = server.freshDb();
   redis = testPort(url);
 });
-afterAll(() => server.stop());
 
 async function hold(tag: string, queue: string, exchange: string, score: number): Promise<void> {
   const message = envelope({}, { delivery_tag: tag, delivery_info: { exchange, routing_key: queue } });
@@ -51,8 +47,6 @@ test('recovery dead-letters a message whose queue key is not a list, and requeue
   await until('both to be recovered', async () => (await redis.command('ZCARD', keys.members)) === 1);
   expect(await redis.command('XLEN', keys.quarantine)).toBe(1);
   expect(log.join()).toContain('the key "taken" of its queue holds something that is no list');
-  channel.destroy();
-  await redis.close();
 });
 
 test.each(['taken', 'due'])(
@@ -78,14 +72,13 @@ test.each(['taken', 'due'])(
     const back = (await redis.command('LRANGE', 'celery', 0, -1)) as string[];
     const tagOf = (text: string): unknown => (JSON.parse(text) as Envelope).properties['delivery_tag'];
     expect(back.toReversed().map(tagOf)).toEqual(tags);
-    next.channel.destroy();
-    await redis.close();
   },
 );
 
 test('the visibility sweep retries a message whose bindings it cannot read, instead of dead-lettering it', async () => {
   const user = 'without-bindings';
   await redis.command('ACL', 'SETUSER', user, 'on', '>p', '~*', '&*', '+@all', '-smembers');
+  onCleanup(() => redis.command('ACL', 'DELUSER', user));
   // Simulate an unacked message of a dead Python worker.
   await hold('held', 'celery', 'celery', 1000);
   const restoring = { unackedRestoreIntervalSeconds: 0.1 };
@@ -95,7 +88,4 @@ test('the visibility sweep retries a message whose bindings it cannot read, inst
   await redis.command('ACL', 'SETUSER', user, '+smembers');
   await until('it to come', () => deliveries.length === 1);
   expect(await redis.command('XLEN', keys.quarantine)).toBe(0);
-  channel.destroy();
-  await redis.command('ACL', 'DELUSER', user);
-  await redis.close();
 });

@@ -1,19 +1,15 @@
 /** A stalled worker resumes after its peers have started to recover its messages, but before they have finished. */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import type { Delivery } from '../../../src/broker/holding/delivery.ts';
 import { RENEW } from '../../../src/broker/leases/scripts.ts';
-import { envelope, testChannel, testPort } from '../../support/channel.ts';
+import { envelope, stopChannel, testChannel, testPort } from '../../support/channel.ts';
+import { onCleanup, useRedis } from '../../support/fixture.ts';
 import { calls, Proxy } from '../../support/proxy.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
 const keys = new BrokerKeys();
-let server: TestRedis;
-beforeAll(async () => {
-  server = await testRedis();
-});
-afterAll(() => server.stop());
+const server = useRedis();
 
 test('a worker that resumes after its lease expired detects which of its messages other workers have requeued', async () => {
   const url = server.freshDb();
@@ -26,6 +22,7 @@ test('a worker that resumes after its lease expired detects which of its message
     onTakenOver: (isLost) => void lost.push(...rig.deliveries.filter(isLost)),
   });
   await rig.channel.start();
+  onCleanup(() => stopChannel(rig.channel));
   for (const tag of ['kept', 'put back']) await redis.command('LPUSH', 'celery', envelope({}, { delivery_tag: tag }));
   await until('both', () => rig.deliveries.length === 2);
   proxy.fail(calls(RENEW));
@@ -39,8 +36,4 @@ test('a worker that resumes after its lease expired detects which of its message
   expect(lost.map(({ field }) => field)).toEqual(['put back']);
   expect(await rig.deliveries[0]?.ack()).toBe(true);
   expect(await rig.deliveries[1]?.ack()).toBe(false);
-  await rig.channel.stopTaking();
-  await rig.channel.leave();
-  await proxy.close();
-  await redis.close();
 });

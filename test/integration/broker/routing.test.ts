@@ -1,38 +1,25 @@
 /** How messages sent through named exchanges are routed when they are recovered from a dead worker. */
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { bindingsOf } from '../../../src/broker/routing/bindings.ts';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import type { QueueDeclaration } from '../../../src/broker/routing/queue.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
-import { envelope, testChannel, testPort, type TestChannel } from '../../support/channel.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { envelope, stopChannel, testChannel, testPort, type TestChannel } from '../../support/channel.ts';
+import { onCleanup, useRedis } from '../../support/fixture.ts';
 import { until } from '../../support/until.ts';
 
 const keys = new BrokerKeys();
 const MEDIA: QueueDeclaration = { name: 'm', exchange: 'media', exchangeType: 'topic', routingKey: 'video.#' };
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let redis: RedisPort;
-let opened: TestChannel[] = [];
 
-beforeAll(async () => {
-  server = await testRedis();
+beforeAll(() => {
   url = server.freshDb();
   redis = testPort(url);
 });
 beforeEach(async () => {
   await redis.command('FLUSHDB');
-});
-afterEach(async () => {
-  for (const { channel } of opened) {
-    await channel.stopTaking();
-    await channel.leave();
-  }
-  opened = [];
-});
-afterAll(async () => {
-  await redis.close();
-  await server.stop();
 });
 
 /** Adds an old unacked entry, as a dead Python worker leaves it. */
@@ -48,7 +35,7 @@ async function bind(queue: QueueDeclaration): Promise<void> {
 
 async function start(overrides: Parameters<typeof testChannel>[1] = {}): Promise<TestChannel> {
   const opening = testChannel(url, { visibilityTimeoutSeconds: 60, ...overrides });
-  opened.push(opening);
+  onCleanup(() => stopChannel(opening.channel));
   await opening.channel.start();
   return opening;
 }

@@ -1,33 +1,22 @@
 /** A worker leaves the messages of other workers' tasks in place, and finds its own behind them. */
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { beforeEach, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
 import { needsOf, withNeeds } from '../../../src/broker/holding/needs.ts';
 import { withPosition } from '../../../src/broker/holding/position.ts';
 import type { QueueDeclaration } from '../../../src/broker/routing/queue.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
-import { envelope, testChannel, testPort, type TestChannel } from '../../support/channel.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { envelope, stopChannel, testChannel, testPort, type TestChannel } from '../../support/channel.ts';
+import { onCleanup, useRedis } from '../../support/fixture.ts';
 import { until } from '../../support/until.ts';
 
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let redis: RedisPort;
-let opened: TestChannel | undefined;
 
-beforeAll(async () => {
-  server = await testRedis();
-});
 beforeEach(() => {
   url = server.freshDb();
   redis = testPort(url);
 });
-afterEach(async () => {
-  await opened?.channel.stopTaking();
-  await opened?.channel.leave();
-  opened = undefined;
-  await redis.close();
-});
-afterAll(() => server.stop());
 
 /** Returns a message with a space after each colon, as Python writes it. */
 const message = (task: string, tag: string = randomUUID(), headers: Record<string, unknown> = {}): string =>
@@ -44,7 +33,8 @@ const tags = ({ deliveries }: TestChannel): string[] => deliveries.map(({ field 
 
 /** Opens a channel that skips the task `py.only`. */
 async function open(overrides: Parameters<typeof testChannel>[1] = {}, free = 10): Promise<TestChannel> {
-  opened = testChannel(url, overrides);
+  const opened = testChannel(url, overrides);
+  onCleanup(() => stopChannel(opened.channel));
   opened.demand = { free, room: 0, ahead: 0 };
   for (const { name } of overrides.queues ?? [{ name: 'celery' }]) opened.channel.skippedTasks.add(name, 'py.only');
   await opened.channel.start();
@@ -128,10 +118,11 @@ test.each([
 ])("another worker's message with %s is skipped", async (_what, task, headers) => {
   const theirs = [message(task, 't', headers), JSON.stringify(JSON.parse(message(task, 'u', headers)))];
   await push('celery', [...theirs, message('ours', 'a', { mine: { task: 'py.only' } })]);
-  opened = testChannel(url);
+  const opened = testChannel(url);
+  onCleanup(() => stopChannel(opened.channel));
   opened.channel.skippedTasks.add('celery', task);
   await opened.channel.start();
-  await until('ours', () => opened?.deliveries.length === 1);
+  await until('ours', () => opened.deliveries.length === 1);
   expect(await waiting()).toEqual(theirs);
 });
 

@@ -1,11 +1,12 @@
 /** A worker's connection to Redis over a network that silently drops connections or has little bandwidth. */
-import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { beforeEach, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { openRedis } from '../../../src/redis/connection/connection.ts';
 import { openSubscriber } from '../../../src/redis/connection/subscriber.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { parseRedisTarget } from '../../../src/redis/address/url.ts';
 import { envelope, testChannel, testPort, type TestChannel } from '../../support/channel.ts';
+import { onCleanup } from '../../support/fixture.ts';
 import { startServer, type TestServer } from '../../support/redis.ts';
 import { SlowLine } from '../../support/slow-network.ts';
 import { until } from '../../support/until.ts';
@@ -15,27 +16,16 @@ let server: TestServer;
 let url: string;
 let line: SlowLine;
 let admin: RedisPort;
-let opened: TestChannel[];
-let ports: RedisPort[];
 
 beforeEach(async () => {
   server = await startServer();
   url = `${server.url}/0`;
   line = await SlowLine.start(url);
   admin = testPort(url);
-  opened = [];
-  ports = [admin];
-});
-afterEach(async () => {
-  for (const { channel } of opened) channel.destroy();
-  for (const port of ports) port.destroy();
-  await line.close();
-  await server.stop();
 });
 
 async function start(at: string, overrides: Parameters<typeof testChannel>[1] = {}): Promise<TestChannel> {
   const started = testChannel(at, { leaseSeconds: 12, recoveryIntervalSeconds: 0.2, ...overrides });
-  opened.push(started);
   await started.channel.start();
   return started;
 }
@@ -63,7 +53,7 @@ test('a worker keeps its lease and its messages when the network silently drops 
 test('a client reconnects after a silently dropped connection, but keeps waiting for a suspended server', async () => {
   const connection = { probeAfterMs: 300, backoff: { startMs: 10, stepMs: 10, maxMs: 100, jitter: 0 } };
   const port = openRedis(parseRedisTarget(line.url), connection);
-  ports.push(port);
+  onCleanup(() => port.destroy());
   const losses: string[] = [];
   port.on('lost', (error) => losses.push(String(error?.message)));
   await port.command('SET', 'n', 1);
@@ -91,7 +81,7 @@ test('one silently dropped connection makes idle connections to the same address
   const idle = openRedis(parseRedisTarget(otherUrl.href), options);
   const listening = openSubscriber(parseRedisTarget(line.url), options);
   const elsewhere = openRedis(parseRedisTarget(url), options);
-  ports.push(port, idle, elsewhere);
+  for (const each of [port, idle, listening, elsewhere]) onCleanup(() => each.destroy());
   await Promise.all([port.connect(), idle.connect(), listening.subscribe('news'), elsewhere.connect()]);
   const lost: string[] = [];
   for (const [name, connection] of Object.entries({ port, idle, listening, elsewhere }))
@@ -106,5 +96,4 @@ test('one silently dropped connection makes idle connections to the same address
   await port.command('PUBLISH', 'news', 'again');
   await until('it is heard', () => heard.length > 0);
   expect(heard).toEqual(['again']);
-  listening.destroy();
 });

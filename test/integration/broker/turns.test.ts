@@ -1,32 +1,22 @@
 /** Fetching is fair: no queue starves another, and a backlog does not starve ETA tasks that are due. */
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { beforeEach, expect, test } from '@jest/globals';
 import type { ChannelOptions } from '../../../src/broker/channel-options.ts';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import type { WaitListSource } from '../../../src/broker/base/waiting.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { envelope, testChannel, testPort, type TestChannel } from '../../support/channel.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { useRedis } from '../../support/fixture.ts';
 import { until } from '../../support/until.ts';
 
 const keys = new BrokerKeys();
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let redis: RedisPort;
-let opened: TestChannel[] = [];
 
-beforeAll(async () => {
-  server = await testRedis();
-});
 beforeEach(() => {
   url = server.freshDb();
   redis = testPort(url);
 });
-afterEach(async () => {
-  for (const { channel } of opened) channel.destroy();
-  opened = [];
-  await redis.close();
-});
-afterAll(() => server.stop());
 
 function open(overrides: Partial<ChannelOptions> = {}): TestChannel {
   const queues = ['a', 'b'].map((name) => ({
@@ -35,9 +25,7 @@ function open(overrides: Partial<ChannelOptions> = {}): TestChannel {
     exchangeType: 'direct' as const,
     routingKey: name,
   }));
-  const opening = testChannel(url, { queues, ...overrides });
-  opened.push(opening);
-  return opening;
+  return testChannel(url, { queues, ...overrides });
 }
 
 const message = (queue: string, tag: string): string =>

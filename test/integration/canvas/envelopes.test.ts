@@ -1,7 +1,7 @@
 /**
  * For each recorded canvas, celeriac sends the same messages as Celery did. Ids are normalized by order of appearance.
  */
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { beforeAll, describe, expect, test } from '@jest/globals';
 import {
   Celeriac,
   chain,
@@ -15,27 +15,20 @@ import { openRedis } from '../../../src/redis/connection/connection.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { parseRedisTarget } from '../../../src/redis/address/url.ts';
 import { readRecording, type EnvelopeCase } from '../../golden/recordings.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 
-let redis: TestRedis;
+const redis = useRedis();
 let port: RedisPort;
 let app: Celeriac;
 
-beforeAll(async () => {
-  redis = await testRedis();
+beforeAll(() => {
   const url = redis.freshDb();
-  port = openRedis(parseRedisTarget(url));
-  app = new Celeriac('producer', { brokerUrl: url, resultBackend: url });
+  port = autoClose(openRedis(parseRedisTarget(url)));
+  app = autoClose(new Celeriac('producer', { brokerUrl: url, resultBackend: url }));
   for (const name of ['t.err_old', 't.tsum', 't.ident', 't.echo', 't.fail'])
     app.task(name, { params: ['x?'] }, () => null);
   for (const name of ['t.add', 't.mul']) app.task(name, (x: number, y: number) => x + y);
   app.task('t.err_new', (_request: unknown, _exc: unknown, _traceback: unknown) => null);
-});
-
-afterAll(async () => {
-  await app.close();
-  await port.close();
-  await redis.stop();
 });
 
 const s = (task: string, ...args: unknown[]): AnySignature => app.signature(`t.${task}`, { args });

@@ -2,18 +2,18 @@
  * How a worker handles invalid, late or duplicated canvas messages: errors are clear, a chord's body runs once, and
  * nothing waits forever.
  */
-import { afterAll, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
+import { beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
 import { Celeriac, chain, chord, group, type AnySignature, type TaskContext } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { startTestWorker, type TestWorker } from '../../../src/testing/index.ts';
 import { testPort } from '../../support/channel.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 import { defineRecordedTasks } from './recorded-app.ts';
 
-let server: TestRedis;
+const server = useRedis();
 let redis: RedisPort;
 let app: Celeriac;
 let worker: TestWorker;
@@ -24,7 +24,6 @@ let runs: string[] = [];
 let shared: AnySignature;
 
 beforeAll(async () => {
-  server = await testRedis();
   const url = server.freshDb();
   redis = testPort(url);
   app = new Celeriac('canvas', { brokerUrl: url, resultBackend: url });
@@ -47,12 +46,7 @@ beforeAll(async () => {
     await task.addToChord(shared);
     return 1;
   });
-  worker = await startTestWorker(app, { concurrency: 5 });
-});
-afterAll(async () => {
-  await worker.stop();
-  await redis.close();
-  await server.stop();
+  worker = autoClose(await startTestWorker(app, { concurrency: 5 }));
 });
 beforeEach(() => {
   runs = [];

@@ -3,29 +3,27 @@
  * counting a chord's part, sending its body, deleting its counters, and the late ack. In each case another celeriac
  * worker finishes the canvas, and no keys are left behind.
  */
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
+import { beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { ADD_PARTS, END_CHORD, STORE } from '../../../src/backend/redis/scripts.ts';
 import { ACK } from '../../../src/broker/holding/scripts.ts';
 import { Celeriac, chain, chord } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { startTestWorker, type TestWorker } from '../../../src/testing/index.ts';
 import { testPort } from '../../support/channel.ts';
-import { killLeftovers, startWorker } from '../../support/processes.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
+import { startWorker } from '../../support/processes.ts';
 import { calls, Proxy, type Instant, type Matcher } from '../../support/proxy.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
 const lease = { celeriac_lease_seconds: 2, celeriac_recovery_interval: 0.5 };
-let server: TestRedis;
+const server = useRedis();
 let url: string;
 let redis: RedisPort;
 let proxy: Proxy;
 let client: Celeriac;
-let survivor: TestWorker | undefined;
 
-beforeAll(async () => {
-  server = await testRedis();
+beforeAll(() => {
   url = server.freshDb();
   redis = testPort(url);
 });
@@ -34,18 +32,7 @@ beforeEach(async () => {
   // Preload the scripts, so that the first call of each one runs instead of failing with NOSCRIPT.
   for (const script of [STORE, ADD_PARTS, END_CHORD, ACK]) await redis.command('SCRIPT', 'LOAD', script.lua);
   proxy = await Proxy.start(url);
-  client = new Celeriac('client', { brokerUrl: url, resultBackend: url });
-});
-afterEach(async () => {
-  await killLeftovers();
-  await survivor?.stop();
-  survivor = undefined;
-  await client.close();
-  await proxy.close();
-});
-afterAll(async () => {
-  await redis.close();
-  await server.stop();
+  client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
 });
 
 /** Starts a surviving worker with the same tasks as the one that is killed. */
@@ -60,8 +47,7 @@ async function survive(): Promise<TestWorker> {
   app.configure({ logger: keepingLogger([]) });
   app.task('tasks.add', (x: number, y: number) => x + y);
   app.task('tasks.size', (value: unknown[]) => value.length);
-  survivor = await startTestWorker(app, { concurrency: 2 });
-  return survivor;
+  return autoClose(await startTestWorker(app, { concurrency: 2 }));
 }
 
 const add = (...args: number[]): ReturnType<Celeriac['signature']> => client.signature('tasks.add', { args });

@@ -2,31 +2,18 @@
  * Replays the producer's messages of each recorded canvas. A celeriac worker must send the same messages, field by
  * field, and store the same results as the Python worker did.
  */
-import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
+import { describe, expect, test } from '@jest/globals';
 import { Celeriac } from '../../../src/index.ts';
-import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { signals } from '../../../src/signals/signals.ts';
-import { startTestWorker, type TestWorker } from '../../../src/testing/index.ts';
+import { startTestWorker } from '../../../src/testing/index.ts';
 import { readRecording, type Recorded, type Scenario, type Step } from '../../golden/recordings.ts';
 import { testPort } from '../../support/channel.ts';
+import { autoClose, onCleanup, useRedis } from '../../support/fixture.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 import { defineRecordedTasks } from './recorded-app.ts';
 
-let server: TestRedis;
-let worker: TestWorker | undefined;
-let redis: RedisPort | undefined;
-
-beforeAll(async () => {
-  server = await testRedis();
-});
-afterAll(() => server.stop());
-afterEach(async () => {
-  await worker?.stop();
-  await redis?.close();
-  worker = redis = undefined;
-});
+const server = useRedis();
 
 /** The scenarios in which celeriac differs, with the reason. See docs/reference/compat.md. */
 const DIFFERS: Readonly<Record<string, string>> = {
@@ -77,7 +64,7 @@ describe.each(scenarios.map((scenario) => [scenario.scenario, scenario] as const
 
     test('a celeriac worker sends the same messages and stores the same results as the Python worker', async () => {
       const url = server.freshDb();
-      const port = (redis = testPort(url));
+      const port = testPort(url);
       const app = new Celeriac('recorded', { brokerUrl: url, resultBackend: url });
       app.configure({ logger: keepingLogger([]) });
       defineRecordedTasks(app);
@@ -88,6 +75,7 @@ describe.each(scenarios.map((scenario) => [scenario.scenario, scenario] as const
           structuredClone(JSON.parse(JSON.stringify({ key: routingKey, headers, body, priority, correlation }))),
         );
       });
+      onCleanup(forget);
       for (const { cmd, args = [] } of own) {
         if (cmd === 'SETEX' || cmd === 'SET') await port.command(cmd, ...(args as [string]));
       }
@@ -101,7 +89,7 @@ describe.each(scenarios.map((scenario) => [scenario.scenario, scenario] as const
       const expected = [...stored]
         .filter(([key]) => key.startsWith('celery-task-meta-'))
         .map(([, value]) => JSON.parse(value) as unknown);
-      worker = await startTestWorker(app, { concurrency: 1, queues: ['celery', 'q2'] });
+      const worker = autoClose(await startTestWorker(app, { concurrency: 1, queues: ['celery', 'q2'] }));
       const results = async (): Promise<unknown[]> => {
         const keys = (await port.command('KEYS', 'celery-task-meta-*')) as string[];
         const values = (await Promise.all(keys.map((key) => port.command('GET', key)))) as string[];
@@ -109,7 +97,6 @@ describe.each(scenarios.map((scenario) => [scenario.scenario, scenario] as const
       };
       await until('as many results as recorded', async () => (await results()).length >= expected.length);
       await worker.idle({ scheduled: true });
-      forget();
       expect(sorted(comparable(sent, known) as unknown[])).toEqual(
         sorted(comparable(theirs.filter(isPush).map(messageOf), known) as unknown[]),
       );

@@ -1,7 +1,7 @@
 /**
  * If part of a canvas will never run, its results fail instead of staying pending. A chord waits for its whole header.
  */
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { beforeAll, describe, expect, test } from '@jest/globals';
 import {
   Celeriac,
   chain,
@@ -15,12 +15,12 @@ import {
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { startTestWorker, type TestWorker } from '../../../src/testing/index.ts';
 import { testPort } from '../../support/channel.ts';
+import { autoClose, onCleanup, useRedis } from '../../support/fixture.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
 const GET = { timeout: 60 };
-let server: TestRedis;
+const server = useRedis();
 let redis: RedisPort;
 let app: Celeriac;
 let worker: TestWorker;
@@ -28,7 +28,6 @@ let worker: TestWorker;
 let open: (() => void) | undefined;
 
 beforeAll(async () => {
-  server = await testRedis();
   const url = server.freshDb();
   redis = testPort(url);
   // With this join timeout, a worker that completes a chord too early stays blocked.
@@ -43,12 +42,7 @@ beforeAll(async () => {
     await task.addToChord(group(s('echo', 1), s('echo', 2)));
     return 'own';
   });
-  worker = await startTestWorker(app, { concurrency: 5 });
-});
-afterAll(async () => {
-  await worker.stop();
-  await redis.close();
-  await server.stop();
+  worker = autoClose(await startTestWorker(app, { concurrency: 5 }));
 });
 
 const s = (task: string, ...args: unknown[]): ReturnType<Celeriac['signature']> => app.signature(task, { args });
@@ -105,6 +99,7 @@ describe('a chord waits for the whole header', () => {
     ['a chain in the header ends in a group', false],
     ['a Python worker overwrites the size with that of a nested group', true],
   ])('the body gets all results when %s', async (_, isOverwritten) => {
+    onCleanup(() => open?.());
     const header = [chain(s('echo', 1), group(s('echo', 2), s('echo', 3))), s('late')];
     const result = await chord(header, s('echo')).applyAsync();
     if (isOverwritten) await redis.command('SETEX', sizeKey(result), 100, 2);

@@ -1,15 +1,15 @@
 /** Settings modules, loaded in a real Node.js process because Jest's `require` behaves differently. */
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { beforeAll, describe, expect, test } from '@jest/globals';
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { tempFolder } from '../../support/fixture.ts';
 
 const root = join(import.meta.dirname, '..', '..', '..');
 let cwd: string;
 beforeAll(() => {
-  cwd = mkdtempSync(join(tmpdir(), 'celeriac-settings-'));
+  cwd = tempFolder();
   const files: Record<string, string> = {
     'one.ts': 'export const task_acks_late: boolean = true;',
     'esm.mjs':
@@ -18,7 +18,6 @@ beforeAll(() => {
   };
   for (const [name, text] of Object.entries(files)) writeFileSync(join(cwd, name), text);
 });
-afterAll(() => rmSync(cwd, { recursive: true }));
 
 function loadOutside(spec: string, nodeArgs: readonly string[] = []): { ok: unknown } | { error: string } {
   const program = `

@@ -1,5 +1,5 @@
 /** Publishing events while Redis accepts them, rejects them, or is unreachable. */
-import { afterAll, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { FanoutChannels } from '../../../src/broker/base/fanout.ts';
 import { EventDispatcher } from '../../../src/events/dispatcher.ts';
 import { EventPublisher } from '../../../src/events/publisher.ts';
@@ -10,6 +10,7 @@ import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { openSubscriber } from '../../../src/redis/connection/subscriber.ts';
 import { parseRedisTarget } from '../../../src/redis/address/url.ts';
 import { LamportClock } from '../../../src/util/values/lamport-clock.ts';
+import { autoClose } from '../../support/fixture.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { startServer, type TestServer } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
@@ -18,15 +19,14 @@ const channels = new FanoutChannels({ database: 0 });
 const exchange = 'celeryev';
 let server: TestServer;
 let redis: RedisPort;
-let receiver: EventReceiver;
 let log: string[];
 let heard: ReceivedEvent[];
 
 beforeAll(async () => {
   server = await startServer();
-  redis = openRedis(parseRedisTarget(server.url));
+  redis = autoClose(openRedis(parseRedisTarget(server.url)));
   await redis.connect();
-  receiver = new EventReceiver({
+  const receiver = new EventReceiver({
     subscriber: openSubscriber(parseRedisTarget(server.url)),
     channels,
     exchange,
@@ -35,12 +35,7 @@ beforeAll(async () => {
     logger: keepingLogger(),
     handlers: { '*': (event) => heard.push(event) },
   });
-  await receiver.start();
-});
-afterAll(async () => {
-  await receiver.stop();
-  await redis.close();
-  await server.stop();
+  await autoClose(receiver).start();
 });
 beforeEach(() => {
   log = [];
@@ -87,7 +82,7 @@ test.each(['json', 'msgpack'])(
 
 test('the publisher logs one error while Redis rejects events, and logs the recovery', async () => {
   await redis.command('ACL', 'SETUSER', 'mute', 'on', '>pw', '~*', '+@all', 'resetchannels');
-  const muted = openRedis(parseRedisTarget(server.url.replace('//', '//mute:pw@')));
+  const muted = autoClose(openRedis(parseRedisTarget(server.url.replace('//', '//mute:pw@'))));
   await muted.connect();
   const events = dispatcher(muted);
   for (let i = 0; i < 3; i += 1) {
@@ -102,5 +97,4 @@ test('the publisher logs one error while Redis rejects events, and logs the reco
   await events.idle();
   await until('the last', () => heard.length === 1);
   expect(log.at(-1)).toMatch(/^INFO Events can be sent again/u);
-  await muted.close();
 });

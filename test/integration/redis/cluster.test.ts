@@ -1,5 +1,5 @@
 /** A cluster of two shards. Failovers under load are in test/interop/broker/cluster-faults.long.test.ts. */
-import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { join } from 'node:path';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { aclRule } from '../../../src/broker/base/error-hints.ts';
@@ -11,7 +11,8 @@ import { hashSlotOf } from '../../../src/redis/base/hash-tag.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { parseRedisTarget } from '../../../src/redis/address/url.ts';
 import { TestCluster } from '../../support/cluster.ts';
-import { killLeftovers, launch, startWorker } from '../../support/processes.ts';
+import { autoClose } from '../../support/fixture.ts';
+import { launch, startWorker } from '../../support/processes.ts';
 import { ask, startServer } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
@@ -19,21 +20,10 @@ const root = join(import.meta.dirname, '..', '..', '..');
 const module = join(root, 'test', 'fixtures', 'apps', 'production.mjs');
 
 let cluster: TestCluster;
-const opened: { close(): Promise<void> }[] = [];
 
 beforeAll(async () => {
   cluster = await TestCluster.start(2, 0);
 });
-afterEach(async () => {
-  for (const each of opened.splice(0)) await each.close();
-  await killLeftovers();
-});
-afterAll(() => cluster.stop());
-
-function closing<T extends { close(): Promise<void> }>(each: T): T {
-  opened.unshift(each);
-  return each;
-}
 
 const prefixes = (broker: string, results = broker): Settings => ({
   broker_transport_options: { global_keyprefix: broker },
@@ -41,12 +31,12 @@ const prefixes = (broker: string, results = broker): Settings => ({
 });
 
 const appAt = (url: string, settings: Settings): Celeriac =>
-  closing(new Celeriac('production', { brokerUrl: url, resultBackend: url, ...settings }));
+  autoClose(new Celeriac('production', { brokerUrl: url, resultBackend: url, ...settings }));
 
 /** Connects through a node that does not serve the prefix's hash slot. */
 async function portFor(prefix: string): Promise<RedisPort> {
   const { url } = await cluster.otherPrimary(prefix);
-  return closing(openRedis(parseRedisTarget(url, { transportOptions: { global_keyprefix: prefix } })));
+  return autoClose(openRedis(parseRedisTarget(url, { transportOptions: { global_keyprefix: prefix } })));
 }
 
 test.each(['plain', '{celery}:', 'a{b}c{d}', '{}{b}', '{{b}}', '{ü}', '{注文😀}', 'größe', '}{b'])(
@@ -132,7 +122,7 @@ test('workers, beat and jobs work with the broker and results on different shard
   await revoked.revoke();
   await expect(revoked.get({ timeout: 60 })).rejects.toThrow(/revoked/i);
 
-  const manager = closing(new JobManager(app));
+  const manager = autoClose(new JobManager(app));
   const id = await manager.createJob('tasks.job', { userId: 'ann' });
   const reaches = (status: string): Promise<void> =>
     until(status, async () => (await manager.getJob(id)).status === status);
@@ -150,7 +140,7 @@ test('workers, beat and jobs work with the broker and results on different shard
   await until('the subscriber to follow', async () => (await listeners()).endsWith(',1'));
   expect(Object.values((await app.control.inspect({ timeout: 60, limit: 1 }).ping()) ?? {})).toEqual([{ ok: 'pong' }]);
 
-  const redbeat = closing(new RedBeat(app));
+  const redbeat = autoClose(new RedBeat(app));
   await redbeat.save({ name: 'often', task: 'tasks.add', args: [1, 1], schedule: 1 });
   const env = { ...process.env, INTEROP_BROKER: url, INTEROP_BACKEND: url, INTEROP_SETTINGS: JSON.stringify(settings) };
   await launch(
@@ -177,17 +167,16 @@ test('workers, beat and jobs work with the broker and results on different shard
 
 test('on a standalone server, a hash tag prefix does not rename job or RedBeat keys, or require more ACL rights', async () => {
   const server = await startServer();
-  closing({ close: () => server.stop() });
   const app = appAt(server.url, prefixes('{a}:'));
-  const id = await closing(new JobManager(app)).createJob('tasks.job');
-  await closing(new RedBeat(app)).save({ name: 'often', task: 'tasks.add', schedule: 1 });
+  const id = await autoClose(new JobManager(app)).createJob('tasks.job');
+  await autoClose(new RedBeat(app)).save({ name: 'often', task: 'tasks.add', schedule: 1 });
   expect(await app.broker.command('KEYS', '*')).toEqual(
     expect.arrayContaining(['{a}:celery', `job:meta:${id}`, `celeriac:job:${id}`, 'redbeat:often']),
   );
 
   await ask(server.port, '127.0.0.1', [['ACL', 'SETUSER', 'narrow', 'on', '>secret', '~{c}:key', '+@all']]);
   const transportOptions = { global_keyprefix: '{c}:' };
-  const port = closing(
+  const port = autoClose(
     openRedis(parseRedisTarget(`redis://narrow:secret@127.0.0.1:${server.port}`, { transportOptions })),
   );
   expect(await port.run({ name: 'count', lua: `return redis.call('INCR', KEYS[1])` }, ['{c}:key'], [])).toBe(1);

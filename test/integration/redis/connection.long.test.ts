@@ -1,5 +1,5 @@
-import { afterAll, afterEach, beforeAll, describe, expect, jest, test } from '@jest/globals';
-import { createServer, type Server, type Socket } from 'node:net';
+import { describe, expect, jest, test } from '@jest/globals';
+import { createServer, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { BrokerConnectionError, RedisReplyError } from '../../../src/errors.ts';
 import { openRedis } from '../../../src/redis/connection/connection.ts';
@@ -9,26 +9,20 @@ import { openSubscriber } from '../../../src/redis/connection/subscriber.ts';
 import { requireServer } from '../../../src/redis/connection/server-info.ts';
 import { parseRedisTarget } from '../../../src/redis/address/url.ts';
 import { keepBusy } from '../../support/busy.ts';
-import { ask, freePort, startServer, testRedis, type TestRedis, type TestServer } from '../../support/redis.ts';
+import { autoClose, onCleanup, useRedis } from '../../support/fixture.ts';
+import { ask, freePort, startServer } from '../../support/redis.ts';
 import { named, Proxy } from '../../support/proxy.ts';
+import { SlowLine } from '../../support/slow-network.ts';
 import { until } from '../../support/until.ts';
 
 const QUICK: RedisOptions = { backoff: { startMs: 10, stepMs: 20, maxMs: 100, jitter: 0 }, connectTimeoutMs: 60_000 };
 
-let redis: TestRedis;
-const ports: RedisPort[] = [];
-const servers: TestServer[] = [];
+const redis = useRedis();
 
 function open(url: string | readonly string[], options: RedisOptions = {}): RedisPort {
   const port = openRedis(parseRedisTarget(url), { ...QUICK, ...options });
-  ports.push(port);
+  onCleanup(() => port.destroy());
   return port;
-}
-
-async function server(...args: Parameters<typeof startServer>): Promise<TestServer> {
-  const started = await startServer(...args);
-  servers.push(started);
-  return started;
 }
 
 const once = (port: RedisPort, event: 'ready' | 'lost' | 'retrying'): Promise<unknown[]> =>
@@ -47,15 +41,6 @@ const popping = (observer: RedisPort): Promise<void> =>
 async function killClients(observer: RedisPort): Promise<void> {
   await observer.command('CLIENT', 'KILL', 'TYPE', 'normal', 'SKIPME', 'yes');
 }
-
-beforeAll(async () => {
-  redis = await testRedis();
-});
-afterEach(async () => {
-  for (const port of ports.splice(0)) port.destroy();
-  await Promise.all(servers.splice(0).map((started) => started.stop()));
-});
-afterAll(() => redis.stop());
 
 describe('commands', () => {
   test('replies keep their raw RESP2 form for uppercase and lowercase command names', async () => {
@@ -140,20 +125,20 @@ test('requireServer accepts a standalone Redis, and returns its mode, role and v
 });
 
 test('a server with INFO disabled is accepted, and one with SELECT disabled allows only database 0', async () => {
-  const { url } = await server(['--rename-command', 'INFO', 'hidden', '--rename-command', 'SELECT', 'hidden-too']);
+  const { url } = await startServer(['--rename-command', 'INFO', 'hidden', '--rename-command', 'SELECT', 'hidden-too']);
   expect(await requireServer(open(url))).toMatchObject({ version: null });
   await expect(open(`${url}/1`).connect()).rejects.toThrow(/hides it .*use database 0/);
 });
 
 test('requireServer rejects a cluster node, and accepts a user who may not call INFO', async () => {
-  const cluster = await server(['--cluster-enabled', 'yes']);
+  const cluster = await startServer(['--cluster-enabled', 'yes']);
   await expect(requireServer(open(cluster.url))).rejects.toThrow(/is a Redis Cluster/);
-  const guarded = await server(['--user', 'mute', 'on', 'nopass', '~*', '+@all', '-info']);
+  const guarded = await startServer(['--user', 'mute', 'on', 'nopass', '~*', '+@all', '-info']);
   // The client library must not print its own warning to the console.
   const warnings = jest.spyOn(console, 'warn').mockImplementation(() => undefined);
+  onCleanup(() => warnings.mockRestore());
   expect(await requireServer(open(`redis://mute:x@127.0.0.1:${guarded.port}`))).toMatchObject({ version: null });
   expect(warnings).not.toHaveBeenCalled();
-  warnings.mockRestore();
 });
 
 describe('scripts', () => {
@@ -200,19 +185,15 @@ describe('scripts', () => {
     const url = redis.freshDb();
     const observer = open(url);
     const proxy = await Proxy.start(url);
-    try {
-      const port = open(proxy.url);
-      for (let loads = 0; loads < 10; loads += 1) {
-        void proxy.hold('reply', named('SCRIPT')).then(async (held) => {
-          await observer.command('SCRIPT', 'FLUSH');
-          held.pass();
-        });
-      }
-      await observer.command('SCRIPT', 'FLUSH');
-      expect(await port.run(add, ['n'], [42])).toBe(42);
-    } finally {
-      await proxy.close();
+    const port = open(proxy.url);
+    for (let loads = 0; loads < 10; loads += 1) {
+      void proxy.hold('reply', named('SCRIPT')).then(async (held) => {
+        await observer.command('SCRIPT', 'FLUSH');
+        held.pass();
+      });
     }
+    await observer.command('SCRIPT', 'FLUSH');
+    expect(await port.run(add, ['n'], [42])).toBe(42);
   });
 
   test('a user who may not load scripts can run them', async () => {
@@ -258,7 +239,7 @@ describe('connection loss', () => {
   });
 
   test('commands that are issued while Redis is down run when it returns', async () => {
-    const own = await server();
+    const own = await startServer();
     const port = open(own.url);
     await port.connect();
     const lost = once(port, 'lost');
@@ -274,7 +255,7 @@ describe('connection loss', () => {
       ['INCR', 'n'],
       ['INCR', 'n'],
     ]);
-    await server([], { port: own.port });
+    await startServer([], { port: own.port });
     expect(await reply).toBe(1);
     expect(await all).toEqual([2, 3]);
     expect(await both).toEqual([4, 5]);
@@ -294,7 +275,7 @@ describe('connection loss', () => {
   });
 
   test('an oversized command that makes Redis disconnect is rejected, and later commands succeed', async () => {
-    const { url } = await server(['--client-query-buffer-limit', '1mb']);
+    const { url } = await startServer(['--client-query-buffer-limit', '1mb']);
     const port = open(url);
     const large = port.command('SET', 'k', 'x'.repeat(3_000_000));
     const small = port.command('PING');
@@ -316,7 +297,6 @@ describe('connection loss', () => {
     const set = port.command('SET', 'k', 'x'.repeat(600_000));
     await cutting;
     expect(await set).toBe('OK');
-    await proxy.close();
   });
 
   test('resend: false rejects unanswered commands, and later commands work', async () => {
@@ -345,7 +325,7 @@ describe('connection loss', () => {
     const port = open(`redis://127.0.0.1:${number}`, { retryOnConnect: false });
     await expect(port.connect()).rejects.toThrow(BrokerConnectionError);
     await expect(port.command('PING')).rejects.toThrow(BrokerConnectionError);
-    await server([], { port: number });
+    await startServer([], { port: number });
     expect(await port.command('PING')).toBe('PONG');
     await expect(port.connect()).resolves.toBeUndefined();
   });
@@ -355,13 +335,13 @@ describe('connection loss', () => {
     const port = open(`redis://127.0.0.1:${number}`);
     const connected = port.connect();
     await once(port, 'retrying');
-    await server([], { port: number });
+    await startServer([], { port: number });
     await connected;
     expect(port.isReady).toBe(true);
   });
 
   test('a client with several URLs switches to the next immediately when the first server dies', async () => {
-    const [first, second] = await Promise.all([server(), server()]);
+    const [first, second] = await Promise.all([startServer(), startServer()]);
     const port = open(`${first.url}/3;${second.url}/3`, {
       backoff: { startMs: 3_600_000, stepMs: 0, maxMs: 3_600_000, jitter: 0 },
     });
@@ -372,8 +352,8 @@ describe('connection loss', () => {
   });
 
   test('a write that a read-only replica rejects goes to the next URL', async () => {
-    const master = await server();
-    const replica = await server(['--replicaof', '127.0.0.1', String(master.port)]);
+    const master = await startServer();
+    const replica = await startServer(['--replicaof', '127.0.0.1', String(master.port)]);
     const port = open([replica.url, master.url]);
     expect(await port.command('SET', 'k', 'v')).toBe('OK');
     const again = open([replica.url, master.url]);
@@ -389,7 +369,7 @@ describe('connection loss', () => {
 
   test('a write to a replica with no other URL is retried with growing delays and a read-only error', async () => {
     // The master does not exist. A replica that starts to sync would reply with LOADING instead.
-    const replica = await server(['--replicaof', '127.0.0.1', String(await freePort())]);
+    const replica = await startServer(['--replicaof', '127.0.0.1', String(await freePort())]);
     const port = open(replica.url, { maxRetries: 3 });
     const seen: [number, string | undefined][] = [];
     port.on('retrying', (delayMs, _attempt, error) => seen.push([delayMs, error?.message]));
@@ -399,7 +379,7 @@ describe('connection loss', () => {
   });
 
   test('commands wait while the server loads its data', async () => {
-    const first = await server(['--rdbcompression', 'no']);
+    const first = await startServer(['--rdbcompression', 'no']);
     const port = open(first.url);
     const value = 'x'.repeat(10_000);
     await port.pipeline(Array.from({ length: 2_000 }, (_, index) => ['SET', `k${index}`, value] as const));
@@ -408,7 +388,7 @@ describe('connection loss', () => {
     port.on('retrying', (_delayMs, _attempt, error) => errors.push(error?.message));
     await first.kill();
     // Loading takes ten seconds, unless the delay is removed. Redis replies each time it has read 2 MB.
-    await server(['--dir', first.directory, '--key-load-delay', '5000'], { port: first.port });
+    await startServer(['--dir', first.directory, '--key-load-delay', '5000'], { port: first.port });
     const hasty = open(first.url, { busyLimitMs: 0, maxRetries: 1 });
     await expect(hasty.command('GET', 'k999')).rejects.toThrow('still loading its data');
     // Redis 6.2 rejects CONFIG SET while it loads.
@@ -418,9 +398,9 @@ describe('connection loss', () => {
   });
 
   test("commands wait in order while another client's script keeps Redis busy", async () => {
-    const { url } = await server();
+    const { url } = await startServer();
     const [port, fresh] = [open(`${url}/1`), open(`${url}/1`)];
-    const subscriber = openSubscriber(parseRedisTarget(url), QUICK);
+    const subscriber = autoClose(openSubscriber(parseRedisTarget(url), QUICK));
     const heard: string[] = [];
     subscriber.onMessage((channel) => heard.push(channel));
     await Promise.all([port.connect(), subscriber.connect()]);
@@ -449,13 +429,10 @@ describe('connection loss', () => {
       await port.command('PUBLISH', 'news', '');
       return heard.length > 0;
     });
-    subscriber.destroy();
   });
 });
 
 describe('unresponsive servers', () => {
-  const silent: { server: Server; sockets: Socket[] }[] = [];
-
   /** Starts a server that replies to each chunk with the result of `answer`, or not at all if that is null. */
   async function silentServer(answer: (chunk: string) => string | null): Promise<number> {
     const sockets: Socket[] = [];
@@ -467,18 +444,14 @@ describe('unresponsive servers', () => {
       });
       socket.on('error', () => undefined);
     });
-    silent.push({ server: tcp, sockets });
+    onCleanup(() => {
+      for (const socket of sockets) socket.destroy();
+      tcp.close();
+    });
     tcp.listen(0, '127.0.0.1');
     await new Promise((resolve) => tcp.once('listening', resolve));
     return (tcp.address() as { port: number }).port;
   }
-
-  afterEach(() => {
-    for (const { server: tcp, sockets } of silent.splice(0)) {
-      for (const socket of sockets) socket.destroy();
-      tcp.close();
-    }
-  });
 
   const info = '$9\r\nloading:0\r\n';
 
@@ -575,8 +548,11 @@ describe('closing', () => {
     await trying.close();
     expect(await waiting).toBeInstanceOf(BrokerConnectionError);
     expect(await connected).toBeInstanceOf(BrokerConnectionError);
-    const dialling = open('redis://10.255.255.1:6379');
+    // The attempt cannot finish, because the server never replies to the TLS handshake.
+    const mute = await SlowLine.start(redis.url, { isMute: true });
+    const dialling = open(mute.url.replace('redis:', 'rediss:'));
     const reply = dialling.command('PING').catch((error: unknown) => error);
+    await until('the attempt to start', () => mute.connections > 0);
     await dialling.close();
     expect(await reply).toBeInstanceOf(BrokerConnectionError);
     const gaveUp = open(dead, { retryOnConnect: false });

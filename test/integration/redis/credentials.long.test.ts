@@ -1,5 +1,5 @@
 /** Credentials from a file or a function, on a server whose password changes. */
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { inspect } from 'node:util';
@@ -11,7 +11,8 @@ import { openSubscriber } from '../../../src/redis/connection/subscriber.ts';
 import { onBackgroundError } from '../../../src/redis/base/background-errors.ts';
 import { parseRedisTarget, type RedisTarget } from '../../../src/redis/address/url.ts';
 import { testPort } from '../../support/channel.ts';
-import { killLeftovers, startWorker } from '../../support/processes.ts';
+import { autoClose, onCleanup } from '../../support/fixture.ts';
+import { startWorker } from '../../support/processes.ts';
 import { startServer, type TestServer } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
@@ -19,7 +20,6 @@ let server: TestServer;
 let admin: RedisPort;
 let file: string;
 let url: string;
-const opened: { destroy(): void }[] = [];
 
 beforeAll(async () => {
   server = await startServer();
@@ -30,14 +30,6 @@ beforeAll(async () => {
 beforeEach(async () => {
   for (const user of ['one', 'two'])
     await admin.command('ACL', 'SETUSER', user, 'reset', 'on', `>${user}-secret`, '~*', '&*', '+@all');
-});
-afterEach(async () => {
-  for (const port of opened.splice(0)) port.destroy();
-  await killLeftovers();
-});
-afterAll(async () => {
-  await admin.close();
-  await server.stop();
 });
 
 function write(text: string): void {
@@ -57,7 +49,7 @@ const targetWith = (from: CredentialProvider | string, transportOptions = {}): R
 
 function open(target: RedisTarget): RedisPort {
   const port = openRedis(target, { retryOnConnect: false });
-  opened.push(port);
+  onCleanup(() => port.destroy());
   return port;
 }
 
@@ -65,7 +57,7 @@ test('when the credentials file changes, a connection authenticates again and a 
   write('one-secret\n');
   const target = targetWith(file, { reauth_check_interval: 0.05 });
   const [port, subscriber] = [open(target), openSubscriber(target)];
-  opened.push(subscriber);
+  onCleanup(() => subscriber.destroy());
   await subscriber.subscribe('news');
   const id = await port.command('CLIENT', 'ID');
   expect(await port.command('CLIENT', 'INFO')).toMatch(/db=1 .*user=one/);
@@ -78,7 +70,7 @@ test('when the credentials file changes, a connection authenticates again and a 
 test('a credential provider is called again before its token expires, and a rejected token keeps the old login', async () => {
   let token = { username: 'one', password: 'one-secret' };
   const troubles: string[] = [];
-  opened.push({ destroy: onBackgroundError((text) => troubles.push(text)) });
+  onCleanup(onBackgroundError((text) => troubles.push(text)));
   const port = open(targetWith(() => ({ ...token, expiresAt: new Date(Date.now() + 1000) })));
   await port.connect();
   token = { username: 'two', password: 'hunter2' };
@@ -135,24 +127,20 @@ test.each(['prefork', 'threads'])(
       settings: { celeriac_lease_seconds: 6 },
     };
     const worker = await startWorker({ broker: url }, options);
-    const app = new Celeriac('tokens', { brokerUrl: `${server.url}/1`, resultBackend: `${server.url}/1` });
+    const app = autoClose(new Celeriac('tokens', { brokerUrl: `${server.url}/1`, resultBackend: `${server.url}/1` }));
     const sendsFromTask = async (): Promise<unknown> => {
       const id = await (await app.sendTask<string>('tasks.send', { args: [1, 2] })).get({ timeout: 60 });
       return app.asyncResult(id).get({ timeout: 60 });
     };
-    try {
-      await rotate('one-secret', 'next');
-      expect(await sendsFromTask()).toBe(3);
-      await rotate('next', 'last');
-      await admin.command('CLIENT', 'KILL', 'USER', 'one');
-      expect(await sendsFromTask()).toBe(3);
-      const leaseEnd = (): Promise<unknown> => app.broker.command('ZRANGE', 'celeriac:members', 0, -1, 'WITHSCORES');
-      const before = String(await leaseEnd());
-      await until('a renewal', async () => String(await leaseEnd()) !== before);
-      expect(await worker.stop()).toBe(0);
-      expect(worker.output()).not.toContain('lease thread cannot connect');
-    } finally {
-      await app.close();
-    }
+    await rotate('one-secret', 'next');
+    expect(await sendsFromTask()).toBe(3);
+    await rotate('next', 'last');
+    await admin.command('CLIENT', 'KILL', 'USER', 'one');
+    expect(await sendsFromTask()).toBe(3);
+    const leaseEnd = (): Promise<unknown> => app.broker.command('ZRANGE', 'celeriac:members', 0, -1, 'WITHSCORES');
+    const before = String(await leaseEnd());
+    await until('a renewal', async () => String(await leaseEnd()) !== before);
+    expect(await worker.stop()).toBe(0);
+    expect(worker.output()).not.toContain('lease thread cannot connect');
   },
 );

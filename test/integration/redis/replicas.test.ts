@@ -1,11 +1,12 @@
 /** `celeriac_wait_for_replicas`, with a primary whose replica can be cut off. */
-import { afterAll, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { join } from 'node:path';
 import { Celeriac } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { waitingForReplicas } from '../../../src/redis/connection/replicas.ts';
 import { testPort } from '../../support/channel.ts';
-import { killLeftovers, startWorker } from '../../support/processes.ts';
+import { autoClose } from '../../support/fixture.ts';
+import { startWorker } from '../../support/processes.ts';
 import { startServer, type TestServer } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
@@ -28,38 +29,31 @@ beforeEach(async () => {
   );
   await primary.command('FLUSHALL');
 });
-afterAll(async () => {
-  await killLeftovers();
-  await Promise.all([primary.close(), replica.close()]);
-  await Promise.all(servers.map((server) => server.stop()));
-});
 
 const connectReplica = (): Promise<unknown> => replica.command('REPLICAOF', '127.0.0.1', servers[0]?.port ?? 0);
 
 test('sendTask throws NOREPLICAS if no replica confirms, and confirmed messages are on the replica', async () => {
-  const hasty = new Celeriac('hasty', { brokerUrl: url, ...settings });
-  const patient = new Celeriac('patient', { brokerUrl: url, ...settings, celeriac_wait_for_replicas_timeout: 60 });
-  try {
-    for (const options of [{}, { debounce: { key: 'a', wait: 60 } }]) {
-      await expect(hasty.sendTask('tasks.add', { queue: 'unsure', ...options })).rejects.toMatchObject({
-        reply: 'NOREPLICAS',
-        message: expect.stringMatching(/only 0 of 1 replica.*celeriac_wait_for_replicas.*primary has the write/),
-      });
-    }
-    expect(await primary.command('LLEN', 'unsure')).toBe(1);
-    // Commands for workers are not stored, and must get through.
-    await hasty.control.enableEvents();
-
-    await connectReplica();
-    await patient.sendTask('tasks.add');
-    await primary.command('CONFIG', 'RESETSTAT');
-    await Promise.all(Array.from({ length: 40 }, () => patient.sendTask('tasks.add')));
-    expect(await replica.command('LLEN', 'celery')).toBe(41);
-    const [, waits] = /cmdstat_wait:calls=(\d+)/.exec(String(await primary.command('INFO', 'commandstats'))) ?? [];
-    expect(Number(waits)).toBeLessThan(10);
-  } finally {
-    await Promise.all([hasty.close(), patient.close()]);
+  const hasty = autoClose(new Celeriac('hasty', { brokerUrl: url, ...settings }));
+  const patient = autoClose(
+    new Celeriac('patient', { brokerUrl: url, ...settings, celeriac_wait_for_replicas_timeout: 60 }),
+  );
+  for (const options of [{}, { debounce: { key: 'a', wait: 60 } }]) {
+    await expect(hasty.sendTask('tasks.add', { queue: 'unsure', ...options })).rejects.toMatchObject({
+      reply: 'NOREPLICAS',
+      message: expect.stringMatching(/only 0 of 1 replica.*celeriac_wait_for_replicas.*primary has the write/),
+    });
   }
+  expect(await primary.command('LLEN', 'unsure')).toBe(1);
+  // Commands for workers are not stored, and must get through.
+  await hasty.control.enableEvents();
+
+  await connectReplica();
+  await patient.sendTask('tasks.add');
+  await primary.command('CONFIG', 'RESETSTAT');
+  await Promise.all(Array.from({ length: 40 }, () => patient.sendTask('tasks.add')));
+  expect(await replica.command('LLEN', 'celery')).toBe(41);
+  const [, waits] = /cmdstat_wait:calls=(\d+)/.exec(String(await primary.command('INFO', 'commandstats'))) ?? [];
+  expect(Number(waits)).toBeLessThan(10);
 });
 
 test('a write is repeated if its connection is lost before a replica confirms it', async () => {
@@ -75,30 +69,25 @@ test('a write is repeated if its connection is lost before a replica confirms it
   await connectReplica();
   await written;
   expect(await replica.command('GET', 'key')).toBe('value');
-  await port.close();
 });
 
 test('a worker acknowledges a message only after a replica confirms its result or next task, which it sends once', async () => {
   const module = join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'production.mjs');
   const worker = await startWorker({ broker: url }, { app: module, settings });
-  const app = new Celeriac('plain', { brokerUrl: url, resultBackend: url });
-  try {
-    await app.sendTask('tasks.add', { args: [1, 2] });
-    const next = app.signature('tasks.add', { args: [4], queue: 'other' });
-    await app
-      .signature('tasks.add', { args: [1, 2] })
-      .pipe(next)
-      .applyAsync();
-    await until('both to be logged', () =>
-      [/results .*only 0 of 1 replica/, /are delayed: only 0 of 1 replica/].every((line) => line.test(worker.output())),
-    );
-    expect(await primary.command('HLEN', 'unacked')).toBe(2);
-    await connectReplica();
-    await until('the acknowledgements', async () => (await primary.command('HLEN', 'unacked')) === 0);
-    expect(await replica.command('KEYS', 'celery-task-meta-*')).toHaveLength(2);
-    expect(await replica.command('LLEN', 'other')).toBe(1);
-    expect(await worker.stop()).toBe(0);
-  } finally {
-    await app.close();
-  }
+  const app = autoClose(new Celeriac('plain', { brokerUrl: url, resultBackend: url }));
+  await app.sendTask('tasks.add', { args: [1, 2] });
+  const next = app.signature('tasks.add', { args: [4], queue: 'other' });
+  await app
+    .signature('tasks.add', { args: [1, 2] })
+    .pipe(next)
+    .applyAsync();
+  await until('both to be logged', () =>
+    [/results .*only 0 of 1 replica/, /are delayed: only 0 of 1 replica/].every((line) => line.test(worker.output())),
+  );
+  expect(await primary.command('HLEN', 'unacked')).toBe(2);
+  await connectReplica();
+  await until('the acknowledgements', async () => (await primary.command('HLEN', 'unacked')) === 0);
+  expect(await replica.command('KEYS', 'celery-task-meta-*')).toHaveLength(2);
+  expect(await replica.command('LLEN', 'other')).toBe(1);
+  expect(await worker.stop()).toBe(0);
 });

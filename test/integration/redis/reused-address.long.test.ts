@@ -1,29 +1,22 @@
 /** The address of a cluster's node passes to another server, as in Kubernetes. */
-import { afterEach, expect, test } from '@jest/globals';
+import { expect, test } from '@jest/globals';
 import { join } from 'node:path';
 import { Celeriac } from '../../../src/index.ts';
 import { parseRedisTarget, type RedisTarget } from '../../../src/redis/address/url.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { openRedis } from '../../../src/redis/connection/connection.ts';
 import { TestCluster, type ClusterNode } from '../../support/cluster.ts';
-import { killLeftovers, startWorker } from '../../support/processes.ts';
+import { autoClose, onCleanup } from '../../support/fixture.ts';
+import { startWorker } from '../../support/processes.ts';
 import { ask, startServer } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
 const PREFIX = '{celery}:';
 const KEY = `${PREFIX}key`;
 const transportOptions = { global_keyprefix: PREFIX };
-const cleanups: (() => unknown)[] = [];
-
-afterEach(async () => {
-  await killLeftovers();
-  for (const cleanUp of cleanups.splice(0).reverse()) await cleanUp();
-});
 
 async function startCluster(shards: number, ports: readonly number[] = []): Promise<TestCluster> {
-  const cluster = await TestCluster.start(shards, 0, ports);
-  cleanups.push(() => cluster.stop());
-  return cluster;
+  return TestCluster.start(shards, 0, ports);
 }
 
 /** A cluster of two shards: the owner of the hash slot, and the other node. */
@@ -44,19 +37,14 @@ const targetOf = (url: string): RedisTarget => parseRedisTarget(url, { transport
 /** Opens a connection that stays down after a loss, until the next command. */
 function open(url: string): RedisPort {
   const port = openRedis(targetOf(url), { holdsProcess: false });
-  cleanups.push(() => port.destroy());
+  onCleanup(() => port.destroy());
   return port;
-}
-
-async function startStandalone(port: number, args: readonly string[]): Promise<void> {
-  const server = await startServer(args, { port });
-  cleanups.push(() => server.stop());
 }
 
 test.each<[string, (port: number) => Promise<unknown>]>([
   ['another cluster', (port) => startCluster(1, [port])],
-  ['a standalone server', (port) => startStandalone(port, [])],
-  ['a server with a password', (port) => startStandalone(port, ['--requirepass', 'theirs'])],
+  ['a standalone server', (port) => startServer([], { port })],
+  ['a server with a password', (port) => startServer(['--requirepass', 'theirs'], { port })],
 ])(
   "if %s takes the address of a dead cluster node, a command waits for the hash slot's new owner",
   async (_name, startStranger) => {
@@ -88,7 +76,7 @@ test('a new client does not follow a redirect to a node of another cluster', asy
     String(await other.call('GET', KEY).catch(String)).endsWith(`:${stranger.port}`),
   );
   const port = openRedis(targetOf(other.url), { busyLimitMs: 0, retryOnConnect: false });
-  cleanups.push(() => port.destroy());
+  onCleanup(() => port.destroy());
   await expect(port.command('SET', KEY, 1)).rejects.toThrow('is not a node of this cluster');
   expect(await stranger.call('DBSIZE')).toBe(0);
 });
@@ -144,8 +132,7 @@ test("a worker follows a failover, and does not use another cluster that took th
   const settings = { broker_transport_options: transportOptions, result_backend_transport_options: transportOptions };
   const module = join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'production.mjs');
   const worker = await startWorker({ broker: other.url }, { app: module, settings });
-  const app = new Celeriac('production', { brokerUrl: other.url, resultBackend: other.url, ...settings });
-  cleanups.push(() => app.close());
+  const app = autoClose(new Celeriac('production', { brokerUrl: other.url, resultBackend: other.url, ...settings }));
   const add = async (): Promise<unknown> => (await app.sendTask('tasks.add', { args: [2, 3] })).get({ timeout: 60 });
   // The first message starts the lease thread.
   expect(await add()).toBe(5);

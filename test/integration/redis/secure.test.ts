@@ -1,12 +1,11 @@
-import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
+import { beforeAll, describe, expect, test } from '@jest/globals';
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
-import { copyFile, mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { copyFile, mkdir, readFile, writeFile } from 'node:fs/promises';
 import { connect, createServer as createTcpServer, type Socket } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream';
-import { createServer, type Server } from 'node:tls';
+import { createServer } from 'node:tls';
 import { inspect, promisify } from 'node:util';
 import { Celeriac } from '../../../src/index.ts';
 import { openRedis } from '../../../src/redis/connection/connection.ts';
@@ -15,36 +14,18 @@ import { type RedisPort } from '../../../src/redis/base/port.ts';
 import { openSubscriber } from '../../../src/redis/connection/subscriber.ts';
 import { openSocket } from '../../../src/redis/dialing/socket.ts';
 import { parseRedisTarget, type TargetOptions } from '../../../src/redis/address/url.ts';
-import { killLeftovers, startWorker } from '../../support/processes.ts';
+import { autoClose, onCleanup, tempFolder } from '../../support/fixture.ts';
+import { startWorker } from '../../support/processes.ts';
 import { freePort, startServer, type TestServer } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
 const run = promisify(execFile);
 const QUICK: RedisOptions = { backoff: { startMs: 10, stepMs: 20, maxMs: 100, jitter: 0 }, connectTimeoutMs: 60_000 };
 
-const ports: RedisPort[] = [];
-const servers: TestServer[] = [];
-const directories: string[] = [];
-
 function open(url: string | readonly string[], options: RedisOptions & TargetOptions = {}): RedisPort {
   const port = openRedis(parseRedisTarget(url, options), { ...QUICK, ...options });
-  ports.push(port);
+  onCleanup(() => port.destroy());
   return port;
-}
-
-afterEach(async () => {
-  for (const port of ports.splice(0)) port.destroy();
-  await killLeftovers();
-});
-afterAll(async () => {
-  await Promise.all(servers.map((started) => started.stop()));
-  for (const directory of directories) await rm(directory, { recursive: true, force: true });
-});
-
-async function server(...args: Parameters<typeof startServer>): Promise<TestServer> {
-  const started = await startServer(...args);
-  servers.push(started);
-  return started;
 }
 
 /** Checks that a built worker, with its bundled Redis client, runs a task and that its lease thread connects too. */
@@ -55,14 +36,10 @@ async function expectShippedWorker(
   env = {},
 ): Promise<void> {
   const worker = await startWorker({ broker: url }, { settings, env });
-  const app = new Celeriac('secure', { brokerUrl: plainUrl, resultBackend: plainUrl });
-  try {
-    expect(await (await app.sendTask('tasks.add', { args: [2, 3] })).get({ timeout: 60 })).toBe(5);
-    expect(await worker.stop()).toBe(0);
-    expect(worker.output()).not.toMatch(/lease thread|CRITICAL/);
-  } finally {
-    await app.close();
-  }
+  const app = autoClose(new Celeriac('secure', { brokerUrl: plainUrl, resultBackend: plainUrl }));
+  expect(await (await app.sendTask('tasks.add', { args: [2, 3] })).get({ timeout: 60 })).toBe(5);
+  expect(await worker.stop()).toBe(0);
+  expect(worker.output()).not.toMatch(/lease thread|CRITICAL/);
 }
 
 describe('passwords and users', () => {
@@ -70,7 +47,7 @@ describe('passwords and users', () => {
   const at = (credentials: string): string => `redis://${credentials}@127.0.0.1:${guarded.port}/1`;
 
   beforeAll(async () => {
-    guarded = await server([
+    guarded = await startServer([
       '--requirepass',
       'pa:ss@/ü',
       '--user',
@@ -110,7 +87,7 @@ describe('passwords and users', () => {
   });
 
   test('a client keeps reconnecting after a password change, until its password is valid again', async () => {
-    const own = await server(['--requirepass', 'one']);
+    const own = await startServer(['--requirepass', 'one']);
     const port = open(`redis://:one@127.0.0.1:${own.port}`);
     const admin = open(`redis://:one@127.0.0.1:${own.port}`);
     await Promise.all([port.connect(), admin.connect()]);
@@ -132,9 +109,9 @@ describe('passwords and users', () => {
 });
 
 test('a client connects over a Unix socket, and selects the database from virtual_host', async () => {
-  const own = await server([]);
+  const own = await startServer();
   const path = join(own.directory, 'redis.sock');
-  const sockets = await server(['--unixsocket', path]);
+  const sockets = await startServer(['--unixsocket', path]);
   expect(sockets.port).toBeGreaterThan(0);
   const port = open(`redis+socket://${path}?virtual_host=2`);
   await port.command('SET', 'k', 'v');
@@ -143,21 +120,19 @@ test('a client connects over a Unix socket, and selects the database from virtua
 });
 
 test("clientName sets the connection's name in Redis", async () => {
-  const own = await server([]);
+  const own = await startServer();
   expect(await open(own.url, { clientName: 'celeriac-w1' }).command('CLIENT', 'GETNAME')).toBe('celeriac-w1');
 });
 
 describe('TLS', () => {
   let directory: string;
   let secure: TestServer;
-  let front: Server;
   let tlsPort: number;
   const file = (name: string): string => join(directory, name);
   const url = (query: string): string => `rediss://127.0.0.1:${tlsPort}/0?${query}`;
 
   beforeAll(async () => {
-    directory = await mkdtemp(join(tmpdir(), 'celeriac-tls-'));
-    directories.push(directory);
+    directory = tempFolder();
     const openssl = (...args: string[]): Promise<unknown> => run('openssl', args, { cwd: directory });
     await openssl(
       'req',
@@ -221,16 +196,16 @@ describe('TLS', () => {
     await copyFile(file('ca.pem'), file('authorities/ca.pem'));
     await openssl('rehash', 'authorities');
     await writeFile(file('both.pem'), await Promise.all(['node.pem', 'node.key'].map((name) => readFile(file(name)))));
-    secure = await server();
+    secure = await startServer();
     const [cert, key, ca] = await Promise.all(['node.pem', 'node.key', 'ca.pem'].map((name) => readFile(file(name))));
     // Many Redis builds lack TLS, so a proxy terminates it.
-    front = createServer({ cert, key, ca, requestCert: true, rejectUnauthorized: true }, (socket) => {
+    const front = createServer({ cert, key, ca, requestCert: true, rejectUnauthorized: true }, (socket) => {
       pipeline(socket, connect(secure.port, '127.0.0.1'), socket, () => undefined);
     });
+    autoClose(front);
     tlsPort = await freePort();
     await once(front.listen(tlsPort, '127.0.0.1'), 'listening');
   });
-  afterAll(() => void front.close());
 
   const own = (): string => `ssl_certfile=${file('node.pem')}&ssl_keyfile=${file('node.key')}`;
 
@@ -316,8 +291,8 @@ describe('Sentinel', () => {
   let sentinels: TestServer[];
 
   beforeAll(async () => {
-    master = await server(['--requirepass', 'data', '--masterauth', 'data']);
-    replica = await server([
+    master = await startServer(['--requirepass', 'data', '--masterauth', 'data']);
+    replica = await startServer([
       '--replicaof',
       '127.0.0.1',
       String(master.port),
@@ -329,11 +304,10 @@ describe('Sentinel', () => {
     sentinels = await Promise.all(
       [1, 2].map(async () => {
         const sentinel = await sentinelServer();
-        const admin = openRedis(parseRedisTarget(`redis://:watch@127.0.0.1:${sentinel.port}`), QUICK);
+        const admin = open(`redis://:watch@127.0.0.1:${sentinel.port}`);
         await admin.command('SENTINEL', 'MONITOR', 'mymaster', '127.0.0.1', master.port, 1);
         await admin.command('SENTINEL', 'SET', 'mymaster', 'auth-pass', 'data');
         await admin.command('SENTINEL', 'SET', 'mymaster', 'failover-timeout', 5_000);
-        await admin.close();
         return sentinel;
       }),
     );
@@ -341,11 +315,10 @@ describe('Sentinel', () => {
 
   /** Starts a Sentinel, which requires a writable configuration file. */
   async function sentinelServer(): Promise<TestServer> {
-    const directory = await mkdtemp(join(tmpdir(), 'celeriac-sentinel-'));
-    directories.push(directory);
+    const directory = tempFolder();
     const path = join(directory, 'sentinel.conf');
     await writeFile(path, 'requirepass watch\n');
-    return server([], { first: [path, '--sentinel'] });
+    return startServer([], { first: [path, '--sentinel'] });
   }
 
   const url = (): string => sentinels.map((sentinel) => `sentinel://:data@127.0.0.1:${sentinel.port}/2`).join(';');
@@ -366,7 +339,7 @@ describe('Sentinel', () => {
 
   test('an unresponsive Sentinel is skipped after its timeout, and the one that replied is asked first next time', async () => {
     let asked = 0;
-    const silent = createTcpServer((socket) => void ((asked += 1), socket.resume()));
+    const silent = autoClose(createTcpServer((socket) => void ((asked += 1), socket.resume())));
     const port = await freePort();
     await once(silent.listen(port, '127.0.0.1'), 'listening');
     const first = `sentinel://:data@127.0.0.1:${port}/2`;
@@ -378,7 +351,6 @@ describe('Sentinel', () => {
     const askedBefore = asked;
     await open(`${first};${url()}`, options).connect();
     expect(asked).toBe(askedBefore);
-    silent.close();
   });
 
   test("the error for an unknown master name includes each Sentinel's reply", async () => {
@@ -405,27 +377,22 @@ describe('Sentinel', () => {
   });
 
   test('the address of the last master is not used again once Sentinel names another', async () => {
-    const [sentinel, first, second] = await Promise.all([sentinelServer(), server([]), server([])]);
+    const [sentinel, first, second] = await Promise.all([sentinelServer(), startServer(), startServer()]);
     const admin = open(`redis://:watch@127.0.0.1:${sentinel.port}`);
     await admin.command('SENTINEL', 'MONITOR', 'mymaster', '127.0.0.1', first.port, 1);
     const own = `sentinel://127.0.0.1:${sentinel.port}/0`;
     const port = open(own, { transportOptions });
-    const subscriber = openSubscriber(parseRedisTarget(own, { transportOptions }), QUICK);
-    try {
-      await Promise.all([port.connect(), subscriber.subscribe('news')]);
-      await admin.command('SENTINEL', 'REMOVE', 'mymaster');
-      await admin.command('SENTINEL', 'MONITOR', 'mymaster', '127.0.0.1', second.port, 1);
-      // The first server stays a master at its address, as an unrelated server there would be.
-      const stranger = open(first.url);
-      for (const type of ['normal', 'pubsub']) await stranger.command('CLIENT', 'KILL', 'TYPE', type);
-      await port.command('SET', 'k', 'v');
-      const current = open(second.url);
-      expect(await current.command('GET', 'k')).toBe('v');
-      await until('the subscriber', async () => (await current.command('PUBLISH', 'news', '')) === 1);
-    } finally {
-      subscriber.destroy();
-      await Promise.all([sentinel, first, second].map((started) => started.stop()));
-    }
+    const subscriber = autoClose(openSubscriber(parseRedisTarget(own, { transportOptions }), QUICK));
+    await Promise.all([port.connect(), subscriber.subscribe('news')]);
+    await admin.command('SENTINEL', 'REMOVE', 'mymaster');
+    await admin.command('SENTINEL', 'MONITOR', 'mymaster', '127.0.0.1', second.port, 1);
+    // The first server stays a master at its address, as an unrelated server there would be.
+    const stranger = open(first.url);
+    for (const type of ['normal', 'pubsub']) await stranger.command('CLIENT', 'KILL', 'TYPE', type);
+    await port.command('SET', 'k', 'v');
+    const current = open(second.url);
+    expect(await current.command('GET', 'k')).toBe('v');
+    await until('the subscriber', async () => (await current.command('PUBLISH', 'news', '')) === 1);
   });
 
   test('commands wait during a failover, and then go to the new master', async () => {

@@ -1,22 +1,22 @@
-import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { BrokerConnectionError } from '../../../src/errors.ts';
 import { openRedis } from '../../../src/redis/connection/connection.ts';
 import { type RedisOptions } from '../../../src/redis/base/options.ts';
 import { type RedisPort, type SubscriberPort } from '../../../src/redis/base/port.ts';
 import { openSubscriber } from '../../../src/redis/connection/subscriber.ts';
 import { parseRedisTarget } from '../../../src/redis/address/url.ts';
-import { freePort, startServer, testRedis, type TestRedis } from '../../support/redis.ts';
+import { autoClose, onCleanup, useRedis } from '../../support/fixture.ts';
+import { freePort, startServer } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
 const QUICK: RedisOptions = { backoff: { startMs: 10, stepMs: 20, maxMs: 100, jitter: 0 } };
 
-let redis: TestRedis;
+const redis = useRedis();
 let publisher: RedisPort;
-const opened: SubscriberPort[] = [];
 
 function open(url = redis.url, options: RedisOptions = {}): SubscriberPort {
   const subscriber = openSubscriber(parseRedisTarget(url), { ...QUICK, ...options });
-  opened.push(subscriber);
+  onCleanup(() => subscriber.destroy());
   return subscriber;
 }
 
@@ -42,16 +42,8 @@ function inbox(subscriber: SubscriberPort): { all: unknown[][]; count(wanted: nu
 
 const ready = (subscriber: SubscriberPort): Promise<void> => new Promise((resolve) => subscriber.on('ready', resolve));
 
-beforeAll(async () => {
-  redis = await testRedis();
-  publisher = openRedis(parseRedisTarget(redis.url), QUICK);
-});
-afterEach(() => {
-  for (const subscriber of opened.splice(0)) subscriber.destroy();
-});
-afterAll(async () => {
-  await publisher.close();
-  await redis.stop();
+beforeAll(() => {
+  publisher = autoClose(openRedis(parseRedisTarget(redis.url), QUICK));
 });
 
 test('a subscriber receives the messages of its channels and patterns', async () => {
@@ -112,25 +104,20 @@ test('a subscription that is requested while disconnected is made after the reco
 
 test('subscribe resolves while Redis is out of memory, and the subscription is active once memory is freed', async () => {
   const full = await startServer();
-  const redis = openRedis(parseRedisTarget(full.url), QUICK);
+  const redis = autoClose(openRedis(parseRedisTarget(full.url), QUICK));
   const listeners = async (): Promise<unknown> => redis.command('PUBLISH', 'a', '1');
-  try {
-    await redis.command('CONFIG', 'SET', 'maxmemory', '1');
-    const subscriber = open(full.url);
-    await subscriber.subscribe('a');
-    await redis.command('CONFIG', 'SET', 'maxmemory', '0');
-    await until('it listens', async () => (await listeners()) === 1);
-    // The same holds for a reconnect while Redis is out of memory.
-    await redis.command('CONFIG', 'SET', 'maxmemory', '1');
-    const again = ready(subscriber);
-    await redis.command('CLIENT', 'KILL', 'TYPE', 'pubsub');
-    await again;
-    await redis.command('CONFIG', 'SET', 'maxmemory', '0');
-    await until('it listens again', async () => (await listeners()) === 1);
-  } finally {
-    await redis.close();
-    await full.stop();
-  }
+  await redis.command('CONFIG', 'SET', 'maxmemory', '1');
+  const subscriber = open(full.url);
+  await subscriber.subscribe('a');
+  await redis.command('CONFIG', 'SET', 'maxmemory', '0');
+  await until('it listens', async () => (await listeners()) === 1);
+  // The same holds for a reconnect while Redis is out of memory.
+  await redis.command('CONFIG', 'SET', 'maxmemory', '1');
+  const again = ready(subscriber);
+  await redis.command('CLIENT', 'KILL', 'TYPE', 'pubsub');
+  await again;
+  await redis.command('CONFIG', 'SET', 'maxmemory', '0');
+  await until('it listens again', async () => (await listeners()) === 1);
 });
 
 test('an idle subscriber is checked by PING and stays connected', async () => {

@@ -1,38 +1,27 @@
 /** The publish signals on a real Redis. Changes that receivers make appear in the queued message. */
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { Celeriac } from '../../../src/app/app.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { signals } from '../../../src/signals/signals.ts';
 import { testPort } from '../../support/channel.ts';
+import { autoClose, onCleanup, useRedis } from '../../support/fixture.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 
-let server: TestRedis;
+const server = useRedis();
 let redis: RedisPort;
 let app: Celeriac;
 let log: string[];
-let off: (() => boolean)[];
 
-beforeAll(async () => {
-  server = await testRedis();
+beforeAll(() => {
   const url = server.freshDb();
   redis = testPort(url);
   log = [];
-  app = new Celeriac('publisher', { brokerUrl: url });
+  app = autoClose(new Celeriac('publisher', { brokerUrl: url }));
   app.configure({ logger: keepingLogger(log) });
-});
-afterAll(async () => {
-  await app.close();
-  await redis.close();
-  await server.stop();
 });
 beforeEach(async () => {
   await redis.command('FLUSHDB');
   log.length = 0;
-  off = [];
-});
-afterEach(() => {
-  for (const disconnect of off) disconnect();
 });
 
 interface Queued {
@@ -50,7 +39,7 @@ async function only(key: string): Promise<Queued> {
 
 test('a beforeTaskPublish receiver can read and change the headers, body, properties and priority', async () => {
   const seen: unknown[] = [];
-  off.push(
+  onCleanup(
     signals.beforeTaskPublish.connect(async ({ sender, exchange, routingKey, headers, body, properties }) => {
       seen.push([sender, exchange, routingKey, headers['id'], structuredClone(body[0]), properties['priority']]);
       await Promise.resolve();
@@ -71,7 +60,7 @@ test('a beforeTaskPublish receiver can read and change the headers, body, proper
 
 test('afterTaskPublish is sent when the message is in Redis', async () => {
   const lengths: unknown[] = [];
-  off.push(
+  onCleanup(
     signals.afterTaskPublish.connect(async ({ sender, routingKey, headers }) => {
       lengths.push([sender, headers['id'], await redis.command('LLEN', routingKey)]);
     }),
@@ -81,7 +70,7 @@ test('afterTaskPublish is sent when the message is in Redis', async () => {
 });
 
 test('sendTask rejects and sends nothing if a receiver makes the body unserializable', async () => {
-  off.push(
+  onCleanup(
     signals.beforeTaskPublish.connect(({ body }) => {
       body[0] = [() => undefined];
     }),
@@ -91,7 +80,7 @@ test('sendTask rejects and sends nothing if a receiver makes the body unserializ
 });
 
 test('a receiver that throws is logged, and the message is still sent', async () => {
-  off.push(
+  onCleanup(
     signals.beforeTaskPublish.connect(function tracer() {
       throw new RangeError('bad');
     }),

@@ -1,46 +1,35 @@
 /** `startTestWorker` on a real Redis, and the parts of the task API that need a running worker. */
-import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
+import { beforeEach, describe, expect, test } from '@jest/globals';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { join } from 'node:path';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { Celeriac, defineResource, TaskError, type TaskContext } from '../../../src/index.ts';
 import { startTestWorker, type TestWorker, type TestWorkerOptions } from '../../../src/testing/index.ts';
 import { testPort } from '../../support/channel.ts';
+import { autoClose, onCleanup, useRedis } from '../../support/fixture.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { deferred } from '../../../src/util/async/deferred.ts';
-import { testRedis, type TestRedis } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
-let server: TestRedis;
-let worker: TestWorker | undefined;
-let redis: RedisPort | undefined;
+const server = useRedis();
+let redis: RedisPort;
 const lines: string[] = [];
 
-beforeAll(async () => {
-  server = await testRedis();
-});
-afterAll(async () => {
-  await server.stop();
-});
-afterEach(async () => {
-  await worker?.stop();
-  await redis?.close();
-  worker = redis = undefined;
-  // Neither running nor stopping soon after the start may log a critical error.
-  expect(lines.splice(0).filter((line) => line.startsWith('CRITICAL'))).toEqual([]);
+beforeEach(() => {
+  // Registered first, so that it runs after the worker has stopped. Stopping must not log a critical error either.
+  onCleanup(() => expect(lines.splice(0).filter((line) => line.startsWith('CRITICAL'))).toEqual([]));
 });
 
 function newApp(settings: object = {}): Celeriac {
   const url = server.freshDb();
   redis = testPort(url);
-  const app = new Celeriac('test', { brokerUrl: url, resultBackend: url, ...settings });
+  const app = autoClose(new Celeriac('test', { brokerUrl: url, resultBackend: url, ...settings }));
   app.configure({ logger: keepingLogger(lines) });
   return app;
 }
 
 async function start(app: Celeriac, options: TestWorkerOptions = {}): Promise<TestWorker> {
-  worker = await startTestWorker(app, options);
-  return worker;
+  return autoClose(await startTestWorker(app, options));
 }
 
 describe('a worker in the test process', () => {
@@ -82,6 +71,7 @@ describe('a worker in the test process', () => {
     expect(ran).toBe(1);
     const { id } = await slow.delay();
     await begun.promise;
+    onCleanup(() => gate.resolve(undefined));
     await expect(idle({ timeout: 0.05 })).rejects.toThrow(`slow[${id}]`);
     gate.resolve(undefined);
     await idle();
@@ -195,7 +185,7 @@ describe('hooks', () => {
     expect(lines.filter((line) => line.startsWith('ERROR'))).toEqual([
       expect.stringMatching(/^ERROR Task t\[.*\] onSuccess handler raised: RangeError\('bad hook'\)/),
     ]);
-    expect(await redis?.command('HLEN', 'unacked')).toBe(0);
+    expect(await redis.command('HLEN', 'unacked')).toBe(0);
     expect(await (await add.delay(1, 1)).get({ timeout: 60 })).toBe(2);
   });
 });
@@ -216,18 +206,19 @@ describe('task.checkpoint', () => {
     });
     await start(app);
     const result = await task.delay();
+    onCleanup(() => gate.resolve(undefined));
     const key = `checkpoint:${result.id}`;
-    await until('the first run to save', async () => (await redis?.command('EXISTS', key)) === 1);
-    expect(JSON.parse((await redis?.command('GET', key)) as string)).toMatchObject({
+    await until('the first run to save', async () => (await redis.command('EXISTS', key)) === 1);
+    expect(JSON.parse((await redis.command('GET', key)) as string)).toMatchObject({
       task_name: 't',
       data: { at: 41 },
     });
-    const ttl = (await redis?.command('TTL', key)) as number;
+    const ttl = (await redis.command('TTL', key)) as number;
     expect(ttl).toBeGreaterThan(86_000);
     expect(ttl).toBeLessThanOrEqual(86_400);
     gate.resolve(undefined);
     expect(await result.get({ timeout: 60 })).toBe(41);
-    expect(await redis?.command('EXISTS', key)).toBe(0);
+    expect(await redis.command('EXISTS', key)).toBe(0);
   });
 
   test('saving a checkpoint without a result backend fails with an explanation', async () => {
@@ -252,7 +243,6 @@ describe('eager results', () => {
     expect(await app.asyncResult(id).get({ timeout: 60 })).toBe('CUSTOM');
     const failed = await task.delay(true);
     expect(await app.asyncResult(failed.id).state()).toBe('FAILURE');
-    await app.close();
   });
 });
 

@@ -5,8 +5,8 @@ import { shouldStore } from '../../../src/backend/should-store.ts';
 import { resultCompressor } from '../../../src/protocol/compression/result-compression.ts';
 import type { ResultRecord } from '../../../src/protocol/result-meta.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
-import { Harness, until } from '../../integration/backend/harness.ts';
-import { onCleanup, useRedis } from '../../support/fixture.ts';
+import { testBackend, testConnection, until } from '../../integration/backend/harness.ts';
+import { useRedis } from '../../support/fixture.ts';
 import { Peer } from './peer.ts';
 
 // A Python with celery[redis] 5.6, msgpack and pyyaml.
@@ -42,7 +42,6 @@ withPython.each(['json', 'yaml', 'msgpack'])(
   (serializer) => {
     let url: string;
     let peer: Peer;
-    let harness: Harness;
     let redis: RedisPort;
     let backend: RedisBackend;
 
@@ -51,10 +50,8 @@ withPython.each(['json', 'yaml', 'msgpack'])(
       peer = await Peer.start(python, url, serializer);
     });
     beforeEach(() => {
-      harness = new Harness();
-      onCleanup(() => harness.closeAll());
-      redis = harness.redis(url);
-      backend = harness.backend(url, { meta: { serializer, extended: true } }).backend;
+      redis = testConnection(url);
+      backend = testBackend(url, { meta: { serializer, extended: true } }).backend;
     });
 
     const read = (task_id: string): Promise<Seen> => peer.ask<Seen>('read', { task_id });
@@ -217,11 +214,9 @@ withPython('a backend shared with Celery 5.7 with result_compression (needs CELE
     async (name) => {
       const url = server.freshDb();
       const peer = await Peer.start(python, url, 'json', name);
-      const harness = new Harness();
-      onCleanup(() => harness.closeAll());
       const compress = await resultCompressor('gzip');
-      const { backend } = harness.backend(url, { meta: { compress } });
-      const redis = harness.redis(url);
+      const { backend } = testBackend(url, { meta: { compress } });
+      const redis = testConnection(url);
 
       await peer.ask('store', { task_id: 'theirs', state: 'SUCCESS', result: ['a'] });
       expect(((await redis.commandBuffers('GET', key('theirs'))) as Buffer)[0]).toBe(0);
