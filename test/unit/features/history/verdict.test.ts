@@ -1,7 +1,8 @@
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import { expect, test } from '@jest/globals';
+import type { BrokerKeys } from '../../../../src/broker/base/keys.ts';
 import { basisOf, Findings } from '../../../../src/features/history/findings.ts';
-import type { HistoryKeys } from '../../../../src/features/history/keys.ts';
+import { HistoryKeys } from '../../../../src/features/history/keys.ts';
 import { applyChange } from '../../../../src/features/history/record.ts';
 import { Roster } from '../../../../src/features/history/roster.ts';
 import { withFindings } from '../../../../src/features/history/task-view.ts';
@@ -38,7 +39,7 @@ const RELEASED: [StateReason, string][] = [
   ['purged', 'Its queue was purged.'],
 ];
 
-const keys = {} as HistoryKeys;
+const keys = new HistoryKeys({ own: 'celeriac:' } as unknown as BrokerKeys);
 const task = applyChange(undefined, ['t', 'STARTED', 1, 'w']);
 const finding = { id: 't', basis: basisOf(task), state: 'LOST', worker: 'w', atMs: 2, foundAtMs: 2 } as const;
 
@@ -62,7 +63,8 @@ test.each(RELEASED)('a note that was stored without a code is read as %s', async
 
 test.each(RELEASED)('a finding with the reason %s is stored with its released note', async (reason, note) => {
   let stored: unknown;
-  const transaction = ([add]: Buffer[][]) => (stored = JSON.parse(inflateRawSync(add?.at(-1) ?? '').toString()));
+  const transaction = ([add]: Buffer[][]) =>
+    (stored = JSON.parse(inflateRawSync(add?.at(-1) ?? '').toString()) as unknown);
   const findings = new Findings({ transaction } as unknown as RedisPort, keys);
   await findings.store([{ ...finding, ...explained(reason, 'w$&@h') }], 0, 60);
   expect(stored).toEqual([{ ...finding, reason, note }]);
