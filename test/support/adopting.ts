@@ -1,6 +1,6 @@
 /** A temporary project for running `celeriac adopt`, with this checkout and tsx installed. */
 import { execFile } from 'node:child_process';
-import { mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { tempFolder } from './cleanup.ts';
 
@@ -55,10 +55,6 @@ export class Project {
 
   celeriac(args: readonly string[], env: NodeJS.ProcessEnv = {}): Promise<Ended> {
     return this.run(process.execPath, [COMMAND, ...args], env);
-  }
-
-  remove(): void {
-    rmSync(this.folder, { recursive: true, force: true });
   }
 }
 

@@ -12,7 +12,7 @@ import { STANDARD_KEYS } from '../../src/features/jobs/store/keys.ts';
 import type { RedisPort } from '../../src/redis/base/port.ts';
 import { testPort } from './channel.ts';
 import { keepForFile, onCleanup } from './cleanup.ts';
-import { killLeftovers, startWorker, type RunningWorker } from './processes.ts';
+import { startWorker, type RunningWorker } from './processes.ts';
 import { Proxy } from './proxy.ts';
 import { keepingLogger } from './quiet-logger.ts';
 import type { Random } from './random.ts';
@@ -101,7 +101,7 @@ export class JobWorld {
     await Promise.all(checkouts.map(hire));
     await world.#open(0);
     await world.#open(1);
-    onCleanup(() => world.end());
+    onCleanup(() => world.#end());
     return world;
   }
 
@@ -161,7 +161,7 @@ export class JobWorld {
     return Number(await this.port.command('LLEN', key));
   }
 
-  async end(): Promise<void> {
+  async #end(): Promise<void> {
     await Promise.all(this.#workers.map((worker) => worker.stop()));
     for (const { proxy, app, manager } of this.#offices) {
       await manager.close();
@@ -170,7 +170,6 @@ export class JobWorld {
     }
     await this.app.close();
     await this.port.close();
-    await killLeftovers();
     await this.#redis.stop();
     for (const module of this.#modules) await rm(module, { force: true });
   }

@@ -17,13 +17,6 @@ process.on('exit', () => {
   for (const child of running) child.kill('SIGKILL');
 });
 
-/** Kills all child processes, for a test that must be rid of them before it ends. */
-export async function killLeftovers(): Promise<void> {
-  const exits = [...running].map((child) => once(child, 'exit'));
-  for (const child of running) child.kill('SIGKILL');
-  await Promise.all(exits);
-}
-
 /** `today` is Celery 5.7, and `5.6` is Celery 5.6.3. */
 export type CeleryVersion = 'today' | '5.6';
 
