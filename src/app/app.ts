@@ -19,6 +19,7 @@ import { optionTable } from '../tasks/options/table.ts';
 import type { DefineTask } from '../tasks/options/typing.ts';
 import { defineTask } from '../tasks/task.ts';
 import { Control } from './control.ts';
+import { ReleasedKeys } from '../operations/base/released-keys.ts';
 
 // Brings the job members of `TaskContext` into the declarations of every entry that names the app.
 export type { JobContext } from '../features/jobs/run/context.ts';
@@ -127,7 +128,7 @@ export class Celeriac extends CoreApp {
     return {
       config: this.config,
       redis,
-      settings,
+      settings: { ...settings, keys: new ReleasedKeys(settings.keys) },
       tasks: this.registry,
       queueNames: this.queues.select({ nodename: '' }).map(({ name }) => name),
       logger: this.logger,

@@ -229,7 +229,7 @@ export class Membership {
     await JOIN.run(redis, keys, { instance: this.#instance, queues: this.#queues }, leaseSeconds, {
       node: nodename,
       pid: process.pid,
-      // `debounce` tells senders that they may replace a debounced call that this worker holds (debounce/debounced.ts).
+      // `debounce` tells senders that they may replace a debounced call that this worker holds (features/admission/debounce/debounced.ts).
       ...(runsTasks ? { state: this.#isStopping ? 'stops' : 'runs', pauses: this.#pauses, debounce: 1 } : {}),
       queues: JSON.stringify(this.#queues),
       lists: JSON.stringify(this.#lists),
