@@ -43,15 +43,18 @@ export function nextInWaitLists(model: Model): Call[] {
 /**
  * Returns the calls for which the free `keepOrder` permit of this call's key may be reserved. The first call of a key
  * reserves it on joining another wait list: that of its queue's turns, or of its `rate_limit`. Whether it has joined one
- * yet depends on when a worker last polled.
+ * yet depends on when a worker last polled. An expired or revoked call keeps its reservation until a worker discards it.
  */
 export function possibleReservers(model: Model, call: Call): Call[] {
   const { limit, rateLimit } = kindOf(model, call);
   if (call.place !== 'limited' || limit !== 'ordered' || !isServed(model, call)) return [];
   const isFirst = (other: Call): boolean =>
     other.place === 'limited' && isOpen(model, other) && !overtakes(model, other);
+  const isDeadAhead = (other: Call): boolean => other.lingers === 'waiting' && other.sentAt < call.sentAt;
   const hasOtherWaitList = (other: Call): boolean => rateLimit !== 'none' || isFair(model, other);
-  return siblings(model, call).filter((other) => other !== call && isFirst(other) && hasOtherWaitList(other));
+  return siblings(model, call).filter(
+    (other) => other !== call && (isFirst(other) || isDeadAhead(other)) && hasOtherWaitList(other),
+  );
 }
 
 /** No key has two turns while another key waits for nothing but its turn. */
