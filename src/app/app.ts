@@ -2,6 +2,7 @@
  * The public app: the core, composed with the features and the operations. The members that pass the app to user code
  * are here too, because their types name it.
  */
+import { setLatestApp } from '../canvas/canvas-app.ts';
 import { appParts, CoreApp } from '../client/app.ts';
 import type { CommandKind } from '../client/control/commands.ts';
 import type { CommandHandler, CommandOptions } from '../client/control/registry.ts';
@@ -59,6 +60,7 @@ export class Celeriac extends CoreApp {
    */
   constructor(name: string, settings: Settings = {}) {
     super(name, settings, FEATURES);
+    setLatestApp(this);
   }
 
   /**

@@ -40,3 +40,14 @@ export interface CanvasApp {
 export function isCanvasApp(value: unknown): value is CanvasApp {
   return typeof value === 'object' && value !== null && 'canvas' in value;
 }
+
+let latest: WeakRef<CanvasApp> | undefined;
+
+export function setLatestApp(app: CanvasApp): void {
+  latest = new WeakRef(app);
+}
+
+/** Returns the app that was created last, for an empty group, which has no task to name one. Celery: current_app. */
+export function latestApp(): CanvasApp | undefined {
+  return latest?.deref();
+}

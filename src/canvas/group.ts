@@ -7,7 +7,7 @@ import { randomUUID } from 'node:crypto';
 import { GroupResult } from '../results/group-result.ts';
 import type { ResultBase } from '../results/result-base.ts';
 import type { SendOptions, WireOptions } from '../tasks/options/send-options.ts';
-import type { CanvasApp } from './canvas-app.ts';
+import { latestApp, type CanvasApp } from './canvas-app.ts';
 import { nested } from './nesting.ts';
 import {
   appOf,
@@ -20,6 +20,7 @@ import {
 import type { Stamps } from './stamps.ts';
 import { textOrNull } from '../util/values/text-or-null.ts';
 import { listOf } from '../util/values/objects.ts';
+import { findCurrentTask } from '../tasks/context/context.ts';
 
 type Args = readonly unknown[];
 type Kwargs = Readonly<Record<string, unknown>>;
@@ -75,7 +76,7 @@ export class Group<in Accepts extends Args = Args, out Results extends Args = Ar
     if (linkError !== undefined && linkError !== null) {
       throw new TypeError('Cannot add link to group: do that on individual tasks');
     }
-    if (this.tasks.length === 0) return this.freeze();
+    if (this.tasks.length === 0) return this.#emptyResult(given);
     if (this.isEager()) return this.runEagerly(args, kwargs, rest);
     const { options, groupId } = this.#assignGroupId(rest);
     const joined = this.joined(options);
@@ -96,7 +97,7 @@ export class Group<in Accepts extends Args = Args, out Results extends Args = Ar
 
   /** @internal */
   override async runEagerly(args: Args, kwargs: Kwargs, given: WireOptions): Promise<ResultBase> {
-    if (this.tasks.length === 0) return this.freeze();
+    if (this.tasks.length === 0) return this.#emptyResult(given);
     const { options, groupId } = this.#assignGroupId(given);
     const results: ResultBase[] = [];
     for (const { signature } of prepare(this.tasks, groupId, textOrNull(options['root_id']))) {
@@ -200,7 +201,14 @@ export class Group<in Accepts extends Args = Args, out Results extends Args = Ar
 
   /** Returns a result object for a group with this id and these member results. Nothing is sent or stored. */
   groupResult(id: string, results: readonly ResultBase[]): GroupResult {
-    return new GroupResult(id, results, this.resultPorts());
+    const needsApp = results.length === 0 && (this.app ?? findCurrentTask()?.app) === undefined;
+    const fallback = needsApp ? latestApp() : undefined;
+    return new GroupResult(id, results, fallback?.canvas.results ?? this.resultPorts());
+  }
+
+  #emptyResult(given: WireOptions): GroupResult {
+    const id = textOrNull(given['task_id']);
+    return id === null ? this.freeze() : this.groupResult(id, []);
   }
 
   /** Uses the `task_id` option as the group id, because the members have their own task ids. Celery: _freeze_gid. */
