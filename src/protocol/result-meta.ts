@@ -64,6 +64,8 @@ export interface ResultRecord {
   groupId?: string | null;
   parentId?: string | null;
   extended?: ExtendedMeta;
+  /** True if this may be the last result of a canvas, to which a Python caller subscribes late. It is not stored. */
+  endsCanvas?: boolean;
 }
 
 /** A task's state and result, as read from the result backend. */

@@ -25,6 +25,7 @@ import { type RetryContext, withRetries } from './retrying-reads.ts';
 import { ResultWaiter } from './result-waiter.ts';
 import { ResultWriter } from './result-writer.ts';
 import { retryPolicy } from '../retry-policy.ts';
+import { Republisher } from './republisher.ts';
 
 /** Maximum number of keys per MGET or DEL. Results can be large, and Redis blocks other clients during a command. */
 const CHUNK = 200;
@@ -59,6 +60,7 @@ export class RedisBackend implements Backend {
   readonly #expiresSeconds: number;
   readonly #failureExpiresSeconds: number;
   readonly #writer: ResultWriter;
+  readonly #republisher: Republisher;
   readonly #waiter: ResultWaiter<TaskMeta>;
   readonly #reader: Batcher<string, Buffer | null>;
   readonly #deleter: Batcher<string, null>;
@@ -81,6 +83,7 @@ export class RedisBackend implements Backend {
       retry: writeRetry,
       statusOf: (stored) => codec.statusOf(stored),
     });
+    this.#republisher = new Republisher(redis, logger);
     const retryContext: RetryContext = { redis, retry: retryPolicy(config), signal: this.#closing.signal };
     this.values = new RedisKeyValue(redis, retryContext);
     // A chord's header is saved under the same key as a group result, and users can restore it as one. So it gets the
@@ -154,6 +157,7 @@ export class RedisBackend implements Backend {
             : wholeSeconds(options.expiresSeconds, 'expiresSeconds'),
         isReady: READY_STATES.has(state),
         isSuccess: state === SUCCESS,
+        republisher: record.endsCanvas === true && READY_STATES.has(state) ? this.#republisher : undefined,
         onlyIfWaiting: options?.onlyIfWaiting ?? false,
         taskId,
         state,
@@ -204,6 +208,7 @@ export class RedisBackend implements Backend {
 
   async close(): Promise<void> {
     await this.#writer.close(this.#options.closeTimeoutMs);
+    await this.#republisher.flush();
     this.#closing.abort();
     const { redis } = this.#options;
     // `redis.close()` waits for the replies to pending commands, so it would hang while Redis is disconnected. In that

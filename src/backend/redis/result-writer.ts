@@ -34,6 +34,7 @@ import { errorMessage } from '../../util/values/error-message.ts';
 import type { RetryPolicy } from '../retry-policy.ts';
 import { retriesExhausted } from '../retry.ts';
 import { STORE, type MetaToStore, type StoreReply } from './scripts.ts';
+import type { Republisher } from './republisher.ts';
 
 /** Redis's maximum string size (proto-max-bulk-len). Celery: `_MAX_STR_VALUE_SIZE`. */
 const MAX_VALUE_BYTES = 512 * 1024 * 1024;
@@ -45,6 +46,8 @@ export interface Write extends Omit<MetaToStore, 'seenSha1'> {
    */
   readonly isReady: boolean;
   readonly isSuccess: boolean;
+  /** Receives the key if the record was stored and reached no subscriber. */
+  readonly republisher?: Republisher | undefined;
   /** `taskId` and `state` are used only in error and log messages. */
   readonly taskId: string;
   readonly state: string;
@@ -153,6 +156,7 @@ export class ResultWriter {
         expiresSeconds,
         isReady,
         isSuccess,
+        republisher: write.republisher,
         onlyIfWaiting,
         taskId,
         state,
@@ -289,7 +293,8 @@ export class ResultWriter {
     let failure: string | null = null;
     for (const [i, waiting] of batch.entries()) {
       const outcome = replies[i] as StoreReply;
-      if (outcome === 'settled') {
+      if (typeof outcome === 'string') {
+        if (outcome === 'unreceived') waiting.republisher?.add(waiting.key, waiting.value.length);
         this.#hasStored = true;
         this.#resolve(waiting);
         continue;
@@ -399,5 +404,5 @@ function notStored(write: Write, reason: string): Promise<never> {
  */
 function isStoredLater(batch: readonly PendingWrite[], replies: readonly StoreReply[], index: number): boolean {
   const { key } = batch[index] as PendingWrite;
-  return batch.some((other, i) => i > index && other.key === key && replies[i] === 'settled');
+  return batch.some((other, i) => i > index && other.key === key && typeof replies[i] === 'string');
 }

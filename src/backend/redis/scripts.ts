@@ -25,9 +25,9 @@ export interface MetaToStore {
 
 /**
  * The store script's reply for one record. `settled` means that it was stored, or skipped in favor of the existing
- * state. See store-results.lua for the other verdicts.
+ * state. `unreceived` means that it was stored and reached no subscriber. See store-results.lua for the other verdicts.
  */
-export type StoreReply = 'settled' | { readonly verdict: string; readonly detail: Buffer };
+export type StoreReply = 'settled' | 'unreceived' | { readonly verdict: string; readonly detail: Buffer };
 
 const verdict = reply.record({ verdict: reply.text, detail: reply.bytes });
 
@@ -43,7 +43,16 @@ export const STORE = defineScript({
     if (isGuarded) for (const { onlyIfWaiting } of metas) args.push(onlyIfWaiting ? '1' : '');
     return { keys: metas.map(({ key }) => key), args };
   },
-  reply: reply.list((value): StoreReply => (value === 0 || value === 1 ? 'settled' : verdict(value))),
+  reply: reply.list((value): StoreReply => {
+    if (value === 2) return 'unreceived';
+    return value === 0 || value === 1 ? 'settled' : verdict(value);
+  }),
+});
+
+export const REPUBLISH = defineScript({
+  file: 'backend/redis/lua/republish-results.lua',
+  call: (keys: readonly string[]) => ({ keys }),
+  reply: reply.ignored,
 });
 
 export const RESERVE_RATE = defineScript({

@@ -45,6 +45,7 @@ export async function failRest(
           groupId,
           parentId: textOrNull(options['parent_id']),
           extended: describe(signature),
+          endsCanvas: true,
         });
       }
       if (!isPart) return;

@@ -152,7 +152,7 @@ async function store(taskId: string, { exception, traceback }: Failed, { backend
   // This runs inside the header task that finished last. Celery stores that task's `children` (the tasks it has sent so
   // far, including errbacks) in the body's failed result, so do the same.
   const children = findCurrentTask()?.request.children ?? [];
-  await backend.store({ taskId, state: 'FAILURE', result: exception, traceback, children });
+  await backend.store({ taskId, state: 'FAILURE', result: exception, traceback, children, endsCanvas: true });
 }
 
 function toFailure(error: ChordError): Failed {

@@ -33,7 +33,7 @@ export async function mirrorOutcome(
   const hasSucceeded = !hasFailed && state !== REVOKED;
   let children: readonly ResultTuple[] | undefined = [];
   if (hasSucceeded && isFollowed(body.embed)) children = await followUps.sendFollowUps(request, result, undefined);
-  const record = { state, result, traceback, groupId, parentId, children: children ?? [] };
+  const record = { state, result, traceback, groupId, parentId, children: children ?? [], endsCanvas: true };
   for (const taskId of ids) await backend.store({ ...record, taskId }, request.type.storeOptions);
   if (hasSucceeded) return followUps.count(request, state, result, children);
   const exception = readWireException(result) ?? toWireException(new TaskRevokedError('revoked'));

@@ -30,9 +30,15 @@ export function storeState(request: Request, outcome: StateToStore, ports: Settl
   };
   if (outcome.traceback !== undefined) record.traceback = outcome.traceback;
   if (outcome.children !== undefined) record.children = outcome.children;
+  if (mayEndCanvas(request)) record.endsCanvas = true;
   if (isTracked)
     return ports.features.storing(request, record, isStored ? () => storeRecord(request, record, ports) : null);
   return storeRecord(request, record, ports);
+}
+
+/** Returns true if another task has sent this one, and no chain or chord continues after it. */
+function mayEndCanvas({ headers, body: { embed } }: Request): boolean {
+  return headers.parentId !== null && embed.chord === null && (embed.chain?.length ?? 0) === 0;
 }
 
 export function storeRecord(task: Request, record: ResultRecord, ports: SettlementPorts): Promise<void> {

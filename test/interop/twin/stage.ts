@@ -24,6 +24,7 @@ export interface Seen {
 export class Monitor {
   readonly #socket: Socket;
   readonly #listeners = new Map<string, (words: readonly string[]) => void>();
+  #previous = '';
 
   constructor(port: number) {
     let rest = Buffer.alloc(0);
@@ -49,6 +50,10 @@ export class Monitor {
   #hear(line: string): void {
     const [, database = '', command = ''] = /^\+[\d.]+ \[(\d+) [^\]]+\] (.*)$/u.exec(line) ?? [];
     const listener = this.#listeners.get(database);
+    // celeriac reads and publishes an unreceived result once more, which is no further state of the task.
+    const previous = this.#previous;
+    this.#previous = command;
+    if (previous.startsWith('"GET" "celery-task') && command.startsWith(previous.replace('GET', 'PUBLISH'))) return;
     // Parse only the relevant commands, because workers poll constantly.
     if (listener === undefined || !/^"(?:lpush|rpush|publish)"/iu.test(command)) return;
     listener([...command.matchAll(/"((?:[^"\\]|\\.)*)"/gu)].map(([, word = '']) => unquoted(word)));

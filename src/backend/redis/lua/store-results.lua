@@ -9,6 +9,7 @@
 --       2 per record: '' or the SHA1 of a stored value that the caller has decoded and found safe to overwrite
 --       3 per record: '1' if it may only overwrite a waiting state, or else ''
 -- Returns per record:
+--       2                         stored and published, but no subscriber received it
 --       1                         stored and published
 --       0                         skipped; the stored value is kept
 --       { 'unsure', bytes }       not written; the caller must decode the stored value
@@ -64,7 +65,11 @@ for i = 1, count do
       reply = { 'refused', set.err }
     else
       local published = redis.pcall('PUBLISH', key, value)
-      if type(published) == 'table' then reply = { 'unpublished', published.err } else reply = 1 end
+      if type(published) == 'table' then
+        reply = { 'unpublished', published.err }
+      else
+        reply = published == 0 and 2 or 1
+      end
     end
   end
   replies[i] = reply

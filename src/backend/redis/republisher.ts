@@ -1,0 +1,72 @@
+/**
+ * Publishes the last result of a canvas a second time, if the first publish reached no subscriber.
+ *
+ * Python subscribes to a task's result before it sends the task, but to the later results of a canvas only in `get()`.
+ * That sends SUBSCRIBE and GET on two connections, without waiting for the first. If Redis handles the GET, our write
+ * and the SUBSCRIBE in this order, `get()` never returns. Celery: ResultConsumer in backends/redis.py, 5.6.3.
+ */
+import type { Logger } from '../../log.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
+import { REPUBLISH } from './scripts.ts';
+import { sleep } from '../../util/async/sleep.ts';
+
+/** A batch accepts results for `COLLECT_MS` and is published after `DELAY_MS`, so each waits at least the difference. */
+const COLLECT_MS = 100;
+const DELAY_MS = 300;
+
+const MAX_FLUSH_MS = 1000;
+
+/** The limits of one call, which blocks Redis. */
+const MAX_KEYS = 200;
+const MAX_BYTES = 1024 * 1024;
+
+interface Batch {
+  readonly keys: string[];
+  readonly closesAtMs: number;
+  bytes: number;
+}
+
+export class Republisher {
+  readonly #redis: RedisPort;
+  readonly #logger: Logger;
+  readonly #timers = new Map<Batch, NodeJS.Timeout>();
+  #latest: Batch | null = null;
+
+  constructor(redis: RedisPort, logger: Logger) {
+    this.#redis = redis;
+    this.#logger = logger;
+  }
+
+  add(key: string, bytes: number): void {
+    const now = performance.now();
+    let batch = this.#latest;
+    if (batch === null || now > batch.closesAtMs || batch.keys.length === MAX_KEYS || batch.bytes + bytes > MAX_BYTES)
+      batch = this.#open(now);
+    batch.keys.push(key);
+    batch.bytes += bytes;
+  }
+
+  /** Publishes all batches at once, for a backend that closes. Waits only briefly for Redis. */
+  async flush(): Promise<void> {
+    if (this.#timers.size === 0) return;
+    const sent = Promise.all([...this.#timers.keys()].map((batch) => this.#publish(batch)));
+    const done = new AbortController();
+    await Promise.race([sent.finally(() => done.abort()), sleep(MAX_FLUSH_MS, done.signal)]);
+  }
+
+  #open(now: number): Batch {
+    const batch: Batch = { keys: [], closesAtMs: now + COLLECT_MS, bytes: 0 };
+    this.#timers.set(batch, setTimeout(() => void this.#publish(batch), DELAY_MS).unref());
+    this.#latest = batch;
+    return batch;
+  }
+
+  async #publish(batch: Batch): Promise<void> {
+    clearTimeout(this.#timers.get(batch));
+    this.#timers.delete(batch);
+    if (this.#latest === batch) this.#latest = null;
+    await REPUBLISH.run(this.#redis, batch.keys).catch((error: unknown) =>
+      this.#logger.debug('results were not published a second time', { error }),
+    );
+  }
+}
