@@ -29,7 +29,7 @@ import { withNeeds } from './holding/needs.ts';
 import type { Unacked } from './holding/unacked.ts';
 import { Holds, type PendingAck } from './holds.ts';
 import { Membership } from './leases/membership.ts';
-import { OutageClock } from './leases/outage-clock.ts';
+import { Leases } from './leases/leases.ts';
 import type { DeferredMessage } from './places/place.ts';
 import { Places } from './places/places.ts';
 import { Bindings } from './routing/bindings.ts';
@@ -63,7 +63,7 @@ export class Channel {
   readonly #stopping = new AbortController();
   readonly #closed = new AbortController();
   readonly #background: BackgroundRunner;
-  readonly #outage: OutageClock;
+  readonly #leases: Leases;
   readonly #holds: Holds;
   readonly #maintenance: Maintenance;
   /** Undefined unless a broadcast queue is consumed. */
@@ -79,7 +79,7 @@ export class Channel {
     this.#options = options;
     const redis = (this.redis = openRedis(target, connection));
     logConnection(redis, logger, connection.maxRetries ?? null);
-    const outage = (this.#outage = new OutageClock(redis, options.leaseSeconds));
+    this.#leases = Leases.of(redis, options.leaseSeconds);
     const background = (this.#background = new BackgroundRunner({
       redis,
       keys,
@@ -102,7 +102,6 @@ export class Channel {
       ...shared,
       background,
       entries,
-      outage,
       queues: this.consumed,
       onRestored: () => this.poll(),
       afterRecovery: (hasWaiting) => this.#maintainWaitLists(hasWaiting),
@@ -120,7 +119,7 @@ export class Channel {
    * a Redis outage, when even live workers have not renewed their leases yet.
    */
   get canTrustLeases(): boolean {
-    return this.#outage.hasPassed(1);
+    return this.#leases.areTrusted();
   }
 
   /** A warning, set by `start`, if the Redis eviction policy can lose messages. */
@@ -381,7 +380,7 @@ export class Channel {
       // Called when the worker's lease (its liveness deadline in Redis) was renewed only after it had run out. No
       // messages are fetched without a valid lease, so wake the fetcher, which would otherwise keep sleeping.
       onRenewedLate: () => this.#fetcher?.recheck(),
-      onRenewal: (isFailing) => this.#outage.renewed(isFailing),
+      onRenewal: (isFailing) => this.#leases.renewed(isFailing),
       onLost: (fields) => this.#holds.lost(fields),
     });
   }

@@ -9,7 +9,7 @@ import type { ConsumedQueues } from './consumed-queues.ts';
 import type { EntryReader } from './holding/entries.ts';
 import type { Places } from './places/places.ts';
 import type { Membership } from './leases/membership.ts';
-import type { OutageClock } from './leases/outage-clock.ts';
+import { Leases } from './leases/leases.ts';
 import { Recovery } from './leases/recovery.ts';
 import { EXPIRE, CHECK_MAINTENANCE } from './leases/scripts.ts';
 import { VisibilitySweep } from './leases/visibility-sweep.ts';
@@ -28,7 +28,6 @@ export interface MaintenanceDeps {
   readonly bindings: Bindings;
   readonly entries: EntryReader;
   readonly membership: Membership;
-  readonly outage: OutageClock;
   readonly queues: ConsumedQueues;
   readonly places: Places;
   /** Called after messages of dead workers, or messages past the visibility timeout, have been requeued. */
@@ -65,24 +64,22 @@ export class Maintenance {
   }
 
   async #recover(): Promise<void> {
-    const { redis, entries, membership, outage, queues, places, onRestored, afterRecovery } = this.#parts;
-    const { hasDead, hasPaused, hasWaiting } = await CHECK_MAINTENANCE.run(
+    const { redis, entries, membership, queues, places, onRestored, afterRecovery } = this.#parts;
+    const { hasExpired, hasPaused, hasWaiting } = await CHECK_MAINTENANCE.run(
       redis,
       this.#options.keys,
       queues.sources.consumed,
     );
     this.#hasPaused = hasPaused;
-    if (!outage.hasPassed(1)) return;
     const recovery = new Recovery({
       ...this.#options,
       redis,
       entries,
       instance: membership.instance,
-      outage,
       requeueParked: (queue) => places.requeue('parked', queue),
     });
-    if (hasDead && (await recovery.run(outage.hasPassed(2))) > 0) onRestored();
-    await afterRecovery(hasWaiting);
+    if (hasExpired && (await recovery.run()) > 0) onRestored();
+    if (Leases.of(redis).areTrusted()) await afterRecovery(hasWaiting);
   }
 
   async #readPauses(): Promise<void> {
@@ -92,14 +89,13 @@ export class Maintenance {
 
   async #sweep(): Promise<void> {
     const { logger, unackedMutexExpireSeconds, unackedRestoreLimit } = this.#options;
-    const { redis, entries, outage, onRestored } = this.#parts;
+    const { redis, entries, onRestored } = this.#parts;
     const sweep = new VisibilitySweep({
       ...this.#options,
       redis,
       entries,
       mutexExpireSeconds: unackedMutexExpireSeconds,
       limit: unackedRestoreLimit,
-      outage,
     });
     const restored = await sweep.run();
     if (restored === 0) return;

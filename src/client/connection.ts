@@ -1,5 +1,6 @@
 /** An app's broker connection, together with the publishers that use it. */
 import { hostname } from 'node:os';
+import { Leases } from '../broker/leases/leases.ts';
 import { Bindings } from '../broker/routing/bindings.ts';
 import { Producer } from '../broker/routing/producer.ts';
 import { publishRetry } from '../broker/routing/publish-retry.ts';
@@ -42,6 +43,8 @@ export class Connection {
     const retryOptions = retriesForever ? {} : { ...publishRetry(config), holdsProcess: false };
     const redis = openRedis(target, { ...connection, ...retryOptions });
     this.redis = redis;
+    // Watch for outages from the start, so that the first question about a worker takes them into account.
+    Leases.of(redis, config.celeriacLeaseSeconds);
     this.bindings = new Bindings(redis, keys, queues().exchangeTypes, () => queues().all);
     this.sends = waitingForReplicas(redis, {
       replicas: config.celeriacWaitForReplicas,

@@ -12,6 +12,7 @@ import type { RedisPort } from '../../redis/base/port.ts';
 import type { RunState, IsolationRun } from './crash-suspects.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { LeaseManager, type LeaseConnection, type FallbackResponderSpec } from './lease-manager.ts';
+import { Leases } from './leases.ts';
 import {
   BIND_MEMBER,
   JOIN,
@@ -140,6 +141,8 @@ export class Membership {
     this.#lists = lists;
     const { redis, keys } = this.#options;
     await CHECK_PERMISSIONS.run(redis, keys, this.#instance);
+    // Learn of an outage that ended just before this process started, before any message is handled.
+    await Leases.of(redis).read(keys);
     await this.#join();
     this.#state = 'member';
     this.#leaseManager.start(this.#leaseKeys());

@@ -17,8 +17,8 @@ import { toFirstList, type EntryReader, type Rewrite } from '../holding/entries.
 import type { BrokerKeys } from '../base/keys.ts';
 import { repeatable } from '../base/once.ts';
 import { REQUEUE_INBOXES, REQUEUE_ASIDE, REQUEUE, DEAD_LETTER } from '../holding/scripts.ts';
-import type { OutageClock } from './outage-clock.ts';
-import { DEAD_MEMBERS, LEAVE } from './scripts.ts';
+import { Leases } from './leases.ts';
+import { LEAVE } from './scripts.ts';
 
 export interface RecoveryOptions {
   readonly redis: RedisPort;
@@ -29,8 +29,6 @@ export interface RecoveryOptions {
   readonly quarantineMaxLength: number;
   /** If true, records the crash in each requeued message, for `celeriac_max_crashes`. @defaultValue false */
   readonly recordsCrashes?: boolean;
-  /** Prevents recovery shortly after a Redis outage. Without it, every expired lease counts as a death. */
-  readonly outage?: OutageClock;
   /**
    * Requeues a queue's messages that wait in Redis for their ETA, unless a live celeriac worker consumes that queue.
    */
@@ -61,18 +59,13 @@ export class Recovery {
     this.#options = options;
   }
 
-  /**
-   * Requeues the messages of all dead workers. Returns the number requeued.
-   *
-   * @param isCauseKnown - pass false after a Redis outage, so that no task is blamed for a crash. A worker that shut
-   * down normally during the outage could not record that, and looks as if it crashed.
-   */
-  async run(isCauseKnown = true): Promise<number> {
-    const { redis, keys, instance, outage } = this.#options;
-    const dead = await DEAD_MEMBERS.run(redis, keys);
-    // During a Redis outage no worker can renew its lease, so shortly after one, live workers appear in `dead` too.
-    // Check for that only now, because the call above may itself have waited through an outage.
-    if (outage?.hasPassed(1) === false) return 0;
+  /** Requeues the messages of all dead workers. Returns the number requeued. */
+  async run(): Promise<number> {
+    const { redis, keys, instance } = this.#options;
+    const { leases } = await Leases.of(redis).read(keys);
+    const dead = leases.filter(({ liveness }) => liveness === 'dead').map((lease) => lease.instance);
+    // A worker that shut down normally during an outage could not record that, so no task is blamed for its death.
+    const isCauseKnown = Leases.of(redis).areTrusted(2);
     let messages = 0;
     // This process appears in `dead` itself if it was suspended for longer than its lease. It is evidently alive and
     // still handling its messages, so skip it. Its next renewal extends the lease, or makes it register again.

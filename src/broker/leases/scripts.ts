@@ -108,18 +108,12 @@ export const LEAVE = defineScript({
   reply: reply.flag,
 });
 
-export const DEAD_MEMBERS = defineScript({
-  file: 'broker/leases/lua/list-dead-members.lua',
-  call: (keys: BrokerKeys) => ({ keys: [keys.members] }),
-  reply: reply.list(reply.text),
-});
-
 export const CHECK_MAINTENANCE = defineScript({
   file: 'broker/leases/lua/check-maintenance.lua',
   call: (keys: BrokerKeys, queues: readonly string[]) => ({
     keys: [keys.members, keys.paused, ...queues.flatMap((queue) => [keys.waiting(queue), keys.backlog(queue)])],
   }),
-  reply: reply.record({ hasDead: reply.flag, hasPaused: reply.flag, hasWaiting: reply.flag }),
+  reply: reply.record({ hasExpired: reply.flag, hasPaused: reply.flag, hasWaiting: reply.flag }),
 });
 
 export const BIND_MEMBER = defineScript({

@@ -11,7 +11,7 @@ import { RELEASE_LOCK } from '../../redis/scripting/lock.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import type { EntryReader, EntryReport } from '../holding/entries.ts';
 import type { BrokerKeys } from '../base/keys.ts';
-import type { OutageClock } from './outage-clock.ts';
+import { Leases } from './leases.ts';
 import { DEAD_LETTER_LISTED, RESTORE_LISTED } from './scripts.ts';
 
 export interface VisibilitySweepOptions {
@@ -24,7 +24,6 @@ export interface VisibilitySweepOptions {
   /** Maximum number of entries restored per sweep (`unacked_restore_limit`), or null for no limit. */
   readonly limit: number | null;
   readonly quarantineMaxLength: number;
-  readonly outage: OutageClock;
 }
 
 const CHUNK = 200;
@@ -57,7 +56,7 @@ export class VisibilitySweep {
   }
 
   async #sweep(): Promise<number> {
-    const { redis, keys, visibilityTimeoutSeconds, limit, outage } = this.#options;
+    const { redis, keys, visibilityTimeoutSeconds, limit } = this.#options;
     // Messages taken before `ceiling` have exceeded the visibility timeout. Use this machine's clock rather than
     // Redis's, as kombu does, because Python workers timestamp their messages with their own clocks.
     const ceiling = Date.now() / 1000 - visibilityTimeoutSeconds;
@@ -72,7 +71,7 @@ export class VisibilitySweep {
     )) as string[];
     // During a Redis outage, live workers cannot refresh the timestamps of their messages, so shortly after one those
     // look timed out too. Check for that only now, because the call above may itself have waited through an outage.
-    if (!outage.hasPassed(1)) return 0;
+    if (!Leases.of(redis).areTrusted()) return 0;
     const scores = new Map<string, string>();
     for (let i = 0; i + 1 < listed.length; i += 2) scores.set(listed[i] as string, listed[i + 1] as string);
     const newestFirst = [...scores.keys()].reverse();

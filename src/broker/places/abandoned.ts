@@ -28,20 +28,24 @@ export async function requeueAbandoned({ redis, settings, ...options }: Abandone
   const { keys, prioritySteps, deadletterQueue } = settings;
   const entries = new EntryReader(redis, keys, new Bindings(redis, keys), prioritySteps, deadletterQueue);
   const places = new Places(redis, settings);
-  const requeueParked = (queue: string): Promise<number> => places.requeue('parked', queue);
-  const recovery = new Recovery({ redis, keys, entries, instance: '', requeueParked, ...options });
   const ownKeys = await scanKeys(redis, `${escapeGlob(keys.own)}*`);
-  const members = new Set((await readMembers(redis, keys)).map(({ instance }) => instance));
+  const registered = await readMembers(redis, keys);
+  const members = new Set(registered.map(({ instance }) => instance));
+  const undecided = new Set(registered.flatMap(({ liveness, queues }) => (liveness === 'unknown' ? queues : [])));
+  const requeue = async (place: 'parked' | 'limited', queue: string): Promise<number> =>
+    undecided.has(queue) ? 0 : await places.requeue(place, queue);
+  const requeueParked = (queue: string): Promise<number> => requeue('parked', queue);
+  const recovery = new Recovery({ redis, keys, entries, instance: '', requeueParked, ...options });
   let messages = 0;
   // A run that died after it had requeued a queue's messages has left only their wait lists.
   const limited = new Set([keys.waiting(''), keys.waitLists('')].flatMap((prefix) => namesAfter(prefix, ownKeys)));
   // Each requeue goes to the front, so this order puts an interrupted task ahead of those that waited for its limit.
-  for (const escapedQueue of limited) messages += await places.requeue('limited', decodeURIComponent(escapedQueue));
+  for (const escapedQueue of limited) messages += await requeue('limited', decodeURIComponent(escapedQueue));
   messages += await recovery.run();
   for (const [instance, lists] of ownersIn(ownKeys, keys)) {
     if (!members.has(instance)) messages += await recovery.recover(instance, { lists });
   }
-  for (const queue of namesAfter(keys.parked(''), ownKeys)) messages += await places.requeue('parked', queue);
+  for (const queue of namesAfter(keys.parked(''), ownKeys)) messages += await requeue('parked', queue);
   for (const queue of namesAfter(keys.backlog(''), ownKeys)) while (await CORRECT_BACKLOG.run(redis, keys, queue));
   return messages;
 }

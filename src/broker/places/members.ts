@@ -1,18 +1,11 @@
 /** Reads the registrations of the celeriac processes that may own messages. */
 import type { RedisPort } from '../../redis/base/port.ts';
 import type { BrokerKeys } from '../base/keys.ts';
+import { Leases, type Lease } from '../leases/leases.ts';
 
-export interface Member {
-  readonly instance: string;
+export interface Member extends Lease {
   /** The worker's node name. */
   readonly node: string;
-  /**
-   * False if the process has stopped renewing its lease, but no worker has requeued its messages and deregistered it
-   * yet.
-   */
-  readonly isAlive: boolean;
-  /** Seconds until the lease expires, unless the process renews it. Zero or less if it has expired. */
-  readonly leaseSecondsLeft: number;
   readonly queues: readonly string[];
   /** Full keys of the queue lists from which the process may have popped messages into its private lists. */
   readonly lists: readonly string[];
@@ -24,29 +17,26 @@ export interface Member {
 }
 
 export async function readMembers(redis: RedisPort, keys: BrokerKeys): Promise<Member[]> {
-  const [[now], leases] = await Promise.all([
-    redis.command('TIME') as Promise<[string]>,
-    redis.command('ZRANGE', keys.members, 0, -1, 'WITHSCORES') as Promise<string[]>,
-  ]);
-  const instances = leases.filter((_value, i) => i % 2 === 0);
+  const { leases } = await Leases.of(redis).read(keys);
   const records = await redis.pipeline(
-    instances.map((instance) => ['HMGET', keys.member(instance), 'node', 'queues', 'lists', 'pauses'] as const),
+    leases.map(({ instance }) => ['HMGET', keys.member(instance), 'node', 'queues', 'lists', 'pauses'] as const),
   );
-  return instances.map((instance, i) => {
+  return leases.map((lease, i) => {
     const [node, queues, lists, confirmed] = Array.isArray(records[i]) ? (records[i] as (string | null)[]) : [];
-    const leaseSecondsLeft = Number(leases[i * 2 + 1]) - Number(now);
-    const isAlive = leaseSecondsLeft > 0;
     const pauses = typeof confirmed === 'string' ? namesIn(confirmed) : null;
     return {
-      instance,
-      node: node ?? instance,
-      isAlive,
-      leaseSecondsLeft,
+      ...lease,
+      node: node ?? lease.instance,
       queues: namesIn(queues),
       lists: namesIn(lists),
       pauses,
     };
   });
+}
+
+/** Returns true unless the process is known to be dead. */
+export function mayBeAlive({ liveness }: Pick<Lease, 'liveness'>): boolean {
+  return liveness !== 'dead';
 }
 
 /** Parses a JSON array of names. Returns an empty array if the JSON is invalid. */

@@ -4,7 +4,7 @@
  */
 import { Command } from 'commander';
 import { requeueAbandoned } from '../../broker/places/abandoned.ts';
-import { readMembers, type Member } from '../../broker/places/members.ts';
+import { mayBeAlive, readMembers, type Member } from '../../broker/places/members.ts';
 import { findOrphans, removeOrphans, type Orphan } from '../../broker/admin/orphans.ts';
 import type { Celeriac } from '../../app/app.ts';
 import { pause } from '../../util/async/sleep.ts';
@@ -28,6 +28,11 @@ const KINDS: Readonly<Record<Orphan['kind'], string>> = {
   'reply-binding': 'reply queue of a requester that is gone',
   'event-queue': 'event queue of a receiver that is gone',
   'reply-list': 'replies that no client reads',
+};
+
+const SKIP_REASONS = {
+  alive: 'whose lease has not expired',
+  unknown: 'that may still be reconnecting after an outage of Redis',
 };
 
 export function recoverCommand(): Command {
@@ -57,8 +62,11 @@ export function recoverCommand(): Command {
       }
       const { controlExchange, eventExchange } = app.config;
       await withBroker(app, 'write', async (redis, { keys }) => {
-        const alive = async (): Promise<ReadonlySet<string>> =>
-          new Set((await app.control.ping({ timeout: 2 })).flatMap((reply) => Object.keys(reply)));
+        const alive = async (): Promise<ReadonlySet<string>> => {
+          const undecided = (await readMembers(redis, keys)).filter(({ liveness }) => liveness === 'unknown');
+          const replies = await app.control.ping({ timeout: 2 });
+          return new Set([...undecided.map(({ node }) => node), ...replies.flatMap((reply) => Object.keys(reply))]);
+        };
         const wait = (): Promise<void> => pause(flags.wait * 1000);
         const orphans = await findOrphans({ redis, keys, controlExchange, eventExchange, alive, wait });
         if (flags.dryRun !== true) await removeOrphans(redis, orphans);
@@ -73,20 +81,23 @@ async function requeueAndReport(app: Celeriac, { json = false }: RecoverFlags): 
   const quarantineMaxLength = config.celeriacQuarantineMaxLength;
   const { leased, messages } = await withBroker(app, 'write', async (redis, settings) => ({
     // Read the leases first, so that one that expires during the recovery is still reported.
-    leased: (await readMembers(redis, settings.keys)).filter(({ isAlive }) => isAlive),
+    leased: (await readMembers(redis, settings.keys)).filter(mayBeAlive),
     messages: await requeueAbandoned({ redis, settings, logger, quarantineMaxLength }),
   }));
   if (json) printJson({ messages });
   else print(`${pluralize(messages, 'message')} requeued.`);
-  if (leased.length > 0) warn(leaseNote(leased));
+  for (const [liveness, reason] of Object.entries(SKIP_REASONS)) {
+    const skipped = leased.filter((member) => member.liveness === liveness);
+    if (skipped.length > 0) warn(leaseNote(skipped, reason));
+  }
 }
 
 /** Explains why the messages of a worker that has only just died were not requeued, and when they can be. */
-function leaseNote(leased: readonly Member[]): string {
+function leaseNote(leased: readonly Member[], reason: string): string {
   const names = leased.map(({ node }) => printable(node)).join(', ');
-  const wait = Math.ceil(Math.max(...leased.map(({ leaseSecondsLeft }) => leaseSecondsLeft)));
+  const wait = Math.ceil(Math.max(...leased.map(({ secondsLeft }) => secondsLeft)));
   return (
-    `Skipped ${pluralize(leased.length, 'worker')} whose lease has not expired: ${names}. ` +
+    `Skipped ${pluralize(leased.length, 'worker')} ${reason}: ${names}. ` +
     `If a skipped worker is dead, run this command again in ${pluralize(wait, 'second')}.`
   );
 }

@@ -1,4 +1,5 @@
 /** Finds messages in `unacked` that no running worker is processing. */
+import { Leases } from '../../broker/leases/leases.ts';
 import type { BrokerSettings } from '../../broker/base/settings.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import { linked, waitingCount, type Finding } from './finding.ts';
@@ -29,12 +30,17 @@ export async function unackedFacts(
 ): Promise<UnackedFacts> {
   const [now] = (await redis.command('TIME')) as [string, string];
   const cutoff = Number(now) - GRACE_SECONDS;
-  const dead = (await redis.command('ZRANGEBYSCORE', keys.members, '-inf', cutoff)) as string[];
-  const held = await redis.pipeline(dead.map((member) => ['ZCARD', keys.held(member)] as const));
+  const { leases } = await Leases.of(redis).read(keys);
+  const dead = leases.filter(({ secondsLeft }) => secondsLeft <= -GRACE_SECONDS);
+  const held = await redis.pipeline(dead.map(({ instance }) => ['ZCARD', keys.held(instance)] as const));
+  // During an outage, live workers could not refresh the timestamps of their messages either.
+  const isUndecided = leases.some(({ liveness }) => liveness === 'unknown');
   return {
     deadWorkers: dead.length,
     heldByDead: held.reduce<number>((sum, count) => sum + Number(count), 0),
-    overdue: Number(await redis.command('ZCOUNT', keys.unackedIndex, '-inf', cutoff - visibilityTimeoutSeconds)),
+    overdue: isUndecided
+      ? 0
+      : Number(await redis.command('ZCOUNT', keys.unackedIndex, '-inf', cutoff - visibilityTimeoutSeconds)),
   };
 }
 

@@ -3,6 +3,7 @@
  * registration in Redis, and a Python worker while it sends heartbeats. Both signals continue while a worker is too
  * busy to reply to remote control. Tasks and queues are fetched with `inspect` and cached.
  */
+import { mayBeAlive, readMembers } from '../../broker/places/members.ts';
 import { backlogOwner } from '../../broker/base/keys.ts';
 import { brokerSettings } from '../../broker/base/settings.ts';
 import type { Celeriac } from '../../app/app.ts';
@@ -158,11 +159,7 @@ export class Workers {
 
   async #nodesWithLease(): Promise<readonly string[]> {
     const { keys } = brokerSettings(this.#app.config, 'read');
-    const [time, members] = await this.#broker.pipeline([['TIME'], ['ZRANGE', keys.members, 0, -1, 'WITHSCORES']]);
-    if (!Array.isArray(time) || !Array.isArray(members)) return [];
-    const alive = members.filter((_, i) => i % 2 === 0 && Number(members[i + 1]) > Number(time[0])).map(String);
-    const names = await this.#broker.pipeline(alive.map((id) => ['HGET', keys.member(id), 'node'] as const));
-    return names.filter((name) => typeof name === 'string');
+    return (await readMembers(this.#broker, keys)).filter(mayBeAlive).map(({ node }) => node);
   }
 
   async #inspect(): Promise<void> {

@@ -7,6 +7,7 @@
  *   the mailbox     of a Python worker, which it removes from Redis only if it shuts down
  */
 import { randomUUID } from 'node:crypto';
+import { mayBeAlive } from '../../broker/places/members.ts';
 import type { ReceivedEvent } from '../../events/receiver.ts';
 import { eventTimeMs } from '../../features/history/changes.ts';
 import { ROSTER_MAX_AGE_MS, type Departure, type WorkerProcess } from '../../features/history/roster.ts';
@@ -173,7 +174,7 @@ export class WorkerTracker {
     const hasSuccessor = this.#hasSuccessor(process);
     // A Python worker has no lease, even if a celeriac worker has the same name.
     const leases = process.language === 'python' ? [] : members.filter(({ node }) => node === process.name);
-    if (leases.length > 0 && !hasSuccessor) return leases.some(({ isAlive }) => isAlive) ? null : 'lost';
+    if (leases.length > 0 && !hasSuccessor) return leases.some(mayBeAlive) ? null : 'lost';
     if (silenceMs <= 2 * overdueMs(process)) return null;
     if (hasSuccessor || process.language !== 'python' || process.startedMs === null) return this.#unannounced(process);
     if (!mailboxes.includes(process.name)) return 'stopped';

@@ -4,7 +4,7 @@
  */
 import { boundQueues } from '../../broker/admin/bound-queues.ts';
 import { backlogOwner } from '../../broker/base/keys.ts';
-import { readMembers, type Member } from '../../broker/places/members.ts';
+import { mayBeAlive, readMembers, type Member } from '../../broker/places/members.ts';
 import { parseBinding } from '../../broker/routing/bindings.ts';
 import { RedisReplyError } from '../../errors.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
@@ -44,7 +44,7 @@ export class Fleet {
     );
     const isDead = (node: string): boolean =>
       members.some((member) => member.node === node) &&
-      !members.some((member) => member.node === node && member.isAlive);
+      !members.some((member) => member.node === node && mayBeAlive(member));
     return new Fleet(
       ports,
       timeout,
@@ -91,11 +91,11 @@ export class Fleet {
   }
 
   /**
-   * Returns the sorted names of the workers that consume the queue. A celeriac worker whose registration in Redis has
-   * not expired is included even if it does not reply.
+   * Returns the sorted names of the workers that consume the queue. A celeriac worker that is not known to be
+   * dead is included even if it does not reply.
    */
   async consumersOf(queue: string): Promise<string[]> {
-    const leased = this.members.filter(({ isAlive, queues }) => isAlive && queues.includes(queue));
+    const leased = this.members.filter((member) => mayBeAlive(member) && member.queues.includes(queue));
     const replying = [...(await this.queuesByNode())].filter(([, queues]) => queues.some(({ name }) => name === queue));
     return [...new Set([...leased.map(({ node }) => node), ...replying.map(([node]) => node)])].sort();
   }

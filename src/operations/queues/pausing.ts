@@ -5,7 +5,7 @@
  * them.
  */
 import { randomUUID } from 'node:crypto';
-import { readMembers, type Member } from '../../broker/places/members.ts';
+import { mayBeAlive, readMembers, type Member } from '../../broker/places/members.ts';
 import { PausedQueues, type QueuePause } from '../../broker/places/paused-queues.ts';
 import { pause as wait } from '../../util/async/sleep.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
@@ -111,7 +111,7 @@ async function confirmations(
       nextCommand = performance.now() + REPLY_TIMEOUT_SECONDS * 1000;
       await broadcast('celeriac_read_pauses', {}, { destination: nodesOf(members) });
     }
-    const consumers = members.filter(({ isAlive, queues }) => isAlive && queues.includes(queue));
+    const consumers = members.filter((member) => mayBeAlive(member) && member.queues.includes(queue));
     const late = consumers.filter(({ pauses }) => !isConfirmed(pauses ?? []));
     if (late.length === 0 || performance.now() >= end)
       return { confirmed: nodesOf(consumers.filter((member) => !late.includes(member))), unconfirmed: nodesOf(late) };
@@ -124,7 +124,7 @@ async function cancelConsumers(
   queue: string,
   remember: (cancelled: QueuePause['cancelled']) => Promise<void>,
 ): Promise<Pick<PauseReport, 'told' | 'unconfirmed'>> {
-  const alive = fleet.members.filter(({ isAlive }) => isAlive);
+  const alive = fleet.members.filter(mayBeAlive);
   const supportsPauses = (node: string): boolean =>
     alive.some((member) => member.node === node && member.pauses !== null);
   const cancelled = new Map<string, Record<string, unknown>>();

@@ -1,4 +1,5 @@
 /** Finds the workers that have or had a task, and whether they are alive. Liveness enters the evidence only here. */
+import { mayBeAlive } from '../../broker/places/members.ts';
 import type { Found } from '../../broker/places/place.ts';
 import type { TaskRecord, TaskStep } from '../../features/history/record.ts';
 import { senderOf, type Departure, type WorkerProcess } from '../../features/history/roster.ts';
@@ -8,7 +9,7 @@ import { ABSENT_STATES, type Past } from '../base/past.ts';
 /** The last time that a worker had a task. */
 export interface Run {
   readonly worker: string;
-  /** `replies`: the same process has just replied. `alive`: it has not, but its lease or its heartbeats go on. */
+  /** `replies`: the same process has just replied. `alive`: it has not, but its heartbeats go on or its lease may. */
   readonly status: 'replies' | 'alive' | Departure;
   readonly hasStarted: boolean;
   /** True if an event reported the run. Only then is its end expected to be reported too. */
@@ -19,7 +20,7 @@ export interface Run {
 
 export interface Liveness {
   readonly run: Run | null;
-  /** The celeriac worker that has taken the task's message. `isAlive` is what its lease says. */
+  /** The celeriac worker that has taken the task's message. `isAlive` is false only if it is known to be dead. */
   readonly holder: { readonly node: string; readonly isAlive: boolean; readonly hasReplied: boolean } | undefined;
 }
 
@@ -39,7 +40,7 @@ export function livenessOf(task: TaskRecord | undefined, startedBy: string | nul
   const { fleet, message, replied } = sources;
   const instance = message?.place === 'held' || message?.place === 'arriving' ? message.instance : null;
   const member = fleet.members.find((each) => each.instance === instance);
-  const holder = member && { node: member.node, isAlive: member.isAlive, hasReplied: replied.has(member.node) };
+  const holder = member && { node: member.node, isAlive: mayBeAlive(member), hasReplied: replied.has(member.node) };
   return { run: openRunOf(task, startedBy, sources), holder };
 }
 
@@ -77,7 +78,7 @@ export function openRunOf(
   if (replied.has(worker))
     return { ...run, status: process !== undefined && mayBeReplaced(process, workers) ? 'alive' : 'replies' };
   const leases = fleet.members.filter(({ node }) => node === worker);
-  if (leases.length > 0) return { ...run, status: leases.some(({ isAlive }) => isAlive) ? 'alive' : 'lost' };
+  if (leases.length > 0) return { ...run, status: leases.some(mayBeAlive) ? 'alive' : 'lost' };
   if (process !== undefined && Date.now() - process.lastSeenMs < FRESH_MS) return { ...run, status: 'alive' };
   return { ...run, status: fleet.hasMailbox(worker) ? 'silent' : 'gone' };
 }

@@ -3,6 +3,7 @@
  * worker's reply to `inspect scheduled` has the real arguments instead of `argsrepr`, and a busy worker does not reply.
  * Workers are asked only which of them has a task, and whether it has started.
  */
+import { mayBeAlive } from '../../broker/places/members.ts';
 import { revokedStore } from '../../broker/control/revoked-store.ts';
 import { BROWSED_PLACES, Browser, type Browsed, type BrowsedPlace } from '../../broker/places/browser.ts';
 import type { HeldMessage } from '../../broker/places/place.ts';
@@ -233,7 +234,7 @@ async function askHolders(ports: OperationsPorts, fleet: Fleet): Promise<Holders
   const pythonNodes = [...replying.keys()].filter((node) => fleet.mayBePython(node));
   const asked = Number(taken) > MAX_INSPECTED ? [] : pythonNodes;
   const waiting = await Promise.all(['scheduled', 'reserved'].map((command) => fleet.request(command, {}, asked)));
-  const leased = fleet.members.filter(({ isAlive }) => isAlive).map(({ node }) => node);
+  const leased = fleet.members.filter(mayBeAlive).map(({ node }) => node);
   const running = new Map(workersByTask(active));
   const pythonWorkers = new Map(waiting.flatMap(workersByTask));
   // A live worker that has not listed its tasks may have taken over those of a dead one.
@@ -247,7 +248,7 @@ async function askHolders(ports: OperationsPorts, fleet: Fleet): Promise<Holders
       if (task.state === 'reserved' && running.has(task.id)) return null;
       if (message.instance !== null) {
         const member = memberOf.get(message.instance);
-        return { ...task, worker: member?.node ?? null, isWorkerLost: member?.isAlive === false };
+        return { ...task, worker: member?.node ?? null, isWorkerLost: member?.liveness === 'dead' };
       }
       const worker = pythonWorkers.get(task.id) ?? null;
       if (worker !== null || task.id === null || !haveAllListed) return { ...task, worker };

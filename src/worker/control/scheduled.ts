@@ -3,6 +3,7 @@
  * tasks, so the workers that consume a queue each report a share of them. Celery 5.6.3: _iter_schedule_requests in
  * worker/control.py.
  */
+import { mayBeAlive } from '../../broker/places/members.ts';
 import type { BrokerKeys } from '../../broker/base/keys.ts';
 import type { Channel } from '../../broker/channel.ts';
 import { readScheduled, reporterOf } from '../../broker/holding/parked-share.ts';
@@ -93,7 +94,7 @@ export class DeferredTasks {
     const infos: DeferredInfo[] = [];
     for (const message of found) {
       if (message.place !== 'parked' && message.place !== 'limited') continue;
-      const consumers = members.filter(({ isAlive, queues }) => isAlive && queues.includes(message.queue));
+      const consumers = members.filter((member) => mayBeAlive(member) && member.queues.includes(message.queue));
       const reporter = reporterOf(
         message.field,
         consumers.map(({ instance }) => instance),

@@ -8,6 +8,7 @@
  * Messages have no send timestamp. The age is therefore the time for which this worker has seen the same message at the
  * head of the queue. It starts at 0 on the first scrape and is never an overestimate.
  */
+import { Leases } from '../../broker/leases/leases.ts';
 import type { BrokerKeys } from '../../broker/base/keys.ts';
 import { SET_MEMBER_FIELD } from '../../broker/leases/scripts.ts';
 import { Places } from '../../broker/places/places.ts';
@@ -78,11 +79,12 @@ export class QueueWatch {
     if (instance === undefined) return queues;
     const [time, ...consumers] = await redis.pipeline([
       ['TIME'],
-      ...queues.map((queue): RedisCommand => ['ZRANGE', keys.consumers(queue), 0, -1, 'WITHSCORES']),
+      ...queues.map((queue): RedisCommand => ['ZRANGE', keys.consumers(queue), 0, -1]),
     ]);
     const now = Array.isArray(time) ? Number(time[0]) : 0;
+    const { livenessOf } = await Leases.of(redis).read(keys);
     const liveConsumers = consumers.map((found) =>
-      Array.isArray(found) ? found.filter((_, i) => i % 2 === 0 && Number(found[i + 1]) > now).map(String) : [],
+      Array.isArray(found) ? found.map(String).filter((other) => livenessOf(other) === 'alive') : [],
     );
     // Each queue is reported by its oldest consumer whose metrics are being scraped. Find the live consumers that are
     // older than this worker: worker ids (`instance`) sort by creation time.

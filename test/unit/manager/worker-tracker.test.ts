@@ -30,7 +30,7 @@ function world({ software = 'py-celery', isSolo = false, hasHeartbeats = true } 
   return { state, round, statusesAfter, restartManager };
 }
 
-const lease = (isAlive: boolean): Member[] => [{ node: 'w', isAlive } as Member];
+const lease = (isAlive: boolean): Member[] => [{ node: 'w', liveness: isAlive ? 'alive' : 'dead' } as Member];
 
 test.each([true, false])(
   'a vanished Python worker (heartbeats: %s) is marked lost only if its mailbox remains',

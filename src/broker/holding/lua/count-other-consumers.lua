@@ -5,5 +5,5 @@
 --- @include "redis/lua/clock.lua"
 --- @include "broker/lua/membership.lua"
 
-local living = redis.call('ZCOUNT', KEYS[1], '(' .. now_seconds, '+inf')
+local living = #with_lease(KEYS[1], now_seconds)
 return has_lease(KEYS[1], ARGV[1], now_seconds) and living - 1 or living

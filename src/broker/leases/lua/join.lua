@@ -8,5 +8,6 @@
 
 write_lease(5)
 redis.call('HSET', KEYS[2], unpack(ARGV, 3))
+record_renewal(KEYS[2], ARGV[2])
 redis.call('HSET', KEYS[3], 'member', 1)
 return 1

@@ -2,6 +2,18 @@
 --- @include "redis/lua/full-memory.lua"
 --- @include "broker/lua/expire-later.lua"
 
+-- Records when and on which server the lease was written, from which readers detect outages (outage-traces.ts).
+local function record_renewal(member_key, lease_seconds)
+  local node, before = unpack(redis.call('HMGET', member_key, 'node', 'renewed'))
+  if not node then return end
+  if before and now_seconds - tonumber(before) > tonumber(lease_seconds) then
+    redis.call('HSET', member_key, 'gap', before .. ' ' .. now_seconds)
+  end
+  local info = redis.pcall('INFO', 'server')
+  local server = type(info) == 'string' and string.match(info, 'run_id:(%w+)') or ''
+  redis.call('HSET', member_key, 'renewed', now_seconds, 'lease', lease_seconds, 'server', server)
+end
+
 -- Writes a worker process's lease, the time until which it counts as alive, into `members` and into the consumers set
 -- of each of its queues.
 --

@@ -30,7 +30,7 @@ local function leave_expiry_to_redis()
 end
 
 local function is_alive(node)
-  for _, living in ipairs(redis.call('ZRANGEBYSCORE', members_key, '(' .. now_seconds, '+inf')) do
+  for _, living in ipairs(with_lease(members_key, now_seconds)) do
     if redis.call('HGET', key_member(own, living), 'node') == node then return true end
   end
   return false

@@ -14,6 +14,7 @@ local members_key, index_key, held_key = KEYS[1], KEYS[5], KEYS[6]
 
 if not redis.call('ZSCORE', members_key, ARGV[1]) then return nil end
 write_lease(7)
+record_renewal(KEYS[2], ARGV[2])
 
 local lost = {}
 local held = redis.call('ZRANGE', held_key, 0, -1, 'WITHSCORES')

@@ -1,4 +1,5 @@
 /** Finds the tasks that have the permits of concurrency limits. Read-only. */
+import { Leases } from '../../../broker/leases/leases.ts';
 import type { BrokerKeys } from '../../../broker/base/keys.ts';
 import type { RedisPort } from '../../../redis/base/port.ts';
 import { READ_PERMITS, READ_RETAINED } from './scripts.ts';
@@ -23,8 +24,12 @@ export async function permitHolders(redis: RedisPort, keys: BrokerKeys): Promise
     else known.push(holder);
   };
   const owners = (await redis.command('SMEMBERS', admissionKeys.permitOwners(keys))) as string[];
-  for (const { isAlive, permits } of await Promise.all(owners.map((owner) => READ_PERMITS.run(redis, keys, owner))))
-    for (const { limitKey, taskId } of permits) add(limitKey, { taskId, state: isAlive ? 'running' : 'reserved' });
+  const { livenessOf } = await Leases.of(redis).read(keys);
+  const permits = await Promise.all(owners.map((owner) => READ_PERMITS.run(redis, keys, owner)));
+  for (const [i, owner] of owners.entries()) {
+    const state = livenessOf(owner) === 'dead' ? 'reserved' : 'running';
+    for (const { limitKey, taskId } of permits[i] ?? []) add(limitKey, { taskId, state });
+  }
 
   // A scan can return an entry twice.
   const retained = new Map<string, string>();

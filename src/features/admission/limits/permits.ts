@@ -3,6 +3,7 @@
  * In memory, a permit is identified as `<instance id>/<name>`, because a worker that was wrongly considered dead
  * continues under a new instance id.
  */
+import { Leases } from '../../../broker/leases/leases.ts';
 import type { Channel } from '../../../broker/channel.ts';
 import type { IdempotentCalls } from '../../../broker/holding/idempotent-calls.ts';
 import type { PlaceSettings } from '../../../broker/places/place.ts';
@@ -84,7 +85,8 @@ export class Permits {
   async maintain(): Promise<void> {
     const { redis, settings, channel, currentJob } = this.#options;
     const owners = (await redis.command('SMEMBERS', admissionKeys.permitOwners(settings.keys))) as string[];
-    for (const owner of owners) if (owner !== channel.instance) await this.#releaseAll(owner, true);
+    for (const owner of owners)
+      if (owner !== channel.instance && Leases.of(redis).areTrusted()) await this.#releaseAll(owner, true);
     await this.#reconcile(channel.instance);
     for (const { id, since } of await abandonedPermits(redis, settings, channel.queues, currentJob))
       await this.releaseRetained(id, since);

@@ -223,14 +223,8 @@ export const INSPECT_LIMITS = defineScript({
 
 export const READ_PERMITS = defineScript({
   file: 'features/admission/limits/lua/read-permits.lua',
-  call: (keys: BrokerKeys, instance: string) => ({
-    keys: [admissionKeys.permits(keys, instance), keys.members],
-    args: [instance],
-  }),
-  reply: reply.record({
-    isAlive: reply.flag,
-    permits: reply.rows({ limitKey: reply.text, taskId: reply.optional(reply.text) }),
-  }),
+  call: (keys: BrokerKeys, instance: string) => ({ keys: [admissionKeys.permits(keys, instance)] }),
+  reply: reply.rows({ limitKey: reply.text, taskId: reply.optional(reply.text) }),
 });
 
 export const READ_RETAINED = defineScript({

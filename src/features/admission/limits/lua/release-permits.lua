@@ -7,11 +7,12 @@
 --       of that delivery ('' for the same queue). If no permits are given, the first 500 are released with both flags.
 -- Returns { number of remaining permits, or -1 if the instance is alive; the queues with an unblocked wait list }.
 
+--- @include "broker/lua/membership.lua"
 --- @include "features/admission/limits/lua/permits.lua"
 --- @include "redis/lua/full-memory.lua"
 
 local permits_key, members_key, owners_key, dead = KEYS[1], KEYS[2], KEYS[3], ARGV[2]
-if dead ~= '' and tonumber(redis.call('ZSCORE', members_key, dead) or 0) > now_seconds then return { -1, {} } end
+if dead ~= '' and has_lease(members_key, dead, now_seconds) then return { -1, {} } end
 local ledger = open_ledger(ARGV[1])
 allow_when_full(permits_key)
 

@@ -1,3 +1,4 @@
+--- @include "broker/lua/membership.lua"
 --- @include "features/admission/unique/lua/records.lua"
 
 -- Returns "<delivery tag> <task id>" of the call that holds a unique key. The worker passes this back with the result
@@ -19,10 +20,7 @@ end
 --   nil       the message is still queued, is on its way to a worker, or was lost; only a search can determine which
 -- `is_unsure` is true after a Redis outage, when live workers may look dead because they could not renew their leases.
 local function liveness_of(holder, time, is_unsure)
-  if holder.early then
-    local lease = redis.call('ZSCORE', members_key, holder.by)
-    if not is_unsure and (not lease or tonumber(lease) <= time) then return 'gone' end
-  end
+  if holder.early and not is_unsure and not has_lease(members_key, holder.by, time) then return 'gone' end
   local has_expired = holder.expires and holder.expires < time
   if has_expired or is_revoked(holder) then
     -- The task is expired or revoked, so it keeps its unique key only if it is already running. It may be running if it

@@ -64,7 +64,7 @@ local function overtakes(call, holder)
   -- In the other modes, the holder would become a duplicate.
   if call.role == 'rerun' then return false end
   if call.since < holder.since then return true end
-  return not call.is_unsure and redis.call('ZCOUNT', key_consumers(prefix, holder.queue), call.now, '+inf') == 0
+  return not call.is_unsure and #with_lease(key_consumers(prefix, holder.queue), call.now) == 0
 end
 
 -- Returns 'alive', 'ending' or 'gone' for the holder (see `liveness_of`). If only a search of the queues can show
