@@ -59,9 +59,11 @@ async function placeOf(
   { verdict, evidence: { report, message } }: Surveyed,
 ): Promise<TaskPlace> {
   if (verdict?.state === 'PAUSED') return 'paused';
+  // A task that waits for a unique key is parked like one with an ETA. A worker holds it briefly for each new attempt, and
+  // then reports it as scheduled.
+  const mayWait = message?.place === 'parked' || message?.place === 'held';
+  if (mayWait && (await blockerOf(redis, settings.keys, message)) !== null) return 'limited';
   if (report !== undefined) return report.place;
-  // A task that waits for a unique key is parked like one with an ETA.
-  if (message?.place === 'parked' && (await blockerOf(redis, settings.keys, message)) !== null) return 'limited';
   if (message !== undefined) return PLACE_OF_MESSAGE[message.place];
   if (verdict?.state === 'STARTED') return 'running';
   return verdict === null || verdict.state === 'LOST' || verdict.state === 'UNKNOWN' ? 'unknown' : 'ended';
