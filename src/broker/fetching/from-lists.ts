@@ -7,6 +7,7 @@ import type { WaitListSource } from '../base/waiting.ts';
 import { MAX_BATCH, MAX_BATCH_BYTES, type Demand } from './demand.ts';
 import type { Inbox, Inboxes } from './inboxes.ts';
 import type { Fetched, Intake, IntakeOptions } from './intake.ts';
+import type { Marks, ScanReport } from './marks.ts';
 import type { SkippedTasks } from './skipped-tasks.ts';
 import { TAKE } from './scripts.ts';
 import type { Refill, ThrottledTasks } from './throttled-tasks.ts';
@@ -20,6 +21,8 @@ const SCAN_PAUSE_MS = 20;
 const SKIPPING_POLL_MS = 250;
 /** Polling interval for lists that have no blocking pop. */
 const UNWATCHED_POLL_MS = 1000;
+/** A removal that passes this many messages costs Redis more than the rest of the call. */
+const DEEP_REMOVAL = 1000;
 
 export interface FromListsOptions extends IntakeOptions {
   readonly sources: Sources;
@@ -55,8 +58,8 @@ export class FromLists {
    * Lists in which the last fetch left messages that this worker does not want (tasks that only other workers run, or
    * that are over their rate limit). They get no blocking pop, because it would return one of those messages.
    */
-  #listsWithSkips = new Set<string>();
-  #isCutShort = false;
+  readonly #listsWithSkips = new Set<string>();
+  #wasRemovalDeep = false;
   #served = 1;
 
   constructor(options: FromListsOptions, intake: Intake, inboxes: Inboxes, adoptLost: AdoptLost) {
@@ -69,6 +72,8 @@ export class FromLists {
   /** Takes and delivers a batch. @param isWanted - filters the queues. @returns the number of messages taken */
   async take(demand: Demand, isWanted?: (queue: string) => boolean): Promise<number> {
     const { sources } = this.#options;
+    // A deep removal costs the same for one message as for many, so the prefetched ones are used up first.
+    if (this.#wasRemovalDeep && demand.free <= 0 && demand.ahead > 0) return 0;
     const filled = await this.#inboxes.own();
     if (isWanted === undefined) return this.#take(demand, filled, sources.withInboxes(filled));
     const inboxes = filled.filter(([, list]) => isWanted(sources.queueOf(list)));
@@ -79,14 +84,18 @@ export class FromLists {
   async refill(refill: Refill, { free, room }: Demand): Promise<void> {
     const { sources, throttled } = this.#options;
     const wanted = Math.min(refill.wanted(), free + room);
-    const taken = await this.#take({ free: wanted, room: 0, ahead: 0 }, [], sources.withInboxes([]), refill);
-    if (taken < wanted && !this.#isCutShort) throttled.end(refill);
+    const lists = sources.withInboxes([]);
+    const taken = await this.#take({ free: wanted, room: 0, ahead: 0 }, [], lists, refill);
+    const exhausted = lists.keys.filter((list) => refill.marks.isExhausted(list));
+    if (taken < wanted && !refill.marks.isUnfinished) throttled.end(refill, exhausted);
     else if (taken === 0) refill.pausedUntil = Date.now() + SCAN_PAUSE_MS;
   }
 
   async #take(demand: Demand, inboxes: readonly Inbox[], lists: SourceLists, refill?: Refill): Promise<number> {
+    const { text, marks } = refill ?? this.#options.skippedTasks;
+    this.#forgetUnfiltered(marks, text === '' ? [] : this.#options.sources.lists);
     if (lists.keys.length === 0) return 0;
-    const { redis, keys, sources, skippedTasks, waiting, numbering, maxMessageBytes } = this.#options;
+    const { redis, keys, sources, waiting, numbering, maxMessageBytes } = this.#options;
     const { unacked } = this.#intake;
     const request = {
       free: Math.min(demand.free, MAX_BATCH),
@@ -96,10 +105,9 @@ export class FromLists {
       maxMessageBytes,
       served: this.#served,
     };
-    const { text, marks } = refill ?? skippedTasks;
     const filters = {
       skipped: text,
-      marks: marks.text,
+      marks: text === '' ? '' : marks.request(lists.keys, refill === undefined),
       limited: refill === undefined ? (waiting()?.limited ?? '') : '',
       numbering: numbering?.requestFor(unacked.instance) ?? '',
     };
@@ -107,7 +115,8 @@ export class FromLists {
       TAKE.run(redis, keys, unacked.instance, lists, request, filters),
     );
     this.#served = reply.served;
-    this.#isCutShort = reply.isCutShort;
+    if (refill === undefined) this.#wasRemovalDeep = reply.removalDepth >= DEEP_REMOVAL;
+    const hasSkipInInbox = text !== '' && this.#recordScans(reply.scans, lists, new Map(inboxes), marks);
     this.#logWrongTypes(reply.wrongType.map((list) => lists.keys[list] as string));
 
     const leftAt = new Map(reply.leftAt.map(({ field, micros }) => [field, micros]));
@@ -119,7 +128,6 @@ export class FromLists {
     const adopting = this.#adoptLost(batch);
     if (adopting !== undefined) await adopting;
     await this.#intake.accept(unacked, batch, 'hidden');
-    const hasSkipInInbox = this.#recordSkips(reply.crowded, lists, new Map(inboxes), refill);
     // Blocking pops have moved messages into this worker's private lists (`inboxes`). The script may have left some
     // there, because there were more than free slots or because this worker skips their task. Other workers cannot see
     // them there, so put them back into their queues.
@@ -138,9 +146,14 @@ export class FromLists {
   }
 
   #takeInMs(coveredLists: number): number {
-    if (this.#isCutShort || this.#options.throttled.needsRefill) return SCAN_PAUSE_MS;
+    if (this.#options.skippedTasks.marks.isUnfinished || this.#options.throttled.needsRefill) return SCAN_PAUSE_MS;
     if (this.#listsWithSkips.size > 0) return SKIPPING_POLL_MS;
     return coveredLists === this.#options.sources.lists.length ? Infinity : UNWATCHED_POLL_MS;
+  }
+
+  #forgetUnfiltered(marks: Marks, filtered: readonly string[]): void {
+    marks.keepOnly(filtered);
+    for (const list of this.#listsWithSkips) if (!filtered.includes(list)) this.#listsWithSkips.delete(list);
   }
 
   /**
@@ -149,22 +162,22 @@ export class FromLists {
    * @param listOfInbox - maps each inbox in `lists` to its source list
    * @returns true if a message in an inbox was skipped
    */
-  #recordSkips(
-    crowded: readonly { list: number; mark: string }[],
+  #recordScans(
+    scans: readonly { list: number; report: ScanReport }[],
     lists: SourceLists,
     listOfInbox: ReadonlyMap<string, string>,
-    refill?: Refill,
+    marks: Marks,
   ): boolean {
-    this.#listsWithSkips = new Set();
-    let hasSkipInInbox = false;
-    for (const { list, mark } of crowded) {
-      const key = lists.keys[list] as string;
-      hasSkipInInbox ||= listOfInbox.has(key);
-      this.#listsWithSkips.add(listOfInbox.get(key) ?? key);
-      if (refill === undefined) this.#options.skippedTasks.recordSkip(lists.queues[list] as string, key, mark);
-      else refill.marks.set(key, mark);
+    const { skippedTasks } = this.#options;
+    const reports = new Map(scans.map(({ list, report }) => [lists.keys[list] as string, report]));
+    for (const [i, key] of lists.keys.entries()) {
+      const [queue, report] = [lists.queues[i] as string, reports.get(key)];
+      if (!listOfInbox.has(key)) marks.record(key, queue, report);
+      if (marks === skippedTasks.marks && report?.trail !== undefined) skippedTasks.recordSkip(queue);
+      this.#listsWithSkips.delete(key);
     }
-    return hasSkipInInbox;
+    for (const key of reports.keys()) this.#listsWithSkips.add(listOfInbox.get(key) ?? key);
+    return [...listOfInbox.keys()].some((inbox) => reports.has(inbox));
   }
 
   #logWrongTypes(lists: readonly string[]): void {

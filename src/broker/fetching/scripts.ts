@@ -5,6 +5,7 @@ import type { BrokerKeys } from '../base/keys.ts';
 import type { SourceLists } from '../base/sources.ts';
 import { DUE_TOLERANCE_MICROS } from '../holding/position.ts';
 import { holdKeys } from '../holding/scripts.ts';
+import type { ScanReport } from './marks.ts';
 
 /** The error code that scripts return if the calling worker is no longer registered in Redis (lua/membership.lua). */
 export const NO_MEMBER = 'NOMEMBER';
@@ -54,6 +55,7 @@ export interface NumberingRequest {
 }
 
 const index: reply.Reader<number> = (position) => reply.integer(position) - 1;
+const scanReport: reply.Reader<ScanReport> = (json) => JSON.parse(reply.text(json)) as ScanReport;
 const bytesOrSize: reply.Reader<Buffer | number> = (item) => (typeof item === 'number' ? item : reply.bytes(item));
 
 /** In the reply, `list` and `wrongType` are indexes into `lists.keys`. */
@@ -80,8 +82,8 @@ export const TAKE = defineScript({
     served: reply.integer,
     wrongType: reply.list(index),
     taken: reply.rows({ list: index, field: reply.text, message: bytesOrSize }),
-    crowded: reply.rows({ list: index, mark: reply.text }),
-    isCutShort: reply.flag,
+    scans: reply.rows({ list: index, report: scanReport }),
+    removalDepth: reply.integer,
     leftAt: reply.rows({ field: reply.text, micros: reply.decimal }),
   }),
 });

@@ -6,17 +6,12 @@
 import { asciiString } from '../../protocol/redelivery.ts';
 import type { Delivery } from '../holding/delivery.ts';
 import { needsSpelling } from '../holding/needs.ts';
+import { Marks } from './marks.ts';
 
 /**
  * Maximum number of task names kept per queue. An evicted name costs one extra round trip when that task arrives again.
  */
 const MAX_NAMES = 5000;
-/**
- * The fetch script resumes its scan of a list after the last message that it skipped. These saved positions expire
- * after this time, because other workers may meanwhile have requeued messages that lie before them, of which the script
- * rechecks only the first few.
- */
-const MARK_TTL_MS = 30_000;
 
 /**
  * Special keys in the filter for the TAKE script: "all other queues", and "skip every task except those listed". They
@@ -29,32 +24,6 @@ interface Names {
   /** When a message of one of these tasks was last seen, in Unix milliseconds. */
   seenAt: number;
   readonly tasks: Set<string>;
-}
-
-/** Remembers, for each list, the last message that the TAKE script skipped, so that the next scan can resume there. */
-export class Marks {
-  readonly #marks = new Map<string, string>();
-  #since = 0;
-
-  /** The last skipped message of each list, as a JSON argument for the TAKE script, or '' if there are none. */
-  get text(): string {
-    if (Date.now() - this.#since > MARK_TTL_MS) this.clear();
-    return this.#marks.size === 0 ? '' : JSON.stringify(Object.fromEntries(this.#marks));
-  }
-
-  /**
-   * Saves the scan position for a list. @param mark - the last skipped message, or '' if the scan stopped near the
-   * front.
-   */
-  set(list: string, mark: string): void {
-    if (mark === '') return;
-    if (this.#marks.size === 0) this.#since = Date.now();
-    this.#marks.set(list, mark);
-  }
-
-  clear(): void {
-    this.#marks.clear();
-  }
 }
 
 export class SkippedTasks {
@@ -93,10 +62,11 @@ export class SkippedTasks {
     this.#throttled.add(task);
   }
 
-  unthrottle(task: string): void {
+  /** @param exhausted - the lists that are known to hold no message of the task. The others are scanned again. */
+  unthrottle(task: string, exhausted: readonly string[]): void {
     this.#throttled.delete(task);
     this.#json = undefined;
-    this.marks.clear();
+    this.marks.keepOnly(exhausted);
   }
 
   /** Makes fetches leave this task's messages in the queue, and those that are marked as needing it (holding/needs.ts). */
@@ -117,20 +87,20 @@ export class SkippedTasks {
     for (const task of tasks) names.tasks.delete(task);
     if (names.tasks.size === 0) this.#queues.delete(queue);
     this.#json = undefined;
-    this.marks.clear();
+    this.marks.restart(queue);
   }
 
-  /** Records that TAKE skipped messages in one of the queue's lists, up to the message `mark`. */
-  recordSkip(queue: string, list: string, mark: string): void {
+  /** Records that TAKE has skipped messages in one of the queue's lists. */
+  recordSkip(queue: string): void {
     const names = this.#queues.get(queue);
     if (names !== undefined) names.seenAt = Date.now();
-    this.marks.set(list, mark);
   }
 
-  /** Clears the filter of each queue in which no message has been skipped for `afterMs`. */
+  /** Clears the filter of each queue that has had no skipped message for `afterMs`. */
   forget(afterMs: number): void {
-    for (const [queue, { seenAt }] of this.#queues) {
-      if (Date.now() - seenAt >= afterMs) this.remove(queue, this.tasksOf(queue));
+    for (const [queue, names] of this.#queues) {
+      if (this.marks.hasRuns(queue)) names.seenAt = Date.now();
+      else if (Date.now() - names.seenAt >= afterMs) this.remove(queue, this.tasksOf(queue));
     }
   }
 }

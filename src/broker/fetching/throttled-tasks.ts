@@ -9,7 +9,8 @@
  */
 import { Batcher } from '../../util/async/batcher.ts';
 import type { Delivery } from '../holding/delivery.ts';
-import { Marks, onlyTask, hasVisibleTaskName, type SkippedTasks } from './skipped-tasks.ts';
+import { Marks } from './marks.ts';
+import { onlyTask, hasVisibleTaskName, type SkippedTasks } from './skipped-tasks.ts';
 
 export interface ThrottledTasksOptions {
   readonly skippedTasks: SkippedTasks;
@@ -42,6 +43,8 @@ export interface Refill {
 export class ThrottledTasks {
   readonly #options: ThrottledTasksOptions;
   readonly #refills = new Map<string, Refill>();
+  /** By task. They outlast a refill, so that a task that is throttled again does not cause another full scan. */
+  readonly #marks = new Map<string, Marks>();
   readonly #requeues: Batcher<Delivery, undefined>;
 
   constructor(options: ThrottledTasksOptions) {
@@ -70,17 +73,17 @@ export class ThrottledTasks {
     const refill = this.#refills.get(task) ?? {
       task,
       text: onlyTask(task),
-      marks: new Marks(),
+      marks: this.#marks.get(task) ?? new Marks(),
       wanted,
       requeuing: 0,
       pausedUntil: 0,
     };
     this.#refills.set(task, refill);
+    this.#marks.set(task, refill.marks);
     skippedTasks.throttle(task);
     refill.requeuing += 1;
     return this.#requeues.add(delivery).finally(() => {
       refill.requeuing -= 1;
-      if (!delivery.isDue) refill.marks.clear();
       if (refill.requeuing === 0) wake();
     });
   }
@@ -90,7 +93,7 @@ export class ThrottledTasks {
     for (const refill of this.#refills.values()) {
       if (refill.requeuing > 0 || refill.pausedUntil > Date.now()) continue;
       const wanted = refill.wanted();
-      if (wanted === Infinity) this.end(refill);
+      if (wanted === Infinity) this.end(refill, []);
       else if (wanted > 0) {
         this.#refills.delete(refill.task);
         this.#refills.set(refill.task, refill);
@@ -100,11 +103,15 @@ export class ThrottledTasks {
     return undefined;
   }
 
-  /** Stops throttling a task, unless some of its messages are still being requeued. */
-  end({ task, requeuing }: Refill): void {
+  /**
+   * Stops throttling a task, unless some of its messages are still being requeued.
+   *
+   * @param exhausted - the lists that are known to hold no message of the task
+   */
+  end({ task, requeuing }: Refill, exhausted: readonly string[]): void {
     if (requeuing > 0) return;
     this.#refills.delete(task);
-    this.#options.skippedTasks.unthrottle(task);
+    this.#options.skippedTasks.unthrottle(task, exhausted);
   }
 
   async #requeueAll(deliveries: readonly Delivery[]): Promise<undefined[]> {

@@ -1,16 +1,17 @@
--- Pops messages from a list, but leaves the messages of skipped tasks where they are (see skipped-tasks.ts).
+-- Takes messages from a list, but leaves the messages of skipped tasks where they are (see skipped-tasks.ts).
+-- "Skipping" in broker/README.md explains runs, marks and audits. marks.ts keeps them between calls.
 
+--- @include "redis/lua/full-memory.lua"
 --- @include "broker/lua/needs.lua"
 --- @include "broker/fetching/lua/hints.lua"
+--- @include "broker/fetching/lua/list-reader.lua"
 
--- Maximum number of messages inspected per call. This takes Redis about half a millisecond.
-local MAX_SCANNED = 200
--- A scan normally jumps ahead to where the previous one stopped. This many messages at the front of the list are
--- inspected first, because requeued messages are pushed there and the jump would miss them.
-local FRONT = 20
--- A scan resumes at a "mark": the last message that the previous scan skipped. These limit how many list items LPOS
--- searches for the mark, and the size in bytes of a message that may serve as one.
-local MAX_MARK_DEPTH, MAX_MARK_BYTES = 100000, 65536
+-- The budget for skipped messages. The lists of a call share one, and a list whose turn it is has its own.
+local MAX_SCANNED, MAX_SCANNED_BYTES = 500, 1048576
+-- An audit reads this many messages at the front, and this many from where the previous audit stopped.
+local AUDITED_AT_FRONT, AUDITED_FURTHER, MAX_AUDITED_BYTES = 20, 200, 262144
+-- The ids of a message are before or after its body, so a digest covers only this many bytes at each end.
+local DIGESTED_BYTES = 2048
 
 -- Returns true if the message's task is in `names`. A string search costs a tenth of JSON parsing, so the message is
 -- parsed only if it has a second key named "task". Names are compared without unescaping, so `names` contains every
@@ -34,38 +35,143 @@ local function is_skipped(message, names)
   return not is_listed(message, names)
 end
 
--- Creates the scan state for one script call. `marks[key]` is the last message that an earlier call skipped in that
--- list. The scan resumes after it, so that a long queue is not reread each time. If that message is gone, so are all
--- messages before it. `depths[key]` is the number of messages that this call has skipped.
-local function new_scan(marks, max_bytes)
-  return { marks = marks, depths = {}, count = 0, bytes_left = max_bytes }
+local function digest_of(message)
+  if #message > 2 * DIGESTED_BYTES then
+    message = string.sub(message, 1, DIGESTED_BYTES) .. #message .. string.sub(message, -DIGESTED_BYTES)
+  end
+  return string.sub(redis.sha1hex(message), 1, 12)
 end
 
-local function is_cut_short(scan)
-  return scan.count >= MAX_SCANNED
+local function new_budget() return { count = MAX_SCANNED, bytes = MAX_SCANNED_BYTES } end
+
+local function is_spent(budget) return budget.count <= 0 or budget.bytes <= 0 end
+
+-- A cursor always gets one step further than in the previous call, however large the messages are.
+local function may_read(cursor) return not (cursor.has_advanced and is_spent(cursor.budget)) end
+
+local function count_step(cursor) cursor.has_advanced, cursor.budget.count = true, cursor.budget.count - 1 end
+
+local function count_bytes(cursor, message)
+  cursor.budget.bytes, cursor.largest = cursor.budget.bytes - #message, math.max(cursor.largest, #message)
 end
 
--- Removes and returns up to `count` messages whose tasks are not skipped.
-local function pop_skipping(scan, key, count, names)
-  local found, depth, mark = {}, scan.depths[key] or 0, scan.marks[key]
-  while #found < count and not is_cut_short(scan) and scan.bytes_left > 0 do
-    if depth == FRONT and mark then
-      local at = redis.call('LPOS', key, mark, 'RANK', -1, 'MAXLEN', MAX_MARK_DEPTH)
-      if at then depth = math.max(depth, redis.call('LLEN', key) - at) end
-      mark = nil
-    end
-    local message = redis.call('LINDEX', key, -1 - depth)
-    if not message then break end
-    scan.count = scan.count + 1
-    if is_skipped(message, names) then
-      depth = depth + 1
-      scan.bytes_left = scan.bytes_left - #message
-      if depth > FRONT and #message <= MAX_MARK_BYTES then scan.marks[key] = message end
-    else
-      redis.call('LREM', key, -1, message)
-      found[#found + 1] = message
+-- Creates the scan state for one script call. `known` comes from `Marks.request`. The caller fills `lengths`, by key.
+local function new_scan(known, held_key)
+  return { known = known, held_key = held_key, lengths = {}, cursors = {}, budget = new_budget() }
+end
+
+-- Returns a cursor at the front of a list, or nil if this call does not scan the list.
+local function open_cursor(scan, key, names)
+  local known = scan.known[key] or { runs = {} }
+  local budget = known.hasTurn and new_budget() or scan.budget
+  if known.restsAt == scan.lengths[key] or is_spent(budget) then return nil end
+  for _, run in ipairs(known.runs) do
+    -- The offsets by digest. The two tables differ only for identical messages.
+    run.first, run.last = {}, {}
+    for i = 1, #run.marks, 2 do
+      local digest, offset = run.marks[i], run.marks[i + 1]
+      run.first[digest], run.last[digest], run.last_offset = run.first[digest] or offset, offset, offset
     end
   end
-  scan.depths[key] = depth
+  return {
+    list = open_list(key, scan.lengths[key]), names = names, runs = known.runs, audit_depth = known.auditDepth,
+    budget = budget, depth = 0, largest = 0, trail = {}, taken = {}, is_taken = {},
+  }
+end
+
+-- Finds the last remaining mark of a run, whose mark with the offset `from` is at the cursor. A run can only shrink, so
+-- the search starts where the run ended and moves toward the cursor. Returns the mark's offset and its distance from the
+-- cursor, false if the message at the cursor does not lead into the run, or nil if the budget is spent.
+local function find_run_end(cursor, run, from)
+  if run.last_offset == 0 then return 0, 0 end
+  local expected = run.last_offset - from
+  for distance = math.min(expected - run.searched, cursor.list.length - 1 - cursor.depth), 1, -1 do
+    local message = message_at(cursor.list, cursor.depth + distance, true)
+    local to = run.last[digest_of(message)]
+    count_bytes(cursor, message)
+    -- Two marks have moved apart, so the first one was popped and requeued, with other messages in between.
+    if to and to - from < distance then break end
+    if to and is_skipped(message, cursor.names) then return to, distance end
+    run.searched = expected - distance + 1
+    count_step(cursor)
+    if not may_read(cursor) then return nil end
+  end
+  run.searched = 0
+  return false
+end
+
+-- Moves the cursor past a skipped message, and past the rest of its run if the message is a mark.
+local function pass_skipped(cursor, message)
+  local digest = digest_of(message)
+  count_bytes(cursor, message)
+  for number, run in ipairs(cursor.runs) do
+    local from = not run.is_passed and run.first[digest]
+    if from then
+      local to, distance = find_run_end(cursor, run, from)
+      if to then
+        table.insert(cursor.trail, { run = number, from = from, to = to, distance = distance })
+        cursor.depth, run.is_passed = cursor.depth + distance + 1, true
+      end
+      if to ~= false then return end
+      break
+    end
+  end
+  table.insert(cursor.trail, digest)
+  cursor.depth = cursor.depth + 1
+  count_step(cursor)
+end
+
+-- Returns the next `count` messages whose tasks are not skipped, or fewer. `end_scan` removes them from the list.
+local function pop_skipping(scan, key, count, names)
+  local cursor, found = scan.cursors[key] or open_cursor(scan, key, names), {}
+  scan.cursors[key] = cursor
+  while cursor and #found < count and cursor.depth < cursor.list.length and may_read(cursor) do
+    local message = message_at(cursor.list, cursor.depth)
+    if is_skipped(message, names) then
+      pass_skipped(cursor, message)
+    else
+      if #cursor.taken == 0 then allow_when_full(scan.held_key) end
+      table.insert(found, message)
+      table.insert(cursor.taken, cursor.depth)
+      cursor.is_taken[cursor.depth] = true
+      cursor.depth = cursor.depth + 1
+    end
+  end
   return found
+end
+
+-- Reads up to `count` messages that the cursor has passed. Returns the depth at which to continue, or false if one of
+-- them should have been taken.
+local function audit(cursor, first, count)
+  local bytes = 0
+  for depth = first, cursor.depth - 1 do
+    if depth == first + count or bytes >= MAX_AUDITED_BYTES then return depth end
+    local message = message_at(cursor.list, depth)
+    if not (cursor.is_taken[depth] or is_skipped(message, cursor.names)) then return false end
+    bytes = bytes + #message
+  end
+  return 0
+end
+
+-- Returns a ScanReport (marks.ts). Empty arrays are left out, because cjson would write them as objects.
+local function report_of(cursor)
+  local searched = {}
+  for number, run in ipairs(cursor.runs) do searched[number] = not run.is_passed and run.searched end
+  return {
+    length = cursor.list.length - #cursor.taken,
+    trail = cursor.trail[1] and cursor.trail,
+    searched = cursor.runs[1] and searched,
+    isComplete = cursor.depth == cursor.list.length,
+    largest = cursor.largest,
+    audited = cursor.audit_depth and audit(cursor, 0, AUDITED_AT_FRONT) and audit(cursor, cursor.audit_depth, AUDITED_FURTHER),
+  }
+end
+
+-- Removes the messages that were taken from a list. Returns the report as JSON, unless the list is empty or already
+-- reported, and how many messages the removal had to pass.
+local function end_scan(scan, key)
+  local cursor = scan.cursors[key]
+  local report = cursor and report_of(cursor) or { length = scan.lengths[key] or 0 }
+  scan.cursors[key], scan.lengths[key] = nil, nil
+  return report.length > 0 and cjson.encode(report), cursor and remove_at(cursor.list, cursor.taken) or 0
 end

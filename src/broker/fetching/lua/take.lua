@@ -3,12 +3,12 @@
 --
 -- KEYS  1 unacked, 2 unacked_index, 3 held, 4 member, 5... the lists, in rows of `width`. Rows are drained in order,
 --       and the lists within a row round-robin.
--- ARGV  1 the request as JSON (TakeRequest in fetching/scripts.ts), 2 tasks to skip, 3 marks where earlier scans
---       stopped, 4 tasks that usually wait for a limit, 5 messages that need a position (2 to 5 are JSON or ''),
+-- ARGV  1 the request as JSON (TakeRequest in fetching/scripts.ts), 2 tasks to skip, 3 the marks of earlier
+--       scans, 4 tasks that usually wait for a limit, 5 messages that need a position (2 to 5 are JSON or ''),
 --       6... the queue name of each list, as JSON
 -- Returns { the column served last, { position of a key that is not a list, ... },
 -- { position of the list, field, the message or its size if it is too large, ... },
--- { position of a list with skipped messages, its mark, ... }, whether the scan past skipped messages hit its limit,
+-- { position of a filtered list that is not empty, its ScanReport, ... }, how many messages the removals had to pass,
 -- { field of a message whose position is its ETA, the position that it would have had without that, ... } }.
 
 --- @include "broker/lua/hold.lua"
@@ -30,7 +30,7 @@ end
 
 local unacked_key, index_key, held_key, member_key = unpack(KEYS, 1, 4)
 local request, skipped, limited = cjson.decode(ARGV[1]), decode_or_empty(ARGV[2]), decode_or_empty(ARGV[4])
-local scan = new_scan(decode_or_empty(ARGV[3]), request.maxBytes)
+local scan = next(skipped) and new_scan(decode_or_empty(ARGV[3]), held_key)
 local numbering = begin_numbering(ARGV[5])
 local list_count, width, served = #KEYS - 4, request.width, request.served
 
@@ -89,6 +89,7 @@ local function measure_row(offset)
       wrong_type[#wrong_type + 1] = offset + column
       length = 0
     end
+    if scan then scan.lengths[KEYS[4 + offset + column]] = length end
     lengths[column], queued = length, queued + length
   end
   return lengths, queued
@@ -139,9 +140,12 @@ end
 write_scores()
 if numbering then end_numbering(numbering) end
 
-local lists_with_skips = {}
-for list = 1, list_count do
-  local key, n = KEYS[4 + list], #lists_with_skips
-  if (scan.depths[key] or 0) > 0 then lists_with_skips[n + 1], lists_with_skips[n + 2] = list, scan.marks[key] or '' end
+local reports, removal_depth = {}, 0
+for list = 1, scan and list_count or 0 do
+  if skipped[ARGV[5 + list]] or skipped['*'] then
+    local report, depth = end_scan(scan, KEYS[4 + list])
+    if report then reports[#reports + 1], reports[#reports + 2] = list, report end
+    removal_depth = removal_depth + depth
+  end
 end
-return { served, wrong_type, taken, lists_with_skips, is_cut_short(scan), left_at }
+return { served, wrong_type, taken, reports, removal_depth, left_at }
