@@ -31,6 +31,7 @@ import {
   emitSuccess,
   hasOutcomeReceivers,
 } from './run-signals.ts';
+import { runAsHook } from './context/write-guard.ts';
 
 export { recordThrown as keepThrown, lastThrown };
 
@@ -122,7 +123,7 @@ export async function runEndHooks(
   const { hooks } = definition;
   for (const [hook, call] of callsAfter(hooks, context, ending)) {
     try {
-      await inSavedScope(context, () => runAsCurrent(context, call));
+      await inSavedScope(context, () => runAsHook(context, () => runAsCurrent(context, call)));
     } catch (error) {
       if (LOGGED_ONLY.has(hook) && logsHookErrors) {
         const text = exceptionRepr(toWireException(error));

@@ -23,6 +23,7 @@ import { autoretry, retryEncodeError } from './retry.ts';
 import { emitPrerun } from './run-signals.ts';
 import { type TaskDefinition } from './task.ts';
 import { instrumentRun, isInstrumented } from './tracing/instruments.ts';
+import { closeWrites } from './context/write-guard.ts';
 
 /** What a feature's subclass of the context can add to a run. */
 export interface RunHooks {
@@ -64,12 +65,15 @@ async function run(
     // Await only promises, so that a synchronous task avoids a trip through the microtask queue.
     const value = isThenable(returned) ? await returned : returned;
     if (context.resources !== undefined) await commit(context, value);
+    const writing = closeWrites(context);
+    if (writing !== undefined) await writing;
     const runtimeSeconds = secondsSince(startedAt);
     const outcome = { kind: 'success', value: value === undefined ? null : value, runtimeSeconds } as const;
     const lastStep = context.beforeOutcome;
     return withTrail(context, lastStep === undefined ? outcome : { ...outcome, ...(await lastStep()) });
   } catch (thrown) {
     if (context.resources !== undefined) await context.resources.rollback(thrown);
+    await closeWrites(context);
     const finalError = finalErrorOf(definition, context, thrown);
     recordThrown(context, finalError);
     await context.beforeOutcome?.();
@@ -101,6 +105,8 @@ export async function callDirectly(
   } catch (thrown) {
     await context.resources?.rollback(thrown);
     throw thrown;
+  } finally {
+    await closeWrites(context);
   }
 }
 

@@ -20,6 +20,7 @@ import { revokedBy } from './abort-run.ts';
 import { taskLogFields, type TaskLogger } from '../outcome/task-logger.ts';
 import { waitForPermit, type ThrottleOptions } from './throttle.ts';
 import { globalSingleton } from '../../util/values/global-singleton.ts';
+import { closeWrites, guardWrite, isLate } from './write-guard.ts';
 
 export type { RetryOptions, TaskLogger };
 
@@ -185,6 +186,7 @@ export class TaskContext<App = unknown> {
    */
   end(reason: Error): void {
     this.#endedBy = reason;
+    void closeWrites(this);
     void this.#resources?.rollback(reason);
     this.#onEnd?.(reason);
   }
@@ -309,7 +311,8 @@ export class TaskContext<App = unknown> {
   }
 
   /**
-   * Stores a custom state for this task, or for the task `taskId`. Clients see it until the next state is stored.
+   * Stores a custom state for this task, or for the task `taskId`. Clients see it until the next state is stored. After
+   * the run has ended, only its hooks can change its state.
    *
    * @param update.state - the state name, such as `PROGRESS`.
    * @param update.meta - the data stored as the result. Null by default.
@@ -325,7 +328,14 @@ export class TaskContext<App = unknown> {
     // The worker has already ended this run (hard time limit, or revoke with `terminate`) although the handler is still
     // running. Throw, so that this update does not overwrite the task's final FAILURE or REVOKED state.
     if (this.endedBy !== undefined) throw this.endedBy;
-    await this.#runtime.updateState(this.request, update.taskId ?? this.request.id, update.state, update.meta ?? null);
+    const { request } = this;
+    const taskId = update.taskId ?? request.id;
+    const meta = update.meta ?? null;
+    const write = (): Promise<void> => this.#runtime.updateState(request, taskId, update.state, meta);
+    if (taskId !== request.id) return write();
+    // Invalid data is an error even if the write is dropped.
+    if (isLate(this)) this.assertStorable(meta);
+    await guardWrite(this, write);
   }
 
   /**

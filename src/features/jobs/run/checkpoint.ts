@@ -11,6 +11,8 @@ export interface CheckpointOptions {
   readonly keys?: JobKeys;
   /** Returns the data that a job was resumed with, or undefined. It is used until the job saves its own checkpoint. */
   readonly given?: () => unknown;
+  /** Wraps every write, and drops it if the run has ended. */
+  readonly guard?: (write: () => Promise<void>) => Promise<void>;
 }
 
 /**
@@ -34,19 +36,21 @@ export class Checkpoint {
   readonly #values: () => KeyValue | Promise<KeyValue>;
   readonly #keys: JobKeys;
   readonly #resumeData: (() => unknown) | undefined;
+  readonly #change: (write: (values: KeyValue) => Promise<void>) => Promise<void>;
   #isSavedByTask = false;
 
   constructor(
     taskId: string,
     taskName: string,
     values: () => KeyValue | Promise<KeyValue>,
-    { keys = STANDARD_KEYS, given }: CheckpointOptions = {},
+    { keys = STANDARD_KEYS, given, guard = (write) => write() }: CheckpointOptions = {},
   ) {
     this.#taskId = taskId;
     this.#taskName = taskName;
     this.#values = values;
     this.#keys = keys;
     this.#resumeData = given;
+    this.#change = (write) => guard(async () => write(await values()));
   }
 
   /** The key under which the result backend stores the checkpoint. */
@@ -88,7 +92,7 @@ export class Checkpoint {
     this.#isSavedByTask = true;
     const text = writeCheckpoint(this.#taskName, data);
     const { checkpointSeconds } = this.#keys.settings;
-    await (await this.#values()).setWithFields(this.key, text, this.#resultsKey, results, checkpointSeconds);
+    await this.#change((values) => values.setWithFields(this.key, text, this.#resultsKey, results, checkpointSeconds));
   }
 
   /** Returns all stored item results by item key. @internal */
@@ -98,7 +102,7 @@ export class Checkpoint {
 
   async #write(data: unknown): Promise<void> {
     const text = writeCheckpoint(this.#taskName, data);
-    await (await this.#values()).set(this.key, text, this.#keys.settings.checkpointSeconds);
+    await this.#change((values) => values.set(this.key, text, this.#keys.settings.checkpointSeconds));
   }
 
   /**
@@ -115,6 +119,6 @@ export class Checkpoint {
 
   /** Deletes the checkpoint. Call this when the task is done. */
   async clear(): Promise<void> {
-    await (await this.#values()).delete(this.key, this.#resultsKey);
+    await this.#change((values) => values.delete(this.key, this.#resultsKey));
   }
 }

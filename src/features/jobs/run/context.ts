@@ -20,6 +20,7 @@ import {
   type StatefulResult,
 } from './process-items.ts';
 import type { RunHooks } from '../../../tasks/trace.ts';
+import { guardWrite } from '../../../tasks/context/write-guard.ts';
 
 declare module '../../../tasks/context/context.ts' {
   interface TaskRuntime {
@@ -97,6 +98,7 @@ export class JobContext<App = unknown> extends TaskContext<App> implements RunHo
     this.#checkpoint ??= new Checkpoint(this.request.id, this.name, () => this.values(), {
       keys: this.#keys,
       given: () => checkpointFromKwargs(this.request.kwargs),
+      guard: (write) => guardWrite(this, write),
     });
     return this.#checkpoint;
   }
