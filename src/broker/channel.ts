@@ -16,6 +16,7 @@ import type { ChannelOptions } from './channel-options.ts';
 import { BackgroundRunner } from './background-runner.ts';
 import { logConnection } from './connection-log.ts';
 import { ConsumedQueues } from './consumed-queues.ts';
+import { RevokeFeed } from './control/revoke-feed.ts';
 import { maxPopMs } from './fetching/blocking-waits.ts';
 import { NO_DEMAND } from './fetching/demand.ts';
 import { FanoutConsumer, isBroadcastQueue } from './fetching/fanout-consumer.ts';
@@ -47,6 +48,7 @@ export class Channel {
   readonly bindings: Bindings;
   readonly membership: Membership;
   readonly consumed: ConsumedQueues;
+  readonly revokes: RevokeFeed;
   readonly skippedTasks = new SkippedTasks();
   readonly throttled = new ThrottledTasks({
     skippedTasks: this.skippedTasks,
@@ -78,6 +80,7 @@ export class Channel {
     const { target, connection, keys, logger } = options;
     this.#options = options;
     const redis = (this.redis = openRedis(target, connection));
+    this.revokes = new RevokeFeed(redis, keys, logger);
     logConnection(redis, logger, connection.maxRetries ?? null);
     this.#leases = Leases.of(redis, options.leaseSeconds);
     const background = (this.#background = new BackgroundRunner({
@@ -412,6 +415,7 @@ export class Channel {
         skippedTasks: this.skippedTasks,
         throttled: this.throttled,
         numbering: this.#numbering,
+        revokes: this.revokes,
         demand: () => (mayTake() ? demand() : NO_DEMAND),
         waiting: () => (mayTake() ? this.waiting : undefined),
         deliver: (deliveries) => this.#deliverFromLists(deliveries),

@@ -115,6 +115,7 @@ export class PeerServices {
       backend: options.backend,
       store,
       queued,
+      feed: channel.revokes,
       logger,
       endMessages: options.discardRevoked,
       onRevoked: options.onRevoked,
@@ -216,6 +217,8 @@ export class PeerServices {
     await this.#connect();
     await this.#gossip?.start();
     await this.#pidbox?.start();
+    // A task that was prefetched before the subscription may have been revoked since.
+    void this.#revokes.catchUp();
     this.#heart?.start();
     this.otherTasks.start();
     this.#backgroundTasks = Promise.all([this.#sweepPeriodically(), this.#discoverPeriodically()]);

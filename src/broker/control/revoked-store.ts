@@ -11,7 +11,7 @@ import { textOrNull } from '../../util/values/text-or-null.ts';
 import { sentAtMs } from '../base/delivery-tag.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import type { Found } from '../places/place.ts';
-import { STORE_REVOKED, LOAD_REVOKED } from './scripts.ts';
+import { STORE_REVOKED } from './scripts.ts';
 
 export interface RevokedStoreOptions {
   readonly redis: RedisPort;
@@ -83,30 +83,11 @@ export class RevokedStore {
     return isInForce || Number(tagged) > 0 || isUnchecked;
   }
 
-  /** Returns the revoked task ids, oldest first, each with the seconds since it was revoked. */
-  async loadIds(): Promise<[id: string, ageSeconds: number][]> {
-    return this.#load(this.#options.keys.revoked);
-  }
-
-  async loadStamps(): Promise<[name: string, value: unknown][]> {
-    const members = await this.#load(this.#options.keys.revokedStamps);
-    return members.flatMap(([member]) => {
-      const stamp = parse(member);
-      return stamp === null ? [] : [stamp];
-    });
-  }
-
   async #store(key: string, ages: Ages): Promise<void> {
     const { redis, keys } = this.#options;
     const all = [...ages];
     for (let at = 0; at < all.length; at += CHUNK)
       await STORE_REVOKED.run(redis, keys, key, this.#options, all.slice(at, at + CHUNK));
-  }
-
-  async #load(key: string): Promise<[string, number][]> {
-    const { redis, expiresSeconds } = this.#options;
-    const revoked = await LOAD_REVOKED.run(redis, key);
-    return revoked.map(({ member, secondsLeft }) => [member, Math.max(0, expiresSeconds - secondsLeft)]);
   }
 }
 
@@ -122,7 +103,7 @@ export function logMembersOf(id: string | null, envelope: Envelope): string[] {
 
 /** Returns the task id or the stamp's name in a member of `revoke-log`. */
 export function searchNameOf(member: string): string {
-  return (member.startsWith('["') ? parse(member)?.[0] : undefined) ?? member;
+  return (member.startsWith('["') ? parseStamp(member)?.[0] : undefined) ?? member;
 }
 
 /**
@@ -141,7 +122,8 @@ function stampMembersOf(stamps: Stamps): string[] {
   return stamps.flatMap(([name, values]) => [values].flat().map((value) => jsonText([name, value])));
 }
 
-function parse(member: string): [string, unknown] | null {
+/** Returns the name and value in a member of `revoked-stamps`. */
+export function parseStamp(member: string): [string, unknown] | null {
   try {
     const stamp: unknown = JSON.parse(member);
     return Array.isArray(stamp) && typeof stamp[0] === 'string' ? [stamp[0], stamp[1]] : null;

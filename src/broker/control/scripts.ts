@@ -113,8 +113,19 @@ export const STORE_REVOKED = defineScript({
   reply: reply.ignored,
 });
 
+const revokes = reply.rows({ member: reply.text, secondsLeft: reply.decimal });
+
 export const LOAD_REVOKED = defineScript({
   file: 'broker/control/lua/load-revoked.lua',
   call: (set: string) => ({ keys: [set] }),
-  reply: reply.rows({ member: reply.text, secondsLeft: reply.decimal }),
+  reply: revokes,
+});
+
+export const READ_NEW_REVOKES = defineScript({
+  file: 'broker/control/lua/read-new-revokes.lua',
+  call: (keys: BrokerKeys, after: number) => ({
+    keys: [keys.revokeLog, keys.revoked, keys.revokedStamps],
+    args: [after],
+  }),
+  reply: reply.optional(reply.record({ position: reply.decimal, last: reply.decimal, ids: revokes, stamps: revokes })),
 });

@@ -16,6 +16,7 @@ import type { Logger } from '../../log.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import type { Wakeup } from '../../util/async/wakeup.ts';
 import { sleep } from '../../util/async/sleep.ts';
+import type { Intake } from './intake.ts';
 import type { Numbering } from './numbering.ts';
 
 export interface BlockingWaitsOptions {
@@ -26,6 +27,7 @@ export interface BlockingWaitsOptions {
   /** Returns the id under which this process is currently registered in Redis. */
   readonly instance: () => string;
   readonly numbering: Pick<Numbering, 'mustPeek' | 'movePlain'> | undefined;
+  readonly intake: Pick<Intake, 'taking'>;
   /** Returns true if the worker has a free slot for another message. */
   readonly mayPop: () => boolean;
   /** Opens a connection that never resends a command. */
@@ -215,7 +217,7 @@ export class BlockingWaits {
         inbox = this.#options.inboxOf(list);
         const requeueCount = this.#requeueCount;
         watch.blockingMs = this.#popMs(watch);
-        const found = await this.#block(watch, inbox);
+        const found = await this.#options.intake.taking(this.#block.bind(this, watch, inbox), port);
         watch.blockingMs = 0;
         if (found === null || found === false) continue;
         watch.usedAt = performance.now();

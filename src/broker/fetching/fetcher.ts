@@ -69,6 +69,7 @@ export class Fetcher {
       inboxOf: (list) => this.#inboxes.of(list),
       instance: () => this.#intake.unacked.instance,
       numbering: options.numbering,
+      intake: this.#intake,
       mayPop: () => options.demand().free > 0,
       open: options.openBlocking,
       commands: redis,

@@ -112,7 +112,7 @@ export class FromLists {
       numbering: numbering?.requestFor(unacked.instance) ?? '',
     };
     const reply = await this.#inboxes.emptying(inboxes, () =>
-      TAKE.run(redis, keys, unacked.instance, lists, request, filters),
+      this.#intake.taking(() => TAKE.run(redis, keys, unacked.instance, lists, request, filters)),
     );
     this.#served = reply.served;
     if (refill === undefined) this.#wasRemovalDeep = reply.removalDepth >= DEEP_REMOVAL;

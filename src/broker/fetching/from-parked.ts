@@ -60,14 +60,16 @@ export class FromParked {
     // a new ETA message and schedule a poll for it with `pollBy`. Clearing afterwards would erase that poll, and since
     // the reply may not include the new message, it would start late.
     this.#pollAt = Infinity;
-    const { taken, secondsToNext } = await TAKE_DUE.run(
-      redis,
-      keys,
-      unacked.instance,
-      queues,
-      Math.min(limit, MAX_BATCH),
-      MAX_BATCH_BYTES,
-      numbering?.requestFor(unacked.instance) ?? '',
+    const { taken, secondsToNext } = await this.#intake.taking(() =>
+      TAKE_DUE.run(
+        redis,
+        keys,
+        unacked.instance,
+        queues,
+        Math.min(limit, MAX_BATCH),
+        MAX_BATCH_BYTES,
+        numbering?.requestFor(unacked.instance) ?? '',
+      ),
     );
     if (taken.length > 0 || secondsToNext !== null) this.#usedAt = performance.now();
     const pollMs = performance.now() - this.#usedAt > QUIET_AFTER_MS ? QUIET_POLL_MS : POLL_MS;

@@ -45,7 +45,9 @@ export class FromWaitLists {
     if (!this.#isNext || capacity <= 0 || Date.now() < dueAt) return 0;
     const { unacked } = this.#intake;
     const queues = this.#options.sources.rotated((this.#round += 1));
-    const started = await waiting.take(unacked.instance, queues, Math.min(capacity, MAX_BATCH), MAX_BATCH_BYTES);
+    const started = await this.#intake.taking(() =>
+      waiting.take(unacked.instance, queues, Math.min(capacity, MAX_BATCH), MAX_BATCH_BYTES),
+    );
     const batch = started.map(({ field, queue, entry, permit }) => ({
       field,
       queue,

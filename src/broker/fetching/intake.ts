@@ -15,6 +15,7 @@ import type { RedisPort } from '../../redis/base/port.ts';
 import { deferred } from '../../util/async/deferred.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { repeatable } from '../base/once.ts';
+import type { RevokeFeed } from '../control/revoke-feed.ts';
 import { Delivery } from '../holding/delivery.ts';
 import { InFlight } from '../holding/in-flight.ts';
 import { splitPosition } from '../holding/position.ts';
@@ -30,6 +31,7 @@ export interface IntakeOptions {
   readonly maxMessageBytes: number;
   /** Set if the worker has tasks whose messages need a position. */
   readonly numbering?: Numbering | undefined;
+  readonly revokes?: RevokeFeed;
   /** Receives every batch; must not throw. */
   readonly deliver: (deliveries: Delivery[]) => void;
   /** Called with the messages that other workers requeued while they considered this worker dead. */
@@ -64,6 +66,11 @@ export class Intake {
   constructor(options: IntakeOptions, unacked: Unacked) {
     this.#options = options;
     this.unacked = unacked;
+  }
+
+  /** Runs a command that takes messages. Each such command must pass here: see {@link RevokeFeed.taking}. */
+  taking<T>(take: () => Promise<T>, redis?: RedisPort): Promise<T> {
+    return this.#options.revokes?.taking(take, redis) ?? take();
   }
 
   /** Parses and validates a message. Returns the error if it is invalid. */
@@ -135,7 +142,9 @@ export class Intake {
     const unknown = untracked.filter((field) => !receivedFields.has(field));
     if (lost.length > 0) onLost(lost);
     while (unknown.length > 0) {
-      const entries = await READ_ENTRIES.run(redis, keys, MAX_BATCH_BYTES, unknown.slice(0, MAX_BATCH));
+      const entries = await this.taking(() =>
+        READ_ENTRIES.run(redis, keys, MAX_BATCH_BYTES, unknown.slice(0, MAX_BATCH)),
+      );
       const batch = unknown.splice(0, entries.length).flatMap((field, i) => {
         const entry = entries[i] ?? null;
         if (entry === null) return [];

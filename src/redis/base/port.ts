@@ -48,6 +48,8 @@ export interface RedisPort {
    * is known; see {@link clusterPrefixOf}.
    */
   readonly clusterPrefix?: string | null | undefined;
+  /** Counts the calls that had to wait until their script was loaded. Later commands may have overtaken those. */
+  readonly scriptReloads?: number;
 
   /**
    * Resolves when the connection is usable. Rejects with BrokerConnectionError if the retries are exhausted or the

@@ -60,6 +60,7 @@ function isNoScript(error: unknown): boolean {
 }
 
 class RedisConnection implements RedisPort {
+  scriptReloads = 0;
   readonly #link: RedisLink;
   readonly #resend: boolean;
   /**
@@ -210,6 +211,7 @@ class RedisConnection implements RedisPort {
     reply: Reply,
     pendingLoad?: Promise<unknown>,
   ): Promise<unknown> {
+    this.scriptReloads += 1;
     try {
       if (pendingLoad === undefined) this.#load(script);
       else await pendingLoad;

@@ -5,6 +5,7 @@
  */
 import type { Backend } from '../../backend/backend.ts';
 import type { QueuedRevokes } from '../../broker/control/queued-revokes.ts';
+import type { RevokeFeed, StoredRevokes } from '../../broker/control/revoke-feed.ts';
 import type { RevokedStore } from '../../broker/control/revoked-store.ts';
 import { TaskRevokedError } from '../../errors.ts';
 import type { Logger } from '../../log.ts';
@@ -18,6 +19,7 @@ export interface RevokesOptions {
   readonly store: RevokedStore | undefined;
   /** Extends the stored revokes to the messages that outlast them. Undefined if `store` is. */
   readonly queued: QueuedRevokes | undefined;
+  readonly feed: RevokeFeed;
   readonly logger: Logger;
   /** Discards the waiting messages that have one of these newly revoked ids, or a stamp with one of these names. */
   readonly endMessages: (names: readonly string[]) => void;
@@ -30,21 +32,18 @@ export class Revokes {
 
   constructor(options: RevokesOptions) {
     this.#options = options;
+    if (options.store !== undefined) options.feed.follow((stored) => this.#apply(stored));
   }
 
   /** Loads the revocations made before this worker started or while it was disconnected. Never rejects. */
   async load(): Promise<void> {
-    const { state, store, queued, endMessages } = this.#options;
-    const loading = this.#try('read', async () => queued?.load());
-    await this.#try('read', async () => {
-      const now = monotonicSeconds();
-      const added = ((await store?.loadIds()) ?? []).filter(([id]) => !state.revoked.has(id));
-      for (const [id, age] of added) state.revoked.add(id, now - age);
-      const stamps = (await store?.loadStamps()) ?? [];
-      for (const [name, value] of stamps) state.revokeStamps(name, [value]);
-      endMessages([...added, ...stamps].map(([name]) => name));
-    });
-    await loading;
+    const { feed, queued } = this.#options;
+    await Promise.all([this.#try('read', async () => queued?.load()), this.#try('read', () => feed.load())]);
+  }
+
+  /** Reads the revocations that were stored since the last read. Never rejects. */
+  catchUp(): Promise<void> {
+    return this.#try('read', () => this.#options.feed.catchUp());
   }
 
   /** Runs `consume`, which makes the worker consume another queue, once the revokes of that queue are known. */
@@ -104,6 +103,22 @@ export class Revokes {
     }
     if (added.length > 0) void this.#storeIds(added);
     this.#options.endMessages(added.map(([id]) => id));
+  }
+
+  #apply({ ids, stamps }: StoredRevokes): void {
+    const { state, queued, endMessages } = this.#options;
+    const added = ids.map(([id]) => id).filter((id) => !state.revoked.has(id));
+    const now = monotonicSeconds();
+    for (const [id, secondsLeft] of ids)
+      state.revoked.add(id, now - Math.max(0, state.revoked.expiresSeconds - secondsLeft));
+    for (const name of new Set(stamps.map(([each]) => each))) {
+      const known = state.revokedStamps.get(name)?.length;
+      const values = stamps.filter(([each]) => each === name).map(([, value]) => value);
+      state.revokeStamps(name, values);
+      if (state.revokedStamps.get(name)?.length !== known) added.push(name);
+    }
+    if (added.length > 0) queued?.stored([]);
+    endMessages(added);
   }
 
   async #storeIds(ages: readonly [id: string, ageSeconds: number][]): Promise<void> {

@@ -55,6 +55,14 @@ const untilInUnacked = (count: number): Promise<unknown> =>
 const revoke = (ids: string | string[]): Promise<unknown> =>
   client.control.revoke(ids, { reply: true, limit: workers.length, timeout: 60 });
 
+/** Redis comes first, because the worker would read the revokes from there again. */
+async function expireRevokes({ state }: Worker): Promise<void> {
+  await redis.command('DEL', 'celeriac:revoked');
+  // Lets the worker handle a reply that Redis sent before the deletion.
+  await redis.command('PING');
+  for (const id of state.revoked) state.revoked.delete(id);
+}
+
 test('a revoke discards delayed, limited, rate-limited and prefetched tasks, even if all worker slots are busy', async () => {
   const worker = await start();
   await client.sendTask('limited', { args: ['first'] });
@@ -72,7 +80,7 @@ test('a revoke discards delayed, limited, rate-limited and prefetched tasks, eve
   await revoke(doomed.map(({ id }) => id));
   await untilInUnacked(2);
   expect(await Promise.all(doomed.map((result) => result.state()))).toEqual(doomed.map(() => 'REVOKED'));
-  for (const { id } of doomed) worker.state.revoked.delete(id);
+  await expireRevokes(worker);
   release.resolve(undefined);
   await survivor.get({ timeout: 60 });
   expect(ran).toEqual(['first', 'second', 'survivor']);
@@ -84,7 +92,7 @@ test('a revoked prefetched task is not requeued at shutdown, even if the revoke 
   const reserved = await client.sendTask('plain', { args: ['reserved'] });
   await until('it to be reserved', () => ran.length === 2 && worker.state.reserved.length === 1);
   await revoke(reserved.id);
-  worker.state.revoked.delete(reserved.id);
+  await expireRevokes(worker);
   await worker.stop('cold');
   expect([await redis.command('HLEN', 'unacked'), await redis.command('LLEN', 'celery')]).toEqual([0, 0]);
 });
@@ -131,7 +139,7 @@ test('a task that was revoked while running is not retried, even if the revoke h
   const result = await client.sendTask('retries', { args: ['once'] });
   await until('it to run', () => ran.length === 1);
   await revoke(result.id);
-  worker.state.revoked.delete(result.id);
+  await expireRevokes(worker);
   release.resolve(undefined);
   await until('it to be revoked', async () => (await result.state()) === 'REVOKED');
   expect([await redis.command('HLEN', 'unacked'), await redis.command('LLEN', 'celery')]).toEqual([0, 0]);

@@ -1,0 +1,133 @@
+/** A revoke that Redis has stored stops each message that is taken later. These workers receive no broadcasts. */
+import { beforeEach, describe, expect, test } from '@jest/globals';
+import { READ_NEW_REVOKES } from '../../../src/broker/control/scripts.ts';
+import { TAKE } from '../../../src/broker/fetching/scripts.ts';
+import { Celeriac, type AsyncResult } from '../../../src/index.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
+import { deferred } from '../../../src/util/async/deferred.ts';
+import { testPort } from '../../support/channel.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
+import { calls, named, popsFrom, Proxy } from '../../support/proxy.ts';
+import { keepingLogger } from '../../support/quiet-logger.ts';
+import { until } from '../../support/until.ts';
+import { testWorker } from '../../support/worker.ts';
+
+const server = useRedis();
+let url: string;
+let redis: RedisPort;
+let proxy: Proxy;
+let client: Celeriac;
+let ran: string[];
+let release = deferred<undefined>();
+
+beforeEach(async () => {
+  url = server.freshDb();
+  redis = testPort(url);
+  proxy = await Proxy.start(url);
+  client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
+  [ran, release] = [[], deferred<undefined>()];
+});
+
+async function start(options = {}): Promise<void> {
+  const app = new Celeriac('test', { brokerUrl: proxy.url, resultBackend: url, workerEnableRemoteControl: false });
+  app.configure({ logger: keepingLogger() });
+  app.task('note', options, async (name: string) => {
+    ran.push(name);
+    if (name === 'blocker') await release.promise;
+  });
+  await testWorker(app).start();
+}
+
+const send = (name: string, options = {}): Promise<AsyncResult> =>
+  client
+    .signature('note', { args: [name], taskId: name, ...options })
+    .stamp({ order: name })
+    .applyAsync();
+const blocked = (): Promise<unknown> =>
+  until('a blocking pop', async () => /flags=b.*cmd=blmove/.test(String(await redis.command('CLIENT', 'LIST'))));
+
+async function expectRevoked(result: AsyncResult): Promise<void> {
+  await until('the task to end', () => result.ready());
+  expect(await result.state()).toBe('REVOKED');
+  expect(ran).not.toContain(result.id);
+}
+
+describe.each([
+  ['id', () => client.control.revoke('doomed')],
+  ['stamp', () => client.control.revokeByStampedHeaders({ order: 'doomed' })],
+])('a revoke by %s', (_kind, revoke) => {
+  test.each([false, true])('stops a message that a pending BLMOVE takes (acksLate: %s)', async (acksLate) => {
+    await start({ acksLate });
+    await blocked();
+    await revoke();
+    await expectRevoked(await send('doomed'));
+  });
+
+  test.each(['arrives', 'is lost'])('stops a message of the first batch, whose reply %s', async (reply) => {
+    const taking = proxy.hold('command', calls(TAKE));
+    const starting = start();
+    const take = await taking;
+    await revoke();
+    const result = await send('doomed');
+    const losing = reply === 'is lost' && proxy.lose('reply', (_, bytes) => String(bytes).includes('delivery_tag'));
+    take.pass();
+    await Promise.all([starting, losing, expectRevoked(result)]);
+  });
+
+  test('stops a parked message', async () => {
+    await start();
+    const result = await send('doomed', { countdown: 3600 });
+    await until('it to be parked', async () => (await redis.command('ZCARD', 'celeriac:parked:celery')) === 1);
+    await revoke();
+    await expectRevoked(result);
+  });
+
+  test('stops a message in a wait list', async () => {
+    await start({ limits: { concurrency: 1 } });
+    await send('blocker');
+    const result = await send('doomed');
+    await until('it to wait', async () => (await redis.command('ZCARD', 'celeriac:waiting:celery')) === 1);
+    await revoke();
+    release.resolve(undefined);
+    await expectRevoked(result);
+  });
+});
+
+test('the last of several pages of new revokes applies, and other tasks run', async () => {
+  await start();
+  await blocked();
+  await client.control.revoke([...Array.from({ length: 2500 }, (_, i) => `id-${i}`), 'doomed']);
+  await expectRevoked(await send('doomed'));
+  await (await send('other')).get({ timeout: 60 });
+  expect(ran).toEqual(['other']);
+});
+
+test('a revoke applies if it is stored while the script of the take is loaded again', async () => {
+  const taking = proxy.hold('command', calls(TAKE));
+  const starting = start();
+  const take = await taking;
+  await redis.command('SCRIPT', 'FLUSH');
+  await redis.command('SCRIPT', 'LOAD', READ_NEW_REVOKES.lua);
+  const loading = proxy.hold('command', (command) => named('SCRIPT')(command) && command[2] === TAKE.lua);
+  take.pass();
+  const load = await loading;
+  await client.control.revoke('doomed');
+  const result = await send('doomed');
+  load.pass();
+  await Promise.all([starting, expectRevoked(result)]);
+});
+
+test('a revoke applies if the reply to BLMOVE is lost', async () => {
+  await start();
+  await blocked();
+  void proxy.lose('reply', popsFrom('celery'));
+  await client.control.revoke('doomed');
+  await expectRevoked(await send('doomed'));
+});
+
+test('tasks run if the key of the log has other data', async () => {
+  await redis.command('SET', 'celeriac:revoke-log', 'other data');
+  await start();
+  await (await send('other')).get({ timeout: 60 });
+  expect(ran).toEqual(['other']);
+});
