@@ -106,6 +106,7 @@ export class FileScheduler implements Scheduler {
       const checked = { ...next, checkAt: now + Math.max(1, nextSeconds * 1000) };
       this.#plan.set(next.entry.name, checked);
       if (isDue) due.push(checked);
+      else this.#sender.abandon(next.entry.name);
     }
     if (due.length > 0) {
       const sending: Promise<void>[] = [];

@@ -1,4 +1,6 @@
 /** Sends the tasks of due entries. Counterpart: Scheduler.apply_entry and apply_async of celery/beat.py, 5.6.3. */
+import { randomUUID } from 'node:crypto';
+import { MarkPool, SEND_MARK, type SendMark } from '../broker/routing/send-marks.ts';
 import type { CoreApp } from '../client/app.ts';
 import { zoneOf } from '../config/zone.ts';
 import { sentences } from '../log.ts';
@@ -13,9 +15,18 @@ import type { EntryDefinition } from './entry.ts';
 /** Delay before beat tries again to send a due task that it could not send because the broker was unavailable. */
 export const RETRY_SECONDS = 1;
 
+/** Identifies a run across the attempts to send it. */
+interface Run {
+  readonly taskId: string;
+  readonly mark: SendMark;
+}
+
 export class EntrySender {
   readonly #app: CoreApp;
   readonly #outage: OutageLog;
+  readonly #marks = new MarkPool();
+  /** The runs that the broker has not confirmed, by entry name. It may have their messages nevertheless. */
+  readonly #unconfirmed = new Map<string, Run>();
 
   constructor(app: CoreApp) {
     this.#app = app;
@@ -35,23 +46,40 @@ export class EntrySender {
   async send(entry: EntryDefinition): Promise<boolean> {
     const { logger } = this.#app;
     if (!this.#outage.isActive) logger.info(sentences.dueTask(entry.name, entry.task));
+    const run = this.#unconfirmed.get(entry.name) ?? { taskId: randomUUID(), mark: this.#marks.acquire() };
+    this.#unconfirmed.delete(entry.name);
     try {
-      const id = await instrumentDue(this.#dueOf(entry), (headers) => publishEntry(this.#app, entry, headers));
+      const id = await instrumentDue(this.#dueOf(entry), (headers) =>
+        publishEntry(this.#app, withRun(entry, run), headers),
+      );
       this.#outage.recovered((seconds) => `beat: The broker is back after ${seconds} seconds`);
       logger.debug(sentences.dueTaskSent(entry.task, id));
     } catch (error) {
       if (isOutage(error)) {
         this.#outage.failed(errorMessage(error), sentences.beatDisconnected(errorMessage(error), RETRY_SECONDS));
+        this.#unconfirmed.set(entry.name, run);
         return false;
       }
       logger.error(sentences.dueTaskFailed(entry.name, errorMessage(error)), { error });
     }
+    this.#marks.release(run.mark);
     return true;
+  }
+
+  /** Gives up an entry's unconfirmed run, so that its next run does not count as a repetition. */
+  abandon(name: string): void {
+    this.#unconfirmed.delete(name);
   }
 
   #dueOf({ name, schedule }: EntryDefinition): DueEntry {
     return { name, schedule: schedule.toJSON(), timezone: zoneOf(this.#app.config) };
   }
+}
+
+function withRun(entry: EntryDefinition, { taskId, mark }: Run): EntryDefinition {
+  const options = { ...entry.options, headers: { ...entry.options.headers, [SEND_MARK]: mark } };
+  // A debounced call chooses its own id.
+  return { ...entry, options: options.debounce === undefined ? { taskId, ...options } : options };
 }
 
 /** Publishes the task of an entry. @returns the task id. */

@@ -501,7 +501,7 @@ export abstract class CoreApp {
         retriesForever: this.#retriesForever,
       });
       this.#broker = broker;
-      this.#closers.push(() => broker.redis.close());
+      this.#closers.push(() => broker.close());
     }
     return this.#broker;
   }

@@ -15,6 +15,8 @@ import { openRedis } from '../redis/connection/connection.ts';
 import type { RedisPort } from '../redis/base/port.ts';
 import { waitingForReplicas } from '../redis/connection/replicas.ts';
 import type { LamportClock } from '../util/values/lamport-clock.ts';
+import { MARK_SECONDS, SendMarks } from '../broker/routing/send-marks.ts';
+import type { RedisOptions } from '../redis/base/options.ts';
 
 export interface ConnectionOptions {
   readonly config: Config;
@@ -25,6 +27,9 @@ export interface ConnectionOptions {
   readonly retriesForever: boolean;
 }
 
+/** A client with at most this many retries gives up long before a short-lived send mark expires. */
+const FEW_RETRIES = 10;
+
 /** The broker connection and its publishers. It connects to Redis on the first command. */
 export class Connection {
   readonly settings: BrokerSettings;
@@ -33,6 +38,8 @@ export class Connection {
   readonly producer: Producer;
   /** The connection for writing messages, which waits for replicas if the settings ask for that. */
   readonly sends: RedisPort;
+  /** Applies each write of messages once. */
+  readonly marks: SendMarks;
   /** The features' own writers of messages, which `idle` waits for. */
   readonly writers: { idle(): Promise<void> }[] = [];
   readonly events: EventDispatcher;
@@ -40,7 +47,7 @@ export class Connection {
   constructor({ config, queues, clock, logger, retriesForever }: ConnectionOptions) {
     this.settings = brokerSettings(config, 'write');
     const { target, connection, keys, fanout, prioritySteps, deadletterQueue } = this.settings;
-    const retryOptions = retriesForever ? {} : { ...publishRetry(config), holdsProcess: false };
+    const retryOptions: RedisOptions = retriesForever ? {} : { ...publishRetry(config), holdsProcess: false };
     const redis = openRedis(target, { ...connection, ...retryOptions });
     this.redis = redis;
     // Watch for outages from the start, so that the first question about a worker takes them into account.
@@ -51,8 +58,11 @@ export class Connection {
       timeoutMs: config.celeriacWaitForReplicasTimeout * 1000,
       keepsWaiting: retriesForever,
     });
+    const givesUpSoon = (retryOptions.maxRetries ?? Infinity) <= FEW_RETRIES;
+    this.marks = new SendMarks(this.sends, keys, MARK_SECONDS[givesUpSoon ? 'short' : 'long']);
     this.producer = new Producer({
       redis: this.sends,
+      marks: this.marks,
       keys,
       bindings: this.bindings,
       fanout,
@@ -72,5 +82,10 @@ export class Connection {
     await this.producer.idle();
     for (const writer of this.writers) await writer.idle();
     await this.events.idle();
+  }
+
+  close(): Promise<void> {
+    this.marks.discard();
+    return this.redis.close();
   }
 }

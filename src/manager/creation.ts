@@ -12,7 +12,7 @@ import { userOf, type JobMeta } from '../features/jobs/store/meta.ts';
 import { nowIso, type JobStore } from '../features/jobs/store/store.ts';
 import { checkedOptions } from '../protocol/call-options.ts';
 import { parseIso8601 } from '../protocol/values/iso8601.ts';
-import type { JobSender } from './job-sender.ts';
+import { withSendMark, type JobSender } from './job-sender.ts';
 import { isJobId } from './job.ts';
 import type { JobReader } from './reader.ts';
 import { checkArguments, messageOf, optionsOfTask } from './sending.ts';
@@ -82,7 +82,7 @@ export async function createJob(
   const entry = indexEntry(id, meta, status);
   await store.index.put([entry]);
   try {
-    await sender.send(id, () => app.sendTask(taskName, sendOptions));
+    await sender.send(id, () => app.sendTask(taskName, withSendMark(sendOptions, id, meta)));
   } catch (error) {
     await store.delete(store.keys.meta(id), store.keys.record(id));
     await store.index.dropEntry(entry);

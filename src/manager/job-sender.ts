@@ -1,14 +1,29 @@
 /**
- * Sends job messages and marks the jobs as sent. A failure to store that mark does not fail the job: at worst, its
- * message is sent a second time with the same id.
+ * Sends job messages and marks the jobs as sent. A failure to store that mark does not fail the job: its message is then sent
+ * again, and the broker skips it (`withSendMark`).
  */
 import type { Celeriac } from '../app/app.ts';
 import { continuedJobs, ownerOf } from '../features/jobs/store/continuation.ts';
 import { parseTimestamp, type JobStore } from '../features/jobs/store/store.ts';
 import { sendAgain } from './sending.ts';
+import { SEND_MARK } from '../broker/routing/send-marks.ts';
+import type { JobMeta } from '../features/jobs/store/meta.ts';
 
 /** If a job is still unsent this long after its creation, the process that created it is assumed to have crashed. */
 const SENDING_MS = 10_000;
+
+/**
+ * Adds the job's send mark to a message. Every process derives the same mark, so the message is queued once, even if its
+ * creator is only waiting for a reply while another manager sends it.
+ */
+export function withSendMark<Message extends { readonly headers?: object }>(
+  message: Message,
+  id: string,
+  meta: JobMeta,
+): Message {
+  const mark = { name: `${id}:${String(parseTimestamp(meta.created_at))}`, number: 1 };
+  return { ...message, headers: { ...message.headers, [SEND_MARK]: mark } };
+}
 
 export class JobSender {
   readonly #app: Celeriac;
@@ -51,7 +66,7 @@ export class JobSender {
     const message = await store.message(id);
     if (message === null) return;
     const eta = record.etaMs === null ? null : new Date(record.etaMs);
-    await this.send(id, () => sendAgain(this.#app, id, message, eta));
+    await this.send(id, () => sendAgain(this.#app, id, withSendMark(message, id, meta), eta));
     const [resumed] = await continuedJobs(store, id, message.headers, ownerOf(stored));
     if (resumed !== undefined) await store.setRecord(resumed, { isResumeSent: '1' });
   }

@@ -25,7 +25,7 @@ import {
 import { RERUN_HEADER } from '../protocol/origin.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
 import { textOrNull } from '../util/values/text-or-null.ts';
-import type { JobSender } from './job-sender.ts';
+import { withSendMark, type JobSender } from './job-sender.ts';
 import type { Job } from './job.ts';
 import { messageOf, sendAgain } from './sending.ts';
 
@@ -281,7 +281,9 @@ export class Resumption {
     // earlier resume reserved this id, copied the old job's checkpoint to it and crashed. This restart then got the
     // same id, because it was already stored on the old job.
     if (!isResume) await store.forgetProgress(id);
-    await sender.send(id, () => sendAgain(app, id, next, etaMs === null ? null : new Date(etaMs)));
+    await sender.send(id, () =>
+      sendAgain(app, id, withSendMark(next, id, meta), etaMs === null ? null : new Date(etaMs)),
+    );
     await store.setRecord(oldId, isRerun ? { isRestartSent: '1' } : { isResumeSent: '1' });
     await markResumed(store, old, message.task, id);
     return id;

@@ -17,6 +17,7 @@ const LASTING_KEYS = {
     'celery-task-meta-*': 'ttl',
     'celery-taskset-meta-*': 'ttl',
     'celeriac:expiry': 'listed',
+    'celeriac:sent:*': 'ttl',
     'celeriac:tasks:*': 'listed',
     'celeriac:tasks-asked:*': 'ttl',
     'celeriac:workers:*': 'listed',

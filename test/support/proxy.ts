@@ -6,6 +6,7 @@
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
+import { PUSH } from '../../src/broker/routing/message-writer.ts';
 import type { Script } from '../../src/redis/base/port.ts';
 import { autoClose } from './cleanup.ts';
 
@@ -215,6 +216,12 @@ class Link {
 export function calls(script: Script): Matcher {
   const digest = createHash('sha1').update(script.lua).digest('hex');
   return ([name, first]) => name?.toUpperCase() === 'EVALSHA' && first === digest;
+}
+
+/** Matches a push of messages by celeriac, if one of them contains `text`. Unique and debounced calls have their own scripts. */
+export function pushes(text = ''): Matcher {
+  const isPush = calls(PUSH);
+  return (command) => isPush(command) && command.some((word) => word.includes(text));
 }
 
 /** Matches a blocking pop from `list`. At the `reply` instant, matches only if the pop moved a message. */

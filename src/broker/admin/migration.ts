@@ -33,6 +33,8 @@ import { priorityStep } from '../base/priorities.ts';
 import type { QueueDeclaration } from '../routing/queue.ts';
 import { READ_LIST_PAGE } from './scripts.ts';
 import type { BrokerSettings } from '../base/settings.ts';
+import { MessageWriter } from '../routing/message-writer.ts';
+import { SendMarks } from '../routing/send-marks.ts';
 
 export interface MigrationOptions {
   readonly source: BrokerSettings;
@@ -114,6 +116,8 @@ class Migration {
   readonly #options: MigrationOptions;
   readonly #source: RedisPort;
   readonly #destination: RedisPort;
+  readonly #marks: SendMarks;
+  readonly #writer: MessageWriter;
   readonly #entries: EntryReader;
   readonly #places: Places;
   readonly #transfers: Transfers | null;
@@ -126,6 +130,8 @@ class Migration {
     this.#options = options;
     this.#source = source;
     this.#destination = destination;
+    this.#marks = new SendMarks(destination, options.destination.keys);
+    this.#writer = new MessageWriter(destination, this.#marks);
     const { keys, prioritySteps } = options.source;
     this.#entries = new EntryReader(source, keys, new Bindings(source, keys), prioritySteps);
     this.#places = new Places(source, options.source);
@@ -149,6 +155,7 @@ class Migration {
       }
       return this.#count;
     } finally {
+      this.#marks.discard();
       await this.#transfers?.leave();
     }
   }
@@ -287,17 +294,21 @@ class Migration {
     return outgoing.length;
   }
 
-  /** Pushes messages to their lists at the destination. Resolves to the Redis reply for each message. */
+  /** Pushes messages to their lists at the destination. Resolves to an Error for each message that has failed. */
   #publish(messages: readonly Candidate[]): Promise<unknown[]> {
     const { destination, renamed } = this.#options;
     const { keys, prioritySteps } = destination;
-    return this.#destination.pipeline(
+    return this.#writer.write(
       messages.map(({ queue, raw, envelope }) => {
         const step = priorityStep(envelope.properties['priority'], prioritySteps);
         // Give the message a new delivery tag. Python workers store unacknowledged messages by tag, so two copies with
         // the same tag would overwrite each other there.
         const text = readdress(raw, newDeliveryTag(), renamed);
-        return ['LPUSH', keys.list(this.#nameAtDestination(queue), step), Buffer.from(text, 'latin1')];
+        return {
+          command: 'LPUSH',
+          key: keys.list(this.#nameAtDestination(queue), step),
+          text: Buffer.from(text, 'latin1'),
+        };
       }),
     );
   }

@@ -70,6 +70,11 @@ export class BrokerKeys {
     return `${this.prefix}_kombu.binding_deadlines`;
   }
 
+  /** The number and the reply of the last send with this mark, so that a repeated send is skipped (lua/send-once.lua). */
+  sendMark(name: string): string {
+    return this.#own(`sent:${name}`);
+  }
+
   member(instance: string): string {
     return this.#own(`member:${instance}`);
   }

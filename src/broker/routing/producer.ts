@@ -1,21 +1,24 @@
 /**
  * Publishes envelopes to the queues bound to an exchange, or over pub/sub for a fanout exchange. Messages published in
- * the same event loop iteration are sent in one write. Counterpart: kombu 5.6, transport/redis.py Channel._put and
+ * the same event loop iteration are sent as one batch. Counterpart: kombu 5.6, transport/redis.py Channel._put and
  * _put_fanout.
  *
- * If the connection is lost before the reply arrives, the command is resent. As with kombu and `task_publish_retry`, a
- * message may then be duplicated, but it is not lost.
+ * If the connection is lost before the reply arrives, the command is resent. A queue still gets the message once
+ * (send-marks.ts), but the subscribers of a fanout exchange may get it twice.
  */
 import { encodeEnvelope, type Envelope } from '../../protocol/envelope.ts';
-import type { RedisCommand, RedisPort } from '../../redis/base/port.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
 import { Batcher } from '../../util/async/batcher.ts';
 import type { Bindings } from './bindings.ts';
 import type { FanoutChannels } from '../base/fanout.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { priorityStep } from '../base/priorities.ts';
+import { MessageWriter, type MessageWrite } from './message-writer.ts';
+import { markOf, type SendMarks } from './send-marks.ts';
 
 export interface ProducerOptions {
   readonly redis: RedisPort;
+  readonly marks: SendMarks;
   readonly keys: BrokerKeys;
   readonly bindings: Bindings;
   readonly fanout: FanoutChannels;
@@ -35,16 +38,17 @@ export type Push = (
 
 export class Producer {
   readonly #options: ProducerOptions;
-  readonly #pushes: Batcher<RedisCommand, unknown>;
+  readonly #pushes: Batcher<MessageWrite, unknown>;
 
   constructor(options: ProducerOptions) {
     this.#options = options;
+    const writer = new MessageWriter(options.redis, options.marks);
     this.#pushes = new Batcher({
       maxItems: 1000,
       maxBytes: 4_194_304,
-      weigh: (command) => String(command[2]).length,
+      weigh: ({ text }) => text.length,
       maxInFlight: 4,
-      run: (commands) => options.redis.pipeline(commands),
+      run: (messages) => writer.write(messages),
     });
   }
 
@@ -68,13 +72,18 @@ export class Producer {
       if (await push(envelope, targets)) return true;
     }
     const text = encodeEnvelope(envelope);
-    await Promise.all(queues.map((queue) => this.#pushes.add(['LPUSH', keys.list(queue, step), text])));
+    const own = markOf(envelope.headers);
+    const pushed = queues.map((queue) => {
+      const mark = own && queues.length > 1 ? { ...own, name: `${own.name}:${queue}` } : own;
+      return this.#pushes.add({ command: 'LPUSH', key: keys.list(queue, step), text, mark });
+    });
+    await (pushed.length === 1 ? pushed[0] : Promise.all(pushed));
     return queues.length > 0;
   }
 
   /** Publishes to the current subscribers of a channel. */
   async publishFanout(envelope: Envelope, channel: string): Promise<number> {
-    return Number(await this.#pushes.add(['PUBLISH', channel, encodeEnvelope(envelope)]));
+    return Number(await this.#pushes.add({ command: 'PUBLISH', key: channel, text: encodeEnvelope(envelope) }));
   }
 
   /** Resolves when all messages published so far have been sent to Redis. */

@@ -12,9 +12,12 @@ export const admission: Feature = {
   options: ADMISSION_OPTIONS,
 
   sending(app, parts) {
-    const debounced = perConnection(parts.broker, ({ sends, settings }) => new Debounced(sends, settings));
-    const writer = perConnection(parts.broker, ({ sends, settings, writers }) => {
-      const created = uniqueSends(sends, settings.keys);
+    const debounced = perConnection(
+      parts.broker,
+      ({ sends, marks, settings }) => new Debounced(sends, marks, settings),
+    );
+    const writer = perConnection(parts.broker, ({ marks, settings, writers }) => {
+      const created = uniqueSends(marks, settings.keys);
       writers.push(created);
       return created;
     });

@@ -16,7 +16,7 @@ import { envelope, testPort } from '../../support/channel.ts';
 import { useRedis } from '../../support/fixture.ts';
 import { openLines, stand } from '../../support/lines.ts';
 import { launch } from '../../support/processes.ts';
-import { calls, named, Proxy, type Held, type Instant, type Matcher } from '../../support/proxy.ts';
+import { calls, Proxy, pushes, type Held, type Instant, type Matcher } from '../../support/proxy.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { startServer } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
@@ -120,12 +120,12 @@ describe.each(['command', 'reply'] as Instant[])('when a disconnect loses a %s d
     await expectNothingHeld();
   });
 
-  test('each message arrives at least once if the loss occurs while sending it', async () => {
+  test('each message arrives once if the loss occurs while sending it', async () => {
     await push('a', 'b', 'c');
-    const lost = after.lose(instant, named('LPUSH'));
+    const lost = after.lose(instant, pushes());
     expect(await run()).toBe(3);
     await lost;
-    expect([...new Set(await idsIn(destination))].toSorted()).toEqual(['a', 'b', 'c']);
+    expect(await idsIn(destination)).toEqual(['a', 'b', 'c']);
     expect(await idsIn(source)).toEqual([]);
     await expectNothingHeld();
   });
@@ -133,8 +133,8 @@ describe.each(['command', 'reply'] as Instant[])('when a disconnect loses a %s d
 
 const deaths: readonly (readonly [string, () => Proxy, Instant, Matcher, (there: string[]) => void])[] = [
   ['after taking the messages', () => before, 'reply', calls(HOLD_QUEUED), (there) => expect(there).toEqual([])],
-  ['before sending the messages', () => after, 'command', named('LPUSH'), (there) => expect(there).toEqual([])],
-  ['after sending the messages', () => after, 'reply', named('LPUSH'), (there) => expect(there).toContain('a')],
+  ['before sending the messages', () => after, 'command', pushes(), (there) => expect(there).toEqual([])],
+  ['after sending the messages', () => after, 'reply', pushes(), (there) => expect(there).toContain('a')],
   ['before acknowledging the messages', () => before, 'command', calls(ACK), (there) => expect(there).toHaveLength(3)],
 ];
 

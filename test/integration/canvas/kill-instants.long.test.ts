@@ -12,7 +12,7 @@ import { startTestWorker, type TestWorker } from '../../../src/testing/index.ts'
 import { testPort } from '../../support/channel.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
 import { startWorker } from '../../support/processes.ts';
-import { calls, Proxy, type Instant, type Matcher } from '../../support/proxy.ts';
+import { calls, Proxy, pushes, type Instant, type Matcher } from '../../support/proxy.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { until } from '../../support/until.ts';
 
@@ -51,10 +51,7 @@ async function survive(): Promise<TestWorker> {
 }
 
 const add = (...args: number[]): ReturnType<Celeriac['signature']> => client.signature('tasks.add', { args });
-const publishes =
-  (task: string): Matcher =>
-  (command) =>
-    command[0]?.toUpperCase() === 'LPUSH' && (command[2] ?? '').includes(`"${task}"`);
+const publishes = (task: string): Matcher => pushes(`"${task}"`);
 
 async function killAt(instant: Instant, matches: Matcher): Promise<void> {
   const held = proxy.hold(instant, matches);

@@ -5,7 +5,7 @@ import { serve, type RunningServer } from '../../../src/manager/api/server.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
-import { Proxy } from '../../support/proxy.ts';
+import { Proxy, pushes } from '../../support/proxy.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { until } from '../../support/until.ts';
 
@@ -49,8 +49,7 @@ const audited = async (): Promise<string[]> => {
 };
 
 test('if Redis stalls during job creation, the caller gets 503, and a retry with the same idempotency key finds the job', async () => {
-  const isPush = ([name]: readonly string[]): boolean => name?.toUpperCase() === 'LPUSH';
-  const held = proxy.hold('command', isPush);
+  const held = proxy.hold('command', pushes());
   const key = { 'idempotency-key': 'once' };
   const answer = create(key);
   const push = await held;

@@ -17,7 +17,7 @@ import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
 import { autoClose, keepForFile, tempFolder, useRedis } from '../../support/fixture.ts';
 import { launch, startWorker, type RunningWorker } from '../../support/processes.ts';
-import { Proxy } from '../../support/proxy.ts';
+import { Proxy, pushes } from '../../support/proxy.ts';
 import { endLeases } from '../../support/time-passes.ts';
 import { until } from '../../support/until.ts';
 
@@ -352,7 +352,7 @@ test("the manager sends a job's message if the job's creator was killed before s
     import { Celeriac, JobManager } from ${JSON.stringify(dist)};
     const url = ${JSON.stringify(proxy.url)};
     await new JobManager(new Celeriac('creator', { brokerUrl: url, resultBackend: url })).createJob('jobs.add', { args: [40, 2], jobId: '${id}' });`;
-  const held = proxy.hold('command', ([name]) => name?.toUpperCase() === 'LPUSH');
+  const held = proxy.hold('command', pushes());
   const creator = await launch(process.execPath, ['--input-type=module', '-e', program], process.env, null);
   const push = await held;
   await creator.kill();

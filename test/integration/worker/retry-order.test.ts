@@ -7,7 +7,7 @@ import { randomUUID } from 'node:crypto';
 import { Celeriac, JobManager } from '../../../src/index.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
 import { startWorker } from '../../support/processes.ts';
-import { Proxy } from '../../support/proxy.ts';
+import { Proxy, pushes } from '../../support/proxy.ts';
 import { until } from '../../support/until.ts';
 
 const redis = useRedis();
@@ -25,7 +25,7 @@ test.each([
 ])('%s stays failed if its retry fails before the first attempt has finished', async (_what, options) => {
   const proxy = await Proxy.start(url);
   const worker = await startWorker({ broker: proxy.url });
-  const answer = proxy.hold('reply', ([name]) => name?.toUpperCase() === 'LPUSH');
+  const answer = proxy.hold('reply', pushes());
   const id = randomUUID();
   await app.sendTask('tasks.fail_again', { taskId: id, ...options });
   const sent = await answer;

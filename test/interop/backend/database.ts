@@ -13,7 +13,7 @@ import { chord } from '../../../src/index.ts';
 import { decodeEnvelope } from '../../../src/protocol/envelope.ts';
 import { toWireException } from '../../../src/protocol/exceptions.ts';
 import { autoClose } from '../../support/fixture.ts';
-import { calls, Proxy, type Instant } from '../../support/proxy.ts';
+import { calls, Proxy, pushes, type Instant } from '../../support/proxy.ts';
 import { until } from '../../support/until.ts';
 import { endedParts, record } from './contract.ts';
 import type { Site } from './site.ts';
@@ -129,9 +129,7 @@ export function killedAtTheBody(site: () => Site, instants: readonly Instant[]):
       const s = calling(site().app());
       const file = join(site().folder, randomUUID());
       const proxy = await Proxy.start(site().broker);
-      const isBody = ([name, , message = '']: readonly string[]): boolean =>
-        name?.toUpperCase() === 'LPUSH' && message.includes('"node.mark"');
-      const held = proxy.hold(instant, isBody);
+      const held = proxy.hold(instant, pushes('"node.mark"'));
       const result = await chord([s('node.echo', 1), s('node.echo', 2)], s('node.mark', file)).applyAsync();
       const victim = await site().startWorker({ broker: proxy.url, settings: LATE, awaitReady: false });
       await held;

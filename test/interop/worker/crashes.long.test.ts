@@ -110,9 +110,9 @@ test(`no task is lost after ${KILLS} SIGKILLs at random times under load, becaus
   await client.close();
   const own = (await redis.command('KEYS', 'celeriac:*')) as string[];
   // Stored answers are kept for a day, because a worker declared dead may only be disconnected. A requester that died
-  // is kept for half a minute, and the workers' task lists for minutes.
+  // is kept for half a minute, and the workers' task lists for minutes. Send marks expire within a day.
   expect(
-    own.filter((key) => !/^celeriac:(answers:|asker:|expiry$|failed|python-queues$|tasks|workers:)/.test(key)),
+    own.filter((key) => !/^celeriac:(answers:|asker:|expiry$|failed|python-queues$|sent:|tasks|workers:)/.test(key)),
   ).toEqual([]);
 }, 900_000);
 

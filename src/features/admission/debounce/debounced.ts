@@ -33,6 +33,7 @@ import type { BrokerKeys } from '../../../broker/base/keys.ts';
 import type { PlaceSettings } from '../../../broker/places/place.ts';
 import { Places } from '../../../broker/places/places.ts';
 import { admissionKeys } from '../keys.ts';
+import { markOf, type SendMarks } from '../../../broker/routing/send-marks.ts';
 
 /** The message property with the debounce name. Unlike a header, it is not copied to retries and other tasks. */
 export const DEBOUNCE_PROPERTY = 'celeriac_debounce';
@@ -179,11 +180,13 @@ export const NOTE_UNIQUE_KEY = defineScript({
 
 export class Debounced {
   readonly #redis: RedisPort;
+  readonly #marks: SendMarks;
   readonly #settings: PlaceSettings;
   readonly #sender = randomUUID();
   #calls = 0;
 
-  constructor(redis: RedisPort, settings: PlaceSettings) {
+  constructor(redis: RedisPort, marks: SendMarks, settings: PlaceSettings) {
+    this.#marks = marks;
     this.#redis = redis;
     this.#settings = settings;
   }
@@ -228,7 +231,10 @@ export class Debounced {
         [TURN_AT_PROPERTY]: time.at?.toFixed(6) ?? null,
       }),
     };
-    return DEBOUNCE.run(this.#redis, this.#settings.keys, request, { ...envelope, properties });
+    return this.#marks.send({
+      run: (redis) => DEBOUNCE.run(redis, this.#settings.keys, request, { ...envelope, properties }),
+      mark: markOf(envelope.headers),
+    });
   }
 
   /** Returns Redis' time at the moment of the call, given the time in the first reply. That may have been resent. */

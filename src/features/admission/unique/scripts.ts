@@ -80,7 +80,6 @@ export interface ReleasingCall extends UniqueCall {
 export interface OutgoingMessage extends UniqueMessage {
   readonly queue: string;
   readonly list: string;
-  readonly onDuplicate?: OnDuplicate | undefined;
   /** As in `EnteringCall`. */
   readonly isIntermediate?: boolean;
   readonly expiresAtMs: number | null;
@@ -218,13 +217,12 @@ export const RELEASE_UNIQUE = defineBatch<ReleasingCall, Released>(
 
 export const SEND_UNIQUE = defineBatch<OutgoingMessage, unknown>(
   'features/admission/unique/lua/unique-send.lua',
-  ({ key, id, tag, queue, list, onDuplicate, isIntermediate, expiresAtMs, text: [head, tail] }) => ({
+  ({ key, id, tag, queue, list, isIntermediate, expiresAtMs, text: [head, tail] }) => ({
     key,
     id,
     tag,
     queue,
     list,
-    mode: onDuplicate,
     is_intermediate: isIntermediate,
     expires: inSeconds(expiresAtMs),
     head,

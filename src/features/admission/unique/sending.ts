@@ -5,7 +5,6 @@
  */
 import type { Push } from '../../../broker/routing/producer.ts';
 import { SEND_UNIQUE, type OutgoingMessage } from './scripts.ts';
-import type { OnDuplicate } from '../../../tasks/options/feature-types.ts';
 import { encodeEnvelope, readBody, type Envelope } from '../../../protocol/envelope.ts';
 import { parseIso8601 } from '../../../protocol/values/iso8601.ts';
 import { SAME_KEY_HEADER } from '../../../protocol/origin.ts';
@@ -19,12 +18,12 @@ import type { TaskDefinition } from '../../../tasks/task.ts';
 import { uniqueReader } from './key.ts';
 import type { FeatureApp, SendingParts } from '../../../client/feature.ts';
 import { Batcher } from '../../../util/async/batcher.ts';
-import type { RedisPort } from '../../../redis/base/port.ts';
 import type { BrokerKeys } from '../../../broker/base/keys.ts';
+import { markOf, sendInParts, type SendMark, type SendMarks } from '../../../broker/routing/send-marks.ts';
 
 type Headers = TaskMessage['headers'];
 
-export type UniqueSends = Batcher<OutgoingMessage, unknown>;
+export type UniqueSends = Batcher<OutgoingMessage & { readonly mark?: SendMark | undefined }, unknown>;
 
 export interface UniqueSending {
   readonly push: Push;
@@ -55,13 +54,14 @@ const MAX_STRING_BYTES = 512 * 1024 * 1024;
  * unique key, if the key is free. The message is sent even if the key is taken; the worker that receives it decides
  * whether it is a duplicate.
  */
-export function uniqueSends(redis: RedisPort, keys: BrokerKeys): UniqueSends {
+export function uniqueSends(marks: SendMarks, keys: BrokerKeys): UniqueSends {
   return new Batcher({
     maxItems: 200,
     maxBytes: 4_194_304,
     weigh: ({ text: [head, tail = ''] }) => head.length + tail.length,
     maxInFlight: 4,
-    run: (messages) => SEND_UNIQUE.run(redis, keys, messages),
+    run: (messages) =>
+      sendInParts(messages, (part, mark) => marks.send({ run: (redis) => SEND_UNIQUE.run(redis, keys, part), mark })),
   });
 }
 
@@ -77,7 +77,7 @@ export function uniqueSending(
     headers[SENT_AT] = `${seconds}.${microseconds.padStart(6, '0')}`;
   };
   const pushWith =
-    (read: KeyReader, onDuplicate: OnDuplicate | undefined): Push =>
+    (read: KeyReader): Push =>
     async (envelope, [place, ...others]) => {
       const { headers, properties } = envelope;
       const key = await keyOf(envelope, read);
@@ -91,7 +91,7 @@ export function uniqueSending(
         key,
         id,
         tag,
-        onDuplicate,
+        mark: markOf(headers),
         isIntermediate: isIntermediateStep(headers, id, key),
         ...place,
         text: textOf(envelope),
@@ -106,7 +106,7 @@ export function uniqueSending(
     if (annotated.options.unique === undefined) return undefined;
     let sending = known.get(annotated);
     if (sending === undefined) {
-      sending = { push: pushWith(uniqueReader(annotated), annotated.options.unique.onDuplicate), stamp };
+      sending = { push: pushWith(uniqueReader(annotated)), stamp };
       known.set(annotated, sending);
     }
     return sending;

@@ -13,6 +13,7 @@ import { useRedis } from '../../../support/fixture.ts';
 import { seededRandom } from '../../../support/random.ts';
 import { until } from '../../../support/until.ts';
 import { admissionKeys } from '../../../../src/features/admission/keys.ts';
+import { SendMarks } from '../../../../src/broker/routing/send-marks.ts';
 
 const keys = new BrokerKeys();
 const settings = { keys, prioritySteps: [0] };
@@ -76,7 +77,7 @@ class Broker {
   constructor(redis: RedisPort, below: (limit: number) => number) {
     this.#redis = redis;
     this.#uniques = new Uniques(redis, settings);
-    this.#sends = uniqueSends(redis, keys);
+    this.#sends = uniqueSends(new SendMarks(redis, keys), keys);
     this.#below = below;
   }
 

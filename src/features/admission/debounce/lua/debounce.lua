@@ -7,6 +7,7 @@
 --        it is in a list, 14 '1' to take over its turn
 -- Returns 1, or 0 without writing anything if the pending call has changed since the sender checked.
 --- @include "broker/lua/backlog.lua"
+--- @include "broker/lua/send-once.lua"
 --- @include "features/admission/debounce/lua/last-call.lua"
 --- @include "features/admission/debounce/lua/open-records.lua"
 --- @include "features/admission/debounce/lua/turn.lua"
@@ -23,49 +24,49 @@ local function find_listed()
   end
 end
 
-local call = read_call()
-local last = read_record(call.queue)
--- The client lost the reply and sent the script again.
-if last and last.sender == call.sender and last.number == tonumber(call.number) then return 1 end
-local state, owner_key = state_of(last, call)
-local list_key, index
-if state == 'requeued' then list_key, index = find_listed() end
-if state == 'newer' or state == 'pinned' then return 0 end
-if ((owner_key or list_key) and last.id or '') ~= expected then return 0 end
-if takes_turn and last.tag ~= tag then return 0 end
+return send_once(function()
+  local call = read_call()
+  local last = read_record(call.queue)
+  local state, owner_key = state_of(last, call)
+  local list_key, index
+  if state == 'requeued' then list_key, index = find_listed() end
+  if state == 'newer' or state == 'pinned' then return 0 end
+  if ((owner_key or list_key) and last.id or '') ~= expected then return 0 end
+  if takes_turn and last.tag ~= tag then return 0 end
 
-local parked_key, since = key_parked(call.own, call.queue), id == expected and last.since or now
-local due = string.format('%.6f', math.min(now + wait, since + (call.max_wait or math.huge)))
+  local parked_key, since = key_parked(call.own, call.queue), id == expected and last.since or now
+  local due = string.format('%.6f', math.min(now + wait, since + (call.max_wait or math.huge)))
 
--- Both ways begin with a write that needs memory. At maxmemory, Redis rejects a script only if its first write does,
--- so starting with a delete would let the script bypass that limit.
+  -- Both ways begin with a write that needs memory. At maxmemory, Redis rejects a script only if its first write does,
+  -- so starting with a delete would let the script bypass that limit.
 
-local function take_turn()
-  -- A requeue reads an entry and then writes it to the list, so it may write back the former message. The worker
-  -- therefore compares its message with this copy (close-debounced.lua).
-  redis.call('HSET', name_key, 'entry', entry)
-  redis.call('HDEL', name_key, 'pinned')
-  if list_key then return redis.call('LSET', list_key, index, with_position_of(listed, message)) end
-  overwrite_entry(unacked_key, tag, redis.call('HGET', unacked_key, tag), entry)
-  if owner_key == parked_key then set_owner(index_key, parked_key, tag, due) end
-end
-
-local function park()
-  redis.call('HSET', unacked_key, tag, entry)
-  set_owner(index_key, parked_key, tag, due)
-  redis.call('HDEL', name_key, 'entry', 'pinned', 'unique')
-  if list_key then redis.call('LREM', list_key, -1, listed) end
-  if owner_key then
-    delete_entries(unacked_key, index_key, owner_key, last.tag)
-    sync_backlog(call.own .. 'backlog:' .. last.queue, key_waiting(call.own, escape_queue(last.queue)), false)
+  local function take_turn()
+    -- A requeue reads an entry and then writes it to the list, so it may write back the former message. The worker
+    -- therefore compares its message with this copy (close-debounced.lua).
+    redis.call('HSET', name_key, 'entry', entry)
+    redis.call('HDEL', name_key, 'pinned')
+    if list_key then return redis.call('LSET', list_key, index, with_position_of(listed, message)) end
+    overwrite_entry(unacked_key, tag, redis.call('HGET', unacked_key, tag), entry)
+    if owner_key == parked_key then set_owner(index_key, parked_key, tag, due) end
   end
-end
 
-if takes_turn then take_turn() else park() end
-redis.call(
-  'HSET', name_key, 'id', id, 'tag', tag, 'since', since, 'due', due,
-  'of', tag, 'queue', call.queue, 'closed', 0, 'sender', call.sender, 'number', call.number, 'at', call.at
-)
-keep_open(open_key, expiry_key, name_key, due)
-trim_open(open_key, expiry_key, unacked_key)
-return 1
+  local function park()
+    redis.call('HSET', unacked_key, tag, entry)
+    set_owner(index_key, parked_key, tag, due)
+    redis.call('HDEL', name_key, 'entry', 'pinned', 'unique')
+    if list_key then redis.call('LREM', list_key, -1, listed) end
+    if owner_key then
+      delete_entries(unacked_key, index_key, owner_key, last.tag)
+      sync_backlog(call.own .. 'backlog:' .. last.queue, key_waiting(call.own, escape_queue(last.queue)), false)
+    end
+  end
+
+  if takes_turn then take_turn() else park() end
+  redis.call(
+    'HSET', name_key, 'id', id, 'tag', tag, 'since', since, 'due', due,
+    'of', tag, 'queue', call.queue, 'closed', 0, 'sender', call.sender, 'number', call.number, 'at', call.at
+  )
+  keep_open(open_key, expiry_key, name_key, due)
+  trim_open(open_key, expiry_key, unacked_key)
+  return 1, true
+end) or 1

@@ -3,6 +3,7 @@
 --
 -- KEYS, ARGV  as in records.lua and batch.lua. SEND_UNIQUE in ../scripts.ts names the fields of a message.
 -- Reply       for each message, an empty object
+--- @include "broker/lua/send-once.lua"
 --- @include "features/admission/unique/lua/batch.lua"
 --- @include "features/admission/unique/lua/records.lua"
 
@@ -10,44 +11,42 @@
 -- retry's message still exists: they respect the key until the time in its `kept` field. For them, `kept` is set this
 -- many seconds ahead.
 local TRUSTED_SECONDS = 600
--- With 'after', a second copy of a call would get a later send time, and displace the calls that were sent in between.
--- So each message is remembered for longer than a client keeps resending it.
-local SENT_SECONDS = 120
 
 -- Reads the record of the call that holds a key. Uses pcall, so that the message is sent even if the read fails.
 local function find_holder(name) return decode(redis.pcall('HGET', holders_key, name)) end
 
--- Decides which call holds the unique key once this message is sent. Returns the record's name, the new record (if it
--- changes), and the existing record.
+-- Decides which call holds the unique key once this message is sent. Returns the record's name, and the new record if it
+-- changes.
 local function record_for(call, sent_at)
   local record = { id = call.id, tag = call.tag, queue = call.queue, expires = tonumber(call.expires) }
   record.intermediate = call.is_intermediate and true
   if call.tail then
     record.since, record.list = tonumber(sent_at), call.list
-    local holder = find_holder(call.key)
-    return call.key, not holder and record, holder
+    return call.key, not find_holder(call.key) and record
   end
   for _, name in ipairs({ call.key, run_name(call.id, call.key) }) do
     local holder = find_holder(name)
     if holder and holder.id == call.id then
       for _, field in ipairs({ 'since', 'arrival', 'yields', 'next', 'step', 'ahead' }) do record[field] = holder[field] end
       record.kept = call.now + TRUSTED_SECONDS
-      return name, record, holder
+      return name, record
     end
   end
 end
 
-return each_call(function(call)
+local pushed_count = 0
+
+local function send(call)
   local sent_at = string.format('%.6f', call.now)
-  local name, record, former = record_for(call, sent_at)
-  -- If the unique key's record already has this delivery tag, this message was pushed before, and the client is
-  -- repeating the script because it lost the reply. Do not push it twice.
-  if former and former.tag == call.tag then return {} end
-  local sent_key = call.mode == 'after' and key_unique(prefix, ':sent:' .. call.tag)
-  if sent_key and redis.call('EXISTS', sent_key) == 1 then return {} end
+  local name, record = record_for(call, sent_at)
   local pushed = redis.pcall('LPUSH', call.list, call.tail and call.head .. sent_at .. call.tail or call.head)
   if type(pushed) == 'table' then return { error = pushed.err } end
-  if sent_key then redis.pcall('SET', sent_key, 1, 'EX', SENT_SECONDS) end
+  pushed_count = pushed_count + 1
   if record then redis.pcall('HSET', holders_key, name, cmsgpack.pack(record)) end
   return {}
-end)
+end
+
+return send_once(function()
+  local replies = each_call(send)
+  return replies, pushed_count > 0, pushed_count < #replies
+end) or each_call(function() return {} end)

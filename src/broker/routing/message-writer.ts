@@ -1,0 +1,83 @@
+/** Writes a batch of encoded messages to lists and channels, in order. Each push is applied once (send-marks.ts). */
+import { replyError } from '../../redis/base/errors.ts';
+import type { RedisArgument, RedisPort } from '../../redis/base/port.ts';
+import * as reply from '../../redis/scripting/reply.ts';
+import { defineScript } from '../../redis/scripting/script.ts';
+import { sendInParts, type MarkedPort, type SendMark, type SendMarks } from './send-marks.ts';
+
+export interface MessageWrite {
+  readonly command: 'LPUSH' | 'PUBLISH';
+  /** The list or the channel. */
+  readonly key: string;
+  readonly text: string | Buffer;
+  readonly mark?: SendMark | undefined;
+}
+
+/** Consecutive messages for one list, which share an LPUSH. */
+interface Series {
+  readonly list: string;
+  readonly start: number;
+  readonly texts: RedisArgument[];
+}
+
+/** Servers and proxies limit the size of a command. A larger message is sent alone, so that only it can be refused. */
+const MAX_CALL_BYTES = 256 * 1024;
+
+export const PUSH = defineScript({
+  file: 'broker/routing/lua/push.lua',
+  call: (series: readonly Series[]) => {
+    const args: RedisArgument[] = [];
+    for (const { texts } of series) args.push(texts.length, ...texts);
+    return { keys: series.map(({ list }) => list), args };
+  },
+  reply: reply.rows({ index: reply.integer, error: reply.text }),
+});
+
+export class MessageWriter {
+  readonly #redis: RedisPort;
+  readonly #marks: SendMarks;
+  #isLoaded = false;
+
+  constructor(redis: RedisPort, marks: SendMarks) {
+    this.#redis = redis;
+    this.#marks = marks;
+    redis.on('lost', () => (this.#isLoaded = false));
+  }
+
+  /** Returns an Error for each message that has failed, and the number of receivers for each PUBLISH. */
+  write(messages: readonly MessageWrite[]): Promise<unknown[]> {
+    let bytes = messages[0]?.text.length ?? 0;
+    return sendInParts(messages, this.#writePart, ({ command, text }, previous) => {
+      const fits = command === previous.command && bytes + text.length <= MAX_CALL_BYTES;
+      bytes = (fits ? bytes : 0) + text.length;
+      return fits;
+    });
+  }
+
+  readonly #writePart = (part: readonly MessageWrite[], mark: SendMark | undefined): Promise<unknown[]> => {
+    const plainly = (): Promise<unknown[]> =>
+      this.#redis.pipeline(part.map(({ command, key, text }) => [command, key, text]));
+    if (part[0]?.command === 'PUBLISH') return plainly();
+    if (!this.#isLoaded) {
+      // A call that gets NOSCRIPT takes a second round trip, in which later commands can overtake it.
+      this.#isLoaded = true;
+      this.#redis.command('SCRIPT', 'LOAD', PUSH.lua).catch(() => undefined);
+    }
+    return this.#marks.send({ run: (redis) => push(redis, part), fallback: plainly, mark });
+  };
+}
+
+async function push(redis: MarkedPort, messages: readonly MessageWrite[]): Promise<unknown[]> {
+  const series: Series[] = [];
+  for (const [start, { key, text }] of messages.entries()) {
+    const last = series.at(-1);
+    if (last?.list === key) last.texts.push(text);
+    else series.push({ list: key, start, texts: [text] });
+  }
+  const replies = messages.map((): Error | null => null);
+  for (const { index, error } of await PUSH.run(redis, series)) {
+    const { start, texts } = series[index] as Series;
+    replies.fill(replyError(new Error(error)), start, start + texts.length);
+  }
+  return replies;
+}
