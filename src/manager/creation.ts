@@ -82,7 +82,7 @@ export async function createJob(
   const entry = indexEntry(id, meta, status);
   await store.index.put([entry]);
   try {
-    await sender.send(id, () => app.sendTask(taskName, withSendMark(sendOptions, id, meta)));
+    await sender.send(id, meta, (mark) => app.sendTask(taskName, withSendMark(sendOptions, mark)));
   } catch (error) {
     await store.delete(store.keys.meta(id), store.keys.record(id));
     await store.index.dropEntry(entry);

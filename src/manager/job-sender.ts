@@ -1,27 +1,19 @@
 /**
  * Sends job messages and marks the jobs as sent. A failure to store that mark does not fail the job: its message is then sent
- * again, and the broker skips it (`withSendMark`).
+ * again, and the broker skips it (broker/routing/send-marks.ts).
  */
 import type { Celeriac } from '../app/app.ts';
+import { SEND_MARK, type SendMark } from '../broker/routing/send-marks.ts';
+import { appParts } from '../client/app.ts';
+import type { JobMeta } from '../features/jobs/store/meta.ts';
 import { continuedJobs, ownerOf } from '../features/jobs/store/continuation.ts';
 import { parseTimestamp, type JobStore } from '../features/jobs/store/store.ts';
 import { sendAgain } from './sending.ts';
-import { SEND_MARK } from '../broker/routing/send-marks.ts';
-import type { JobMeta } from '../features/jobs/store/meta.ts';
 
 /** If a job is still unsent this long after its creation, the process that created it is assumed to have crashed. */
 const SENDING_MS = 10_000;
 
-/**
- * Adds the job's send mark to a message. Every process derives the same mark, so the message is queued once, even if its
- * creator is only waiting for a reply while another manager sends it.
- */
-export function withSendMark<Message extends { readonly headers?: object }>(
-  message: Message,
-  id: string,
-  meta: JobMeta,
-): Message {
-  const mark = { name: `${id}:${String(parseTimestamp(meta.created_at))}`, number: 1 };
+export function withSendMark<Message extends { readonly headers?: object }>(message: Message, mark: SendMark): Message {
   return { ...message, headers: { ...message.headers, [SEND_MARK]: mark } };
 }
 
@@ -40,11 +32,19 @@ export class JobSender {
    * Runs `send` and marks the job as sent. Meanwhile, `ensureSent` for the same job waits for this call, however long
    * it takes, so that it does not send the message a second time.
    */
-  async send(id: string, send: () => Promise<unknown>): Promise<void> {
-    const sending = send().then(async () => {
-      await this.#store.setRecord(id, { isSent: '1' }).catch((error: unknown) => {
+  async send(id: string, meta: JobMeta, send: (mark: SendMark) => Promise<unknown>): Promise<void> {
+    // Every process derives the same mark, because the creator may only be waiting for its reply while another sends.
+    const createdMs = parseTimestamp(meta.created_at) ?? 0;
+    const mark = { name: `${id}:${createdMs}`, number: 1 };
+    const sending = send(mark).then(async () => {
+      try {
+        await this.#store.setRecord(id, { isSent: '1' });
+      } catch (error) {
         this.#app.logger.warn(`Job ${id} was sent, but could not be marked as sent`, { error });
-      });
+        return;
+      }
+      // No other process has begun to send so young a job. The other half allows for differences between clocks.
+      if (Date.now() - createdMs < SENDING_MS / 2) this.#app[appParts].broker().marks.forget(mark);
     });
     this.#sending.set(id, sending);
     await sending.finally(() => this.#sending.delete(id));
@@ -66,7 +66,7 @@ export class JobSender {
     const message = await store.message(id);
     if (message === null) return;
     const eta = record.etaMs === null ? null : new Date(record.etaMs);
-    await this.send(id, () => sendAgain(this.#app, id, withSendMark(message, id, meta), eta));
+    await this.send(id, meta, (mark) => sendAgain(this.#app, id, withSendMark(message, mark), eta));
     const [resumed] = await continuedJobs(store, id, message.headers, ownerOf(stored));
     if (resumed !== undefined) await store.setRecord(resumed, { isResumeSent: '1' });
   }

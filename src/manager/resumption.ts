@@ -281,8 +281,8 @@ export class Resumption {
     // earlier resume reserved this id, copied the old job's checkpoint to it and crashed. This restart then got the
     // same id, because it was already stored on the old job.
     if (!isResume) await store.forgetProgress(id);
-    await sender.send(id, () =>
-      sendAgain(app, id, withSendMark(next, id, meta), etaMs === null ? null : new Date(etaMs)),
+    await sender.send(id, meta, (mark) =>
+      sendAgain(app, id, withSendMark(next, mark), etaMs === null ? null : new Date(etaMs)),
     );
     await store.setRecord(oldId, isRerun ? { isRestartSent: '1' } : { isResumeSent: '1' });
     await markResumed(store, old, message.task, id);

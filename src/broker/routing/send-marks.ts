@@ -114,6 +114,12 @@ export class SendMarks {
     while (keys.length > 0) this.#redis.command('DEL', ...keys.splice(0, MAX_DELETED)).catch(() => undefined);
   }
 
+  /** Deletes a caller's own mark, once no process can repeat its send. If that fails, the mark expires. */
+  forget({ name }: SendMark): void {
+    if (this.#isForbidden || !this.#redis.isReady) return;
+    this.#redis.command('DEL', this.#keys.sendMark(name)).catch(() => undefined);
+  }
+
   #sendUnmarked<Reply>({ run, fallback }: MarkedSend<Reply>): Promise<Reply> {
     return fallback?.() ?? run(this.#port([], 0, 0));
   }
