@@ -112,6 +112,8 @@ export { circuitBreaker, type CircuitBreaker, type CircuitBreakerOptions } from 
 export type { CacheOptions } from './tasks/context/caching.ts';
 export { BaseTask, CheckpointableTask, DatabaseTask, ResumableTask, type Session } from './app/job-handlers.ts';
 export type { ThrottleOptions } from './tasks/context/throttle.ts';
+export type { JobStep } from './features/jobs/store/journal.ts';
+export type { CursorOptions, CursorResult, CursorSource } from './features/jobs/run/process-cursor.ts';
 export { inBatches, type ProcessOptions, type ProcessResult } from './features/jobs/run/process-items.ts';
 export { Ignore, Pause, Reject, Retry } from './tasks/outcome/predicates.ts';
 export type { TaskRequest } from './tasks/outcome/request.ts';

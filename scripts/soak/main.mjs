@@ -8,6 +8,7 @@
  *        npm run soak -- --api
  *        npm run soak -- --model 300 [--seed 7]
  *        npm run soak -- --why 10000
+ *        npm run soak -- --rows 1000000
  *
  * Checks that take too long, or need too many workers, for the test suites. By default, checks a worker's memory
  * growth. Exit codes: 0 passed, 1 failed.
@@ -30,6 +31,7 @@ const { values } = parseArgs({
     limits: { type: 'string' },
     model: { type: 'string' },
     seed: { type: 'string', default: String(Date.now() % 1_000_000) },
+    rows: { type: 'string' },
     why: { type: 'string' },
   },
 });
@@ -81,6 +83,10 @@ async function run() {
   if (values.why !== undefined) {
     const { measureWhy } = await import('./why.mjs');
     return measureWhy({ server, log, waiting: Number(values.why) });
+  }
+  if (values.rows !== undefined) {
+    const { soakRows } = await import('./rows.mjs');
+    return soakRows({ server, log, rows: Number(values.rows) });
   }
   const { soakMemory } = await import('./memory.mjs');
   return soakMemory({ server, log, pool: values.pool, tasks: Number(values.tasks) });

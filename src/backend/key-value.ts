@@ -6,6 +6,13 @@
  */
 import { BackendError } from '../errors.ts';
 
+export interface FieldOptions {
+  /** If true, an existing value is kept, and only gets the new TTL. */
+  readonly keepsValue?: boolean;
+  /** Fields to delete from the hash. */
+  readonly drop?: readonly string[];
+}
+
 export interface KeyValue {
   /** Returns the value, or null if the key does not exist. Rejects with BackendError. */
   get(key: string): Promise<string | null>;
@@ -20,6 +27,7 @@ export interface KeyValue {
     hash: string,
     fields: Readonly<Record<string, string>>,
     expiresSeconds: number,
+    options?: FieldOptions,
   ): Promise<void>;
   /** Returns all fields of a hash, or an empty object if the hash does not exist. */
   getFields(hash: string): Promise<Readonly<Record<string, string>>>;
@@ -39,9 +47,13 @@ export interface KeyValue {
 export class MemoryKeyValue implements KeyValue {
   readonly #values = new Map<string, { readonly value: string; readonly expiresAtMs: number }>();
   readonly #lists = new Map<string, readonly string[]>();
-  readonly #hashes = new Map<string, Readonly<Record<string, string>>>();
+  readonly #hashes = new Map<string, Map<string, string>>();
 
   async get(key: string): Promise<string | null> {
+    return this.#read(key);
+  }
+
+  #read(key: string): string | null {
     const entry = this.#values.get(key);
     return entry === undefined || entry.expiresAtMs <= Date.now() ? null : entry.value;
   }
@@ -56,13 +68,17 @@ export class MemoryKeyValue implements KeyValue {
     hash: string,
     fields: Readonly<Record<string, string>>,
     expiresSeconds: number,
+    { keepsValue = false, drop = [] }: FieldOptions = {},
   ): Promise<void> {
-    await this.set(key, value, expiresSeconds);
-    if (Object.keys(fields).length > 0) this.#hashes.set(hash, { ...this.#hashes.get(hash), ...fields });
+    const stored = this.#hashes.get(hash) ?? new Map<string, string>();
+    for (const [name, text] of Object.entries(fields)) stored.set(name, text);
+    for (const name of drop) stored.delete(name);
+    if (stored.size > 0) this.#hashes.set(hash, stored);
+    await this.set(key, (keepsValue ? this.#read(key) : null) ?? value, expiresSeconds);
   }
 
   async getFields(hash: string): Promise<Readonly<Record<string, string>>> {
-    return this.#hashes.get(hash) ?? {};
+    return Object.fromEntries(this.#hashes.get(hash) ?? []);
   }
 
   async delete(...keys: string[]): Promise<void> {

@@ -8,6 +8,7 @@ import { parseTimestamp, type StoredJob } from '../features/jobs/store/store.ts'
 import { isoformat } from '../protocol/values/iso8601.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
 import { textOrNull } from '../util/values/text-or-null.ts';
+import type { JobStep } from '../features/jobs/store/journal.ts';
 
 /** The error with which a job failed. */
 export interface JobError {
@@ -43,6 +44,8 @@ export interface Job {
   readonly eta: string | null;
   /** The latest progress that the task reported: `current`, `total`, `percentage`, `message` and any custom fields. */
   readonly progress: Readonly<Record<string, unknown>> | null;
+  /** The last 1,000 steps that the job has started. Empty in job lists, and once the job is completed or cancelled. */
+  readonly steps?: readonly JobStep[];
   /** The task's return value, or null if the task has not succeeded. */
   readonly result: unknown;
   /** True if the result or error was left out of a job list because it is too large. Use `getJob` to read it. */
@@ -123,6 +126,7 @@ export function jobOf({ stored, task, liveInstances, nowMs }: JobSources): Job |
     completedAt: isFinal ? (textOrNull(meta?.completed_at) ?? record?.endedAt ?? taskMeta?.dateDone ?? null) : null,
     eta: record?.etaMs == null ? null : isoformat(record.etaMs),
     progress: progressOf(taskMeta),
+    steps: [],
     result: taskMeta?.status === 'SUCCESS' ? taskMeta.result : null,
     error: errorOf(status, taskMeta),
     metadata: meta?.metadata ?? {},

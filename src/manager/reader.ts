@@ -10,6 +10,7 @@ import { Batcher } from '../util/async/batcher.ts';
 import { jobOf, type Job } from './job.ts';
 import { jsonText } from '../util/values/json-text.ts';
 import type { Members } from '../features/jobs/store/members.ts';
+import { readSteps } from '../features/jobs/store/journal.ts';
 
 export interface JobReaderPorts {
   readonly store: JobStore;
@@ -42,9 +43,16 @@ export class JobReader {
     this.#batcher = new Batcher({ maxItems: MAX_BATCH_JOBS, maxInFlight: 4, run: (ids) => this.#read(ids) });
   }
 
-  /** Returns the job with its full result, or null if it does not exist. */
-  one(id: string): Promise<Job | null> {
-    return this.#batcher.add(id);
+  /** Returns the job with its full result and its steps, or null if it does not exist. */
+  async one(id: string): Promise<Job | null> {
+    const job = await this.#batcher.add(id);
+    if (job === null || job.status === 'completed' || job.status === 'cancelled') return job;
+    const steps = (await readSteps(this.#ports.store, id)) ?? [];
+    if (job.worker !== null) return { ...job, steps };
+    return {
+      ...job,
+      steps: steps.map((step) => (step.state === 'running' ? { ...step, state: 'interrupted' } : step)),
+    };
   }
 
   /** Reads the jobs in consecutive batches. Large results are omitted, as in job lists. */

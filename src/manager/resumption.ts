@@ -28,6 +28,7 @@ import { textOrNull } from '../util/values/text-or-null.ts';
 import { withSendMark, type JobSender } from './job-sender.ts';
 import type { Job } from './job.ts';
 import { messageOf, sendAgain } from './sending.ts';
+import { readSteps } from '../features/jobs/store/journal.ts';
 
 export interface ResumptionPorts {
   readonly app: Celeriac;
@@ -85,7 +86,7 @@ export class Resumption {
       const next = await this.#existingSuccessor(snapshot);
       if (next !== null) return next;
       const checkpoint = await this.#checkpoint(id);
-      if (job.status === 'failed' && checkpoint === undefined)
+      if (job.status === 'failed' && checkpoint === undefined && (await readSteps(store, id)) === null)
         throw conflict(job, 'resumed: it has saved no checkpoint. Restart it');
       if (!isResumable(job) && job.status !== 'failed') throw conflict(job, 'resumed');
       let message = await store.message(id);

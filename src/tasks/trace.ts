@@ -27,6 +27,8 @@ import { closeWrites } from './context/write-guard.ts';
 
 /** What a feature's subclass of the context can add to a run. */
 export interface RunHooks {
+  /** Awaited after the handler has thrown, while the run can still write and use its resources. Never rejects. */
+  afterThrow?(thrown: unknown): Promise<void> | undefined;
   /** Awaited after the handler has ended. Its result is added to the outcome of a successful run. */
   readonly beforeOutcome?: (() => Promise<Partial<SuccessOutcome>>) | undefined;
 }
@@ -72,6 +74,7 @@ async function run(
     const lastStep = context.beforeOutcome;
     return withTrail(context, lastStep === undefined ? outcome : { ...outcome, ...(await lastStep()) });
   } catch (thrown) {
+    await context.afterThrow?.(thrown);
     if (context.resources !== undefined) await context.resources.rollback(thrown);
     await closeWrites(context);
     const finalError = finalErrorOf(definition, context, thrown);

@@ -22,6 +22,9 @@ import type { RunOutcome } from '../tasks/outcome/outcome.ts';
 import { createRequest, type TaskRequest } from '../tasks/outcome/request.ts';
 import { runTask as run } from '../tasks/trace.ts';
 import { JobContext } from '../features/jobs/run/context.ts';
+import { Journal } from '../features/jobs/run/journal.ts';
+import { decodeResult, encodeResult } from '../features/jobs/run/steps.ts';
+import { STANDARD_KEYS } from '../features/jobs/store/keys.ts';
 
 /** The call and the starting conditions that `runTask` simulates. */
 export interface RunTaskOptions<Args extends readonly unknown[] = readonly unknown[]> {
@@ -33,6 +36,8 @@ export interface RunTaskOptions<Args extends readonly unknown[] = readonly unkno
   readonly request?: Partial<TaskRequest>;
   /** Initial checkpoint data, as if an earlier run had saved it. */
   readonly checkpoint?: unknown;
+  /** Results by step name, as if an earlier run had finished these steps. */
+  readonly steps?: Readonly<Record<string, unknown>>;
   /** Controls `task.signal`. Abort it with an error to test how the task handles being stopped. */
   readonly controller?: AbortController;
   /** The serializer that must be able to encode the task's result. @defaultValue json */
@@ -84,6 +89,8 @@ export interface TaskRun<Result = unknown> {
   readonly logs: readonly LogLine[];
   /** The checkpoint data after the run, or null if there is none. */
   readonly checkpoint: unknown;
+  /** The results of the finished steps, by name. Pass them to another `runTask` to test a resume. */
+  readonly steps: Readonly<Record<string, unknown>>;
 }
 
 /**
@@ -111,11 +118,24 @@ export async function runTask<Args extends readonly unknown[], Result>(
   const context = createContext(definition, request, recorded.runtime, controller);
   const checkpoint = new Checkpoint(id, definition.name, () => recorded.values);
   if (options.checkpoint !== undefined) await checkpoint.save(options.checkpoint);
+  const journal = new Journal({
+    taskId: id,
+    taskName: definition.name,
+    keys: STANDARD_KEYS,
+    values: () => recorded.values,
+    guard: (write) => write(),
+  });
+  for (const [name, value] of Object.entries(options.steps ?? {}))
+    await journal.saveStep(
+      { name, state: 'completed', attempts: 1, duration: 0, error: null },
+      encodeResult(name, value),
+    );
   const outcome = storableOrFailed(await run(definition, context, args, kwargs), context);
   const error = outcome.kind === 'success' ? undefined : lastThrown(context);
   const ending = endingOf(outcome);
   const hookFailure = ending === null ? null : await runEndHooks(definition, context, ending, false);
   if (hookFailure !== null) await runEndHooks(definition, context, { kind: 'hook-failure' });
+  await journal.load();
   return {
     outcome,
     result: outcome.kind === 'success' ? (outcome.value as Result) : undefined,
@@ -127,6 +147,7 @@ export async function runTask<Args extends readonly unknown[], Result>(
     events: recorded.events,
     logs: recorded.logs,
     checkpoint: await checkpoint.load(),
+    steps: Object.fromEntries(Array.from(journal.results, ([name, text]) => [name, decodeResult(text)])),
   };
 }
 

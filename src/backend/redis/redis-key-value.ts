@@ -2,9 +2,11 @@
 import { randomUUID } from 'node:crypto';
 import { inHashSlotOf } from '../../redis/base/hash-tag.ts';
 import { clusterPrefixOf, type RedisCommand, type RedisPort } from '../../redis/base/port.ts';
-import type { KeyValue } from '../key-value.ts';
+import type { FieldOptions, KeyValue } from '../key-value.ts';
 import { type RetryContext, withRetries } from './retrying-reads.ts';
 import { APPEND_ONCE, RESERVE_RATE } from './scripts.ts';
+
+const MAX_FIELDS_PER_COMMAND = 1000;
 
 export class RedisKeyValue implements KeyValue {
   readonly #redis: RedisPort;
@@ -31,11 +33,21 @@ export class RedisKeyValue implements KeyValue {
     hash: string,
     fields: Readonly<Record<string, string>>,
     expiresSeconds: number,
+    { keepsValue = false, drop = [] }: FieldOptions = {},
   ): Promise<void> {
     const pairs = Object.entries(fields).flat();
     await this.#run(`${key} not written`, (fullKey) => {
-      const commands: RedisCommand[] = [['SET', fullKey(key), value, 'EX', expiresSeconds]];
-      if (pairs.length > 0) commands.push(['HSET', fullKey(hash), ...pairs], ['EXPIRE', fullKey(hash), expiresSeconds]);
+      const set = ['SET', fullKey(key), value, 'EX', expiresSeconds] as const;
+      const commands: RedisCommand[] = keepsValue
+        ? [
+            [...set, 'NX'],
+            ['EXPIRE', fullKey(key), expiresSeconds],
+          ]
+        : [set];
+      if (pairs.length > 0) commands.push(['HSET', fullKey(hash), ...pairs]);
+      for (let at = 0; at < drop.length; at += MAX_FIELDS_PER_COMMAND)
+        commands.push(['HDEL', fullKey(hash), ...drop.slice(at, at + MAX_FIELDS_PER_COMMAND)]);
+      commands.push(['EXPIRE', fullKey(hash), expiresSeconds]);
       return this.#redis.transaction(commands);
     });
   }

@@ -8,6 +8,7 @@ import { pastDateTime, oneOf, wholeNumber } from '../base/options.ts';
 import { printableJson, print, printJson, warn } from '../base/printing.ts';
 import { exportCommand, importCommand } from './jobs-archive.ts';
 import { withJobs } from './with-jobs.ts';
+import type { JobStep } from '../../features/jobs/store/journal.ts';
 
 interface JsonFlag {
   readonly json?: boolean;
@@ -129,9 +130,12 @@ function showCommand(): Command {
         printJson(toJson(job));
         return;
       }
-      for (const [name, value] of Object.entries(toJson(job))) {
+      const { steps, ...fields } = toJson(job);
+      for (const [name, value] of Object.entries(fields)) {
         if (value !== null) print(`${name}: ${typeof value === 'string' ? printable(value) : printableJson(value)}`);
       }
+      if (steps.length > 0) print('steps:');
+      for (const step of steps) print(`  ${formatStep(step)}`);
     });
 }
 
@@ -209,6 +213,17 @@ function formatJob({ jobId, status, createdAt, taskName, jobType, userId }: Job)
     .map(printable)
     .join('  ')
     .trimEnd();
+}
+
+function formatStep({ name, state, attempts, duration, error }: JobStep): string {
+  const parts = [
+    name.padEnd(16),
+    state.padEnd(11),
+    `attempts=${attempts}`,
+    duration === null ? '' : `${duration}s`,
+    error ?? '',
+  ];
+  return printable(parts.join('  ').trimEnd());
 }
 
 function formatLogLine({ timestamp, level, message }: JobLogLine): string {

@@ -22,7 +22,7 @@ export const JOBS = {
   celeriac_checkpoint_expires: row(
     count(1),
     86_400,
-    'How long a checkpoint is kept after the last save. The checkpoint of a paused job does not expire.',
+    'How long a checkpoint is kept after the last save. The checkpoint of a paused job does not expire. Unless this is set, that of a failed job is kept as long as the job.',
     SECONDS,
   ),
   celeriac_job_log_prefix: row(text, 'job:log:', 'Key prefix for job logs.'),

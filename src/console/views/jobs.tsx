@@ -1,6 +1,6 @@
 import { path, post, query, useApi } from '../api.ts';
 import type { ActionResult, Api, Job } from '../documents.ts';
-import { absolute, formatValue, pluralize, shortId } from '../format.ts';
+import { absolute, duration, formatValue, pluralize, shortId } from '../format.ts';
 import { Action, forEach } from '../parts/action.tsx';
 import { Card, Code, Empty, DetailList, Loaded, Page, State, RelativeTime } from '../parts/basics.tsx';
 import { optionsOf, Pager, SelectFilter, TextFilter } from '../parts/filters.tsx';
@@ -114,6 +114,7 @@ export function JobView({ id }: Route) {
           </Loaded>
         </Card>
       </div>
+      {jobResource.data && <Steps job={jobResource.data} />}
       <Card
         title="Log"
         aside={
@@ -143,10 +144,32 @@ export function JobView({ id }: Route) {
   );
 }
 
+function Steps({ job: { steps } }: { job: Job }) {
+  if (steps.length === 0) return null;
+  return (
+    <Card title="Steps">
+      <Table
+        label="Steps"
+        rows={steps}
+        keyOf={({ name }) => name}
+        empty={null}
+        columns={[
+          { title: 'Step', kind: 'name', cell: ({ name }) => name },
+          { title: 'State', cell: ({ state }) => <State of={state} /> },
+          { title: 'Attempts', kind: 'number', cell: ({ attempts }) => attempts },
+          { title: 'Duration', kind: 'number', cell: (step) => duration(step.duration) },
+          { title: 'Error', kind: 'wide', cell: ({ error }) => error && <code class="bad">{error}</code> },
+        ]}
+      />
+    </Card>
+  );
+}
+
 function Progress({ job: { progress, status } }: { job: Job }) {
   const { current, total, percentage, message } = progress ?? {};
-  const percent = status === 'completed' ? 100 : percentage;
-  const amount = typeof current === 'number' && typeof total === 'number' ? `${current} of ${total}` : null;
+  const percent = status === 'completed' ? 100 : total === 0 ? null : percentage;
+  const amount =
+    typeof current === 'number' && typeof total === 'number' ? `${current}${total === 0 ? '' : ` of ${total}`}` : null;
   return (
     <span class="progress">
       {typeof percent === 'number' && <progress max={100} value={percent} aria-label="Progress" />}

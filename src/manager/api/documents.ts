@@ -9,6 +9,7 @@ import { TASK_PLACES, WAITING_STATES } from '../../operations/base/task-places.t
 import { HISTORY_STATES } from '../../features/history/record.ts';
 import { PERIODS, QUEUE_PERIODS } from '../../features/history/statistics/periods.ts';
 import { JOB_STATUSES } from '../../features/jobs/store/status.ts';
+import { STEP_STATES } from '../../features/jobs/store/step-states.ts';
 
 export const anyObject = z.record(z.string(), z.unknown());
 const nullableString = z.string().nullable();
@@ -28,6 +29,17 @@ export const JobDocument = z
     completed_at: nullableString,
     eta: nullableString,
     progress: anyObject.nullable().describe('current, total, percentage, message, and fields of the task'),
+    steps: z
+      .array(
+        z.object({
+          name: z.string(),
+          state: z.enum(STEP_STATES),
+          attempts: z.int(),
+          duration: z.number().nullable().describe('Seconds that the last attempt took'),
+          error: nullableString,
+        }),
+      )
+      .describe('The last 1,000 started steps. Empty in lists, and once the job is completed or cancelled'),
     result: z.unknown(),
     result_omitted: z
       .boolean()

@@ -111,6 +111,7 @@ export function toJson(job: Job): z.output<typeof JobDocument> {
     eta: job.eta,
     progress: job.progress,
     result: job.result ?? null,
+    steps: [...(job.steps ?? [])],
     result_omitted: job.isResultOmitted === true,
     error: job.error,
     metadata: job.metadata,

@@ -16,6 +16,8 @@ import type { RerunReply } from '../../features/history/scripts.ts';
 import { FailedResults } from './pending-result.ts';
 import type { ArgumentChanges } from './rerun-arguments.ts';
 import { planRerun, refuse, type RequeuePlan, type RerunPlan, type RerunPorts } from './rerun-plan.ts';
+import { discardJournal } from '../../features/jobs/store/journal.ts';
+import { jobKeys } from '../../features/jobs/store/keys.ts';
 
 /** Options for rerunning a failed or lost task, including changes to its arguments. */
 export interface RerunOptions extends ArgumentChanges {
@@ -61,10 +63,12 @@ async function prepareAndSend(
     await announceSend(ports.events, taskId);
     if ('requeue' in plan) return (await plan.requeue()) ? plan : refuse(taskId, NOT_REQUEUED);
     await plan.failChord?.();
-    const results = await FailedResults.read(await ports.backend(), [taskId, ...plan.following], plan.lostState);
+    const backend = await ports.backend();
+    const results = await FailedResults.read(backend, [taskId, ...plan.following], plan.lostState);
     await plan.publish(async (message) => {
       const unsentSeconds = plan.source.kind === 'result' ? ports.config.celeriacFailedMaxAge : 0;
       if (!(await lock.begin(unsentSeconds))) refuse(taskId, 'reading its failure took too long. Try again');
+      if (backend.isEnabled) await discardJournal(backend.values, jobKeys(ports.config), taskId);
       const reply = await sendAsPending(results, () => lock.send(message));
       if (reply !== 'sent') refuse(taskId, reply === 'dropped' ? 'its message has just been dropped' : SENT_BY_ANOTHER);
     });

@@ -16,7 +16,11 @@ const hooksOf = globalSingleton('hookedRun', () => new AsyncLocalStorage<object>
 
 /** Returns true if the run has ended and the caller is not one of its hooks. */
 export function isLate(run: object): boolean {
-  return (run as Guarded)[WRITES] === 'closed' && hooksOf.getStore() !== run;
+  return (run as Guarded)[WRITES] === 'closed' && !isInHook(run);
+}
+
+export function isInHook(run: object): boolean {
+  return hooksOf.getStore() === run;
 }
 
 /** Calls `write`, unless the caller is late. */

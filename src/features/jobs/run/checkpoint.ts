@@ -13,6 +13,8 @@ export interface CheckpointOptions {
   readonly given?: () => unknown;
   /** Wraps every write, and drops it if the run has ended. */
   readonly guard?: (write: () => Promise<void>) => Promise<void>;
+  /** The run's steps, which expire and are deleted with the checkpoint. */
+  readonly journal?: { readonly isUsed: boolean; reset(): void };
 }
 
 /**
@@ -37,19 +39,21 @@ export class Checkpoint {
   readonly #keys: JobKeys;
   readonly #resumeData: (() => unknown) | undefined;
   readonly #change: (write: (values: KeyValue) => Promise<void>) => Promise<void>;
+  readonly #journal: CheckpointOptions['journal'];
   #isSavedByTask = false;
 
   constructor(
     taskId: string,
     taskName: string,
     values: () => KeyValue | Promise<KeyValue>,
-    { keys = STANDARD_KEYS, given, guard = (write) => write() }: CheckpointOptions = {},
+    { keys = STANDARD_KEYS, given, journal, guard = (write) => write() }: CheckpointOptions = {},
   ) {
     this.#taskId = taskId;
     this.#taskName = taskName;
     this.#values = values;
     this.#keys = keys;
     this.#resumeData = given;
+    this.#journal = journal;
     this.#change = (write) => guard(async () => write(await values()));
   }
 
@@ -102,7 +106,12 @@ export class Checkpoint {
 
   async #write(data: unknown): Promise<void> {
     const text = writeCheckpoint(this.#taskName, data);
-    await this.#change((values) => values.set(this.key, text, this.#keys.settings.checkpointSeconds));
+    const seconds = this.#keys.settings.checkpointSeconds;
+    await this.#change((values) =>
+      this.#journal?.isUsed === true
+        ? values.setWithFields(this.key, text, this.#resultsKey, {}, seconds)
+        : values.set(this.key, text, seconds),
+    );
   }
 
   /**
@@ -117,8 +126,9 @@ export class Checkpoint {
     return (saved ?? this.#resumeData?.() ?? null) as Data | null;
   }
 
-  /** Deletes the checkpoint. Call this when the task is done. */
+  /** Deletes the checkpoint and the stored steps. Call this when the task is done. */
   async clear(): Promise<void> {
     await this.#change((values) => values.delete(this.key, this.#resultsKey));
+    this.#journal?.reset();
   }
 }

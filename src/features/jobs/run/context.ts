@@ -1,12 +1,12 @@
 /**
- * Adds checkpoints, pausing and the job log to a task's context. `JobContext` implements them. They are declared on
+ * Adds steps, checkpoints, pausing and the job log to a task's context. `JobContext` implements them. They are declared on
  * `TaskContext` itself, because the core's types of handlers, hooks, middleware and signals name that class.
  */
-import { checkpointFromKwargs, isJobMessage } from '../../../protocol/job-message.ts';
+import { isJobMessage } from '../../../protocol/job-message.ts';
 import { TaskContext, type TaskIdentity, type TaskLogger, type TaskRuntime } from '../../../tasks/context/context.ts';
 import type { TaskRequest } from '../../../tasks/outcome/request.ts';
 import { STANDARD_KEYS, type JobKeys } from '../store/keys.ts';
-import { Checkpoint } from './checkpoint.ts';
+import type { Checkpoint } from './checkpoint.ts';
 import { JobRun } from './job-run.ts';
 import {
   processItems,
@@ -20,7 +20,9 @@ import {
   type StatefulResult,
 } from './process-items.ts';
 import type { RunHooks } from '../../../tasks/trace.ts';
-import { guardWrite } from '../../../tasks/context/write-guard.ts';
+import type { LoopPlace, LoopPorts } from './item-loop.ts';
+import { processCursor, type CursorOptions, type CursorResult, type CursorSource } from './process-cursor.ts';
+import { ResumableRun } from './resumable-run.ts';
 
 declare module '../../../tasks/context/context.ts' {
   interface TaskRuntime {
@@ -57,6 +59,26 @@ declare module '../../../tasks/context/context.ts' {
     pausePoint(data?: unknown): Promise<void>;
 
     /**
+     * Runs `work` and stores its result. After a retry, pause or crash, a finished step returns that result without
+     * running, and an unfinished one runs again. A job can pause at the start of a step.
+     *
+     * @param name - identifies the step in later runs. A run can use each name once.
+     * @returns the result as it is read back from JSON, in the first run too.
+     * @throws EncodeError if the result cannot be serialized or exceeds 8 MiB, IllegalStateError if the name is used twice.
+     */
+    step<Result>(name: string, work: () => Result | PromiseLike<Result>): Promise<Result>;
+
+    /**
+     * Calls `each` for every item of a source that need not fit into memory, and saves the cursor up to which all items
+     * are finished. A later run reads on from there. The run can be paused or aborted between items.
+     */
+    processWithCursor<Item, Cursor, State = undefined>(
+      source: CursorSource<Item, Cursor>,
+      each: StatefulEach<Item, unknown, State>,
+      options?: CursorOptions<Item, State>,
+    ): Promise<CursorResult<State>>;
+
+    /**
      * Calls `each` for every item and saves checkpoints, skipping the items that an earlier run finished. The run can be
      * paused or aborted between items. After a crash, only the items since the last checkpoint are repeated.
      */
@@ -85,7 +107,7 @@ export class JobContext<App = unknown> extends TaskContext<App> implements RunHo
   beforeOutcome: RunHooks['beforeOutcome'];
   readonly #options: TaskIdentity['options'];
   readonly #keys: JobKeys;
-  #checkpoint: Checkpoint | undefined;
+  #resumableRun: ResumableRun | undefined;
   #jobRun: JobRun | undefined;
 
   constructor(task: TaskIdentity, request: TaskRequest, runtime: TaskRuntime<App>, controller?: AbortController) {
@@ -94,13 +116,23 @@ export class JobContext<App = unknown> extends TaskContext<App> implements RunHo
     this.#keys = runtime.jobKeys ?? STANDARD_KEYS;
   }
 
+  get #resumable(): ResumableRun {
+    if (this.#resumableRun !== undefined) return this.#resumableRun;
+    const run = (this.#resumableRun = new ResumableRun(this, this.#keys));
+    // The job's log must be written before the outcome is reported. A success can make the checkpoint obsolete.
+    this.beforeOutcome = async () => {
+      await this.#jobRun?.logWritten;
+      return run.clearsOnSuccess ? { clearsCheckpoint: true } : {};
+    };
+    return run;
+  }
+
+  afterThrow(thrown: unknown): Promise<void> | undefined {
+    return this.#resumableRun?.steps.drain(thrown);
+  }
+
   override get checkpoint(): Checkpoint {
-    this.#checkpoint ??= new Checkpoint(this.request.id, this.name, () => this.values(), {
-      keys: this.#keys,
-      given: () => checkpointFromKwargs(this.request.kwargs),
-      guard: (write) => guardWrite(this, write),
-    });
-    return this.#checkpoint;
+    return this.#resumable.checkpoint;
   }
 
   override get job(): JobRun {
@@ -112,12 +144,8 @@ export class JobContext<App = unknown> extends TaskContext<App> implements RunHo
       logger: this.logger,
       isJobTask: this.#options.job === true,
       throwIfAborted: () => this.throwIfAborted(),
+      saveProgress: (data) => this.#resumable.saveProgress(data),
     });
-    // The job's log must be written before the outcome is reported. A success can make the checkpoint obsolete.
-    this.beforeOutcome ??= async () => {
-      await this.#jobRun?.logWritten;
-      return this.checkpoint.clearsOnSuccess ? { clearsCheckpoint: true } : {};
-    };
     return this.#jobRun;
   }
 
@@ -138,10 +166,32 @@ export class JobContext<App = unknown> extends TaskContext<App> implements RunHo
     each: StatefulEach<Item, Result, State>,
     options?: StatefulOptions<Item, State>,
   ): Promise<CollectedResult<Result, State>> {
-    const { job, checkpoint, signal } = this;
-    const run = { checkpoint, signal, progress: super.progress.bind(this), isPauseAsked: () => job.isPauseAsked() };
+    const done = this.#resumable.steps.loop('list', (place) =>
+      processItems(this.#portsAt(place), items, each, options),
+    );
     // The overloads above say which options produce which fields of the result.
-    return processItems(run, items, each, options) as Promise<CollectedResult<Result, State>>;
+    return done as Promise<CollectedResult<Result, State>>;
+  }
+
+  override processWithCursor<Item, Cursor, State = undefined>(
+    source: CursorSource<Item, Cursor>,
+    each: StatefulEach<Item, unknown, State>,
+    options?: CursorOptions<Item, State>,
+  ): Promise<CursorResult<State>> {
+    return this.#resumable.steps.loop('cursor', (place) => processCursor(this.#portsAt(place), source, each, options));
+  }
+
+  #portsAt(place: LoopPlace): LoopPorts {
+    const { job, signal } = this;
+    return { ...place, signal, progress: super.progress.bind(this), isPauseAsked: () => job.isPauseAsked() };
+  }
+
+  override step<Result>(name: string, work: () => Result | PromiseLike<Result>): Promise<Result> {
+    return this.#resumable.steps.step(name, work);
+  }
+
+  override replace(signature: object): Promise<never> {
+    return this.#resumable.replace(() => super.replace(signature));
   }
 
   override async progress(

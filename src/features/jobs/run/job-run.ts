@@ -23,6 +23,8 @@ export interface JobRunPorts {
   /** The value of the task's `job` option. */
   readonly isJobTask: boolean;
   readonly throwIfAborted: () => void;
+  /** Saves reported progress as the checkpoint. @defaultValue `checkpoint.saveProgress` */
+  readonly saveProgress?: (data: object) => Promise<void>;
 }
 
 export class JobRun {
@@ -95,7 +97,7 @@ export class JobRun {
     if (checkpoint.isSavedByTask || !this.isJob) return;
     this.#schedule ??= new CheckpointSchedule(10);
     if (!this.#schedule.isDue(current, total)) return;
-    await checkpoint.saveProgress(progressData(current, total, extra));
+    await this.#saveProgress(progressData(current, total, extra));
   }
 
   /**
@@ -106,8 +108,12 @@ export class JobRun {
     const { checkpoint, throwIfAborted } = this.#ports;
     throwIfAborted();
     if (!(await this.isPauseAsked())) return;
-    if (!checkpoint.isSavedByTask) await checkpoint.saveProgress(progressData(current, total, extra));
+    if (!checkpoint.isSavedByTask) await this.#saveProgress(progressData(current, total, extra));
     throw new Pause();
+  }
+
+  #saveProgress(data: object): Promise<void> {
+    return this.#ports.saveProgress?.(data) ?? this.#ports.checkpoint.saveProgress(data);
   }
 }
 

@@ -10,10 +10,10 @@
  *   checkpoint:<id>      The job's progress (features/jobs/run/checkpoint.ts).
  *   job:log:<id>         List of JSON log lines. Expires after 7 days.
  *   celeriac:job:<id>    Hash with the job's message, worker and state. Expires with the meta; never while paused.
- *   celeriac:job-results:<id>  Hash with the results of the processed items. Expires with the checkpoint.
+ *   celeriac:job-results:<id>  Hash with item results and steps (journal.ts). Expires with the checkpoint.
  *   celeriac:jobs:*      The index: sorted sets, scored by creation time (manager/list.ts).
  */
-import type { Config } from '../../../config/config.ts';
+import { isGiven, type Config } from '../../../config/config.ts';
 import { inHashSlotOf } from '../../../redis/base/hash-tag.ts';
 import { clusterPrefixOf, type RedisPort } from '../../../redis/base/port.ts';
 
@@ -25,6 +25,8 @@ export interface JobKeySettings {
   readonly pauseSeconds: number;
   readonly checkpointPrefix: string;
   readonly checkpointSeconds: number;
+  /** True if the user has set `checkpointSeconds`, which then also applies to failed jobs. */
+  readonly isCheckpointTtlGiven?: boolean;
   readonly logPrefix: string;
   readonly logSeconds: number;
   readonly logLines: number;
@@ -153,6 +155,7 @@ export function jobKeys(config: Config, clusterPrefix = ''): JobKeys {
       pauseSeconds: config.celeriacJobPauseExpires,
       checkpointPrefix: config.celeriacCheckpointPrefix,
       checkpointSeconds: config.celeriacCheckpointExpires,
+      isCheckpointTtlGiven: isGiven(config, 'celeriac_checkpoint_expires'),
       logPrefix: config.celeriacJobLogPrefix,
       logSeconds: config.celeriacJobLogExpires,
       logLines: config.celeriacJobLogMaxLines,

@@ -235,14 +235,18 @@ export class JobStore {
    */
   async release(id: string, end: { readonly status: JobStatus; readonly completedAt: string }): Promise<void> {
     const { keys } = this;
+    const { checkpointSeconds, metaSeconds, isCheckpointTtlGiven } = keys.settings;
+    // A failed job can be resumed for as long as it is kept.
+    const isExtended = end.status === 'failed' && isCheckpointTtlGiven !== true;
+    const progressSeconds = isExtended ? Math.max(checkpointSeconds, metaSeconds) : checkpointSeconds;
     await this.redis.pipeline([
       ['DEL', keys.pause(id)],
       ['HSET', keys.record(id), FIELD.hasEnded, '1', FIELD.endedAs, end.status, FIELD.endedAt, end.completedAt],
       ['HDEL', keys.record(id), FIELD.shelvedAt, FIELD.instance, FIELD.worker, FIELD.acksLate, FIELD.isSucceeding],
       ['EXPIRE', keys.record(id), keys.settings.metaSeconds],
       ['EXPIRE', keys.meta(id), keys.settings.metaSeconds],
-      ['EXPIRE', keys.checkpoint(id), keys.settings.checkpointSeconds],
-      ['EXPIRE', keys.results(id), keys.settings.checkpointSeconds],
+      ['EXPIRE', keys.checkpoint(id), progressSeconds],
+      ['EXPIRE', keys.results(id), progressSeconds],
     ]);
   }
 

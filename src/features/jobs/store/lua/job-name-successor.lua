@@ -27,7 +27,8 @@ if not chosen then
 end
 if chosen == ARGV[1] then
   if ARGV[5] == '1' then redis.call('HSET', KEYS[1], 'resume_sent', '1') end
-  if #KEYS > 3 and not has_progress(KEYS[6]) then
+  -- A successor that has only steps has an empty checkpoint, and must keep the steps that it has finished since.
+  if #KEYS > 3 and not has_progress(KEYS[6]) and redis.call('EXISTS', KEYS[7]) == 0 then
     for i = 6, 7 do
       if redis.call('COPY', KEYS[i - 2], KEYS[i], 'REPLACE') == 1 then redis.call('EXPIRE', KEYS[i], ARGV[4]) end
     end

@@ -20,6 +20,10 @@ const setUp = (saved?: unknown) => {
     state,
     ports: {
       checkpoint,
+      isNested: false,
+      hasEnded: () => false,
+      inItem: (_key: string, work: () => Promise<void>) => work().then(() => []),
+      dropLoops: async () => undefined,
       signal: controller.signal,
       isPauseAsked: async () => state.isPaused,
       progress: async (current: number) => void told.push(current),
@@ -69,6 +73,7 @@ test('the checkpoint records a failed item and its error, and does not count it 
     last_index: 2,
     processed_ids: [0, 1, 2],
     total_items: 5,
+    items_hash: expect.stringMatching(/^[\da-f]+$/u),
     failed_item: 3,
     error: 'no',
   });

@@ -1,0 +1,193 @@
+/** Steps, lists and cursors over several runs of one task. */
+import { describe, expect, test } from '@jest/globals';
+import { setImmediate } from 'node:timers/promises';
+import { Celeriac, inBatches, type TaskContext } from '../../../../../src/index.ts';
+import { STANDARD_KEYS as keys } from '../../../../../src/features/jobs/store/keys.ts';
+import { createContext } from '../../../../../src/tasks/context/context.ts';
+import { lastThrown } from '../../../../../src/tasks/hooks.ts';
+import { createRequest } from '../../../../../src/tasks/outcome/request.ts';
+import { runTask as trace } from '../../../../../src/tasks/trace.ts';
+import { runTask } from '../../../../../src/testing/run-task.ts';
+import { defineTask } from '../../../../support/define-task.ts';
+import { until } from '../../../../support/until.ts';
+import { recordingRuntime } from '../../../tasks/runtime.ts';
+
+/** Returns a function that runs a handler as the next run of one job. */
+function newJob(): <Result>(handler: (task: TaskContext) => Promise<Result>) => Promise<Result> {
+  const runtime = recordingRuntime();
+  return async (handler) => {
+    const definition = defineTask('t', { bind: true, job: true }, handler);
+    const context = createContext(definition, createRequest({ id: 'id', task: 't' }), runtime);
+    const outcome = await trace(definition, context, [], {});
+    if (outcome.kind !== 'success') throw lastThrown(context);
+    return outcome.value as never;
+  };
+}
+const fail = (): never => {
+  throw new Error('refused');
+};
+const stored = async (task: TaskContext) => (await task.values()).getFields(keys.results('id'));
+const upTo = (end: number) => ({
+  start: 0,
+  async *read(after: number) {
+    for (let n = after + 1; n <= end; n += 1) yield n;
+  },
+  cursorOf: (n: number) => n,
+});
+
+describe('steps', () => {
+  test.each([
+    [undefined, undefined],
+    [null, null],
+    [new Date(5), new Date(5)],
+    [{ toJSON: () => 'text' }, 'text'],
+  ])('the result %p is the same in the first run and in a later one', async (value, expected) => {
+    const run = newJob();
+    for (const work of [() => value, fail])
+      expect(await run(async (task) => [await task.step('a', work)])).toEqual([expected]);
+  });
+
+  test.each<[string, (task: TaskContext) => Promise<unknown>]>([
+    ['step "a" cannot be stored', (task) => task.step('a', () => fail)],
+    ['step "a" is larger than 8 MiB', (task) => task.step('a', () => 'x'.repeat(2 ** 23))],
+    ['step "a" is used twice', (task) => task.step('a', () => task.step('a', () => 1))],
+    ['step "a" needs a function', (task) => task.step('a', Promise.resolve() as never)],
+    [
+      'state cannot be used with concurrency',
+      (task) => task.processWithCheckpoints([], fail, { state: {}, concurrency: 2 }),
+    ],
+    ['concurrency must be', (task) => task.processWithCursor(upTo(1), fail, { concurrency: 0 })],
+    ['collect would keep', (task) => task.processWithCursor(upTo(1), fail, { collect: true } as never)],
+    ['use processWithCursor', (task) => task.processWithCheckpoints(upTo(1).read(0) as never, fail)],
+  ])('a mistake is reported as: %s', async (message, handler) => {
+    await expect(newJob()(handler)).rejects.toThrow(message);
+  });
+
+  test('a failed run waits for its started steps, and starts no others', async () => {
+    const run = newJob();
+    const first = run((task) =>
+      Promise.all([
+        task.step('bad', fail),
+        task.step('slow', () => setImmediate(1)).then(() => task.step('next', () => 'early')),
+      ]),
+    );
+    await expect(first).rejects.toThrow('refused');
+    expect(await run((task) => Promise.all([task.step('slow', fail), task.step('next', () => 2)]))).toEqual([1, 2]);
+  });
+
+  test('checkpoints and progress keep the steps, and a finished step drops its lists', async () => {
+    const run = newJob();
+    await run(async (task) => {
+      await task.step('a', () => task.processWithCheckpoints([1], (n) => n, { collect: true }));
+      await task.progress(10, 10);
+      await task.checkpoint.save('own');
+      await task.step('b', () => 2);
+    });
+    expect(await run((task) => task.step('a', fail))).toMatchObject({ results: [1] });
+    expect(await run((task) => task.checkpoint.load())).toBe('own');
+    expect(Object.keys(await run(stored)).join()).not.toContain('loop');
+  });
+
+  test('runTask starts from given steps, and returns the finished ones', async () => {
+    const job = new Celeriac('shop').task('t', { bind: true }, async (task) => {
+      const a = await task.step<number>('a', fail);
+      return task.step('b', () => a + 1);
+    });
+    expect(await runTask(job, { steps: { a: 1 } })).toMatchObject({ result: 2, steps: { a: 1, b: 2 } });
+  });
+});
+
+describe('lists', () => {
+  /** Finishes two items of `before`, and returns the items of `after` that the next run processes. */
+  async function resumed(before: unknown[], after: unknown[], options = {}): Promise<unknown[]> {
+    const run = newJob();
+    const seen: unknown[] = [];
+    await expect(
+      run((task) => task.processWithCheckpoints(before, (_, i) => i < 2 || fail()).then(fail)),
+    ).rejects.toThrow('refused');
+    await run((task) => task.processWithCheckpoints(after, (item) => seen.push(item), options));
+    return seen;
+  }
+  const rows = (...ids: unknown[]) => ids.map((id) => ({ id }));
+
+  test.each<[string, unknown[], unknown[]]>([
+    ['strings', ['a', 'b', 'c'], ['c', 'd', 'e']],
+    ['numbers', [1, 2, 3], [3]],
+    ['bigint ids', rows(1n, 2n, 3n), rows(3n, 4n, 5n)],
+    ['repeated ids', rows(1, 1, 2), rows(1, 2, 2)],
+    ['batches', inBatches(rows(1, 2, 3, 4, 5), 2), inBatches(rows(1, 2, 3, 5, 6), 2)],
+    ['items without an identity', [{}, {}, {}, {}], [{}, {}, {}]],
+    ['batches without an identity', inBatches([{}, {}, {}, {}, {}, {}], 2), inBatches([{}, {}, {}, {}, {}], 2)],
+  ])('a changed list of %s fails and names idOf', async (_, before, after) => {
+    await expect(resumed(before, after)).rejects.toThrow('idOf');
+  });
+
+  test('a list resumes if only its end has changed', async () => {
+    expect(await resumed([1, 2, 3], [1, 2, 3, 4])).toEqual([3, 4]);
+    expect(await resumed([1, 2, 3, 4], [1, 2, 4])).toEqual([4]);
+    expect(await resumed(inBatches([1, 2, 3], 2), inBatches([1, 2, 3, 4, 5], 2))).toEqual([[3, 4], [5]]);
+  });
+
+  test('stored indexes are not mistaken for the ids of a new idOf', async () => {
+    expect(await resumed([7, 8, 1], [1], { idOf: (n: number) => n })).toEqual([1]);
+  });
+
+  test('progress before a list neither skips its items nor replaces its checkpoint', async () => {
+    const run = newJob();
+    const seen: number[] = [];
+    const failingAt = (bad: number) => async (task: TaskContext) => {
+      await task.progress(3, 3);
+      await task.processWithCheckpoints([1, 2, 3], (n) => (n === bad ? fail() : seen.push(n)));
+    };
+    await expect(run(failingAt(2))).rejects.toThrow('refused');
+    await run(failingAt(0));
+    expect(seen).toEqual([1, 2, 3]);
+  });
+
+  test('concurrent items finish before a failure, and last_index stays before the failed one', async () => {
+    const run = newJob();
+    const each = async (n: number) => (n === 1 ? fail() : n);
+    const first = run((task) =>
+      task.processWithCheckpoints([1, 2, 3, 4], (n) => setImmediate(n).then(each), { concurrency: 3 }),
+    );
+    await expect(first).rejects.toThrow('refused');
+    expect(await run((task) => task.checkpoint.load())).toMatchObject({ last_index: -1, processed_ids: [1, 2] });
+  });
+});
+
+describe('cursors', () => {
+  test('a resume reads on after the last finished item, with its state', async () => {
+    const run = newJob();
+    const sum = (bad: number) => (task: TaskContext) =>
+      task.processWithCursor(upTo(5), (n, _, state) => ((state.sum += n), n === bad && fail()), { state: { sum: 0 } });
+    await expect(run(sum(4))).rejects.toThrow('refused');
+    expect(await run(sum(3))).toEqual({ processed: 5, state: { sum: 15 } });
+  });
+
+  test('a slow item holds back the cursor and the reading', async () => {
+    const run = newJob();
+    let last = 0;
+    const each = (n: number) => (n === 2 ? until('the others', () => last > 1000).then(fail) : (last = n));
+    await expect(run((task) => task.processWithCursor(upTo(5000), each, { concurrency: 4, every: 1 }))).rejects.toThrow(
+      'refused',
+    );
+    expect(last).toBeLessThan(1010);
+    const seen: number[] = [];
+    await run((task) => task.processWithCursor(upTo(3), (n) => seen.push(n)));
+    expect(seen).toEqual([2, 3]);
+  });
+
+  test('a cursor that two items share fails every run', async () => {
+    const run = newJob();
+    const source = { ...upTo(0), read: (after: number) => [1, 1, 2].filter((n) => n > after) };
+    const handler = (task: TaskContext) => task.processWithCursor(source, () => 0);
+    await expect(run(handler)).rejects.toThrow('two items have the cursor 1');
+    await expect(run(handler)).rejects.toThrow('two items have the cursor 1');
+  });
+
+  test('lists inside the items leave nothing behind', async () => {
+    const run = newJob();
+    await run((task) => task.processWithCursor(upTo(20), () => task.processWithCheckpoints([1, 2], () => 0)));
+    expect(Object.keys(await run(stored))).toHaveLength(2);
+  });
+});
