@@ -25,6 +25,7 @@ import { checkEarlierSuccess } from '../../../worker/canvas/dedup.ts';
 import type { FollowUps } from '../../../worker/canvas/follow-ups.ts';
 import { completeWithOutcome } from './job-already-done.ts';
 import { closeIfFailed, closeSucceededJob } from './job-closing.ts';
+import { liftExpiry, liftExpiryIfStarted } from './job-expiry.ts';
 import type { JobSuccession } from './job-succession.ts';
 import { jobStopMessage } from './job-log-messages.ts';
 
@@ -141,6 +142,7 @@ export class JobAdmission {
       await this.#parkFor(request, stored);
       return 'away';
     }
+    await liftExpiryIfStarted(store, request, stored, decision.continues);
     if (request.headers.custom[RESUMES_HEADER] !== undefined) request.continues = decision.continues;
     // A job that is resumed while it stops for a pause is requeued under its own id, after it has given up its unique key.
     else if (request.deliveryInfo.redelivered && stored.record?.startedAt != null) request.continues = [];
@@ -201,7 +203,9 @@ export class JobAdmission {
     const { isFlagged, meta, record } = stored;
     if (!isFlagged && meta?.paused !== true && record?.shelvedAt == null) {
       const start = await this.#ports.start(request, stored);
-      return start === 'started' ? 'passes' : this.#drop(request, start);
+      if (start !== 'started') return this.#drop(request, start);
+      liftExpiry(request);
+      return 'passes';
     }
     const shelving = await this.#ports.shelve(request);
     if (shelving === 'runs on') return this.#start(request);
