@@ -47,7 +47,7 @@ export async function createProgram(args: readonly string[] = []): Promise<Comma
       const { envFile } = global.opts<GlobalOptions>();
       stopWithParent();
       if (envFile) {
-        loadEnvFile(envFile, process.env);
+        for (const warning of loadEnvFile(envFile, process.env)) process.stderr.write(`Warning: ${warning}\n`);
         // Store the env file's path as an absolute path, before `--workdir` changes the directory below. `--reload`
         // reads the file again on each restart, when a relative path would no longer find it.
         global.setOptionValueWithSource('envFile', resolve(envFile), 'cli');

@@ -1,9 +1,9 @@
 /** Loads the file given with `--env-file`, and warns about a `.env` file that was not loaded. */
 import { join } from 'node:path';
-import { parseEnv } from 'node:util';
 import { fileErrorReason } from '../util/system/file-errors.ts';
 import { ConfigError } from '../errors.ts';
 import { withCommand } from '../util/values/command-advice.ts';
+import { parseEnvText, type ParsedEnv } from './env-syntax.ts';
 import type { Environment } from './environment.ts';
 import { readText } from './read-text.ts';
 
@@ -12,10 +12,13 @@ const CELERIAC_VARIABLE = /^(?:CELERY_|CELERIAC_|REDIS_(?:URL|BACKEND_URL|HOST)$
 
 /**
  * Copies the file's variables into `env`. As in Node.js, variables that are already set take precedence.
+ * @returns a warning for each piece of the file that was not used
  * @throws ConfigError if the file cannot be read.
  */
-export function loadEnvFile(file: string, env: Record<string, string | undefined>): void {
-  for (const [name, value] of readEnvFile(file)) env[name] ??= value;
+export function loadEnvFile(file: string, env: Record<string, string | undefined>): string[] {
+  const { variables, warnings } = parseEnvFile(file);
+  for (const [name, value] of variables) env[name] ??= value;
+  return warnings.map((warning) => `${file}, ${warning}`);
 }
 
 /**
@@ -59,8 +62,12 @@ export function unloadedEnvFileWarnings(folder: string, env: Environment): strin
 }
 
 function readEnvFile(file: string): [string, string][] {
+  return [...parseEnvFile(file).variables];
+}
+
+function parseEnvFile(file: string): ParsedEnv {
   try {
-    return Object.entries(parseEnv(readText(file)) as Record<string, string>);
+    return parseEnvText(readText(file));
   } catch (cause) {
     if (cause instanceof ConfigError) throw cause;
     throw new ConfigError(`cannot read the variables in ${file}: ${fileErrorReason(cause)}`, { cause });

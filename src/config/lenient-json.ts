@@ -31,13 +31,16 @@ const NUMBER = /[-+]?(?:0[xob][\da-f]+|\d[\d_]*(?:\.\d*)?(?:e[-+]?\d+)?|\.\d+)(?
 const WORD = /[a-z_*][\w.*-]*/iuy;
 const TIMEDELTA = /(?:datetime\.)?timedelta\(([^()]*)\)/uy;
 
+/** Receives a key that its dict already has, and the key's offset in the text. */
+type OnDuplicate = (name: string, at: number) => void;
+
 /** Parses `text` leniently. Returns undefined if it is invalid or ambiguous. */
-export function parseLenientJson(text: string): unknown {
+export function parseLenientJson(text: string, onDuplicate?: OnDuplicate): unknown {
   // If the text starts like `{\"a\": 1}`, its quotes were escaped for a shell, but no shell removed the backslashes.
   // Remove them here.
   const plain = /^\s*[[{]\s*\\"/u.test(text) ? text.replaceAll('\\"', '"') : text;
   try {
-    return new Reader(plain).all();
+    return new Reader(plain, onDuplicate).all();
   } catch {
     // The text is invalid. Or it is nested so deeply that the recursive parser overflowed the stack, which is treated
     // the same way.
@@ -47,9 +50,11 @@ export function parseLenientJson(text: string): unknown {
 
 class Reader {
   readonly #text: string;
+  readonly #onDuplicate: OnDuplicate | undefined;
   #position = 0;
 
-  constructor(text: string) {
+  constructor(text: string, onDuplicate?: OnDuplicate) {
+    this.#onDuplicate = onDuplicate;
     this.#text = text;
   }
 
@@ -148,13 +153,14 @@ class Reader {
   }
 
   #dict(): unknown {
-    const entries: [string, unknown][] = [];
+    const entries = new Map<string, unknown>();
     this.#position += 1;
     while (this.#peek() !== '}') {
       const name = Object.hasOwn(QUOTES, this.#peek()) ? this.#string() : this.#consume(WORD)?.[0];
       if (name === undefined || this.#peek() !== ':') return this.#fail();
       this.#position += 1;
-      entries.push([name, this.#value()]);
+      if (entries.has(name)) this.#onDuplicate?.(name, this.#position);
+      entries.set(name, this.#value());
       this.#comma('}');
     }
     this.#position += 1;

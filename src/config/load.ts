@@ -7,6 +7,7 @@ import { statSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { extname, isAbsolute, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { types } from 'node:util';
 import type { ScalarTag, Tags, YAMLParseError } from 'yaml';
 import { ConfigError } from '../errors.ts';
 import { yaml } from '../util/packages.cjs';
@@ -75,9 +76,18 @@ export function loadSettings(source: unknown, options: LoadOptions = {}): Readon
   }
   const settings = Object.entries(found);
   const read = Object.fromEntries(namespace === '' ? settings.filter(isSetting) : inNamespace(settings, namespace));
+  if (Object.keys(read).length === 0 && [found, property(found, 'default')].some(hidesSettings))
+    throw new ConfigError(
+      `the settings${isPath ? ` in ${String(source)}` : ''} must be a plain object, not a function, promise, Map or list`,
+    );
   if (namespace !== '') fromNamespace.add(read);
   if (isPath) sources.set(read, { name: String(source), warnings });
   return read;
+}
+
+/** Returns true for a value whose content is not in its properties, so that it would look like empty settings. */
+function hidesSettings(value: unknown): boolean {
+  return typeof value === 'function' || Array.isArray(value) || types.isPromise(value) || types.isMap(value);
 }
 
 /**
@@ -201,7 +211,7 @@ function parseJson(text: string, warnings: string[]): unknown {
   try {
     value = JSON.parse(text);
   } catch (cause) {
-    const written = parseLenientJson(text);
+    const written = parseLenientJson(text, (name, at) => warnings.push(duplicateKey(text, at, JSON.stringify(name))));
     if (written !== undefined) return written;
     const { message } = cause as SyntaxError;
     const [, excerpt = ''] = /"(.*)"(?:\.{3})? is not valid JSON$/su.exec(message) ?? [];
@@ -224,6 +234,10 @@ function lineAt(text: string, at: number): number {
   return text.slice(0, at).split('\n').length;
 }
 
+function duplicateKey(text: string, at: number, name: string): string {
+  return `line ${lineAt(text, at)}: ${name} is a duplicate key; this value is used`;
+}
+
 /** Returns a warning for each duplicate key in a JSON object, because `JSON.parse` silently keeps the last value. */
 function duplicateKeyWarnings(json: string): string[] {
   const repeated: string[] = [];
@@ -234,8 +248,7 @@ function duplicateKeyWarnings(json: string): string[] {
     else if (colon !== undefined) {
       const name = token.slice(0, -colon.length);
       const names = open.at(-1);
-      if (names?.has(name) === true)
-        repeated.push(`line ${lineAt(json, index)}: ${name} is a duplicate key; this value is used`);
+      if (names?.has(name) === true) repeated.push(duplicateKey(json, index, name));
       names?.add(name);
     }
   }

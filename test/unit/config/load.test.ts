@@ -17,6 +17,8 @@ beforeAll(() => {
     'latin-1.yaml': Buffer.from('task_acks_late: true\ntask_default_queue: grüße\n', 'latin1'),
     'words.yml': 'task_acks_late: yes\ntask_ignore_result: Off\ntask_default_queue: "on"\n',
     'settings.toml': 'task_acks_late = true',
+    'twice-lenient.json': '{ timezone: "UTC",\n timezone: "CET" }',
+    'factory.cjs': 'exports.default = () => ({ timezone: "UTC" });',
     '.env': 'CELERY_TASK_ACKS_LATE=1',
     'settings.conf': 'task_acks_late = true',
     'plain.json': '\uFEFF{ "task_acks_late": true, "resultExpires": 5 }',
@@ -128,6 +130,7 @@ describe('the settings loader', () => {
     ['list.json', 'the settings in list.json must be an object, not a list'],
     ['celeryconfig.py', 'is Python, which celeriac does not run'],
     ['settings.toml', 'is TOML, which celeriac does not read'],
+    ['./factory.cjs', 'must be a plain object'],
     ['./.env', 'give it to celeriac --env-file'],
     ['settings.conf', 'is not a settings file: celeriac reads JSON, YAML'],
     ['unmarked.json', 'unmarked.json, line 1: this is not valid UTF-8; save the file as UTF-8'],
@@ -150,4 +153,10 @@ describe('the settings loader', () => {
       ],
     });
   });
+});
+
+test('a duplicate key gives a warning in JSON that needs the lenient parser', () => {
+  expect(sourceOf(loadSettings('./twice-lenient.json', { cwd }))?.warnings).toEqual([
+    'line 2: "timezone" is a duplicate key; this value is used',
+  ]);
 });

@@ -1,0 +1,44 @@
+import { expect, test } from '@jest/globals';
+import { parseEnvText } from '../../../src/config/env-syntax.ts';
+
+function parse(line: string): unknown[] {
+  const { variables, warnings } = parseEnvText(`FIRST=1\n${line}\nLAST="2"`);
+  const { FIRST, LAST, ...others } = Object.fromEntries(variables);
+  expect([FIRST, LAST]).toEqual(['1', '2']);
+  return [others, ...warnings];
+}
+
+test.each(['', '  ', '\t', '\u00A0', '  # a comment', '\t# A=1', "# it's"])('the line %j is skipped', (line) => {
+  expect(parse(line)).toEqual([{}]);
+});
+
+test.each([
+  ['\tA = b c ', 'b c'],
+  ['export  A=b=c', 'b=c'],
+  ['set A=b', 'b'],
+  ['$env:A = "b"', 'b'],
+  ['A: redis://h?x=1', 'redis://h?x=1'],
+  ['\uFEFFA=b', 'b'],
+  ['A=', ''],
+  ['A=  ', ''],
+  ['A=b # "c"', 'b'],
+  ['A="b#c" # "d"', 'b#c'],
+  ['A="b\\nc"', 'b\nc'],
+  ["A='b\\nc'", 'b\\nc'],
+  ['A=`b"c`', 'b"c'],
+  ['A="b\n  \n # c\nD=e"', 'b\n  \n # c\nD=e'],
+  ['A="C:\\dir\\"', 'C:\\dir\\'],
+  ['A="{\\"b\\": 1}"', '{"b": 1}'],
+])('%j assigns %j', (line, A) => {
+  expect(parse(line)).toEqual([{ A }]);
+});
+
+test.each([
+  ['[section]', {}, 'is ignored'],
+  ['A secret', {}, 'is ignored'],
+  ['A=b#secret', { A: 'b' }, 'ends at "#"'],
+  ['A="secret', { A: '"secret' }, 'no closing quote'],
+  ['A="b" secret', { A: 'b' }, 'second quote'],
+])('%j gives a warning with its line number and without its value', (line, variables, warning) => {
+  expect(parse(line)).toEqual([variables, expect.stringMatching(`^(?!.*secret)line 2.*${warning}`)]);
+});
