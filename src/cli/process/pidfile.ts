@@ -4,7 +4,7 @@
  *
  * Differs from Celery: a process that cannot be signaled (EPERM) is considered alive, not dead.
  */
-import { linkSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { linkSync, readFileSync, readlinkSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { fileErrorReason } from '../../util/system/file-errors.ts';
 import { resolveSymlinks, isSpecial } from '../../util/system/replace-file.ts';
@@ -100,7 +100,20 @@ function readPid(path: string): number | 'broken' | null {
   return digits === undefined || Number(digits) === 0 ? 'broken' : Number(digits);
 }
 
+/** On Linux, threads and processes share one range of ids, and `kill` accepts both. Only a process writes a pidfile. */
+function isThread(id: number): boolean {
+  try {
+    // /proc shows other ids if it was mounted in another pid namespace.
+    if (readlinkSync('/proc/self') !== String(process.pid)) return false;
+    const [, owner = id] = /^Tgid:\s*(\d+)/mu.exec(readFileSync(`/proc/${id}/status`, 'latin1')) ?? [];
+    return Number(owner) !== id;
+  } catch {
+    return false;
+  }
+}
+
 function isAlive(pid: number): boolean {
+  if (isThread(pid)) return false;
   try {
     process.kill(pid, 0);
     return true;

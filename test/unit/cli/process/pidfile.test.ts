@@ -95,3 +95,11 @@ test('a pidfile in a missing directory fails with exit code 73', () => {
   );
   expect(() => assertPidfileAvailable(folder)).toThrow(expect.objectContaining({ exitCode: 73 }));
 });
+
+(process.platform === 'linux' ? test : test.skip)('a pidfile that names a thread is stale', () => {
+  const [thread] = readdirSync('/proc/self/task').filter((id) => id !== String(process.pid));
+  const path = file('thread.pid', `${String(thread)}\n`);
+  expect(thread).toBeDefined();
+  acquirePidfile(path);
+  expect(readFileSync(path, 'utf8')).toBe(`${process.pid}\n`);
+});
