@@ -43,7 +43,10 @@ export interface ShuttingDownPayload extends SignalPayload {
   readonly sig: string | null;
   /** `Warm` if running tasks may finish, or `Cold` if they are aborted. */
   readonly how: 'Warm' | 'Cold';
-  /** The exit code with which the process is going to end. */
+  /**
+   * The code that Celery reports: 1 for SIGINT and for a cold shutdown, otherwise 0. The process may end with another
+   * one: as in Celery, a cold shutdown by SIGQUIT ends with 0.
+   */
   readonly exitcode: number;
 }
 
@@ -51,7 +54,7 @@ export interface ShuttingDownPayload extends SignalPayload {
 export interface ProcessShutdownPayload extends SignalPayload {
   /** The id of the process that is ending. */
   readonly pid: number;
-  /** The exit code with which the process is going to end. */
+  /** Always 0, because only a process that stops in an orderly way sends this signal. */
   readonly exitcode: number;
 }
 

@@ -38,7 +38,8 @@ export async function emitShuttingDown(
   logger: Logger,
 ): Promise<void> {
   const how = mode === 'warm' ? 'Warm' : 'Cold';
-  const exitcode = mode === 'warm' ? 0 : 1;
+  // Celery: the arguments of _shutdown_handler in apps/worker.py, 5.7.0.
+  const exitcode = mode === 'warm' && sig !== 'SIGINT' ? 0 : 1;
   await signals.workerShuttingDown.send({ sender: instance.nodename, sig, how, exitcode }, logger);
 }
 
