@@ -3,9 +3,11 @@
  * this file to use the canvas, because it registers all signature types.
  * Counterpart: celery/canvas.py, 5.7.0.
  */
+// oxlint-disable prefer-rest-params -- see canvas/call-checks.ts
 import { InvalidSignatureError } from '../errors.ts';
 import { toWireOptions, type SendOptions } from '../tasks/options/send-options.ts';
-import type { CanvasApp } from './canvas-app.ts';
+import { checkArguments, checkOptions, rejectSurplus, USE_SET } from './call-checks.ts';
+import { isCanvasApp, type CanvasApp } from './canvas-app.ts';
 import { Chain } from './chain.ts';
 import { Chord } from './chord.ts';
 import { Group } from './group.ts';
@@ -48,7 +50,7 @@ export interface SignatureOptions extends SendOptions {
 
 /**
  * Creates a signature from a task name, or from a signature serialized by celeriac or Python. Given an existing
- * signature, it returns a copy.
+ * signature, it returns a copy with the options applied.
  *
  * @throws InvalidSignatureError
  * @example
@@ -67,14 +69,18 @@ export function signature<Accepts extends readonly unknown[] = readonly unknown[
 ): TaskSignature<Accepts, Result>;
 export function signature(task: string | SignatureLike, options?: SignatureOptions, app?: CanvasApp): Signature;
 export function signature(task: string | SignatureLike, options: SignatureOptions = {}, app?: CanvasApp): Signature {
+  // In Python, the third argument has the keyword arguments.
+  checkOptions(isCanvasApp(app) ? [task, options] : arguments, 1);
+  const { args = [], kwargs = {}, immutable, ...rest } = { ...options };
+  checkArguments(args, kwargs);
   if (typeof task !== 'string') {
     const copy = task instanceof Signature ? (task as unknown as Signature).clone() : readSignature(task, app);
     if (app !== undefined) copy.bind(app);
-    return copy;
+    const merged = args.length + Object.keys(kwargs).length > 0 ? copy.clone(args, kwargs) : copy;
+    return merged.set(immutable === undefined ? rest : { ...rest, immutable });
   }
   if (task === '') throw new InvalidSignatureError('a signature needs the name of a task');
-  const { args = [], kwargs = {}, immutable = false, ...rest } = options;
-  return new Signature({ task, args, kwargs, options: toWireOptions(rest), immutable }, app);
+  return new Signature({ task, args, kwargs, options: toWireOptions(rest), immutable: immutable ?? false }, app);
 }
 
 /**
@@ -168,11 +174,13 @@ export function chord<Each extends AnySignature, Body extends SignatureOrTask>(
   body: Body & IsSignature<Body> & TakesResult<ResultOf<Each>[], Body>,
 ): never;
 export function chord(header: unknown, body: unknown): unknown {
+  rejectSurplus(arguments, 2, USE_SET);
   return new Chord(isList(header) ? [...header] : header, asSignature(body));
 }
 
 /** Creates a single task that calls `task` once per item, passing the item as the only argument. */
 export function xmap<Of extends AnySignature>(task: Of, items: Iterable<unknown>): ItemMap<ResultOf<Of>[]> {
+  rejectSurplus(arguments, 2, USE_SET);
   return new ItemMap('xmap', task, [...items]);
 }
 
@@ -181,6 +189,7 @@ export function xstarmap<Of extends AnySignature>(
   task: Of,
   items: Iterable<readonly unknown[]>,
 ): ItemMap<ResultOf<Of>[]> {
+  rejectSurplus(arguments, 2, USE_SET);
   return new ItemMap('xstarmap', task, [...items]);
 }
 
@@ -192,6 +201,7 @@ export function chunks<Of extends AnySignature>(
   items: Iterable<readonly unknown[]>,
   size: number,
 ): Chunks<ResultOf<Of>[][]> {
+  rejectSurplus(arguments, 3, USE_SET);
   return new Chunks(task, [...items], size);
 }
 

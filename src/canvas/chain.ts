@@ -2,15 +2,17 @@
  * A chain runs tasks in sequence and passes each result to the next task.
  * Counterpart: celery/canvas.py _chain, 5.7.0. Chains are never sent in protocol 1 (`use_link`).
  */
+// oxlint-disable prefer-rest-params -- see canvas/call-checks.ts
 import { BackendError } from '../errors.ts';
 import type { ResultBase } from '../results/result-base.ts';
 import type { WireOptions } from '../tasks/options/send-options.ts';
+import { checkNames, FREEZE_OPTIONS } from './call-checks.ts';
 import type { CanvasApp } from './canvas-app.ts';
 import { Chord, earliestResult } from './chord.ts';
 import { withCallbacks } from './chord-options.ts';
 import { Group, isEmptyGroup, unrollSingle } from './group.ts';
 import { nested } from './nesting.ts';
-import { appOf, Signature, type FreezeOptions, type StampingVisitor } from './signature.ts';
+import { appOf, Signature, storesArguments, type FreezeOptions, type StampingVisitor } from './signature.ts';
 import type { Stamps } from './stamps.ts';
 import { textOrNull } from '../util/values/text-or-null.ts';
 import { listOf } from '../util/values/objects.ts';
@@ -118,7 +120,7 @@ export class Chain<in Accepts extends Args = Args, out Result = unknown> extends
     let last: ResultBase | null = null;
     for (const task of this.tasks) {
       const first = last === null;
-      const copy: Signature = first ? task.clone(args, kwargs) : task.clone();
+      const copy: Signature = first && storesArguments(task) ? task.clone(args, kwargs) : task.clone();
       const result: ResultBase = await copy.runEagerly(last === null ? [] : [await last.get()], {}, options);
       result.parent = last;
       last = result;
@@ -127,6 +129,7 @@ export class Chain<in Accepts extends Args = Args, out Result = unknown> extends
   }
 
   override freeze({ taskId, groupId, groupIndex, chord, rootId, parentId }: FreezeOptions = {}): ResultBase {
+    checkNames('freeze', arguments, FREEZE_OPTIONS);
     const given = { taskId, groupId, groupIndex, chord, rootId, parentId };
     const { results } = this.#prepare({
       ...given,
@@ -239,7 +242,7 @@ export class Chain<in Accepts extends Args = Args, out Result = unknown> extends
           steps.push(...tail);
           continue;
         }
-        if (clone) task = isFirst ? task.clone(args, kwargs) : task.clone();
+        if (clone) task = isFirst && storesArguments(task) ? task.clone(args, kwargs) : task.clone();
         else if (isFirst) task.args = [...args, ...task.args];
         if (task instanceof Chain) {
           steps.push(...(task as Chain).tasks);

@@ -2,10 +2,12 @@
  * A chord consists of a header, whose tasks run in parallel, and a body, which runs with the list of their results.
  * Counterpart: celery/canvas.py _chord, 5.7.0.
  */
+// oxlint-disable prefer-rest-params -- see canvas/call-checks.ts
 import { randomUUID } from 'node:crypto';
 import { InvalidSignatureError } from '../errors.ts';
 import type { ResultBase } from '../results/result-base.ts';
 import type { WireOptions } from '../tasks/options/send-options.ts';
+import { checkNames, FREEZE_OPTIONS, ONE_SIGNATURE, rejectSurplus } from './call-checks.ts';
 import { isCanvasApp, type CanvasApp } from './canvas-app.ts';
 import { bodyOptions, splitOptions, withCallbacks } from './chord-options.ts';
 import { Group, isEmptyGroup } from './group.ts';
@@ -125,6 +127,7 @@ export class Chord<in Accepts extends Args = Args, out Result = unknown> extends
    * result.
    */
   override freeze(options: FreezeOptions = {}): ResultBase {
+    checkNames('freeze', arguments, FREEZE_OPTIONS);
     return nested(() => {
       const { taskId, groupId, groupIndex, chord, rootId, parentId } = options;
       const { body } = this;
@@ -142,6 +145,7 @@ export class Chord<in Accepts extends Args = Args, out Result = unknown> extends
 
   /** Adds the callback to the body only, as in Celery. */
   override link<Callback extends SignatureLike>(callback: Callback): Callback {
+    rejectSurplus(arguments, 1, ONE_SIGNATURE);
     this.#bodyOrThrow().link(callback);
     return callback;
   }

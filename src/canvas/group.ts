@@ -3,10 +3,12 @@
  *
  * Differs from Celery: the tasks are published in batches, and a chord's size is stored before the first task is sent.
  */
+// oxlint-disable prefer-rest-params -- see canvas/call-checks.ts
 import { randomUUID } from 'node:crypto';
 import { GroupResult } from '../results/group-result.ts';
 import type { ResultBase } from '../results/result-base.ts';
 import type { SendOptions, WireOptions } from '../tasks/options/send-options.ts';
+import { checkNames, checkOptions, FREEZE_OPTIONS, ONE_SIGNATURE, rejectSurplus } from './call-checks.ts';
 import { latestApp, type CanvasApp } from './canvas-app.ts';
 import { nested } from './nesting.ts';
 import {
@@ -62,10 +64,12 @@ export class Group<in Accepts extends Args = Args, out Results extends Args = Ar
   }
 
   override async applyAsync(options: SendOptions = {}): Promise<GroupResult<Results>> {
+    checkOptions(arguments);
     return (await super.applyAsync(options)) as unknown as GroupResult<Results>;
   }
 
   override async apply(options: SendOptions = {}): Promise<GroupResult<Results>> {
+    checkOptions(arguments);
     return (await super.apply(options)) as unknown as GroupResult<Results>;
   }
 
@@ -107,6 +111,7 @@ export class Group<in Accepts extends Args = Args, out Results extends Args = Ar
   }
 
   override freeze(options: FreezeOptions = {}): GroupResult {
+    checkNames('freeze', arguments, FREEZE_OPTIONS);
     return nested(() => {
       const { groupId, groupIndex, chord, rootId, parentId } = options;
       const own = this.options;
@@ -134,6 +139,7 @@ export class Group<in Accepts extends Args = Args, out Results extends Args = Ar
    * group.link.
    */
   override link<Callback extends SignatureLike>(callback: Callback): Callback {
+    rejectSurplus(arguments, 1, ONE_SIGNATURE);
     this.tasks[0]?.link(asSignature(callback, this.app).clone().set({ immutable: true }));
     return callback;
   }

@@ -6,6 +6,7 @@
  * `args` is replaced, never modified in place. Each signature owns its `kwargs` and `options`, but `options.chord` may
  * be shared: all tasks of a header refer to the same body, which is frozen once.
  */
+// oxlint-disable prefer-rest-params -- see canvas/call-checks.ts
 import { randomUUID } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import { InvalidSignatureError } from '../errors.ts';
@@ -18,6 +19,14 @@ import type { ResultBase, ResultOrigin, ResultPorts } from '../results/result-ba
 import { findCurrentTask } from '../tasks/context/context.ts';
 import { REPLY_TO } from '../tasks/outcome/reply-to.ts';
 import { toWireOptions, type SendOptions, type WireOptions } from '../tasks/options/send-options.ts';
+import {
+  checkArguments,
+  checkNames,
+  checkOptions,
+  FREEZE_OPTIONS,
+  ONE_SIGNATURE,
+  rejectSurplus,
+} from './call-checks.ts';
 import { isCanvasApp, type CanvasApp, type CanvasPort, type TaskCall } from './canvas-app.ts';
 import { textOrNull } from '../util/values/text-or-null.ts';
 import { readLink } from './signature-errors.ts';
@@ -111,7 +120,7 @@ export class Signature<in Accepts extends Args = Args, out Result = unknown> {
   readonly task: string;
   /** The positional arguments so far. Arguments that are added later go before them. */
   args: Args;
-  /** The keyword arguments so far. Keyword arguments that are added later override them. */
+  /** The keyword arguments so far. Keyword arguments that are added later override them, unless it is immutable. */
   kwargs: Record<string, unknown>;
   /** The send options, with Celery's snake_case names. */
   options: WireOptions;
@@ -182,12 +191,16 @@ export class Signature<in Accepts extends Args = Args, out Result = unknown> {
    * task's `applyAsync`.
    */
   async applyAsync(options: SendOptions = {}): Promise<ResultBase<Result>> {
+    checkOptions(arguments);
+    checkArguments(options.args, options.kwargs);
     const { args = [], kwargs = {}, ...rest } = options;
     return (await this.dispatch(args, kwargs, toWireOptions(rest))) as ResultBase<Result>;
   }
 
   /** Runs the task immediately in this process, like a task's `apply`. */
   async apply(options: SendOptions = {}): Promise<ResultBase<Result>> {
+    checkOptions(arguments);
+    checkArguments(options.args, options.kwargs);
     const { args = [], kwargs = {}, ...rest } = options;
     return (await this.runEagerly(args, kwargs, toWireOptions(rest))) as ResultBase<Result>;
   }
@@ -213,12 +226,16 @@ export class Signature<in Accepts extends Args = Args, out Result = unknown> {
     this: Signature<Accepts, Own>,
     next: Next & TakesResult<Own, Next>,
   ): EndingAs<Next, Accepts> {
+    rejectSurplus(arguments, 1, ONE_SIGNATURE);
     const piped = constructs.pipe(this as unknown as Signature, asSignature(next, this.app));
     return piped as unknown as EndingAs<Next, Accepts>;
   }
 
   /** Returns a copy with `args` prepended and with `kwargs` and `options` merged in. Celery: clone, partial. */
   clone(args: Args = [], kwargs: Kwargs = {}, options: WireOptions = {}): this {
+    checkArguments(args, kwargs);
+    if (!storesArguments(this))
+      rejectSurplus([args, kwargs], 0, 'a chain or group stores no arguments: pass them to delay() or applyAsync()');
     return nested(() => {
       const [ownArgs, ownKwargs, ownOptions] = this.merged(args, kwargs, options);
       return this.rebuilt(ownArgs, ownKwargs, copyOptions(ownOptions)) as unknown as this;
@@ -242,6 +259,7 @@ export class Signature<in Accepts extends Args = Args, out Result = unknown> {
     readonly kwargs?: Kwargs;
     readonly options?: Omit<SendOptions, 'args' | 'kwargs'>;
   }): this {
+    checkNames('replace', arguments, ['args', 'kwargs', 'options']);
     const copy = this.clone();
     if (parts.args !== undefined) copy.args = [...parts.args];
     if (parts.kwargs !== undefined) copy.kwargs = { ...parts.kwargs };
@@ -251,6 +269,7 @@ export class Signature<in Accepts extends Args = Args, out Result = unknown> {
 
   /** Sets send options: `add.s(2, 2).set({ queue: 'q', countdown: 10 })`. */
   set(options: Omit<SendOptions, 'args' | 'kwargs'> & { readonly immutable?: boolean }): this {
+    checkOptions(arguments, 0, 'set() takes one object, such as { countdown: 10 }');
     const { immutable, ...rest } = options;
     if ('args' in rest || 'kwargs' in rest)
       throw new TypeError('set() changes options; to change arguments, use replace({ args, kwargs })');
@@ -266,6 +285,7 @@ export class Signature<in Accepts extends Args = Args, out Result = unknown> {
 
   /** Adds a callback that runs with the task's result. @returns the callback, as in Celery. */
   link<Callback extends SignatureLike>(callback: Callback): Callback {
+    rejectSurplus(arguments, 1, ONE_SIGNATURE);
     return this.addOption('link', callback);
   }
 
@@ -275,12 +295,14 @@ export class Signature<in Accepts extends Args = Args, out Result = unknown> {
    * @returns the errback, as in Celery.
    */
   linkError<Errback extends SignatureLike>(errback: Errback): Errback {
+    rejectSurplus(arguments, 1, ONE_SIGNATURE);
     this.addErrback(errback);
     return errback;
   }
 
   /** Like `linkError`, but returns this signature for chaining. */
   onError(errback: SignatureLike): this {
+    rejectSurplus(arguments, 1, ONE_SIGNATURE);
     this.addErrback(errback);
     return this;
   }
@@ -290,6 +312,7 @@ export class Signature<in Accepts extends Args = Args, out Result = unknown> {
    * id is kept, and every send of a frozen signature uses the same ids.
    */
   freeze(options: FreezeOptions = {}): ResultBase {
+    checkNames('freeze', arguments, FREEZE_OPTIONS);
     const own = this.options;
     const { taskId, groupId, groupIndex, chord, rootId, parentId } = options;
     const id = textOrNull(own['task_id']) ?? (taskId || randomUUID());
@@ -312,6 +335,7 @@ export class Signature<in Accepts extends Args = Args, out Result = unknown> {
   stamp(stamps: StampingVisitor | Stamps, options: StampOptions = {}): this {
     const given: unknown = stamps;
     if (!isObjectNotArray(given)) throw new TypeError("stamp() takes stamps by name, such as { customer: 'c1' }");
+    checkNames('stamp', arguments, ['append'], 1);
     const isVisitor = 'onSignature' in stamps && typeof stamps['onSignature'] === 'function';
     if (isVisitor) this.stampWith(stamps as StampingVisitor, {}, options.append ?? false);
     else this.stampWith(null, stamps as Stamps, options.append ?? false);
@@ -494,6 +518,11 @@ export class Signature<in Accepts extends Args = Args, out Result = unknown> {
   protected collectStamps(visitorStamps: Stamps | null, append: boolean, given: Stamps): Stamps {
     return withOwnStamps(this.options, mergedStamps(given, visitorStamps, append), append);
   }
+}
+
+/** Returns false for a chain or group, whose copy has no arguments of its own, as in Celery. */
+export function storesArguments({ subtaskType }: Pick<Signature, 'subtaskType'>): boolean {
+  return subtaskType !== 'chain' && subtaskType !== 'group';
 }
 
 /** Returns the app of the first signature that has one. */

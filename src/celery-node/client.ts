@@ -1,7 +1,9 @@
 /**
  * A client with celery-node's API for sending tasks. Counterpart: app/client.js and app/task.js of celery-node 0.5.9.
  */
+// oxlint-disable prefer-rest-params -- see canvas/call-checks.ts
 import { randomUUID } from 'node:crypto';
+import { checkOptions } from '../canvas/call-checks.ts';
 import type { SendOptions } from '../client/send.ts';
 import type { Settings } from '../config/config.ts';
 import { Base } from './base.ts';
@@ -31,19 +33,24 @@ export class Client extends Base {
     taskName: string,
     args: readonly unknown[] = [],
     kwargs: object = {},
-    taskId: string = randomUUID(),
+    taskId?: string,
     options: TaskOptions = {},
   ): AsyncResult {
+    const given: SendOptions = { ...options };
+    checkOptions(arguments, 4, 'the options are one object, such as { countdown: 10 }');
+    if (given.args !== undefined || given.kwargs !== undefined)
+      throw new TypeError('args and kwargs are not options here: pass them before the options');
     const { app, conf } = this;
+    const id = taskId ?? given.taskId ?? randomUUID();
     const published = app.sendTask(taskName, {
-      queue: conf.CELERY_QUEUE,
-      ...options,
+      ...given,
+      queue: given.queue ?? conf.CELERY_QUEUE,
       args,
       kwargs: kwargs as Readonly<Record<string, unknown>>,
-      taskId,
+      taskId: id,
     });
-    published.catch((error: unknown) => app.logger.error(`Task ${taskName}[${taskId}] could not be sent`, { error }));
-    return new AsyncResult(taskId, () => app.backend(), published);
+    published.catch((error: unknown) => app.logger.error(`Task ${taskName}[${id}] could not be sent`, { error }));
+    return new AsyncResult(id, () => app.backend(), published);
   }
 
   /** Returns the result object of a task that was already sent by any client. */
@@ -79,6 +86,6 @@ export class Task {
   applyAsync(args?: readonly unknown[] | null, kwargs?: object | null, options: TaskOptions = {}): AsyncResult {
     if (args && !Array.isArray(args)) throw new Error('args is not array');
     if (kwargs && typeof kwargs !== 'object') throw new Error('kwargs is not object');
-    return this.client.sendTask(this.name, args ?? [], kwargs ?? {}, randomUUID(), options);
+    return this.client.sendTask(this.name, args ?? [], kwargs ?? {}, undefined, options);
   }
 }

@@ -3,6 +3,7 @@
  * connections on first use.
  * Counterpart: celery/app/base.py Celery, 5.6.3.
  */
+// oxlint-disable prefer-rest-params -- see canvas/call-checks.ts
 import { openBackend } from '../backend/open.ts';
 import type { Backend } from '../backend/backend.ts';
 import { DeadLetters } from '../broker/admin/dead-letters.ts';
@@ -31,6 +32,7 @@ import type { AnyKwargs } from '../tasks/options/typing.ts';
 import { LamportClock } from '../util/values/lamport-clock.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
 import { CommandRegistry } from './control/registry.ts';
+import { checkOptions } from '../canvas/call-checks.ts';
 import type { CanvasPort, TaskCall } from '../canvas/canvas-app.ts';
 import { signature, type SignatureOptions } from '../canvas/canvas.ts';
 import type { Signature, SignatureLike, TaskSignature } from '../canvas/signature.ts';
@@ -223,6 +225,7 @@ export abstract class CoreApp {
    * `task_always_eager`.
    */
   async sendTask<Result = unknown>(name: string, options: SendOptions = {}): Promise<AsyncResult<Result>> {
+    checkOptions(arguments, 1);
     if (typeof name !== 'string' || name === '')
       throw new TypeError('sendTask() needs the name of a task, such as "tasks.add"');
     if (this.config.taskAlwaysEager) {
@@ -245,6 +248,7 @@ export abstract class CoreApp {
     options?: SendOptions,
   ): RemoteTask<Args, Result, Kwargs>;
   remote(name: string, options: SendOptions = {}): RemoteTask {
+    checkOptions(arguments, 1);
     return new RemoteTask(name, this, options);
   }
 
@@ -297,6 +301,7 @@ export abstract class CoreApp {
   signature(task: string, options?: SignatureOptions): TaskSignature;
   signature(task: SignatureLike): Signature;
   signature(task: string | SignatureLike, options: SignatureOptions = {}): Signature {
+    checkOptions(arguments, 1);
     return signature(task, options, this);
   }
 

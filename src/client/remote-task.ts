@@ -2,6 +2,8 @@
  * A typed handle for a task that is defined elsewhere: `app.remote<[path: string], number>('images.resize')`. Not in
  * Celery.
  */
+// oxlint-disable prefer-rest-params -- see canvas/call-checks.ts
+import { checkOptions, withoutUndefined } from '../canvas/call-checks.ts';
 import { signature, type SignatureOptions } from '../canvas/canvas.ts';
 import type { CanvasApp } from '../canvas/canvas-app.ts';
 import type { TaskSignature } from '../canvas/signature.ts';
@@ -62,8 +64,9 @@ export class RemoteTask<
    *
    * @throws TypeError if an option is unknown; ConfigError or EncodeError if the task cannot be sent.
    */
-  applyAsync(options: ApplyOptions<Args, Kwargs> = {}): Promise<AsyncResult<Result>> {
-    return this.#app.sendTask<Result>(this.name, { ...this.#options, ...options });
+  async applyAsync(options: ApplyOptions<Args, Kwargs> = {}): Promise<AsyncResult<Result>> {
+    checkOptions(arguments);
+    return this.#app.sendTask<Result>(this.name, { ...this.#options, ...withoutUndefined(options) });
   }
 
   /** Creates a signature with these arguments. In a chain, the previous task's result is prepended to them. */
@@ -78,10 +81,11 @@ export class RemoteTask<
 
   /** Creates a signature with positional arguments, keyword arguments and call options. */
   signature(options: TaskSignatureOptions<Args, Kwargs> = {}): TaskSignature<readonly unknown[], Result> {
+    checkOptions(arguments);
     return this.#signature<readonly unknown[]>(options);
   }
 
   #signature<Missing extends readonly unknown[]>(options: SignatureOptions): TaskSignature<Missing, Result> {
-    return signature<Missing, Result>(this.name, { ...this.#options, ...options }, this.#app);
+    return signature<Missing, Result>(this.name, { ...this.#options, ...withoutUndefined(options) }, this.#app);
   }
 }

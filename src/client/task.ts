@@ -3,7 +3,9 @@
  * execution.
  * Counterpart: the sending side of Task in celery/app/task.py, 5.6.3.
  */
+// oxlint-disable prefer-rest-params -- see canvas/call-checks.ts
 import { randomUUID } from 'node:crypto';
+import { checkArguments, checkOptions, rejectSurplus, USE_SET, withoutUndefined } from '../canvas/call-checks.ts';
 import type { CanvasApp } from '../canvas/canvas-app.ts';
 import { chunks, signature, xmap, xstarmap, type SignatureOptions } from '../canvas/canvas.ts';
 import type { Chunks, ItemMap } from '../canvas/maps.ts';
@@ -93,10 +95,8 @@ export class Task<
   }
 
   /** Sends the task with these arguments. Resolves when Redis has the message. */
-  delay(...args: Args): Promise<AsyncResult<Result>> {
-    if (this.definition.kind === 'schema' && isPlainObject(args[0]))
-      return this.applyAsync({ kwargs: args[0] as Kwargs });
-    return this.applyAsync({ args });
+  async delay(...args: Args): Promise<AsyncResult<Result>> {
+    return this.applyAsync(this.#callOf(args) as ApplyOptions<Args, Kwargs>);
   }
 
   /**
@@ -108,9 +108,7 @@ export class Task<
    * unreachable.
    */
   async applyAsync(options: ApplyOptions<Args, Kwargs> = {}): Promise<AsyncResult<Result>> {
-    // Users who port Python's `apply_async((2, 2))` often pass the arguments as an array instead of `{ args: [2, 2] }`.
-    // `rejectUnknownOptions` throws an error for that.
-    if (Array.isArray(options)) rejectUnknownOptions(options);
+    checkOptions(arguments);
     const { definition } = this;
     // Check that the arguments fit the handler's parameters, so that a wrong call throws here instead of failing on a
     // worker. Celery does the same (Task.typing, __header__).
@@ -119,6 +117,7 @@ export class Task<
     }
     const { taskAlwaysEager, taskSerializer } = this.#ports.runtime.app.config;
     if (!taskAlwaysEager) return (await this.#ports.send(definition, options)) as AsyncResult<Result>;
+    checkEagerOptions(options);
     const serializer = options.serializer ?? definition.options.serializer ?? taskSerializer;
     const sent = roundTripArguments((options.args ?? []) as unknown[], options.kwargs ?? {}, serializer);
     return (await this.#ports.applyEagerly(definition, { ...options, ...sent })) as EagerResult<Result>;
@@ -129,6 +128,8 @@ export class Task<
    * option (default: `task_eager_propagates`), the call rejects with the task's error, even if it is a Retry.
    */
   async apply(options: EagerApplyOptions<Args, Kwargs> = {}): Promise<EagerResult<Result>> {
+    checkOptions(arguments);
+    checkEagerOptions(options);
     return (await this.#ports.applyEagerly(this.definition, options)) as EagerResult<Result>;
   }
 
@@ -147,28 +148,41 @@ export class Task<
 
   /** Creates a signature with options: `add.signature({ args: [2, 2], countdown: 10 })`. */
   signature(options: TaskSignatureOptions<Args, Kwargs> = {}): TaskSignature<readonly unknown[], Result> {
+    checkOptions(arguments);
     return signature<readonly unknown[], Result>(this.name, options, this.#ports.runtime.app);
   }
 
-  /** Creates a signature. A task with a schema takes a single object, which is sent as keyword arguments. */
-  #signature<Missing extends readonly unknown[]>(args: readonly unknown[]): TaskSignature<Missing, Result> {
+  /** A task with a schema takes a single object, which is sent as keyword arguments. */
+  #callOf(args: readonly unknown[]): Pick<SendOptions, 'args' | 'kwargs'> {
     const [only] = args;
-    const parts = this.definition.kind === 'schema' && isPlainObject(only) ? { kwargs: only } : { args };
-    return signature<Missing, Result>(this.name, parts, this.#ports.runtime.app);
+    if (this.definition.kind !== 'schema' || !isPlainObject(only)) return { args };
+    rejectSurplus(
+      args,
+      1,
+      'a task with a schema takes one object; to add options, use applyAsync({ kwargs, countdown })',
+    );
+    return { kwargs: only };
+  }
+
+  #signature<Missing extends readonly unknown[]>(args: readonly unknown[]): TaskSignature<Missing, Result> {
+    return signature<Missing, Result>(this.name, this.#callOf(args), this.#ports.runtime.app);
   }
 
   /** Creates a signature that calls the task once per item, sequentially within a single task. */
   map(items: Iterable<unknown>): ItemMap<Result[]> {
+    rejectSurplus(arguments, 1, USE_SET);
     return xmap(this.signature(), items);
   }
 
   /** Creates a signature that calls the task once per argument list, sequentially within a single task. */
   starmap(items: Iterable<Args>): ItemMap<Result[]> {
+    rejectSurplus(arguments, 1, USE_SET);
     return xstarmap(this.signature(), items);
   }
 
   /** Creates a signature that calls the task once per argument list, split into tasks of `size` calls each. */
   chunks(items: Iterable<Args>, size: number): Chunks<Result[][]> {
+    rejectSurplus(arguments, 2, USE_SET);
     return chunks(this.signature(), items, size);
   }
 
@@ -190,6 +204,12 @@ export class Task<
 export interface ClientTask extends TaskKind {
   /** The resulting task type. */
   readonly type: Task<KindArgs<this>, this['result'], KindKwargs<this>>;
+}
+
+/** An eager call does not reach the sender, which makes these checks for other calls. */
+function checkEagerOptions({ throw: _, ...options }: EagerOptions): void {
+  rejectUnknownOptions(withoutUndefined(options));
+  checkArguments(options.args, options.kwargs);
 }
 
 interface Call {

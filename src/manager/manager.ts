@@ -6,6 +6,8 @@
  * Each operation orders its steps so that a crash after any step is safe. A job is stored before its message is sent.
  * Resuming a job creates a new job, whose id is stored on the old job before the new one is sent.
  */
+// oxlint-disable prefer-rest-params -- see canvas/call-checks.ts
+import { checkOptions } from '../canvas/call-checks.ts';
 import type { Backend } from '../backend/backend.ts';
 import { brokerSettings } from '../broker/base/settings.ts';
 import type { Celeriac } from '../app/app.ts';
@@ -112,6 +114,7 @@ export class JobManager {
    * @throws JobConflictError if a job with this id already exists.
    */
   async createJob(taskName: string, options: CreateJobOptions = {}): Promise<string> {
+    checkOptions(arguments, 1);
     const { store, sender, reader } = await this.#open();
     return createJob({ app: this.app, store, sender, reader }, taskName, options);
   }
