@@ -13,6 +13,6 @@ test('failed tasks, recorded events and a paused queue of format 3 are read with
   expect(await runCheck('data/history.mjs')).toMatch(/^([1-9]\d*) of \1 items opened whole$/);
 });
 
-test('positions, revoked messages and statistics of format 4 are read without loss', async () => {
+test('task ordering records, revoked messages and statistics of format 4 are read without loss', async () => {
   expect(await runCheck('data/order.mjs')).toMatch(/^([1-9]\d*) of \1 items opened whole$/);
 });

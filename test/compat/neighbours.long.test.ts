@@ -70,7 +70,7 @@ withHistory.each(RELEASES)(
       await Promise.all([deployment.start(commit, '-c', '3'), deployment.start('current', '-c', '3')]);
     });
 
-    test('both workers count parts of the same chords, and each body runs once', async () => {
+    test('an old and a current worker count header results of the same chords, and each body runs once', async () => {
       const names = Array.from({ length: 30 }, (_, index) => `chord ${index}`);
       const sent = await Promise.all(
         names.map((name) =>
@@ -91,7 +91,7 @@ withHistory.each(RELEASES)(
       expect(deployment.runs()).toEqual(Object.fromEntries(names.map((name) => [name, 1])));
     });
 
-    test('chords that a task on either worker sends are completed', async () => {
+    test('chords that a task on the old or the current worker sends are completed', async () => {
       const names = Array.from({ length: 12 }, (_, index) => `composed ${index}`);
       const composing = names.map((name) => deployment.app.sendTask('composes', { args: [deployment.marks, name] }));
       for (const sent of await Promise.all(composing)) {

@@ -48,7 +48,7 @@ const missing = await whyNotReleased(WITH_UNIQUE[0]);
   describe.each([
     ['old', 'new'],
     ['new', 'old'],
-  ])('the holder is on the %s worker, its duplicates are on the %s one', (here, there) => {
+  ])('a unique task is on the %s worker, and its duplicates are on the %s one', (here, there) => {
     test.each([
       ['unique.skip', 0, [1, 'duplicate', 'duplicate']],
       ['unique.join', 2, [1, 1, 1]],

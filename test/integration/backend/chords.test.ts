@@ -47,7 +47,7 @@ describe("a chord's header results (parts)", () => {
     expect([await redis.command('GET', key('.c')), await lifetime(redis, key('.c'))]).toEqual(['done', 300]);
   });
 
-  test("a part that arrives before the chord's size is set still counts", async () => {
+  test("a header result that arrives before the chord's size is set still counts toward completing the chord", async () => {
     const { chords } = testBackend(url).backend;
     expect(await chords.add(part(0, 1), 'one')).toBe('counted');
     await chords.setSize('g', 2);
@@ -63,7 +63,7 @@ describe("a chord's header results (parts)", () => {
     expect(await chords.add(part(0, 1, { taskId: 'added' }), 'two')).toBe('complete');
   });
 
-  test('a redelivered part counts once and keeps its first result', async () => {
+  test('a redelivered header task is counted once, and its first result is kept', async () => {
     const { chords } = testBackend(url).backend;
     await chords.setSize('g', 2);
     await chords.add(part(0, 'first'), 'one');
@@ -150,7 +150,7 @@ describe("the lock for sending a complete chord's body", () => {
   });
 
   test.each(['celeriac:chord:g', key('.c')])(
-    "a redelivered part takes over the lock when a dead owner's key %s expires",
+    "a redelivered header task takes over the lock when a dead owner's key %s expires",
     async (claim) => {
       const { chords } = testBackend(url, { settings: { celeriacLeaseSeconds: 600 } }).backend;
       await chords.setSize('g', 1);
@@ -188,7 +188,7 @@ describe("the lock for sending a complete chord's body", () => {
     expect(await chords.add(part(0, 1), 'two')).toBe('complete');
   });
 
-  test('a redelivered part does not complete a failed chord again', async () => {
+  test('a redelivered header task does not complete a failed chord again', async () => {
     const { chords } = testBackend(url, { settings: { resultExpires: 5000 } }).backend;
     await chords.setSize('g', 1);
     await chords.add(part(0, null, failed), 'one');
@@ -201,18 +201,21 @@ describe("the lock for sending a complete chord's body", () => {
 });
 
 describe('a chord that is sent again under the same id', () => {
-  test.each(['sent', 'failed'] as const)('counting restarts after the first run ended as "%s"', async (how) => {
-    const { chords } = testBackend(url).backend;
-    for (const run of ['first', 'second']) {
-      await chords.setSize('g', 2);
-      expect(await chords.add(part(0, run), `${run} one`)).toBe('counted');
-      expect(await chords.add(part(1, run), `${run} two`)).toBe('complete');
-      expect((await chords.read('g')).map(({ result }) => result)).toEqual([run, run]);
-      await chords.end('g', `${run} two`, how);
-    }
-  });
+  test.each(['sent', 'failed'] as const)(
+    'header results are counted from zero after the first run ended as "%s"',
+    async (how) => {
+      const { chords } = testBackend(url).backend;
+      for (const run of ['first', 'second']) {
+        await chords.setSize('g', 2);
+        expect(await chords.add(part(0, run), `${run} one`)).toBe('counted');
+        expect(await chords.add(part(1, run), `${run} two`)).toBe('complete');
+        expect((await chords.read('g')).map(({ result }) => result)).toEqual([run, run]);
+        await chords.end('g', `${run} two`, how);
+      }
+    },
+  );
 
-  test('counting restarts after a Python worker failed the chord and left its parts behind', async () => {
+  test('header results are counted from zero after a Python worker failed the chord and left its parts behind', async () => {
     const { chords } = testBackend(url).backend;
     // Celery 5.7 deletes only the size. Its lock remains for a few seconds.
     await redis.command('SET', key('.c'), 'token');
@@ -225,7 +228,7 @@ describe('a chord that is sent again under the same id', () => {
   });
 
   test.each(['sent', 'failed'] as const)(
-    'counting restarts after the outcome "%s" when a Python client sets the size late',
+    'header results are counted from zero after the outcome "%s" when a Python client sets the size late',
     async (how) => {
       const { chords } = testBackend(url).backend;
       for (const run of ['first', 'second']) {
@@ -240,7 +243,7 @@ describe('a chord that is sent again under the same id', () => {
     },
   );
 
-  test('counting restarts even if the sender leaves the previous run\'s "done" marker', async () => {
+  test('header results are counted from zero even if the sender leaves the previous run\'s "done" marker', async () => {
     const { chords } = testBackend(url).backend;
     await redis.command('SET', key('.c'), 'done');
     await redis.command('SET', key('.s'), 1);
@@ -249,20 +252,23 @@ describe('a chord that is sent again under the same id', () => {
 });
 
 describe("a task id that appears twice in a chord's header", () => {
-  test.each([true, false])('each index counts once, even when redelivered (ordered: %s)', async (chordOrdered) => {
-    const { chords } = testBackend(url, { chordOrdered }).backend;
-    await chords.setSize('g', 3);
-    const twin = { taskId: 'twin' };
-    for (const [index, token] of [
-      [0, 'one'],
-      [0, 'one again'],
-      [2, 'two'],
-      [2, 'two again'],
-    ] as const)
-      expect(await chords.add(part(index, index, twin), token)).toBe('counted');
-    expect(await chords.add(part(1, 1), 'three')).toBe('complete');
-    expect((await chords.read('g')).map(({ result }) => result)).toEqual(chordOrdered ? [0, 1, 2] : [0, 2, 1]);
-  });
+  test.each([true, false])(
+    'each occurrence counts once toward completing the chord, even when redelivered (ordered: %s)',
+    async (chordOrdered) => {
+      const { chords } = testBackend(url, { chordOrdered }).backend;
+      await chords.setSize('g', 3);
+      const twin = { taskId: 'twin' };
+      for (const [index, token] of [
+        [0, 'one'],
+        [0, 'one again'],
+        [2, 'two'],
+        [2, 'two again'],
+      ] as const)
+        expect(await chords.add(part(index, index, twin), token)).toBe('counted');
+      expect(await chords.add(part(1, 1), 'three')).toBe('complete');
+      expect((await chords.read('g')).map(({ result }) => result)).toEqual(chordOrdered ? [0, 1, 2] : [0, 2, 1]);
+    },
+  );
 });
 
 describe('corrupt chord keys', () => {

@@ -18,7 +18,7 @@ async function losingReply(key: string, write: () => Promise<void>): Promise<voi
   await Promise.all([proxy.lose('reply', (command) => command.includes(key)), write()]);
 }
 
-test('a task that is added to a chord counts once even if the reply from Redis is lost', async () => {
+test('a task that is added to a chord increases its size only once, even if the reply from Redis is lost', async () => {
   const { chords } = backend;
   const add = (taskId: string): Promise<string> =>
     chords.add({ groupId: 'g', groupIndex: 0, taskId, state: 'SUCCESS', result: 1 }, taskId);

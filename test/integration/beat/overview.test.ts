@@ -150,7 +150,7 @@ test('a manager lists both beat_schedule and RedBeat entries, and warns when onl
   expect(statuses).toEqual([200, 200, 400, 200, 404]);
 });
 
-test("Python's schedule is shown, but is never overdue and never sent", async () => {
+test("a manager lists a schedule that Python's beat runs, but never marks its entries overdue or sends them", async () => {
   const celeriacPythonBeatSchedule = {
     nightly: { task: 'report', schedule: { __type__: 'crontab', minute: '0', hour: '4' } },
     often: { task: 'poll', schedule: 1 },

@@ -330,7 +330,7 @@ describe('requeueing', () => {
   });
 });
 
-describe('parking messages until their ETA', () => {
+describe('messages that wait in Redis for their ETA (parked messages)', () => {
   test('a parked message stays in unacked, with its ETA as its score', async () => {
     await redis.command('LPUSH', 'celery', envelope({}, { delivery_tag: 'later' }));
     const { channel, deliveries } = open();
@@ -416,7 +416,7 @@ describe('worker leases and recovery', () => {
     expect(await redis.command('KEYS', '*celeriac:*')).toEqual([]);
   });
 
-  test("recovery requeues a dead worker's unacked messages oldest first, and those in its inbox and aside lists", async () => {
+  test("recovery requeues a dead worker's unacked messages oldest first, and those still in its private lists", async () => {
     const dead = 'dead-instance';
     const tags = ['t0', 't1', 't2'];
     for (const [i, tag] of tags.entries()) {
@@ -479,7 +479,7 @@ describe('worker leases and recovery', () => {
     expect(deliveries.map((delivery) => delivery.field).sort()).toEqual(tags);
   });
 
-  test("parked messages are requeued when their queue's only celeriac worker dies", async () => {
+  test("messages that wait for their ETA are requeued when their queue's only celeriac worker dies", async () => {
     const dead = 'dead-instance';
     const eta = Date.now() / 1000 + 3600;
     await redis.command('HSET', 'unacked', 'later', `[${envelope({}, { delivery_tag: 'later' })}, "", "other"]`);

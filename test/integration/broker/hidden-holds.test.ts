@@ -71,7 +71,7 @@ test("fetched messages stay hidden from Python's visibility sweep until they are
   expect(channel.leaseLosses).toBe(0);
 });
 
-test('a search reports a fetched but not yet validated message as held, and skips a malformed one', async () => {
+test('a search reports a fetched but not yet validated message as taken by a worker, and skips a malformed one', async () => {
   const { channel } = await take('garbage', tagged('a', { headers: { id: 'wanted' } }));
   const places = new Places(redis, { keys, prioritySteps: DEFAULT_PRIORITY_STEPS });
   const { found } = await places.find(['wanted'], { queues: ['celery'], places: ['held'] });

@@ -53,7 +53,7 @@ const find = async (...ids: string[]): Promise<readonly Found[]> => (await place
 const deferred = async (): Promise<DeferredMessage[]> =>
   [...(await find('parked')), ...(await find('limited'))] as DeferredMessage[];
 
-test('messages are counted and found whether they are queued, arriving, held, parked, limited or dead letters', async () => {
+test('messages are counted and found whether they are queued, being fetched, unacknowledged, waiting for an ETA or a limit, or dead letters', async () => {
   await fill();
   expect(await places.count([queue, 'other'])).toEqual(
     new Map([

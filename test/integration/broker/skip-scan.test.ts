@@ -119,7 +119,7 @@ class Scenario {
 }
 
 test.each([1, 2, 3, 4, 5, 6])(
-  'all runnable messages are taken oldest first, and the rest keep their order: seed %i',
+  'a scan takes all messages that this worker can run, oldest first, and leaves the rest in order: seed %i',
   async (seed) => {
     const scenario = new Scenario(seed, false);
     for (let round = 1; round <= 80; round += 1) {
@@ -132,22 +132,25 @@ test.each([1, 2, 3, 4, 5, 6])(
   },
 );
 
-test.each([1, 2, 3])('all runnable messages are reached among identical and requeued ones: seed %i', async (seed) => {
-  const scenario = new Scenario(seed, true);
-  for (let round = 0; round < 40; round += 1) {
-    for (let changes = scenario.below(4); changes > 0; changes -= 1) await scenario.change();
-    for (let call = 0; call < 200 && scenario.runnable.length > 0; call += 1) {
-      now += 250;
-      const taken = await takeOnce(8);
-      expect(scenario.runnable).toEqual(expect.arrayContaining(taken));
-      scenario.remove(taken);
+test.each([1, 2, 3])(
+  'a scan finds all messages that this worker can run, even among identical and requeued ones: seed %i',
+  async (seed) => {
+    const scenario = new Scenario(seed, true);
+    for (let round = 0; round < 40; round += 1) {
+      for (let changes = scenario.below(4); changes > 0; changes -= 1) await scenario.change();
+      for (let call = 0; call < 200 && scenario.runnable.length > 0; call += 1) {
+        now += 250;
+        const taken = await takeOnce(8);
+        expect(scenario.runnable).toEqual(expect.arrayContaining(taken));
+        scenario.remove(taken);
+      }
+      expect(scenario.runnable).toEqual([]);
     }
-    expect(scenario.runnable).toEqual([]);
-  }
-  expect(await redis.command('LRANGE', 'celery', 0, -1)).toEqual(scenario.list.toReversed());
-});
+    expect(await redis.command('LRANGE', 'celery', 0, -1)).toEqual(scenario.list.toReversed());
+  },
+);
 
-test('after the first pass, one call finds a new task at little cost, while both ends of the list move', async () => {
+test('after one full scan of a queue, one cheap call finds a new task, even while messages are pushed and popped', async () => {
   await redis.command('LPUSH', 'celery', ...theirs(10_000));
   await takeAll();
   expect(cost.read).toBe(10_000);
@@ -175,7 +178,7 @@ test.each([
   [1, 100, 50_000],
   [3, 3, 1_200_000],
   [12, 300, 0],
-])('tasks are reached in %i list(s) behind %i messages of %i bytes', async (lists, count, bytes) => {
+])('a worker finds its own tasks in %i list(s) behind %i skipped messages of %i bytes', async (lists, count, bytes) => {
   const queues = Array.from({ length: lists }, (_, i) => `queue ${i}`);
   for (const queue of queues) await redis.command('LPUSH', queue, ...theirs(count, bytes), message('ours'));
   const first = await takeOnce(100, queues);
@@ -184,7 +187,7 @@ test.each([
   expect(cost.read).toBe(lists * count);
 });
 
-test('a list gets its turn while a long list before it is still being scanned', async () => {
+test('scanning a long queue list does not keep the worker from scanning the next list', async () => {
   const ours = message('ours');
   await redis.command('LPUSH', 'long', ...theirs(5000));
   await redis.command('LPUSH', 'short', ...theirs(30), ours);

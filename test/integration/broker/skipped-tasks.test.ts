@@ -59,7 +59,7 @@ test("a worker takes its own tasks in order, and leaves other workers' tasks unc
   expect(await redis.command('HLEN', 'unacked')).toBe(3);
 });
 
-test('a task is skipped at every priority, but only in the queues where it is listed as skipped', async () => {
+test('a worker leaves a task on its skip list queued at every priority, but only in the queues that the list names', async () => {
   const queue = (name: string): QueueDeclaration => ({
     name,
     exchange: name,

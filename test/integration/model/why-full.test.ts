@@ -49,14 +49,14 @@ test('why reports that a prefetched task that has expired will be discarded', as
   });
 });
 
-test('why reports that a task whose limit was lifted waits for a slot, not for a turn', async () => {
+test('why reports that a task whose limit was lifted waits for a worker slot, not for the limit', async () => {
   await send('second', 2, 'limited');
   expect((await world.see('second')).why.waitsFor).toMatchObject({ kind: 'limit', rate: '1/h' });
   await world.do({ do: 'lift rates' });
   expect((await world.see('second')).why.waitsFor).toEqual({ kind: 'slot' });
 });
 
-test('why reports that a task whose limit has a free permit waits for a slot', async () => {
+test('why reports that a task whose limit has spare capacity waits for a worker slot', async () => {
   await world.do({ do: 'send', label: 'third', kind: 1, key: 'a', queue: 'celery', timing: 'now', inChord: false });
   await until('it to leave its list', async () => (await world.see('third')).why.place !== 'queued');
   await until('it to wait for a slot', async () => (await world.see('third')).why.waitsFor?.kind === 'slot');

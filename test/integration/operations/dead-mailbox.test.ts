@@ -29,7 +29,7 @@ async function ping(timeout: number, destination?: string[]): Promise<string[]> 
   return [...(await fleet.request('ping', {}, destination)).keys()].sort();
 }
 
-test('requests wait for a killed worker only once, and get its replies again after it restarts', async () => {
+test('only the first remote control request waits for a killed worker, whose replies arrive again after it restarts', async () => {
   await start('alive@h');
   await until('a reply in time', async () => (await ping(0.2)).length === 1);
   expect(await ping(FOREVER)).toEqual(['alive@h']);
@@ -39,6 +39,6 @@ test('requests wait for a killed worker only once, and get its replies again aft
   expect(await ping(FOREVER, ['killed@h'])).toEqual(['killed@h']);
 });
 
-test('requests wait only once if the only worker was killed', async () => {
+test('if the only worker was killed, only the first remote control request waits for its reply', async () => {
   expect([await ping(0.05), await ping(FOREVER)]).toEqual([[], []]);
 });

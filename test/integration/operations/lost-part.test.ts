@@ -24,7 +24,7 @@ const finish = (taskId: string, groupIndex: number, state = 'SUCCESS'): Promise<
   chords.add({ groupId: 'group', groupIndex, taskId, state, result: 1 }, taskId);
 const progress = async (): Promise<unknown[]> => [await chords.size('group'), await app.asyncResult('body').state()];
 
-test("a lost chord part is counted once, and the last lost part fails the chord's body", async () => {
+test("each header task lost with its worker is counted once, and the last one fails the chord's body", async () => {
   await Promise.all([fail('a'), fail('a')]);
   await fail('a');
   expect(await progress()).toEqual([2, 'PENDING']);
@@ -33,7 +33,7 @@ test("a lost chord part is counted once, and the last lost part fails the chord'
   expect(await chordAwaiting(ports, 'b', 'group')).toBeNull();
 });
 
-test('a lost chord part is not counted again if its worker has already counted its failure', async () => {
+test("a chord's lost header task is not counted again if its worker has already counted its failure", async () => {
   await finish('a', 0, 'FAILURE');
   await fail('a');
   expect(await progress()).toEqual([2, 'PENDING']);

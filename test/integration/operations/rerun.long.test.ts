@@ -143,7 +143,7 @@ test('a rerun resets the later groups and chords of its chain to PENDING, and th
   expect(await outcome('last')).toEqual(['x', 'x']);
 });
 
-test("rerunning a failed chord part completes that part's chain, but the chord stays failed", async () => {
+test("rerunning a chord's failed header task completes that task's chain, but the chord stays failed", async () => {
   const { app, charge, echo, outcome } = await shop();
   const part = chain(charge.s('x').set({ taskId: 'first' }), echo.s().set({ taskId: 'second' }));
   const { id } = await chord([part, echo.s('y')], echo.s()).applyAsync();

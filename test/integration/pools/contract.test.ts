@@ -197,7 +197,7 @@ describe.each(POOLS)('pool %s', (title, args) => {
     expect(await run('replace')).toBe(23);
   });
 
-  test('soft limits reach the handler, hard ones end the run', async () => {
+  test('a soft time limit is signaled to the handler, and a hard time limit ends the task', async () => {
     const [told, raised, ended] = await Promise.all([run('soft'), failed('soft_raised'), failed('hard')]);
     expect([told, raised, ended]).toEqual([
       'SoftTimeLimitExceeded',

@@ -63,7 +63,7 @@ async function nothingHeld(): Promise<void> {
   expect(await redis.command('KEYS', 'celeriac:inbox:*')).toEqual([]);
 }
 
-test('an acksLate task starts before Redis confirms its claim, and is not requeued if the connection drops', async () => {
+test('an acksLate task starts before Redis confirms that the worker owns its message, and is not requeued if the connection drops', async () => {
   const claim = proxy.hold('command', calls(CLAIM));
   const result = await app.sendTask('tasks.late');
   await begun.promise;
@@ -77,7 +77,7 @@ test('an acksLate task starts before Redis confirms its claim, and is not requeu
   expect(runs).toEqual([result.id]);
 });
 
-test('an early-ack task starts only after Redis confirms its claim', async () => {
+test('an early-ack task starts only after Redis confirms that the worker owns its message', async () => {
   const claim = proxy.hold('reply', calls(CLAIM));
   const result = await app.sendTask('tasks.add');
   const answer = await claim;

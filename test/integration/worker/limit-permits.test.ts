@@ -87,7 +87,7 @@ test('a keepOrder retry with a different key does not block its old key', async 
 });
 
 test.each(['its hard time limit', 'terminate'])(
-  'a handler that keeps running after %s keeps its limit permit, but frees its worker slot',
+  'a handler that keeps running after %s still counts against its concurrency limit, but frees its worker slot',
   async (how) => {
     const timeLimit = how === 'terminate' ? {} : { timeLimit: 0.2 };
     const worker = await start(
@@ -114,7 +114,7 @@ test.each(['its hard time limit', 'terminate'])(
   },
 );
 
-test('a worker aborts a task whose limit permit was lost, and the acksLate task runs again', async () => {
+test('a worker aborts a task that has lost its slot in a concurrency limit, and the acksLate task runs again', async () => {
   await start((app) => {
     for (const [name, options] of [
       ['limited', { limits: { concurrency: 1 } }],

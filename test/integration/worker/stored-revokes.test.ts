@@ -74,7 +74,7 @@ describe.each([
     await Promise.all([starting, losing, expectRevoked(result)]);
   });
 
-  test('stops a parked message', async () => {
+  test('keeps a task that waits for its ETA from running', async () => {
     await start();
     const result = await send('doomed', { countdown: 3600 });
     await until('it to be parked', async () => (await redis.command('ZCARD', 'celeriac:parked:celery')) === 1);
@@ -82,7 +82,7 @@ describe.each([
     await expectRevoked(result);
   });
 
-  test('stops a message in a wait list', async () => {
+  test('keeps a task that waits for a limit from running', async () => {
     await start({ limits: { concurrency: 1 } });
     await send('blocker');
     const result = await send('doomed');

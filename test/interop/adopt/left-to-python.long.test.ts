@@ -156,7 +156,7 @@ test('a map left for Python does not block later tasks of an ordered queue', asy
   expect(await resultsOf(ids)).toEqual([[3], [7]]);
 });
 
-test("a worker that gets an unknown task's map from a wait list requeues it and releases its permit", async () => {
+test('a worker requeues a map of an unknown task that waited for a limit, and frees its slot in the limit', async () => {
   const settings = { ...ADOPTED, celeriacQueueLimits: { celery: { concurrency: 1 } } };
   const other = autoClose(new Celeriac('other', { brokerUrl: urls.broker, resultBackend: urls.backend, ...settings }));
   const [started, gate] = [deferred<undefined>(), deferred<undefined>()];

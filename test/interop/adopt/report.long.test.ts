@@ -126,7 +126,7 @@ def ping(): pass`,
   },
 );
 
-test('adopt reports no findings for an ordinary Django project', async () => {
+test('adopt reports no problems for an ordinary Django project', async () => {
   const output = await adopt(`${DJANGO}
 ${APP}
 @app.task(bind=True, queue='web', routing_key='web', pydantic=True, autoretry_for=[OSError], retry_kwargs={'max_retries': 2},

@@ -180,7 +180,7 @@ withPython.each(['json', 'yaml', 'msgpack'])(
       expect((await read('f2')).state).toBe('SUCCESS');
     });
 
-    test('a result stored by either library wakes a client that waits in the other', async () => {
+    test('a result stored by Celery wakes a waiting celeriac client, and vice versa', async () => {
       const theirs = peer.ask('get', { task_id: 'w1' });
       await until(
         async () => String(await redis.command('PUBSUB', 'CHANNELS')).includes(key('w1')),

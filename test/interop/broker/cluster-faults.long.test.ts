@@ -146,7 +146,7 @@ test.each([
   await expectAnswers();
 });
 
-test('after the cluster faults, no permit or message remains, and the workers answer pings and stop cleanly', async () => {
+test('after the cluster faults, no occupied limit slot or message remains, and the workers answer pings and stop cleanly', async () => {
   enough.abort();
   await Promise.all([sending, python.kill()]);
   await expectAnswers();

@@ -440,7 +440,7 @@ const sendPhotos = (count: number): Promise<unknown> =>
     await operator.sees('app.conf.result_extended = True');
   });
 
-  test('a hanging chord still shows the part that blocks it', async () => {
+  test('the console shows which header task blocks a hanging chord', async () => {
     const { parts } = await hangingChord('python');
     await reach('SUCCESS', parts.slice(0, 2));
     await operator.open(`tasks/${parts[0]}`);
@@ -456,7 +456,7 @@ const sendPhotos = (count: number): Promise<unknown> =>
     expect(operator.troubles).toEqual([]);
   });
 
-  test('the console shows a doctor finding without its shell command', async () => {
+  test('the console shows a problem that doctor found, without the suggested shell command', async () => {
     await nodeWorker('python@plain', 'node');
     await operator.open();
     await operator.page.getByText('Findings about Redis, settings and this machine').click();

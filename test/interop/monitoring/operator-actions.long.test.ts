@@ -61,7 +61,7 @@ import { until } from '../../support/until.ts';
     expect(sent.map(({ notes }) => notes.join(' ').includes('whole float'))).toEqual([true, false, false]);
   }, 180_000);
 
-  test("rerunning or revoking a lost part fails its chord, and a dead worker's scheduled task is reported as not started", async () => {
+  test("rerunning or revoking a lost header task fails its chord, and a dead worker's scheduled task is reported as not started", async () => {
     const [{ history }, gate] = [api.app, closedGate()];
     const hung = async (): Promise<unknown[]> => {
       const { warnings } = (await api.ask(keyOf('root'), 'GET', '/cluster/warnings')).body as { warnings: Warning[] };

@@ -98,7 +98,7 @@ const NAMES_PYTHON = /a later step of a chain or chord.* a Python worker/u;
     gate.open();
   }, 120_000);
 
-  test('app.why does not report a chord part as lost while Python runs it untracked', async () => {
+  test("app.why does not report a chord's header task as lost while Python runs it untracked", async () => {
     const gate = closedGate();
     const part = app.signature('tasks.gated', { args: [gate.path], taskId: 'untraced', ...ON_PYTHON });
     const { parent } = await chord([part], app.signature('tasks.echo')).applyAsync();

@@ -44,7 +44,7 @@ const send = (task: string, keysOf: readonly string[], count: number, ms = 0): P
 const lines = (): Line[] => linesOf(log);
 const ended = (): number => lines().filter(({ sign }) => sign === '-').length;
 
-test('a per-key concurrency limit holds across two workers, and leaves no keys in Redis', async () => {
+test('a per-key concurrency limit is enforced across two workers, and leaves no keys in Redis', async () => {
   const workers = [await start(), await start(['-c', '10', '-n', 'second@%h'])];
   await send('limits.by_key', ['a', 'b', 'c'], 40, 20);
   await until('all have run', () => ended() === 120);
@@ -70,7 +70,7 @@ test.each([
   300_000,
 );
 
-test('when workers are killed at random, the concurrency limit holds, no permit leaks and no task is lost', async () => {
+test('when workers are killed at random, the concurrency limit is never exceeded, none of its slots leaks and no task is lost', async () => {
   const settings = { celeriac_lease_seconds: 4, celeriac_recovery_interval: 0.5 };
   const random = seededRandom(7);
   await send('limits.by_key_late', ['a', 'b', 'c'], 40, 100);

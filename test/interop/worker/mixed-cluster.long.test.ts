@@ -48,7 +48,7 @@ ifPython('a cluster of a celeriac and a Python worker', () => {
     );
   });
 
-  test('the workers discover each other and log no errors', async () => {
+  test('a celeriac and a Python worker discover each other and log no errors', async () => {
     await until('both joined', () => ours.output().includes('py@h joined') && theirs.output().includes('js@h joined'));
     expect(ours.output()).toContain('mingle: sync with 1 nodes');
     expect(theirs.output()).toContain('sync with js@h');
@@ -57,7 +57,7 @@ ifPython('a cluster of a celeriac and a Python worker', () => {
     expect(ours.output() + theirs.output()).not.toMatch(/ERROR|CRITICAL|Traceback/);
   });
 
-  test('both workers reply identically to valid and invalid control commands', async () => {
+  test('a celeriac and a Python worker reply identically to valid and invalid control commands', async () => {
     const calls: [method: string, args: Record<string, unknown>][] = [
       ['ping', {}],
       ['ping', { anything: 1 }],
@@ -125,7 +125,7 @@ print(json.dumps(found))`,
     );
   });
 
-  test('both workers send the same events for the same tasks', async () => {
+  test('a celeriac and a Python worker send the same events for the same tasks', async () => {
     const events = (await python(
       urls,
       `
@@ -162,7 +162,7 @@ print(json.dumps(seen))`,
     expect(told('js-')).toEqual(told('py-'));
   });
 
-  test("both workers report active, reserved and registered tasks alike, and celeriac's stats include Python's fields", async () => {
+  test("a celeriac and a Python worker report active, reserved and registered tasks alike, and celeriac's stats include Python's fields", async () => {
     const gate = closedGate();
     const [replies, kinds] = (await python(
       urls,

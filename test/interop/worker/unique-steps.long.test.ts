@@ -58,7 +58,7 @@ test.each<[string, (step: AnySignature) => AnySignature]>([
   expect(await newer.get({ timeout: 60 })).toBe('newer');
 });
 
-test("with 'join', no call gets the result of an intermediate step", async () => {
+test("with onDuplicate 'join', a duplicate call never gets the result of an intermediate canvas step", async () => {
   const call = (note: string) => app.signature('shared', { args: [note], immutable: true });
   /** Sends a call while the run with the note `during` holds the key, and then lets that run do `action`. */
   const sendDuring = (during: string, note: string, action: (task: TaskContext) => unknown) => {

@@ -89,7 +89,7 @@ async function waiting(sending: Promise<AsyncResult>): Promise<AsyncResult> {
   return result;
 }
 
-describe("after maxWait, the newest debounced call takes the first call's place in the queue", () => {
+describe("after maxWait, the newest debounced call takes the first call's position in the queue", () => {
   test.each([
     ['a limit', 'limited', 'limited', 2],
     ['a keepOrder limit', 'ordered', 'ordered', 2],
@@ -156,7 +156,7 @@ describe("after maxWait, the newest debounced call takes the first call's place 
   });
 });
 
-test('continuous debounced calls do not starve behind a limit that is always busy', async () => {
+test('a debounced task eventually runs even if calls keep arriving and its limit is always busy', async () => {
   await start(2);
   const release = await block('limited');
   for (let i = 0; i < 20; i += 1) await send('limited', 'ahead');
@@ -254,7 +254,7 @@ test.each<[string, string, number, Settings]>([
   ['a slot, as a unique task', 'after', 1, {}],
   ['a limit of their queue', 'limited', 2, { celeriacQueueLimits: { celery: { concurrency: 1 } } }],
 ])(
-  "debounced calls whose keys keep changing keep the first call's place while they wait for %s",
+  "debounced calls whose keys keep changing keep the first call's position among waiting tasks while they wait for %s",
   async (_, task, concurrency, settings) => {
     await start(concurrency, settings);
     const release = await block('plain');
@@ -347,7 +347,7 @@ test('the ETA of a debounced call does not exceed maxWait', async () => {
   expect(Date.parse(eta) - Date.now()).toBeLessThanOrEqual(600_000);
 });
 
-test('a replaced call does not keep the keepOrder permit that it had reserved', async () => {
+test('a debounced call that a newer one replaces releases the keepOrder concurrency slot reserved for it', async () => {
   await start(2);
   await outcomes(await send('rated', 'uses the token'));
   await waiting(call('rated', 'first'));

@@ -112,7 +112,7 @@ test('a rate limit counts each item of a map', async () => {
   expect(await result.get({ timeout: 60 })).toEqual(['ONE', 'TWO']);
 });
 
-test('a map of a keepOrder task gets an ordering position, like a single call', async () => {
+test('a map of a keepOrder task gets a sequence number for ordering, like a single call', async () => {
   const first = await ordered.delay('a', 'blocks');
   await until('the key to be taken', () => starts.length === 1);
   const map = await ordered.starmap(pairs('a2')).applyAsync();
@@ -124,7 +124,7 @@ test('a map of a keepOrder task gets an ordering position, like a single call', 
   expect(entries.find((entry) => entry.includes(map.id))).toMatch(/^\[\{"celeriac_position": /u);
 });
 
-test("an idle worker claims a map's message before it requests the limit's permit", async () => {
+test("an idle worker claims a map's message before it asks the limit for permission to start", async () => {
   // A new server must first load the script that claims a popped message, so a request for a permit would overtake it.
   const fresh = await startServer();
   const other = autoClose(new Celeriac('idle', { brokerUrl: fresh.url, resultBackend: fresh.url }));

@@ -118,7 +118,7 @@ describe('keepOrder tasks start in order', () => {
     expect(starts).toEqual(['1', '2']);
   });
 
-  test('if one worker is slow to request its permit, and plain tasks do not wait for that worker', async () => {
+  test('if one worker is slow to ask the limit for permission to start, and plain tasks do not wait for that worker', async () => {
     await start(proxy.url);
     const asked = proxy.hold('command', calls(ADMIT));
     await send('change', '1');
@@ -281,7 +281,7 @@ test('malformed, expired and keyless messages do not block keepOrder tasks, and 
 
 describe('the replacement of a keepOrder task', () => {
   test.each(['after', 'before'])(
-    'with the same key inherits the position, if it arrives %s the task ends',
+    'with the same key runs ahead of the waiting tasks, if it arrives %s the task ends',
     async (when) => {
       await start();
       const [open, end] = [close('a'), close('d replaced')];
@@ -317,7 +317,7 @@ describe('the replacement of a keepOrder task', () => {
     expect([starts, await redis.command('HLEN', 'celeriac:kept')]).toEqual([['a', 'a+', 'b'], 0]);
   });
 
-  test("with a different key waits behind that key's tasks, and releases the old key's permit", async () => {
+  test("with a different key waits behind that key's tasks, and unblocks the old key", async () => {
     await start();
     const open = close('e1');
     for (const label of ['e1', 'e2']) await send('change', label, 'e');
@@ -376,7 +376,7 @@ describe('a keepOrder job that is paused while it waits for its limit', () => {
     await manager.pauseJob(id);
   });
 
-  test('keeps its position after each resume, and is counted once', async () => {
+  test('keeps its position among the waiting tasks after each resume, and is counted once', async () => {
     for (let resumes = 0; resumes < 2; resumes += 1) {
       if (resumes > 0) await manager.pauseJob(id);
       const old = id;
@@ -393,7 +393,7 @@ describe('a keepOrder job that is paused while it waits for its limit', () => {
     ]);
   });
 
-  test('keeps its position if its turn comes before the resume message arrives', async () => {
+  test('keeps its position among the waiting tasks if it could start before its resume message arrives', async () => {
     const sent = proxy.hold('command', (command) => String(command).includes('delivery_tag'));
     const slowClient = autoClose(new Celeriac('slow', { brokerUrl: proxy.url, resultBackend: url }));
     const slowManager = managerOf(slowClient);
@@ -406,7 +406,7 @@ describe('a keepOrder job that is paused while it waits for its limit', () => {
     expect(starts).toEqual(['first', 'job', 'next']);
   });
 
-  test('loses its position immediately if it is restarted', async () => {
+  test('loses its position among the waiting tasks immediately if it is restarted', async () => {
     await manager.restartJob(id);
     await untilWaiting(3);
     const nextEnds = close('next');
@@ -512,7 +512,7 @@ test('why does not report an unresponsive worker as alive just because its lease
 
 describe('tasks that wait for a limit', () => {
   test.each([1, 2])(
-    "tasks that wait for a rateLimit use none of their queue's %i concurrency permits",
+    "tasks that wait for a rateLimit use none of their queue's %i concurrency slots",
     async (concurrency) => {
       await start(url, { celeriacQueueLimits: { celery: { concurrency } } });
       const opens = ['x', 'y'].slice(0, concurrency).map((label) => [label, close(label)] as const);
@@ -583,7 +583,7 @@ describe('tasks that wait for a limit', () => {
     expect(await waitsFor(second)).toMatchObject({ kind: 'limit', reason: 'permit', name: 'queue/other', holders });
   });
 
-  test('why and inspect limits name the task for which a permit is reserved', async () => {
+  test('why and inspect limits name the task for which a slot of the limit is reserved', async () => {
     await start();
     const retried = await send('retries', 'retried');
     const behind = await send('change', 'behind');

@@ -69,7 +69,7 @@ test('possibly unique or ordered messages get a position, and only possibly orde
   expect(await unsorted()).toEqual(['w ordered', 'w second key', 'w protocol 1']);
 });
 
-test('positions grow even if the clock is set back, and a message that is taken again keeps its own', async () => {
+test('message sequence numbers grow even if the clock is set back, and a message that is fetched again keeps its number', async () => {
   const ahead = (Date.now() + 3_600_000) * 1000;
   await redis.command('SET', keys.position, ahead);
   const [first] = await take(messageOf('1', { task: 'ordered' }));
@@ -93,7 +93,7 @@ test('maintenance removes purged messages from the unsorted set, and keeps held 
   expect(await unsorted()).toEqual(['w held', 'w returned']);
 });
 
-test('the position of a message with a future ETA is that time, and equal ETAs keep the order of the queue', async () => {
+test('a message with a future ETA is ordered by that ETA, and equal ETAs keep the order of the queue', async () => {
   const etaMs = Date.now() + 60_000;
   const delayed = (tag: string, ms: number): string =>
     messageOf(tag, { task: 'ordered', eta: new Date(ms).toISOString() });
@@ -109,7 +109,7 @@ test('the position of a message with a future ETA is that time, and equal ETAs k
   expect(same.map((_, i) => positions.get(`same ${i}`))).toEqual(same.map((_, i) => etaMs * 1000 + i));
 });
 
-test('a message whose ETA is moved to the present gets a new position, and leaves no record behind', async () => {
+test('a message whose ETA is moved to the present gets a new sequence number, and leaves no record behind', async () => {
   const eta = new Date(Date.now() + 60_000).toISOString();
   const [first] = await take(messageOf('1', { task: 'ordered', eta }));
   await giveUp('1');
@@ -146,7 +146,7 @@ test('an idle worker peeks at a queue instead of popping, unless a Python worker
   expect(await peeksAfter(keys.pythonQueues, 0, 'celery')).toBe(false);
 });
 
-test('a long wait list stays sorted by position when batches arrive in random order', async () => {
+test('a long list of tasks that wait for a limit stays sorted by sequence number when batches arrive in random order', async () => {
   await declareLimits(redis, keys, new Map([['doc', { concurrency: 1 }]]));
   const taken = await take(...Array.from({ length: 2000 }, (_, i) => messageOf(String(i), { task: 'ordered' })));
   const random = seededRandom(1);

@@ -91,7 +91,7 @@ test.each<[string, readonly string[], (redis: RedisPort) => Promise<unknown>]>([
   await until('the next to start', async () => (await after.take('w', ['celery'], 100, 1e6)).length === 1);
 });
 
-test('a new task does not overtake a waiting task, even if a permit is free', async () => {
+test('a new task does not overtake a waiting task, even if the rate limit would let it start', async () => {
   const url = server.freshDb();
   const redis = testPort(url);
   await declareLimits(redis, keys, new Map([['api', parseLimitConfig('limits', { concurrency: 1 })]]));

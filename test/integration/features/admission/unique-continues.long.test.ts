@@ -179,23 +179,26 @@ const REPLACEMENTS: Record<string, [(name: string) => AnySignature, unknown]> = 
 };
 
 describe.each(Object.entries(REPLACEMENTS))('a unique task that is replaced by %s', (_, [replacement, result]) => {
-  test.each(UNTILS)('passes its outcome to joined calls, and releases its key (until: %s)', async (end) => {
-    const name = `join.${end}`;
-    close('first', 'last');
-    actions.set('first', (task) => task.replace(replacement(name)));
-    const first = await sendToBusyQueue(name, 'first');
-    const joined = await chain(call(name, 'joined'), app.signature('echo')).applyAsync();
-    await parked(1);
-    await leaveBusyQueue();
-    open('first');
-    await started('last');
-    await keyIsFree(name);
-    actions.set('later', () => 'own');
-    await outcome(await send(name, 'later'));
-    open('last');
-    expect([await outcome(first), await outcome(joined)]).toEqual([result, result]);
-    expect(runs).not.toContain('joined');
-  });
+  test.each(UNTILS)(
+    'passes its outcome to the duplicate calls that wait for it, and releases its key (until: %s)',
+    async (end) => {
+      const name = `join.${end}`;
+      close('first', 'last');
+      actions.set('first', (task) => task.replace(replacement(name)));
+      const first = await sendToBusyQueue(name, 'first');
+      const joined = await chain(call(name, 'joined'), app.signature('echo')).applyAsync();
+      await parked(1);
+      await leaveBusyQueue();
+      open('first');
+      await started('last');
+      await keyIsFree(name);
+      actions.set('later', () => 'own');
+      await outcome(await send(name, 'later'));
+      open('last');
+      expect([await outcome(first), await outcome(joined)]).toEqual([result, result]);
+      expect(runs).not.toContain('joined');
+    },
+  );
 
   test.each(['skip', 'after'])(
     'is not rejected as its own duplicate, and a second call is handled normally (onDuplicate: %s)',
@@ -358,14 +361,17 @@ test.each([
     () => chain(call('plain', 'a'), call('plain', 'b').set({ ignoreResult: true })),
     'duplicate',
   ],
-])('joined calls do not wait forever for a replacement that %s', async (_, replacement, expected) => {
-  actions.set('step', fails);
-  await running('join.done', 'first', (task) => task.replace(replacement()));
-  const joined = await send('join.done', 'joined');
-  await parked(1);
-  open('first');
-  expect(await outcome(joined)).toBe(expected);
-});
+])(
+  "duplicate calls that share a unique task's result do not wait forever for a replacement task that %s",
+  async (_, replacement, expected) => {
+    actions.set('step', fails);
+    await running('join.done', 'first', (task) => task.replace(replacement()));
+    const joined = await send('join.done', 'joined');
+    await parked(1);
+    open('first');
+    expect(await outcome(joined)).toBe(expected);
+  },
+);
 
 /** Canvases whose last step has the key, and so does an earlier one. */
 const ENDING_WITH_KEY: Record<string, (step: AnySignature, last: AnySignature) => AnySignature> = {
@@ -384,21 +390,26 @@ async function recheck(): Promise<void> {
   for (const name of awaited) await until('a check', async () => (await app.broker.command('TTL', name)) !== -1);
 }
 
-describe.each(Object.entries(ENDING_WITH_KEY))('a call that has joined a task that is replaced by %s', (_, canvas) => {
-  test.each(['last', 'declined'])('gets the outcome of the last step: %s', async (expected) => {
-    const name = 'join.done';
-    close('last');
-    if (expected === 'declined') actions.set('last', fails);
-    const first = await running(name, 'first', (task) => task.replace(canvas(call(name, 'step'), call(name, 'last'))));
-    const joined = await send(name, 'joined');
-    await parked(1);
-    open('first');
-    await started('last');
-    await recheck();
-    open('last');
-    expect([await outcome(first), await outcome(joined)]).toEqual([expected, expected]);
-  });
-});
+describe.each(Object.entries(ENDING_WITH_KEY))(
+  'a duplicate call that waits for the result of a unique task that is replaced by %s',
+  (_, canvas) => {
+    test.each(['last', 'declined'])('gets the outcome of the last step: %s', async (expected) => {
+      const name = 'join.done';
+      close('last');
+      if (expected === 'declined') actions.set('last', fails);
+      const first = await running(name, 'first', (task) =>
+        task.replace(canvas(call(name, 'step'), call(name, 'last'))),
+      );
+      const joined = await send(name, 'joined');
+      await parked(1);
+      open('first');
+      await started('last');
+      await recheck();
+      open('last');
+      expect([await outcome(first), await outcome(joined)]).toEqual([expected, expected]);
+    });
+  },
+);
 
 describe("with onDuplicate 'join', a canvas that replaces a unique task", () => {
   const name = 'join.done';
@@ -654,7 +665,7 @@ test.each(['after.done', 'after.ordered'])(
   },
 );
 
-test('a call that joined a failed task can be rerun immediately, and continues its chain', async () => {
+test("a duplicate call that shared a unique task's failure can be rerun immediately, and continues its chain", async () => {
   await running('join.done', 'first', fails);
   const taskId = `joined ${key}`;
   const joined = await chain(call('join.done', 'joined').set({ taskId }), app.signature('echo')).applyAsync();

@@ -127,7 +127,7 @@ test('a handler that keeps running after its hard time limit still holds its uni
   expect(await outcome(await send('skip', 'overrun', 'second'))).toBe('duplicate');
 });
 
-test('calls that joined a terminated task fail with the same error', async () => {
+test('duplicate calls that wait for the result of a terminated unique task fail with the same error', async () => {
   const first = await send('join', 'terminated', 'slow');
   await started('slow');
   const joined = await send('join', 'terminated', 'joined');
@@ -138,7 +138,7 @@ test('calls that joined a terminated task fail with the same error', async () =>
   expect([await outcome(joined), runs]).toEqual([ending, ['slow']]);
 });
 
-test('calls that joined a poison task get its failure', async () => {
+test("duplicate calls that wait for a unique task's result get its failure if it keeps crashing its worker", async () => {
   const poison = await send('join', 'poison', 'kills', { countdown: 3600, taskId: 'poison' });
   const joined = await send('join', 'poison', 'joined');
   await parked(2);

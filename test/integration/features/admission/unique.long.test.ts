@@ -410,7 +410,7 @@ test('a call that is about to wait for a unique key does not miss an earlier wak
   expect(Number(await redis.command('ZSCORE', keys.parked('celery'), 'b'))).toBeLessThan(1e10);
 });
 
-test("with until 'started', a joined call waits for the run that it joined, and runs itself if that run is lost", async () => {
+test("with until 'started', a duplicate call waits for the result of the original run, and runs itself if that run is lost", async () => {
   const redis = testPort(server.freshDb());
   const { uniques, call, enter, enterAll } = callsOn(redis, 'join', true);
   const start = async (id: string): Promise<void> => {

@@ -74,7 +74,7 @@ describe('fairBy under a concurrency limit', () => {
 describe('only tasks that run count against a limit', () => {
   const hourly = { api: parseLimitConfig('limits', { rate: '1/h' }) };
 
-  test('an expired message leaves the wait list without a permit', async () => {
+  test('an expired message stops waiting without using a slot of the limit', async () => {
     const lines = await open(hourly);
     const expiresAtMs = Date.now() + 1500;
     await stand(lines, redis, 'expires', { limitKeys: ['api'], expiresAtMs });
@@ -90,7 +90,7 @@ describe('only tasks that run count against a limit', () => {
   test.each([
     [false, ['second']],
     [true, []],
-  ])('releasing a permit refunds the rate only if the task did not run (hasRun: %s)', async (hasRun, next) => {
+  ])("a task's rate limit token is refunded only if it did not run (hasRun: %s)", async (hasRun, next) => {
     const lines = await open(hourly);
     for (const field of ['first', 'second', 'third']) await stand(lines, redis, field, 'api');
     const [first] = await take(lines);
@@ -119,7 +119,7 @@ describe('only tasks that run count against a limit', () => {
 describe('keepOrder', () => {
   const change = (id: string, limitKeys = ['doc:d']) => ({ id, limitKeys, ordered: limitKeys.at(-1) as string });
 
-  test("the permit reserved for a retry is released if the retry's message is gone", async () => {
+  test("the concurrency slot reserved for a retry is released if the retry's message is gone", async () => {
     const lines = await open({ doc: { concurrency: 1 } });
     for (const id of ['1', '2']) await stand(lines, redis, id, change(id));
     const [first] = await take(lines);
@@ -131,7 +131,7 @@ describe('keepOrder', () => {
     expect(await leftovers()).toEqual([]);
   });
 
-  test("a dead worker's task keeps its position, even if the wait list is polled before the task is requeued", async () => {
+  test("a dead worker's task stays ahead of later tasks, even if a worker polls for waiting tasks before it is requeued", async () => {
     const lines = await open({ doc: { concurrency: 1 } });
     for (const id of ['1', '2']) await stand(lines, redis, id, change(id));
     await take(lines);

@@ -66,7 +66,7 @@ test.each([
   expect(await outcome()).toBe(state);
 });
 
-test('an interrupted job does not expire in a wait list', async () => {
+test('an interrupted job does not expire while it waits for a limit', async () => {
   const message = await interrupted({ job: true });
   const release = deferred<undefined>();
   await client.sendTask('work');
@@ -77,7 +77,7 @@ test('an interrupted job does not expire in a wait list', async () => {
   expect(await outcome()).toBe('SUCCESS');
 });
 
-test('a job that resumes a started job does not expire', async () => {
+test('a job that has already started does not expire when it is resumed under a new id', async () => {
   await interrupted({ job: true });
   await redis.command('HSET', jobKeys(client.config).record('id'), 'resumed_as', 'next');
   await client.sendTask('work', { taskId: 'next', expires: PAST, headers: { [RESUMES_HEADER]: ['id'] } });
@@ -92,7 +92,7 @@ test("a job's retry inherits no expiry, and ignores one that another worker has 
   expect(await outcome()).toBe('SUCCESS');
 });
 
-test('a job expires before its first start', async () => {
+test('a job that has never started expires when its expiry time passes', async () => {
   await client.sendTask('work', { taskId: 'id', expires: PAST });
   await start({ job: true });
   expect(await outcome()).toBe('REVOKED');
