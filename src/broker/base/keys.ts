@@ -234,6 +234,11 @@ export class BrokerKeys {
     return this.#own(`unsorted:${this.escapeQueue(queue)}`);
   }
 
+  /** Sorted set with the priority step of each record in `unsorted` (lua/unsorted.lua). */
+  unsortedSteps(queue: string): string {
+    return this.#own(`unsorted-steps:${this.escapeQueue(queue)}`);
+  }
+
   /**
    * List of a queue's messages that wait, in order, until a concurrency or rate limit lets them start. `limitKey` names
    * what is limited: a task or queue, plus the value of the limit's `by` argument.

@@ -4,6 +4,7 @@
  * `queue_order_strategy`.
  */
 import type { BrokerKeys } from './keys.ts';
+import { priorityStep } from './priorities.ts';
 
 export type QueueOrderStrategy = 'round_robin' | 'sorted' | 'priority';
 
@@ -90,6 +91,10 @@ export class Sources {
     // within a group. The second argument is the group size: all queues of one priority for `round_robin`, and
     // otherwise 1, which gives a strict order.
     this.#lists = toLists(pairs, this.#strategy === 'round_robin' ? Math.max(1, ordered.length) : 1);
+  }
+
+  stepOf(priority: unknown): number {
+    return priorityStep(priority, this.#steps);
   }
 
   queueOf(list: string): string {

@@ -3,7 +3,7 @@
  * tasks has a `Numbering`. See docs/contributing/adr/0013-positions.md.
  *
  * Redis cannot read a message's key, so a `keepOrder` message is *unsorted* from the moment it is taken until its
- * worker has passed it to the limits. No ordered task of the queue with a later position starts in that time.
+ * worker has passed it to the limits. No later ordered task of its queue and priority step starts in that time.
  * A message with a future ETA has that time as its position, and stays unsorted while it is parked.
  */
 import type { RedisPort } from '../../redis/base/port.ts';
@@ -30,6 +30,8 @@ export class Numbering {
   readonly #sources: Sources;
   readonly #rules: NumberingRules;
   readonly #hasOrderedTasks: boolean;
+  /** The priority step of each priority from 0 to 9. */
+  readonly #steps: readonly number[];
   #sharedWithPython: ReadonlySet<string> = new Set();
   #request: { readonly instance: string; readonly queues: readonly string[]; readonly json: string } | undefined;
 
@@ -38,6 +40,7 @@ export class Numbering {
     this.#keys = keys;
     this.#sources = sources;
     this.#rules = rules;
+    this.#steps = Array.from({ length: 10 }, (_, priority) => sources.stepOf(priority));
     this.#hasOrderedTasks = [...rules.tasks.values()].includes('ordered');
   }
 
@@ -75,11 +78,16 @@ export class Numbering {
 
   /** Makes `delivery.markSorted` delete the record that the message may have as unsorted. */
   track(delivery: Delivery): void {
-    const { queue, instance, field } = delivery;
+    const { queue, instance, field, position } = delivery;
     if (!this.#keepsOrder(queue)) return;
     // Errors can be ignored: `prune` deletes the record once this worker no longer holds the message.
     delivery.onSorted = () =>
-      void this.#redis.command('ZREM', this.#keys.unsorted(queue), `${instance} ${field}`).catch(() => undefined);
+      void this.#redis
+        .pipeline([
+          ['ZREM', this.#keys.unsortedSteps(queue), ...this.#steps.map((step) => `${step} ${position}`)],
+          ['ZREM', this.#keys.unsorted(queue), `${instance} ${field}`],
+        ])
+        .catch(() => undefined);
   }
 
   /** Checks for Python workers, and deletes the records of unsorted messages that no longer exist. */
@@ -114,10 +122,15 @@ export class Numbering {
       counterKey: this.#keys.position,
       tasks: Object.fromEntries([...tasks].flatMap(([task, how]) => spellings(task).map((name) => [name, how]))),
       unnamed: this.#hasOrderedTasks ? 'ordered' : 'numbered',
+      steps: this.#steps,
       queues: Object.fromEntries(
         queues.map((queue) => [
           JSON.stringify(queue),
-          { unsortedKey: this.#keys.unsorted(queue), isOrdered: orderedQueues.has(queue) },
+          {
+            unsortedKey: this.#keys.unsorted(queue),
+            stepsKey: this.#keys.unsortedSteps(queue),
+            isOrdered: orderedQueues.has(queue),
+          },
         ]),
       ),
     };

@@ -50,8 +50,12 @@ export interface NumberingRequest {
   readonly tasks: Readonly<Record<string, Treatment>>;
   /** For a message without a task header. */
   readonly unnamed: Treatment;
+  /** The priority step of each priority from 0 to 9. */
+  readonly steps: readonly number[];
   /** By queue name as JSON. With `isOrdered`, all messages of the queue are ordered. */
-  readonly queues: Readonly<Record<string, { readonly unsortedKey: string; readonly isOrdered: boolean }>>;
+  readonly queues: Readonly<
+    Record<string, { readonly unsortedKey: string; readonly stepsKey: string; readonly isOrdered: boolean }>
+  >;
 }
 
 const index: reply.Reader<number> = (position) => reply.integer(position) - 1;
@@ -123,7 +127,7 @@ export const TAKE_DUE = defineScript({
 export const PRUNE_UNSORTED = defineScript({
   file: 'broker/fetching/lua/prune-unsorted.lua',
   call: (keys: BrokerKeys, queue: string, lists: readonly string[]) => ({
-    keys: [keys.unsorted(queue), keys.parked(queue), ...lists],
+    keys: [keys.unsorted(queue), keys.parked(queue), keys.unsortedSteps(queue), ...lists],
     args: [keys.own, DUE_TOLERANCE_MICROS],
   }),
   reply: reply.integer,

@@ -15,4 +15,5 @@ local function key_queues_of(own, limit_key) return own .. 'queues:' .. limit_ke
 local function key_wait_list(own, escaped_queue, limit_key) return own .. 'line:' .. escaped_queue .. ':' .. limit_key end
 local function key_wait_lists(own, escaped_queue) return own .. 'lines:' .. escaped_queue end
 local function key_unsorted(own, escaped_queue) return own .. 'unsorted:' .. escaped_queue end
+local function key_unsorted_steps(own, escaped_queue) return own .. 'unsorted-steps:' .. escaped_queue end
 local function key_waiting(own, escaped_queue) return own .. 'waiting:' .. escaped_queue end

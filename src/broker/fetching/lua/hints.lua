@@ -17,3 +17,13 @@ local function tag_hint(message)
   if not at or string.find(message, '"delivery_tag"', at, true) then return '' end
   return string.match(string.sub(message, at + 1, at + 256), '^%s*:%s*"([#-Z^-~ ![%]]*)"') or ''
 end
+
+-- Returns the priority from 0 to 9, or nil if it is ambiguous or not a plain number.
+local function priority_hint(message)
+  local _, at = string.find(message, '"priority"', 1, true)
+  if not at then return 0 end
+  if string.find(message, '"priority"', at, true) then return nil end
+  local value = string.match(message, '^%s*:%s*(%w+)%s*[,}]', at + 1) or ''
+  if value == 'null' then return 0 end
+  return string.find(value, '^%d+$') and math.min(tonumber(value), 9)
+end

@@ -47,7 +47,11 @@ end
 
 -- Records that no worker has read the message's key yet. The records are written together at the end, except those that
 -- `position_at` must see.
-local function add_unsorted(numbering, queue, field, position, is_due)
+local function add_unsorted(numbering, queue, field, message, position, is_due)
+  local priority, labels = priority_hint(message), queue.labels or {}
+  if priority then
+    queue.labels, labels[#labels + 1], labels[#labels + 2] = labels, '0', step_label(numbering.steps[priority + 1], position)
+  end
   local score, member = position_text(position), unsorted_member(numbering.instance, field)
   if not is_due then return redis.call('ZADD', queue.unsortedKey, score, member) end
   local records = queue.records or {}
@@ -62,6 +66,7 @@ local function numbered(numbering, queue, treatment, message, eta)
   local position = position_of(message)
   if position then
     delete_unsorted(numbering.prefix, queue.unsortedKey, position)
+    delete_labels(queue.stepsKey, position)
     -- If the message is due well before its position, its ETA was edited so that it starts now.
     local is_reached = position <= (now_seconds + MAX_SHIFT_SECONDS) * 1000000 + now_micros
     if eta or is_reached or position <= last_position(numbering) then return message, position end
@@ -73,6 +78,9 @@ local function numbered(numbering, queue, treatment, message, eta)
 end
 
 local function end_numbering(numbering)
-  for _, queue in pairs(numbering.queues) do call_in_batches('ZADD', queue.unsortedKey, queue.records or {}) end
+  for _, queue in pairs(numbering.queues) do
+    call_in_batches('ZADD', queue.unsortedKey, queue.records or {})
+    call_in_batches('ZADD', queue.stepsKey, queue.labels or {})
+  end
   if numbering.last then redis.call('SET', numbering.counterKey, position_text(numbering.last), 'EX', COUNTER_SECONDS) end
 end

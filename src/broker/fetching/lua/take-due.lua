@@ -27,7 +27,7 @@ local function number_entry(field, entry, queue)
   local treatment = queue and treatment_of(numbering, queue, rest)
   if not treatment then return entry end
   local message, position = numbered(numbering, queue, treatment, rest)
-  if treatment == 'ordered' then add_unsorted(numbering, queue, field, position, true) end
+  if treatment == 'ordered' then add_unsorted(numbering, queue, field, message, position, true) end
   if message == rest then return entry end
   redis.call('HSET', unacked_key, field, '[' .. message)
   return '[' .. message

@@ -53,7 +53,7 @@ local function hold_numbered(message, queue_json, eta)
   local is_new_eta, position = eta and treatment == 'ordered' and not position_of(message), nil
   if treatment then message, position = numbered(numbering, queue, treatment, message, eta) end
   local field = hold(message, tag_hint(message), queue_json)
-  if treatment == 'ordered' and position then add_unsorted(numbering, queue, field, position, not eta) end
+  if treatment == 'ordered' and position then add_unsorted(numbering, queue, field, message, position, not eta) end
   if is_new_eta then left_at[#left_at + 1], left_at[#left_at + 2] = field, position_text(next_position(numbering)) end
   return field, message
 end

@@ -89,7 +89,13 @@ export const ADMIT = defineScript({
   call: (
     keys: BrokerKeys,
     worker: AdmittingWorker,
-    messages: readonly (AdmissionRequest & { field: string; queue: string; permit: string; position: number | null })[],
+    messages: readonly (AdmissionRequest & {
+      field: string;
+      queue: string;
+      permit: string;
+      position: number | null;
+      step?: number | undefined;
+    })[],
   ) => ({
     keys: [
       ...holdKeys(keys, worker.instance),
@@ -107,6 +113,7 @@ export const ADMIT = defineScript({
         message.task,
         message.id,
         message.position ?? '',
+        message.step ?? '',
         expiresAtMs === null ? '' : expiresAtMs / 1000,
         message.ordered ?? '',
         limitKeys.length,

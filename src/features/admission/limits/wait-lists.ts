@@ -5,6 +5,7 @@
  * When a task frees its share of a limit, its worker first tries to start the next waiting message itself. If it
  * cannot, it notifies the other workers through pub/sub, so that they do not have to poll.
  */
+import { priorityStep } from '../../../broker/base/priorities.ts';
 import type { Channel } from '../../../broker/channel.ts';
 import type { StartedEntry, WaitListSource } from '../../../broker/base/waiting.ts';
 import { IdempotentCalls } from '../../../broker/holding/idempotent-calls.ts';
@@ -332,7 +333,11 @@ export class WaitLists implements WaitListSource {
     const worker = { instance, free: free(), ahead: ahead(), shownQueues, tokens, exchanges };
     const messages = batch.map((admission) => {
       const { field, queue, position } = admission.delivery;
-      return { ...admission, field, queue, position, permit: String((this.#permitNumber += 1)) };
+      const step =
+        position === null
+          ? undefined
+          : priorityStep(admission.delivery.decode().properties['priority'], settings.prioritySteps);
+      return { ...admission, field, queue, position, step, permit: String((this.#permitNumber += 1)) };
     });
     try {
       return await this.#calls.retry('admit', () => ADMIT.run(redis, settings.keys, worker, messages));

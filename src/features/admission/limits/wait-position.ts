@@ -34,7 +34,7 @@ const FIND_IN_WAIT_LISTS = defineScript({
   file: 'features/admission/limits/lua/find-in-wait-lists.lua',
   call: (keys: BrokerKeys, queue: string, waitLists: readonly string[], field: string, first: number) => ({
     keys: [keys.unsorted(queue), keys.waiting(queue), ...waitLists],
-    args: [field, first, MAX_POSITIONS, keys.own],
+    args: [field, first, MAX_POSITIONS, keys.own, keys.escapeQueue(queue)],
   }),
   reply: reply.record({
     number: reply.integer,

@@ -2,7 +2,7 @@
  * How the scripts assign positions (sequence numbers) to messages, and sort wait lists by them. A message is
  * "unsorted" from its take until its admission, and later ordered messages wait for it. No worker runs.
  */
-import { beforeEach, expect, test } from '@jest/globals';
+import { beforeEach, describe, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
 import { repeatable } from '../../../../src/broker/base/once.ts';
 import { Sources } from '../../../../src/broker/base/sources.ts';
@@ -12,14 +12,15 @@ import { splitPosition } from '../../../../src/broker/holding/position.ts';
 import { PARK } from '../../../../src/broker/holding/scripts.ts';
 import { readWaitLists } from '../../../../src/broker/holding/wait-list-reader.ts';
 import { declareLimits } from '../../../../src/features/admission/limits/limit-config.ts';
-import { ADMIT } from '../../../../src/features/admission/limits/scripts.ts';
+import { ADMIT, START_WAITING } from '../../../../src/features/admission/limits/scripts.ts';
 import type { RedisPort } from '../../../../src/redis/base/port.ts';
 import { testPort } from '../../../support/channel.ts';
 import { useRedis } from '../../../support/fixture.ts';
 import { seededRandom } from '../../../support/random.ts';
+import { until } from '../../../support/until.ts';
 
 const keys = new BrokerKeys();
-const sources = new Sources(keys, [0], 'round_robin', ['celery']);
+const sources = new Sources(keys, [0, 9], 'round_robin', ['celery']);
 const server = useRedis();
 let redis: RedisPort;
 let numbering: Numbering;
@@ -165,4 +166,65 @@ test('a long list of tasks that wait for a limit stays sorted by sequence number
   const fields: string[] = [];
   for await (const page of readWaitLists(redis, keys, 'celery', 'first')) fields.push(...page);
   expect([fields, await unsorted()]).toEqual([taken.map(({ field }) => field), []]);
+});
+
+describe('an unsorted message', () => {
+  const worker = { instance: 'w', free: 9, ahead: 0, shownQueues: [], tokens: new Map<string, number>() };
+  const labels = (): Promise<unknown> => redis.command('ZCARD', keys.unsortedSteps('celery'));
+
+  async function takeOne(tag: string, priority: number): Promise<number | null> {
+    const [taken] = await take(
+      JSON.stringify({ headers: { task: 'ordered' }, properties: { delivery_tag: tag, priority } }),
+    );
+    return taken?.position ?? null;
+  }
+
+  async function starts(field: string, priority: number, key = field): Promise<boolean> {
+    const [position, step, ordered] = [await takeOne(field, priority), sources.stepOf(priority), `doc:${key}`];
+    const same = { task: 'ordered', queue: 'celery', continuedIds: [], isFirst: false, expiresAtMs: null };
+    const request = { ...same, field, id: field, permit: field, position, step, ordered, limitKeys: [ordered] };
+    return typeof (await ADMIT.run(redis, keys, worker, [request]))[0] === 'object';
+  }
+
+  beforeEach(async () => {
+    await declareLimits(redis, keys, new Map([['doc', { concurrency: 1 }]]));
+  });
+
+  test.each([
+    [9, [true, false]],
+    [2, [false, true]],
+  ])('of priority %i holds up only the tasks of its own step', async (priority, expected) => {
+    await takeOne('unsorted', priority);
+    expect([await starts('high', 0), await starts('low', 9)]).toEqual(expected);
+    expect(await labels()).toBe(1);
+    await giveUp('unsorted');
+    await numbering.maintain();
+    expect(await labels()).toBe(0);
+  });
+
+  test('does not hold up another priority through a task of the same key', async () => {
+    await takeOne('unsorted', 9);
+    for (const [field, priority] of [
+      ['low', 9],
+      ['low too', 9],
+      ['high', 0],
+    ] as const)
+      await starts(field, priority, 'same');
+    const starting = { ...worker, maxCount: 9, maxBytes: 1e6, tasks: { ordered: 'runs' } } as const;
+    const started: string[] = [];
+    await until('a task starts', async () => {
+      const { taken } = await START_WAITING.run(redis, keys, starting, ['celery'], []);
+      return started.push(...taken.map(({ field }) => field)) > 0;
+    });
+    expect(started).toEqual(['high']);
+  });
+
+  test('of an earlier release holds up all priorities, even beside a label that such a release left behind', async () => {
+    await takeOne('sorted', 9);
+    await redis.command('ZREM', keys.unsorted('celery'), 'w sorted');
+    await redis.command('ZREM', keys.unsortedSteps('celery'), `9 ${await takeOne('unsorted', 9)}`);
+    expect(await starts('before', 0)).toBe(false);
+    await numbering.maintain();
+    expect([await labels(), await starts('after', 0)]).toEqual([0, false]);
+  });
 });

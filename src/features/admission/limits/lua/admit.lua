@@ -26,15 +26,17 @@ allow_when_full(held_key)
 
 -- Returns the message whose arguments begin at ARGV[at], and the index of the next one.
 local function read_message(at, number)
-  local field, permit_name, queue, first, task, id, position, expires, ordered, key_count, id_count = unpack(ARGV, at, at + 10)
-  local ids_at = at + 11 + tonumber(key_count)
+  local field, permit_name, queue, first, task, id, position, step, expires, ordered, key_count, id_count =
+    unpack(ARGV, at, at + 11)
+  local ids_at = at + 12 + tonumber(key_count)
   local next_at = ids_at + tonumber(id_count)
   local item = {
     field = field,
     task = task,
     id = id,
-    limit_keys = { unpack(ARGV, at + 11, ids_at - 1) },
+    limit_keys = { unpack(ARGV, at + 12, ids_at - 1) },
     ordered = ordered ~= '' and ordered or nil,
+    step = ordered ~= '' and tonumber(step) or nil,
   }
   -- Record the task's expiry only if it is still in the future by Redis' clock. Once it has passed, a waiting message
   -- is handed back to a worker to be discarded. But this worker, whose clock is behind, does not see it as expired and
@@ -49,7 +51,7 @@ local function read_message(at, number)
     queue = queue,
     permit_name = permit_name,
     is_first = first == '1',
-    is_numbered = position ~= '',
+    label = position ~= '' and step_label(step, tonumber(position)),
     continued_ids = continued_ids,
   }, next_at
 end
@@ -161,7 +163,7 @@ local function wait_list_for_exchange(message, former_name)
   local item = message.item
   local rest = { limit_keys = uncovered_keys(ledger, permits_key, former_name, item.limit_keys), position = item.position }
   for _, limit_key in ipairs(rest.limit_keys) do
-    if limit_key == item.ordered then rest.ordered = limit_key end
+    if limit_key == item.ordered then rest.ordered, rest.step = limit_key, item.step end
   end
   return blocking_limit(ledger, message.queue, rest), CLOSED
 end
@@ -202,15 +204,19 @@ for number, message in ipairs(messages) do
   replies[number] = admitted[number] and message.permit_name or CLOSED
   if owned[number] and not admitted[number] then
     table.insert(undecided, message)
-    if message.is_numbered then
-      sorted[message.queue] = sorted[message.queue] or {}
-      table.insert(sorted[message.queue], unsorted_member(worker.instance, message.item.field))
+    if message.label then
+      sorted[message.queue] = sorted[message.queue] or { members = {}, labels = {} }
+      table.insert(sorted[message.queue].labels, message.label)
+      table.insert(sorted[message.queue].members, unsorted_member(worker.instance, message.item.field))
     end
   end
 end
 
 -- The whole batch counts as sorted at once, so its messages must be decided in the order of their positions.
-for queue, members in pairs(sorted) do call_in_batches('ZREM', key_unsorted(ledger.prefix, queue), members) end
+for queue, records in pairs(sorted) do
+  call_in_batches('ZREM', key_unsorted(ledger.prefix, queue), records.members)
+  call_in_batches('ZREM', key_unsorted_steps(ledger.prefix, queue), records.labels)
+end
 if next(sorted) then
   table.sort(undecided, function(a, b)
     if a.item.position == b.item.position then return a.number < b.number end

@@ -1,15 +1,16 @@
 -- Searches for a message in the same range of several wait lists.
 --
 -- KEYS  1 unsorted:<queue>, 2 waiting:<queue>, 3... the wait lists
--- ARGV  1 the message's field in `unacked`, 2 first index, 3 number of items, 4 prefix
+-- ARGV  1 the message's field in `unacked`, 2 first index, 3 number of items, 4 prefix, 5 the escaped queue name
 -- Returns { number of the wait list or 0 if not found, messages ahead in that list, 1 if a list may have more items,
---           1 if the message has `keepOrder` and an older message is unsorted,
+--           1 if the message has `keepOrder` and an unsorted message holds it up,
 --           its `keepOrder` limit key or '', { its limit keys that allow no start now } }.
 
 --- @include "features/admission/limits/lua/ledger.lua"
+--- @include "features/admission/limits/lua/order.lua"
 --- @include "features/admission/limits/lua/stale-items.lua"
 
-local unsorted_key, waiting_key = KEYS[1], KEYS[2]
+local waiting_key = KEYS[2]
 local field, first, count = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3])
 
 local function closed_limits(item)
@@ -27,10 +28,10 @@ for number = 1, #KEYS - 2 do
   for i, packed in ipairs(items) do
     local item = string.find(packed, field, 1, true) and decode_item(packed)
     if item and item.field == field then
-      local older = item.ordered and redis.call('ZCOUNT', unsorted_key, '-inf', string.format('(%.0f', item.position or 0))
+      local is_held = item.ordered and is_behind_unsorted(open_ledger(ARGV[4]), ARGV[5], item)
       local index = first + i - 1
       local ahead = index - count_stale(KEYS[2 + number], waiting_key, index)
-      return { number, ahead, 0, math.min(older or 0, 1), item.ordered or '', closed_limits(item) }
+      return { number, ahead, 0, is_held and 1 or 0, item.ordered or '', closed_limits(item) }
     end
   end
 end

@@ -32,6 +32,7 @@ local function open_ledger(prefix, ignored)
     configs = configs, -- by limit name
     counters = {}, -- by limit key
     oldest_unsorted = {}, -- by queue (order.lua)
+    unsorted_steps = {}, -- by queue and priority step (order.lua)
     last_positions = {}, -- by key of a wait list (order.lua)
     has_retained = nil, -- false if no permit is retained (retained-permits.lua)
     new_permits = {}, -- name, permit, ... (permits.lua)

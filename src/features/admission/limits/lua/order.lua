@@ -1,5 +1,5 @@
 -- The two rules of `keepOrder`: a wait list is sorted by position, and an item does not start while an older message of
--- its queue is unsorted, because that message may have the same key.
+-- its queue and priority step is unsorted, because that message may have the same key.
 --
 --   unsorted:<queue>  the messages that have left the queue and whose key is not known here yet, scored by position.
 --                     Those that wait for their ETA have a position in the future, and hold up nothing until then.
@@ -8,6 +8,7 @@
 -- item's admission, or 0 if the task was delivered before and so comes first. An item of an earlier release has no
 -- position, and counts as older than all numbered ones.
 
+--- @include "broker/lua/unsorted.lua"
 --- @include "features/admission/limits/lua/ledger.lua"
 --- @include "features/admission/limits/lua/records.lua"
 --- @include "redis/lua/batches.lua"
@@ -18,6 +19,8 @@ local MIN_RECHECK, MAX_RECHECK = 0.002, 1
 local STALLED_SECONDS = 0.1
 -- LINSERT searches from the front. An item that belongs among this many last ones is inserted from the back instead.
 local MAX_SHIFTED = 1000
+-- This many labels of each priority step are checked for having outlived their record.
+local MAX_VERIFIED = 20
 
 local function oldest_unsorted(ledger, queue)
   if not ledger.oldest_unsorted[queue] then
@@ -27,18 +30,49 @@ local function oldest_unsorted(ledger, queue)
   return ledger.oldest_unsorted[queue]
 end
 
-local function is_behind_unsorted(ledger, queue, item)
-  return (item.position or 0) > oldest_unsorted(ledger, queue)
+-- Returns the first positions that are labelled with a priority step.
+local function first_of_step(ledger, queue, step)
+  local name = queue .. ':' .. step
+  ledger.unsorted_steps[name] = ledger.unsorted_steps[name]
+    or labelled_positions(key_unsorted_steps(ledger.prefix, queue), step, MAX_VERIFIED)
+  return ledger.unsorted_steps[name]
 end
 
-local function unsorted_seconds(ledger, queue) return ledger.now - oldest_unsorted(ledger, queue) / 1000000 end
+-- Returns how many unsorted messages before `position` are known to have a priority step.
+local function count_of_step(ledger, queue, step, position)
+  local first = first_of_step(ledger, queue, step)
+  if (first[1] or math.huge) >= position then return 0 end
+  if first.are_valid == nil then
+    first.are_valid = true
+    for _, each in ipairs(first) do first.are_valid = first.are_valid and has_record(key_unsorted(ledger.prefix, queue), each) end
+  end
+  if not first.are_valid then return 0 end
+  return redis.call('ZLEXCOUNT', key_unsorted_steps(ledger.prefix, queue), '(' .. step .. ' ', '(' .. step_label(step, position))
+end
 
-local function is_stalled(ledger, queue) return unsorted_seconds(ledger, queue) > STALLED_SECONDS end
+-- Returns the position of an unsorted message that holds up the item, or nil. An unknown priority step, the item's or a
+-- message's, counts as equal to every other.
+local function holding_position(ledger, queue, item)
+  local position, oldest = item.position or 0, oldest_unsorted(ledger, queue)
+  if position <= oldest then return nil end
+  if not item.step then return oldest end
+  local own = first_of_step(ledger, queue, item.step)[1]
+  if own and own < position then return own end
+  local unknown = redis.call('ZCOUNT', key_unsorted(ledger.prefix, queue), '-inf', '(' .. position_text(position))
+  for step = 0, MAX_STEP do unknown = unknown - count_of_step(ledger, queue, step, position) end
+  return unknown ~= 0 and oldest or nil
+end
 
--- Returns when to check again whether the queue's oldest unsorted message has been sorted. That normally takes a round
+local function is_behind_unsorted(ledger, queue, item) return holding_position(ledger, queue, item) ~= nil end
+
+local function unsorted_seconds(ledger, queue, item) return ledger.now - holding_position(ledger, queue, item) / 1000000 end
+
+local function is_stalled(ledger, queue, item) return unsorted_seconds(ledger, queue, item) > STALLED_SECONDS end
+
+-- Returns when to check again whether the message that holds up an item has been sorted. That normally takes a round
 -- trip, but a whole lease if its worker has died, so the pause grows with the message's age.
-local function recheck_at(ledger, queue)
-  return ledger.now + math.min(math.max(unsorted_seconds(ledger, queue) / 2, MIN_RECHECK), MAX_RECHECK)
+local function recheck_at(ledger, queue, item)
+  return ledger.now + math.min(math.max(unsorted_seconds(ledger, queue, item) / 2, MIN_RECHECK), MAX_RECHECK)
 end
 
 -- Inserts an item behind all items whose position is not later. Returns the new length of the list. The ledger remembers

@@ -8,6 +8,7 @@
 --   ordered     the limit key that has `keepOrder`, if any
 --   task, id    the task's name and id
 --   position    see order.lua
+--   step        with `keepOrder`, the message's priority step
 --   expires     Unix seconds
 local function encode_item(item)
   return cmsgpack.pack({
@@ -15,6 +16,7 @@ local function encode_item(item)
     task = item.task,
     id = item.id,
     at = item.position,
+    p = item.step,
     expires = item.expires,
     item.field,
     unpack(item.limit_keys),
@@ -30,6 +32,7 @@ local function decode_item(packed)
     task = stored.task,
     id = stored.id,
     position = stored.at,
+    step = stored.p,
     expires = stored.expires,
   }
 end

@@ -96,7 +96,7 @@ local function start_or_move(number, queue, limit_key, item)
   return true
 end
 
--- Returns what to do with the first item of an open wait list: 'drop', 'hold' (the whole list), 'skip' or 'serve'.
+-- Returns what to do with the first item of an open wait list: 'drop', 'hold' (for an unsorted message), 'skip' or 'serve'.
 local function action_for(number, queue, limit_key, item)
   if page.has_left[item.field] or not owns(index_key, key_waiting(ledger.prefix, queue), item.field) then return 'drop' end
   if item.ordered == limit_key and is_behind_unsorted(ledger, queue, item) then return 'hold' end
@@ -114,16 +114,18 @@ local function serve(number, queue, limit_key, share)
   -- Messages whose task this worker cannot take now are normally skipped, to reach those behind them. That is pointless
   -- in a token list, which has only one task. With a concurrency of 1 it is wrong, because tasks must run in order.
   local is_strict = is_token_list(limit_key) or counter_of(ledger, limit_key).limit.concurrency == 1
-  local served, skipped, action = 0, {}, nil
-  while is_open(ledger, limit_key) and served < share and #skipped < (is_strict and 1 or MAX_SKIPPED) and has_budget() do
+  local served, skipped, held = 0, {}, nil
+  while is_open(ledger, limit_key) and served < share and #skipped < MAX_SKIPPED and has_budget() do
     local packed = redis.call('LPOP', list_key)
     if not packed then break end
     examined = examined + 1
     local item = decode_item(packed)
-    action = action_for(number, queue, limit_key, item)
+    local action = action_for(number, queue, limit_key, item)
     if action == 'hold' or action == 'skip' then
       table.insert(skipped, 1, packed)
-      if action == 'hold' then break end
+      if action == 'hold' then held = held or item elseif is_strict then break end
+      -- Items of other priorities may pass one that is held up for long. The later ones of its own are held up too.
+      if action == 'hold' and not (item.step and is_stalled(ledger, queue, item)) then break end
     else
       local overflow = overflow_name(item, limit_key)
       if overflow then promote(ledger, queue, limit_key, overflow) end
@@ -135,9 +137,9 @@ local function serve(number, queue, limit_key, share)
     end
   end
   call_in_batches('LPUSH', list_key, skipped)
-  if action == 'hold' then
-    add_scheduled(ledger, page.scheduled, limit_key, recheck_at(ledger, queue))
-    if stalled[#stalled] ~= number and is_stalled(ledger, queue) then stalled[#stalled + 1] = number end
+  if held and served == 0 then
+    add_scheduled(ledger, page.scheduled, limit_key, recheck_at(ledger, queue, held))
+    if stalled[#stalled] ~= number and is_stalled(ledger, queue, held) then stalled[#stalled + 1] = number end
   elseif #skipped > 0 and served == 0 and is_open(ledger, limit_key) then
     return true
   elseif redis.call('EXISTS', list_key) == 1 then
