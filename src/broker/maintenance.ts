@@ -65,12 +65,13 @@ export class Maintenance {
 
   async #recover(): Promise<void> {
     const { redis, entries, membership, queues, places, onRestored, afterRecovery } = this.#parts;
-    const { hasExpired, hasPaused, hasWaiting } = await CHECK_MAINTENANCE.run(
+    const { hasExpired, hasPaused, hasWaiting, trimmed, totalTrimmed } = await CHECK_MAINTENANCE.run(
       redis,
       this.#options.keys,
       queues.sources.consumed,
     );
     this.#hasPaused = hasPaused;
+    if (trimmed > 0) this.#logTrimmed(trimmed, totalTrimmed);
     const recovery = new Recovery({
       ...this.#options,
       redis,
@@ -80,6 +81,13 @@ export class Maintenance {
     });
     if (hasExpired && (await recovery.run()) > 0) onRestored();
     if (Leases.of(redis).areTrusted()) await afterRecovery(hasWaiting);
+  }
+
+  #logTrimmed(count: number, total: number): void {
+    this.#options.logger.error(
+      `Deleted ${count} dead letter(s) of tasks that never ran, to make room for newer ones (${total} in total). ` +
+        'Requeue or discard dead letters with `celeriac dead-letter`, or raise celeriac_quarantine_max_length',
+    );
   }
 
   async #readPauses(): Promise<void> {

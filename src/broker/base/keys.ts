@@ -129,6 +129,16 @@ export class BrokerKeys {
     return this.#own(`workers:${queue}`);
   }
 
+  /** Like `tasks`, but only for Python workers, whose reports are kept longer. */
+  pythonTasks(queue: string): string {
+    return this.#own(`python-tasks:${queue}`);
+  }
+
+  /** Hash that counts the trimmed dead letters whose tasks never ran. Mirrors lua/dead-letter.lua. */
+  get quarantineTrimmed(): string {
+    return `${this.quarantine}-trimmed`;
+  }
+
   /** Sorted set of the queues that a Python worker has consumed, scored by the time at which one last replied. */
   get pythonQueues(): string {
     return this.#own('python-queues');

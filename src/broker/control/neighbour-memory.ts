@@ -11,6 +11,10 @@ import { LIST_REMEMBERED, REMEMBER, FILTER_REMEMBERED } from './scripts.ts';
 const CHUNK = 1000;
 /** Maximum number of queues that are remembered as Python's. Those seen longest ago are forgotten first. */
 const MAX_PYTHON_QUEUES = 10_000;
+/** How long a task counts as Python's after a Python worker has last reported it. */
+const PYTHON_TASK_SECONDS = 7 * 86_400;
+/** Stands for all broadcast queues, to which kombu gives a new name at each start of a worker. */
+export const ANY_BROADCAST_QUEUE = 'bcast.';
 
 export class PeerRegistry {
   readonly #redis: RedisPort;
@@ -28,8 +32,13 @@ export class PeerRegistry {
   async remember(queue: string, workers: readonly string[], tasks: readonly string[] = []): Promise<void> {
     const keys = this.#keys;
     await REMEMBER.run(this.#redis, keys, keys.workers(queue), this.#seconds, workers);
-    for (let i = 0; i < tasks.length; i += CHUNK)
-      await REMEMBER.run(this.#redis, keys, keys.tasks(queue), this.#seconds, tasks.slice(i, i + CHUNK));
+    await this.#add(keys.tasks(queue), this.#seconds, tasks);
+  }
+
+  /** Records that a Python worker of `queue` has reported `tasks`. */
+  rememberPythonTasks(queue: string, tasks: readonly string[]): Promise<void> {
+    const name = queue.startsWith(ANY_BROADCAST_QUEUE) ? ANY_BROADCAST_QUEUE : queue;
+    return this.#add(this.#keys.pythonTasks(name), PYTHON_TASK_SECONDS, tasks);
   }
 
   /** Records that a worker no longer consumes these queues. Its task names are kept until they expire. */
@@ -63,12 +72,13 @@ export class PeerRegistry {
   }
 
   /** Returns the subset of `tasks` that a current or recent worker of `queue` can run. */
-  async known(queue: string, tasks: readonly string[]): Promise<string[]> {
-    const known: string[] = [];
-    for (let i = 0; i < tasks.length; i += CHUNK) {
-      known.push(...(await FILTER_REMEMBERED.run(this.#redis, this.#keys.tasks(queue), tasks.slice(i, i + CHUNK))));
-    }
-    return known;
+  known(queue: string, tasks: readonly string[]): Promise<string[]> {
+    return this.#filter(this.#keys.tasks(queue), tasks);
+  }
+
+  /** Returns the subset of `tasks` that a Python worker of `queue` has reported in the last 7 days. */
+  reportedByPython(queue: string, tasks: readonly string[]): Promise<string[]> {
+    return this.#filter(this.#keys.pythonTasks(queue), tasks);
   }
 
   /**
@@ -77,5 +87,17 @@ export class PeerRegistry {
   async shouldDiscover(trigger: 'joined' | 'regular' | 'awaited', everySeconds: number): Promise<boolean> {
     const ms = Math.max(1, Math.round(everySeconds * 1000));
     return (await this.#redis.command('SET', this.#keys.discoveryThrottle(trigger), '1', 'NX', 'PX', ms)) === 'OK';
+  }
+
+  async #add(key: string, seconds: number, tasks: readonly string[]): Promise<void> {
+    for (let i = 0; i < tasks.length; i += CHUNK)
+      await REMEMBER.run(this.#redis, this.#keys, key, seconds, tasks.slice(i, i + CHUNK));
+  }
+
+  async #filter(key: string, tasks: readonly string[]): Promise<string[]> {
+    const known: string[] = [];
+    for (let i = 0; i < tasks.length; i += CHUNK)
+      known.push(...(await FILTER_REMEMBERED.run(this.#redis, key, tasks.slice(i, i + CHUNK))));
+    return known;
   }
 }

@@ -24,6 +24,7 @@ import type { BrokerKeys } from '../base/keys.ts';
 import { queueBindings, type QueueBinding, type QueueDeclaration } from '../routing/queue.ts';
 import { failedEntry } from '../holding/scripts.ts';
 import { setTimeout } from '../../util/async/timers.ts';
+import { DEAD_LETTER_BROADCAST } from './scripts.ts';
 
 export interface FanoutConsumerOptions {
   readonly queues: readonly QueueDeclaration[];
@@ -227,7 +228,7 @@ export class FanoutConsumer implements Holder {
   async #addToQuarantine(entry: readonly (string | Buffer)[]): Promise<void> {
     const { redis, keys, quarantineMaxLength } = this.#options;
     const fields = [...entry, 'instance', this.instance];
-    await redis.command('XADD', keys.quarantine, 'MAXLEN', '~', quarantineMaxLength, '*', ...fields);
+    await DEAD_LETTER_BROADCAST.run(redis, keys, quarantineMaxLength, fields);
   }
 
   #warnDropped(count: number): void {

@@ -132,3 +132,12 @@ export const PRUNE_UNSORTED = defineScript({
   }),
   reply: reply.integer,
 });
+
+export const DEAD_LETTER_BROADCAST = defineScript({
+  file: 'broker/fetching/lua/dead-letter-broadcast.lua',
+  call: (keys: BrokerKeys, maxLength: number, fields: readonly (string | Buffer)[]) => ({
+    keys: [keys.quarantine],
+    args: [maxLength, ...fields],
+  }),
+  reply: reply.ignored,
+});

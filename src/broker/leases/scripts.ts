@@ -111,9 +111,20 @@ export const LEAVE = defineScript({
 export const CHECK_MAINTENANCE = defineScript({
   file: 'broker/leases/lua/check-maintenance.lua',
   call: (keys: BrokerKeys, queues: readonly string[]) => ({
-    keys: [keys.members, keys.paused, ...queues.flatMap((queue) => [keys.waiting(queue), keys.backlog(queue)])],
+    keys: [
+      keys.members,
+      keys.paused,
+      keys.quarantineTrimmed,
+      ...queues.flatMap((queue) => [keys.waiting(queue), keys.backlog(queue)]),
+    ],
   }),
-  reply: reply.record({ hasExpired: reply.flag, hasPaused: reply.flag, hasWaiting: reply.flag }),
+  reply: reply.record({
+    hasExpired: reply.flag,
+    hasPaused: reply.flag,
+    hasWaiting: reply.flag,
+    trimmed: reply.integer,
+    totalTrimmed: reply.integer,
+  }),
 });
 
 export const BIND_MEMBER = defineScript({

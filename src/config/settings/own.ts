@@ -13,7 +13,7 @@ export const OWN = {
   celeriac_neighbour_memory: row(
     amount,
     600,
-    'How long the messages of a task that only another worker has registered wait for that worker if it is unresponsive. After that they fail as not registered. Unless this is set, the tasks in celeriac_python_queues wait without a limit. No task fails that way in the first 15 s of a worker, or this time if it is shorter (start/from-python.md).',
+    'How long the messages of a task that only another worker has registered wait for that worker if it is unresponsive. After that they fail as not registered. Unless this is set, the tasks in celeriac_python_queues wait without a limit, and those that a Python worker has reported wait for 7 days. No task fails that way in the first 15 s of a worker, or this time if it is shorter (start/from-python.md).',
     SECONDS,
   ),
   celeriac_recovery_interval: row(

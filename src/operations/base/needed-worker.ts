@@ -34,6 +34,7 @@ export async function neededWorker(
     const celeriacWorkers = await memory.celeriacWorkers();
     return [...replies.keys()].every((node) => celeriacWorkers.includes(node)) ? 'python' : null;
   }
+  if ((await memory.reportedByPython(queue, [task])).length > 0) return 'python';
   const [isPythonQueue, known] = await Promise.all([memory.isPythonQueue(queue), memory.known(queue, [task])]);
   return isPythonQueue && known.length > 0 ? 'python' : 'other';
 }

@@ -6,13 +6,14 @@
  * up the task in the list of its peers' tasks in Redis. If it is not listed, the worker queries its peers by remote
  * control.
  *
- *   seen -> skipped -> it is Python's ----------------------> skipped, without a time limit
+ *   seen -> skipped -> it is Python's ----------------------> skipped, however long Python is down
  *                   -> a worker has it, or had it recently -> skipped, as long as such messages keep arriving
  *                   -> all replied, and none has it --------> taken and rejected
  *                   -> a worker does not reply -------------> skipped; rejected after `celeriac_neighbour_memory`
  *
- * A task is Python's if `adopt` has listed it, and Python routes it to the queue or has consumed the queue. No task is
- * rejected during the grace period after the worker's start.
+ * A task is Python's if `adopt` has listed it, and Python routes it to the queue or has consumed the queue. It is also
+ * Python's for 7 days after a Python worker of the queue has reported it. No task is rejected during
+ * the grace period after the worker's start.
  *
  * A built-in task such as `celery.map` counts as the task for which it works (consumer/served-tasks.ts). A message that
  * only Python may be able to decode counts as `ANY_PYTHON_TASK`.
@@ -22,7 +23,7 @@
 import type { Channel } from '../../broker/channel.ts';
 import type { Delivery } from '../../broker/holding/delivery.ts';
 import { ANY_PYTHON_TASK } from '../../broker/holding/needs.ts';
-import type { PeerRegistry } from '../../broker/control/neighbour-memory.ts';
+import { ANY_BROADCAST_QUEUE, type PeerRegistry } from '../../broker/control/neighbour-memory.ts';
 import type { Logger } from '../../log.ts';
 import type { AdoptedTasks } from '../../tasks/adopted-tasks.ts';
 import { Batcher } from '../../util/async/batcher.ts';
@@ -35,7 +36,7 @@ export interface ForeignTasksOptions {
   readonly channel: Pick<Channel, 'skippedTasks' | 'isBroadcast' | 'leaveToOthers' | 'poll'>;
   readonly memory: PeerRegistry;
   readonly memorySeconds: number;
-  /** The tasks that may wait for a Python worker without a time limit. Undefined if none may. */
+  /** The tasks that `adopt` has listed. Undefined if `memorySeconds` applies to Python's tasks too. */
   readonly adopted: AdoptedTasks | undefined;
   readonly isRegistered: (task: string) => boolean;
   /** How long after `start` no task is rejected. */
@@ -50,7 +51,7 @@ interface SkippedTask {
   readonly task: string;
   /** True if a current or recent worker of the queue has the task. */
   readonly isKnown: boolean;
-  /** True if the task waits for a Python worker without a time limit. */
+  /** True if the task waits for a Python worker beyond `memorySeconds`. */
   readonly isPythons: boolean;
 }
 
@@ -128,7 +129,7 @@ export class ForeignTasks {
     if (channel.isBroadcast(delivery)) {
       // Requeuing a broadcast would not help, because every worker has already received its own copy. Rejecting the
       // copy of a Python task would store a failure over the result of Python's copy, so that one is just dropped.
-      if (adopted?.has(task) !== true) return false;
+      if (!(await this.#isPythonBroadcast(queue, task))) return false;
       await delivery.ack();
       return true;
     }
@@ -160,6 +161,18 @@ export class ForeignTasks {
 
   #isKnownUnregistered(queue: string, task: string): boolean {
     return (this.#unregistered.get(idOf(queue, task)) ?? 0) > Date.now();
+  }
+
+  async #isPythonBroadcast(queue: string, task: string): Promise<boolean> {
+    const { memory, adopted } = this.#options;
+    if (adopted === undefined) return false;
+    if (adopted.has(task)) return true;
+    // A copy that cannot be decoded here becomes a dead letter, which stores no result.
+    if (task === ANY_PYTHON_TASK) return false;
+    const reports = await Promise.all(
+      [queue, ANY_BROADCAST_QUEUE].map((name) => memory.reportedByPython(name, [task])),
+    );
+    return reports.flat().length > 0;
   }
 
   async #mayHavePython(queue: string): Promise<boolean> {
@@ -251,12 +264,13 @@ export class ForeignTasks {
       adopted?.isRoutedTo(task, queue) === true ||
       ((task === ANY_PYTHON_TASK || this.#served.has(idOf(queue, task))) && isMeantForPython());
     const known = new Set(await memory.known(queue, tasks));
+    const reported = new Set(adopted === undefined ? [] : await memory.reportedByPython(queue, tasks));
     const isPythonQueue = tasks.some(isListed) && (await memory.isPythonQueue(queue));
     return tasks.map((task) => ({
       queue,
       task,
       isKnown: known.has(task),
-      isPythons: isListed(task) && (isPythonQueue || isRouted(task)),
+      isPythons: reported.has(task) || (isListed(task) && (isPythonQueue || isRouted(task))),
     }));
   }
 

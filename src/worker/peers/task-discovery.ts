@@ -82,7 +82,13 @@ export class TaskDiscovery {
         found.set(queue, { workers, tasks });
       }
     }
-    for (const [queue, { workers, tasks }] of found) await memory.remember(queue, workers, [...tasks]);
+    for (const [queue, { workers, tasks }] of found) {
+      await memory.remember(queue, workers, [...tasks]);
+      const reported = workers
+        .filter((node) => pythonWorkers.includes(node))
+        .flatMap((node) => [ANY_PYTHON_TASK, ...registeredNames(registered.replies.get(node))]);
+      await memory.rememberPythonTasks(queue, [...new Set(reported)]);
+    }
     await memory.rememberPythonQueues(
       [...found].flatMap(([queue, { tasks }]) => (tasks.has(ANY_PYTHON_TASK) ? [queue] : [])),
     );

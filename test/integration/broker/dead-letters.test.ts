@@ -121,3 +121,17 @@ test('requeue("all") requeues each dead letter once, even if a worker immediatel
   await until('all are back', async () => (await redis.command('XLEN', keys.quarantine)) === 20);
   expect((await app.deadLetters.list()).map(({ reason }) => reason)).toEqual(Array(20).fill('again'));
 });
+
+test('trimmed dead letters are counted and logged, unless their task has run and failed', async () => {
+  await redis.command('XADD', keys.quarantine, '*', 'message', envelope(), 'dead_letter_queue', 'failed');
+  await condemn('celery', envelope());
+  await condemn('celery', envelope());
+  const kept = await condemn('celery', envelope());
+  await redis.command('LPUSH', 'celery', 'not a message');
+  const rig = testChannel(proxy.url, { quarantineMaxLength: 2 });
+  await rig.channel.start();
+  await until('the log says so', () => rig.log.some((line) => line.includes('Deleted 2 dead letter(s)')));
+  await stopChannel(rig.channel);
+  expect(await redis.command('HMGET', keys.quarantineTrimmed, 'total', 'logged')).toEqual(['2', '2']);
+  expect((await app.deadLetters.list()).map(({ id }) => id)).toEqual([expect.any(String), kept]);
+});

@@ -79,11 +79,32 @@ test("a known Python task waits in a queue that Python once consumed, even after
     return (await client.broker.command('EXISTS', keys.pythonQueues)) === 1;
   });
   await python.stop();
-  await client.broker.command('DEL', keys.tasks('other'), keys.workers('other'));
+  await client.broker.command('DEL', keys.tasks('other'), keys.workers('other'), keys.pythonTasks('other'));
   const waiting = await client.sendTask('py.only', { queue: 'other' });
   await fails(await client.sendTask('nobody.knows', { queue: 'other' }));
   await until('the log says why it waits', () => waits('other').length > 0);
   expect([await waiting.state(), await client.broker.command('LLEN', 'other')]).toEqual(['PENDING', 1]);
+});
+
+test('without adopt, a task waits until 7 days after a Python worker of its queue has reported it', async () => {
+  const python = await startPython('celery');
+  await startNode({}, ['celery', 'other']);
+  const expiry = async (): Promise<number> =>
+    Number(await client.broker.command('ZSCORE', keys.pythonTasks('celery'), 'py.only'));
+  await until('Python has reported the task', async () => {
+    await fails(await client.sendTask(`nobody.${String(Math.random())}`, { queue: 'other' }));
+    return (await expiry()) > 0;
+  });
+  expect(((await expiry()) - Date.now() / 1000) / 86_400).toBeCloseTo(7);
+  await python.stop();
+  await client.broker.command('DEL', keys.tasks('celery'), keys.workers('celery'));
+  const waiting = await client.sendTask('py.only');
+  await fails(await client.sendTask('py.only', { queue: 'other' }));
+  await until('the log says why it waits', () => waits('celery').length > 0);
+  expect((await client.why(waiting.id)).waitsFor).toEqual({ kind: 'consumer', needs: 'python' });
+
+  await client.broker.command('ZADD', keys.pythonTasks('celery'), 1, 'py.only');
+  await fails(waiting);
 });
 
 test('doctor counts the calls that wait for Python, by task name', async () => {
@@ -98,6 +119,7 @@ test('doctor counts the calls that wait for Python, by task name', async () => {
 });
 
 test('a known Python task fails as unregistered if celeriac_neighbour_memory is set explicitly', async () => {
+  await client.broker.command('ZADD', keys.pythonTasks('celery'), Date.now() / 1000 + 3600, 'py.only');
   await startNode({ ...ADOPTED, celeriacNeighbourMemory: 600 }, ['celery']);
   await fails(await client.sendTask('py.only'));
 });

@@ -112,7 +112,10 @@ test(`no task is lost after ${KILLS} SIGKILLs at random times under load, becaus
   // Stored answers are kept for a day, because a worker declared dead may only be disconnected. A requester that died
   // is kept for half a minute, and the workers' task lists for minutes. Send marks expire within a day.
   expect(
-    own.filter((key) => !/^celeriac:(answers:|asker:|expiry$|failed|python-queues$|sent:|tasks|workers:)/.test(key)),
+    own.filter(
+      (key) =>
+        !/^celeriac:(answers:|asker:|expiry$|failed|python-queues$|python-tasks:|sent:|tasks|workers:)/.test(key),
+    ),
   ).toEqual([]);
 }, 900_000);
 
