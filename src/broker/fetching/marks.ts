@@ -7,6 +7,7 @@
 const MARKS_PER_RUN = 512;
 /** A list has several runs only while the scan works through messages that were requeued in front of a run. */
 const MAX_RUNS = 4;
+const MAX_CHECKPOINTS = 20;
 const AUDIT_INTERVAL_MS = 500;
 /** A fully scanned list rests for a time that grows with the size of its messages, unless its length changes. */
 const BYTES_PER_REST_MS = 200;
@@ -48,6 +49,8 @@ export interface ScanReport {
 interface ListState {
   readonly queue: string;
   runs: readonly Run[];
+  /** The runs from just before each task joined the filter, oldest first. They hold no message of that task. */
+  checkpoints: readonly { readonly task: string; readonly runs: readonly Run[] }[];
   /** The list's length, if it held only skipped messages when it was last scanned. */
   completeLength: number | undefined;
   restsUntil: number;
@@ -72,7 +75,7 @@ export class Marks {
 
   /** Returns true if the queue had skipped messages when it was last scanned. */
   hasRuns(queue: string): boolean {
-    return [...this.#lists.values()].some((state) => state.queue === queue && state.runs.length > 0);
+    return this.#statesOf(queue).some(({ runs }) => runs.length > 0);
   }
 
   /** Returns true if the last call has seen that the list is empty or holds only skipped messages. */
@@ -109,9 +112,10 @@ export class Marks {
   /** Records what the call has found in one of its lists. An empty list has no report. */
   record(list: string, queue: string, report: ScanReport | undefined, now = performance.now()): void {
     if (report === undefined) return void this.#lists.delete(list);
-    if (report.audited === false || this.#outdated.has(queue)) return void this.#lists.set(list, unscanned(queue));
+    if (report.audited === false) return void this.#lists.set(list, unscanned(queue));
     const state = this.#lists.get(list) ?? unscanned(queue);
     this.#lists.set(list, state);
+    if (this.#outdated.has(queue)) return;
     if (report.isComplete === undefined && report.length === state.completeLength) return;
     const { length, isComplete, largest = 0, audited = state.auditDepth } = report;
     state.completeLength = isComplete === true ? length : undefined;
@@ -122,20 +126,48 @@ export class Marks {
     state.auditDepth = audited;
   }
 
-  /** Makes the scan of a queue start over, because messages that it has skipped must be taken. */
-  restart(queue: string): void {
+  /** Records that a task joins the queue's filter. An unknown task leaves it again within seconds. */
+  checkpoint(queue: string, task: string): void {
+    for (const state of this.#statesOf(queue))
+      state.checkpoints = [...state.checkpoints, { task, runs: state.runs }].slice(-MAX_CHECKPOINTS);
+  }
+
+  /** Forgets what the scan has passed while the task was in the queue's filter. */
+  rollBack(queue: string, task: string): void {
     this.#outdated.add(queue);
-    for (const [list, state] of this.#lists) if (state.queue === queue) this.#lists.delete(list);
+    for (const state of this.#statesOf(queue)) {
+      const at = state.checkpoints.findIndex((checkpoint) => checkpoint.task === task);
+      const runs = state.checkpoints[at]?.runs ?? [];
+      state.checkpoints = state.checkpoints
+        .map((checkpoint, i) => (i < at ? checkpoint : { ...checkpoint, runs }))
+        .filter((checkpoint) => checkpoint.task !== task);
+      state.runs = runs;
+      state.completeLength = undefined;
+      state.restsUntil = 0;
+    }
   }
 
   /** Forgets all other lists. Must not be called between `request` and `record`. */
   keepOnly(lists: readonly string[]): void {
     for (const list of this.#lists.keys()) if (!lists.includes(list)) this.#lists.delete(list);
   }
+
+  #statesOf(queue: string): ListState[] {
+    return [...this.#lists.values()].filter((state) => state.queue === queue);
+  }
 }
 
 function unscanned(queue: string): ListState {
-  return { queue, runs: [], completeLength: undefined, restsUntil: 0, scannedIn: 0, auditedAt: 0, auditDepth: 0 };
+  return {
+    queue,
+    runs: [],
+    checkpoints: [],
+    completeLength: undefined,
+    restsUntil: 0,
+    scannedIn: 0,
+    auditedAt: 0,
+    auditDepth: 0,
+  };
 }
 
 /** Returns the run that the scan has left behind it, followed by the runs that may still lie ahead. */

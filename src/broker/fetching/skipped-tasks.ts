@@ -77,6 +77,7 @@ export class SkippedTasks {
     if (names.tasks.has(task)) return;
     if (names.tasks.size >= MAX_NAMES) names.tasks.delete(names.tasks.values().next().value as string);
     names.tasks.add(task);
+    this.marks.checkpoint(queue, task);
     this.#json = undefined;
   }
 
@@ -84,10 +85,9 @@ export class SkippedTasks {
   remove(queue: string, tasks: readonly string[]): void {
     const names = this.#queues.get(queue);
     if (names === undefined || tasks.length === 0) return;
-    for (const task of tasks) names.tasks.delete(task);
+    for (const task of tasks) if (names.tasks.delete(task)) this.marks.rollBack(queue, task);
     if (names.tasks.size === 0) this.#queues.delete(queue);
     this.#json = undefined;
-    this.marks.restart(queue);
   }
 
   /** Records that TAKE has skipped messages in one of the queue's lists. */

@@ -7,6 +7,7 @@ import { SkippedTasks } from '../../../src/broker/fetching/skipped-tasks.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
 import { useRedis } from '../../support/fixture.ts';
+import { seededRandom } from '../../support/random.ts';
 
 const keys = new BrokerKeys();
 const server = useRedis();
@@ -56,12 +57,12 @@ async function takeAll(queues?: string[]): Promise<string[]> {
 /** Changes the list at random, and keeps a copy of it in the order of consumption. */
 class Scenario {
   list: string[] = [];
-  #state: number;
+  readonly below: (limit: number) => number;
   readonly #repeats: string[] | undefined;
 
   /** @param hasRepeats - send identical messages, and requeue popped ones unchanged */
   constructor(seed: number, hasRepeats: boolean) {
-    this.#state = seed * 7919;
+    this.below = seededRandom(seed).below;
     this.#repeats = hasRepeats ? theirs(2) : undefined;
   }
 
@@ -69,17 +70,12 @@ class Scenario {
     return this.list.filter((raw) => !skipped.has('celery', /"task":"(\w+)"/u.exec(raw)?.[1] ?? ''));
   }
 
-  below(limit: number): number {
-    this.#state = (this.#state * 48_271) % 2_147_483_647;
-    return this.#state % limit;
-  }
-
   remove(messages: readonly string[]): void {
     for (const raw of messages) this.list.splice(this.list.indexOf(raw), 1);
   }
 
   async change(): Promise<void> {
-    const [kind, count] = [this.below(40), 1 + this.below(this.below(3) === 0 ? 1200 : 4)];
+    const [kind, count] = [this.below(44), 1 + this.below(this.below(3) === 0 ? 1200 : 4)];
     if (kind < 14) {
       const batch = this.#batch(count);
       this.list.push(...batch);
@@ -96,13 +92,17 @@ class Scenario {
       await this.#purge();
       if (rest.length > 0) await this.#requeue(rest);
     } else if (kind === 37) await this.#purge();
-    else if (skipped.has('celery', 'limited')) skipped.remove('celery', ['limited']);
-    else skipped.add('celery', 'limited');
+    else this.#toggle(kind % 2 === 0 ? 'first' : 'second');
+  }
+
+  #toggle(task: string): void {
+    if (skipped.has('celery', task)) skipped.remove('celery', [task]);
+    else skipped.add('celery', task);
   }
 
   #batch(count: number): string[] {
     return Array.from({ length: count }, () => {
-      const task = ['ours', 'limited'][this.below(count + 3)];
+      const task = ['ours', 'first', 'second'][this.below(count + 3)];
       return task === undefined ? (this.#repeats?.[this.below(2)] ?? message('py')) : message(task);
     });
   }
@@ -193,4 +193,16 @@ test('scanning a long queue list does not keep the worker from scanning the next
   await redis.command('LPUSH', 'short', ...theirs(30), ours);
   await takeOnce(1, ['long', 'short']);
   expect(await takeOnce(1, ['long', 'short'])).toEqual([ours]);
+});
+
+test('a task that is skipped for a while does not cause another pass over the backlog', async () => {
+  const unknown = [message('unknown'), message('unknown')] as const;
+  await redis.command('LPUSH', 'celery', ...theirs(3000));
+  await takeAll();
+  skipped.add('celery', 'unknown');
+  await redis.command('RPUSH', 'celery', unknown[0]);
+  await redis.command('LPUSH', 'celery', unknown[1], ...theirs(9));
+  expect(await takeAll()).toEqual([]);
+  skipped.remove('celery', ['unknown']);
+  expect(await takeOnce(9)).toEqual(unknown);
 });
