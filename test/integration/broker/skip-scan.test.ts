@@ -62,7 +62,8 @@ class Scenario {
 
   /** @param hasRepeats - send identical messages, and requeue popped ones unchanged */
   constructor(seed: number, hasRepeats: boolean) {
-    this.below = seededRandom(seed).below;
+    const random = seededRandom(seed);
+    this.below = (limit) => random.below(limit);
     this.#repeats = hasRepeats ? theirs(2) : undefined;
   }
 
