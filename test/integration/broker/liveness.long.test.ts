@@ -35,7 +35,7 @@ async function livenessForNewClient(url: string): Promise<Liveness> {
   return livenessOn(redis).finally(() => redis.close());
 }
 
-test('an expired lease on a server that has only just started means dead', async () => {
+test('a worker whose lease has expired is reported as dead, even on a newly created Redis server', async () => {
   const { url } = await startServer();
   const redis = testPort(url);
   await register(redis, 'w', 600);
@@ -44,26 +44,29 @@ test('an expired lease on a server that has only just started means dead', async
   expect(await livenessForNewClient(url)).toBe('dead');
 });
 
-test.each(['restart', 'failover'])('after a %s, the only worker is unknown, and then dead', async (outage) => {
-  const args = ['--dir', tempFolder(), '--repl-diskless-sync-delay', '0'];
-  const first = await startServer(args);
-  const replica = outage === 'failover' ? await startServer(['--replicaof', '127.0.0.1', String(first.port)]) : null;
-  const redis = testPort(first.url);
-  if (replica !== null) await redis.command('WAIT', 1, 0);
-  await register(redis, 'w', 5);
-  await endLeases(redis);
-  // The renewal has to be clearly older, or younger, than the second server.
-  await redis.command('HINCRBY', keys.member('w'), 'renewed', replica === null ? -60 : 2);
-  await (replica === null ? redis.command('SAVE') : redis.command('WAIT', 1, 0));
-  await redis.close();
-  await first.kill();
-  const { url, port } = replica ?? (await startServer(args));
-  await ask(port, '127.0.0.1', replica === null ? [] : [['REPLICAOF', 'NO', 'ONE']]);
-  expect(await livenessForNewClient(url)).toBe('unknown');
-  await until('it is dead', async () => (await livenessForNewClient(url)) === 'dead');
-});
+test.each(['restart', 'failover'])(
+  "after a Redis %s, the only worker's liveness is reported as unknown at first, and later as dead",
+  async (outage) => {
+    const args = ['--dir', tempFolder(), '--repl-diskless-sync-delay', '0'];
+    const first = await startServer(args);
+    const replica = outage === 'failover' ? await startServer(['--replicaof', '127.0.0.1', String(first.port)]) : null;
+    const redis = testPort(first.url);
+    if (replica !== null) await redis.command('WAIT', 1, 0);
+    await register(redis, 'w', 5);
+    await endLeases(redis);
+    // The renewal has to be clearly older, or younger, than the second server.
+    await redis.command('HINCRBY', keys.member('w'), 'renewed', replica === null ? -60 : 2);
+    await (replica === null ? redis.command('SAVE') : redis.command('WAIT', 1, 0));
+    await redis.close();
+    await first.kill();
+    const { url, port } = replica ?? (await startServer(args));
+    await ask(port, '127.0.0.1', replica === null ? [] : [['REPLICAOF', 'NO', 'ONE']]);
+    expect(await livenessForNewClient(url)).toBe('unknown');
+    await until('it is dead', async () => (await livenessForNewClient(url)) === 'dead');
+  },
+);
 
-test('a worker is unknown when a peer that fell silent with it has just come back', async () => {
+test("a worker's liveness is reported as unknown, not dead, if a peer that went silent at the same time has just returned", async () => {
   const url = server.freshDb();
   const redis = testPort(url);
   for (const instance of ['w', 'peer']) {
@@ -77,18 +80,21 @@ test('a worker is unknown when a peer that fell silent with it has just come bac
   expect(await livenessForNewClient(url)).toBe('dead');
 });
 
-test.each(['a lost connection', 'a frozen server'])('a worker is unknown to a client that saw %s', async (outage) => {
-  const proxy = await Proxy.start((await startServer()).url);
-  const redis = testPort(proxy.url);
-  await register(redis, 'w', 600);
-  expect(await livenessOn(redis)).toBe('alive');
-  await endLeases(redis);
-  if (outage === 'a lost connection') proxy.cutAll();
-  else await redis.command('CLIENT', 'PAUSE', 4000);
-  expect(await livenessOn(redis)).toBe('unknown');
-});
+test.each(['a lost connection', 'a frozen server'])(
+  'a client that has just seen %s reports the liveness of a worker with an expired lease as unknown, not dead',
+  async (outage) => {
+    const proxy = await Proxy.start((await startServer()).url);
+    const redis = testPort(proxy.url);
+    await register(redis, 'w', 600);
+    expect(await livenessOn(redis)).toBe('alive');
+    await endLeases(redis);
+    if (outage === 'a lost connection') proxy.cutAll();
+    else await redis.command('CLIENT', 'PAUSE', 4000);
+    expect(await livenessOn(redis)).toBe('unknown');
+  },
+);
 
-test('why, rerun, jobs, the API, doctor, recover and a new worker wait for a worker after a restart', async () => {
+test('right after a Redis restart, the CLI, the API and new workers do not treat a worker that has yet to reconnect as dead', async () => {
   const args = ['--dir', tempFolder()];
   const first = await startServer(args);
   const settings = { taskTrackStarted: true, resultExtended: true, celeriacLeaseSeconds: 600 };

@@ -7,7 +7,7 @@ import { useRedis } from '../../support/fixture.ts';
 
 const redis = useRedis();
 
-test('mailboxes of dead workers and abandoned reply queues are found and removed, and those in use stay', async () => {
+test('remote control queues of dead workers and abandoned reply queues are found and removed, and those in use stay', async () => {
   const port = testPort(redis.freshDb());
   const replies = '_kombu.binding.reply.celery.pidbox';
   const mailboxes = '_kombu.binding.celery.pidbox';

@@ -109,7 +109,7 @@ test('a queue key of the wrong Redis type counts as an empty queue', async () =>
   expect(await find('any')).toEqual([]);
 });
 
-test('deferred messages go back to the front of their list once, when no other worker consumes the queue', async () => {
+test('messages that wait for an ETA or a limit are requeued at the front once, unless another worker consumes the queue', async () => {
   await fill();
   await redis.command('ZADD', keys.consumers(queue), 9e9, 'w');
   expect(await places.requeue('parked', queue)).toBe(0);
@@ -118,7 +118,7 @@ test('deferred messages go back to the front of their list once, when no other w
   expect(await deferred()).toMatchObject([{ ahead: 0 }, { ahead: 1 }]);
 });
 
-test('a registered worker can take over deferred messages, unless a Python worker has restored them', async () => {
+test('a registered worker can take over messages that wait for an ETA or a limit, unless a Python worker has restored them', async () => {
   await fill();
   const messages = await deferred();
   await expect(places.hold('stranger', messages)).rejects.toThrow('NOMEMBER');

@@ -32,7 +32,7 @@ function recover(...args: string[]): Promise<{ code: ExecFileException['code']; 
 
 const message = (tag: string): string => envelope({}, { delivery_tag: tag });
 
-test('recover requeues every message that dead workers held, and skips live workers', async () => {
+test('recover requeues every message that dead workers had taken, and skips live workers', async () => {
   // Long intervals keep the live worker from recovering the messages itself, and from being declared dead.
   const living = testChannel(url, {
     queues: [{ name: 'q', exchange: 'q', exchangeType: 'direct', routingKey: 'q' }],

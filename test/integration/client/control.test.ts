@@ -149,7 +149,7 @@ describe('a remote control request', () => {
     expect(await replies).toEqual([{ a: pong }]);
   });
 
-  test('works again right after the app was closed', async () => {
+  test('gets replies again right after the app was closed', async () => {
     onAsked = (asked) => void answer(asked, { a: pong });
     const heard: unknown[] = [];
     const first = app.control.ping({ timeout: 600, callback: (reply) => heard.push(reply) });

@@ -79,7 +79,7 @@ test('a debounced call is not stored again if it has run before it is repeated',
   expect(await redis.command('HLEN', 'unacked')).toBe(0);
 });
 
-test('sends in sequence share one expiring mark, which rejects a delayed call and is deleted on close', async () => {
+test('consecutive sends share one deduplication key, which stops a replayed send and is deleted when the app closes', async () => {
   const app = client();
   const holding = proxy.hold('reply', pushes());
   void holding.then((held) => held.pass());
@@ -146,7 +146,7 @@ test('a job is queued once if another manager sends it while its creator waits f
   expect(await idsIn()).toEqual(['job']);
 });
 
-test('a full Redis refuses a send and writes no mark', async () => {
+test('a send fails with OOM if Redis is out of memory, and leaves no message or deduplication key', async () => {
   await useOwnServer();
   const app = client();
   const ids = await sendMany(app, 1);
@@ -157,7 +157,7 @@ test('a full Redis refuses a send and writes no mark', async () => {
 });
 
 test.each(['~celery ~_kombu* +@all', '~* +@all -get -set'])(
-  'a client with the ACL %s sends in order',
+  'a client whose ACL %s forbids deduplication keys still queues all its tasks in order',
   async (rules) => {
     await useOwnServer();
     await redis.command('ACL', 'SETUSER', 'narrow', 'on', '>secret', ...rules.split(' '));

@@ -48,7 +48,7 @@ test('failLostPart can be repeated after it failed to store the failure', async 
   expect(await progress()).toEqual([null, 'FAILURE']);
 });
 
-test('a chord does not wait for a part whose result it has', async () => {
+test('chordAwaiting returns the chord of an unfinished header task, and null for a finished one', async () => {
   await finish('a', 0);
   expect([await chordAwaiting(ports, 'a', 'group'), await chordAwaiting(ports, 'b', 'group')]).toEqual([
     null,

@@ -107,7 +107,7 @@ test('no worker starts a task from a paused queue, not even a new worker, and ea
   expect(await celeriac('resume', 'celery')).toBe('Queue "celery" was not paused.\n');
 });
 
-test('a queue pause holds back delayed and limited tasks, even on a worker without remote control', async () => {
+test('a paused queue starts no tasks that waited for an ETA or a limit, even on a worker without remote control', async () => {
   await worker('a', { worker_enable_remote_control: false, celeriac_recovery_interval: 0.2 });
   const gate = closedGate();
   const limited = await Promise.all([1, 2, 3].map(() => send('limits.by_key', 'same', gate.path)));

@@ -92,7 +92,7 @@ test('listWaiting neither shows nor searches secret and hidden arguments', async
   expect(await idsOf({ search: 'ann' })).toEqual([]);
 });
 
-test('a sample covers the whole queue, and a short queue is counted exactly', async () => {
+test('a sample of waiting tasks is drawn from the whole queue, and a short queue is counted exactly', async () => {
   await send(range(0, 3), 'old');
   await app.broker.command('LPUSH', 'celery', 'not a message');
   expect(await app.control.sampleQueue('celery')).toEqual({

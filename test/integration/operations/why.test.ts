@@ -189,7 +189,7 @@ test('why reports a job as paused, and names the new job after a resume', async 
   );
 });
 
-test('why reports a task that a dead worker holds, and suggests a rerun', async () => {
+test('why reports a task that a dead worker had taken, and suggests a rerun', async () => {
   const own = server.freshDb();
   const client = autoClose(new Celeriac('why', { brokerUrl: own, resultBackend: own }));
   const worker = await startWorker({ broker: own }, { settings: { celeriac_lease_seconds: 1 } });

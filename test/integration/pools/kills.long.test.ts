@@ -168,7 +168,7 @@ test('a terminated task frees its slot even if it catches SIGTERM', async () => 
   expect(await worker.stop()).toBe(0);
 });
 
-test('the concurrency limit holds while --max-tasks-per-child replaces the process after every task', async () => {
+test('the concurrency limit is never exceeded while --max-tasks-per-child replaces the process after every task', async () => {
   await start(['-P', 'prefork', '-c', '1', '--max-tasks-per-child', '1']);
   // Each task runs long enough for a replacement process to start.
   const sent = await Promise.all(['a', 'b', 'c'].map((id) => send('span', id, 2)));
@@ -189,7 +189,7 @@ test('with --child-concurrency, a task that exceeds its time limit does not fail
 });
 
 describe('prefork with CPU-bound tasks', () => {
-  test('the worker answers remote control, terminates a task, and replaces its process with a spare', async () => {
+  test('the worker answers remote control, terminates a task, and replaces its process with a standby process', async () => {
     await start(['-P', 'prefork', '-c', '2']);
     await until('both processes and a spare', () => read().filter((line) => line.startsWith('init ')).length === 3);
     const gate = closedGate();

@@ -29,7 +29,7 @@ test.each([
   ['prefork', 'a CommonJS module'],
   ['threads', 'a CommonJS module'],
 ])(
-  'pool %s runs %s in TypeScript',
+  'the %s pool runs %s written in TypeScript',
   async (pool, kind) => {
     const url = server.freshDb();
     const env = { CELERY_BROKER_URL: url, CELERY_RESULT_BACKEND: url };

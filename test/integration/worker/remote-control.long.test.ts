@@ -204,7 +204,7 @@ test('a worker answers custom control commands that the app defines', async () =
 });
 
 describe('cleanup after dead workers and clients', () => {
-  test("a killed worker's mailbox is unbound, unless a worker has restarted under its name", async () => {
+  test("a killed worker's remote control queue is unbound, unless a worker has restarted under its name", async () => {
     const { admin, start } = setUp();
     const members = async (): Promise<string[]> =>
       ((await admin.command('SMEMBERS', '_kombu.binding.celery.pidbox')) as string[]).map(

@@ -97,7 +97,7 @@ test('a revoked prefetched task is not requeued at shutdown, even if the revoke 
   expect([await redis.command('HLEN', 'unacked'), await redis.command('LLEN', 'celery')]).toEqual([0, 0]);
 });
 
-test('revoking a delayed chord part on two workers fails the chord, and leaves no search keys', async () => {
+test('revoking a delayed chord header task on two workers fails the chord, and leaves no search keys', async () => {
   await Promise.all([start(), start()]);
   const part = client.signature('plain', { args: ['part'], countdown: A_WEEK, taskId: 'part' });
   const result = await chord([part], client.signature('plain')).applyAsync();
@@ -121,7 +121,7 @@ test('revokeByStampedHeaders discards only the delayed tasks with a matching sta
   expect([await gone.state(), await stays.state()]).toEqual(['REVOKED', 'PENDING']);
 });
 
-test("a starting worker discards tasks that were revoked in a limit's wait list while no worker ran", async () => {
+test('a starting worker discards tasks that were revoked while they waited for a limit and no worker was running', async () => {
   const worker = await start();
   const results = await Promise.all(Array.from({ length: 41 }, (_, i) => client.sendTask('limited', { args: [i] })));
   await until('40 to wait', async () => (await redis.command('ZCARD', 'celeriac:waiting:celery')) === 40);

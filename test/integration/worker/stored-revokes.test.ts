@@ -56,23 +56,29 @@ describe.each([
   ['id', () => client.control.revoke('doomed')],
   ['stamp', () => client.control.revokeByStampedHeaders({ order: 'doomed' })],
 ])('a revoke by %s', (_kind, revoke) => {
-  test.each([false, true])('stops a message that a pending BLMOVE takes (acksLate: %s)', async (acksLate) => {
-    await start({ acksLate });
-    await blocked();
-    await revoke();
-    await expectRevoked(await send('doomed'));
-  });
+  test.each([false, true])(
+    'keeps a task from running that an idle worker receives through BLMOVE (acksLate: %s)',
+    async (acksLate) => {
+      await start({ acksLate });
+      await blocked();
+      await revoke();
+      await expectRevoked(await send('doomed'));
+    },
+  );
 
-  test.each(['arrives', 'is lost'])('stops a message of the first batch, whose reply %s', async (reply) => {
-    const taking = proxy.hold('command', calls(TAKE));
-    const starting = start();
-    const take = await taking;
-    await revoke();
-    const result = await send('doomed');
-    const losing = reply === 'is lost' && proxy.lose('reply', (_, bytes) => String(bytes).includes('delivery_tag'));
-    take.pass();
-    await Promise.all([starting, losing, expectRevoked(result)]);
-  });
+  test.each(['arrives', 'is lost'])(
+    "keeps a task in a starting worker's first fetch from running, if the reply to the fetch %s",
+    async (reply) => {
+      const taking = proxy.hold('command', calls(TAKE));
+      const starting = start();
+      const take = await taking;
+      await revoke();
+      const result = await send('doomed');
+      const losing = reply === 'is lost' && proxy.lose('reply', (_, bytes) => String(bytes).includes('delivery_tag'));
+      take.pass();
+      await Promise.all([starting, losing, expectRevoked(result)]);
+    },
+  );
 
   test('keeps a task that waits for its ETA from running', async () => {
     await start();
@@ -102,7 +108,7 @@ test('the last of several pages of new revokes applies, and other tasks run', as
   expect(ran).toEqual(['other']);
 });
 
-test('a revoke applies if it is stored while the script of the take is loaded again', async () => {
+test('a task does not run if it is revoked while the worker reloads its Lua fetch script', async () => {
   const taking = proxy.hold('command', calls(TAKE));
   const starting = start();
   const take = await taking;
@@ -117,7 +123,7 @@ test('a revoke applies if it is stored while the script of the take is loaded ag
   await Promise.all([starting, expectRevoked(result)]);
 });
 
-test('a revoke applies if the reply to BLMOVE is lost', async () => {
+test('a revoked task does not run even if the BLMOVE reply that delivers it is lost', async () => {
   await start();
   await blocked();
   void proxy.lose('reply', popsFrom('celery'));
@@ -125,7 +131,7 @@ test('a revoke applies if the reply to BLMOVE is lost', async () => {
   await expectRevoked(await send('doomed'));
 });
 
-test('tasks run if the key of the log has other data', async () => {
+test('tasks still run if the key celeriac:revoke-log has the wrong Redis type', async () => {
   await redis.command('SET', 'celeriac:revoke-log', 'other data');
   await start();
   await (await send('other')).get({ timeout: 60 });

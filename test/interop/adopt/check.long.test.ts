@@ -139,7 +139,7 @@ describe('migrated tasks', () => {
   );
 });
 
-test('--check ignores irrelevant ordering and random values, but reports reordered route patterns', async () => {
+test("adopt --check ignores reordered or random values in Python's settings, but fails if task_routes patterns change order", async () => {
   project = new Project();
   writeApp(`import os, random
 from celery.schedules import crontab

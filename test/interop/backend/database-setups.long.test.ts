@@ -41,7 +41,7 @@ describe.each(['postgresql', 'mariadb', 'sqlite'] as const)('%s', (engine) => {
   });
 
   if (engine === 'postgresql') {
-    test('a login with a missing role is classified as denied access, so that the result is not discarded', async () => {
+    test('a login with a missing role fails with an access error, so that the result is not discarded', async () => {
       const sql = connect(`${await server?.create('roles')}?assume_role=missing`);
       await expect(sql('SELECT 1')).rejects.toMatchObject({ kind: 'denied', message: 'role "missing" does not exist' });
     });
@@ -112,7 +112,7 @@ app.GroupResult('python', []).save()`);
     });
 
     if (engine === 'postgresql') {
-      test("the server's DateStyle does not change what is read", async () => {
+      test("timestamps are read the same regardless of the server's DateStyle", async () => {
         const setting = isDjango ? 'celeriac_django_database_url' : 'result_backend';
         const german = await open({ [setting]: `${String(site.settings[setting])}?options=-c DateStyle=German` });
         expect(await german.fetch('python')).toEqual(await backend.fetch('python'));
@@ -177,7 +177,7 @@ app.GroupResult('python', []).save()`);
     }
 
     if (engine !== 'sqlite' && isDjango) {
-      test('a locked counter delays only its own chord', async () => {
+      test("a database lock on one chord's counter row does not delay other chords", async () => {
         const [[locked], [free]] = [await endedParts(backend, 2), await endedParts(backend, 2)];
         const other = connect(site.database);
         await other('BEGIN');

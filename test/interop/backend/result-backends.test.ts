@@ -30,7 +30,7 @@ describe.each<[Kind, CeleryVersion]>([
   });
 
   backendContract(kind, () => site);
-  test('history.workflow() works even if the backend does not count chord parts', async () => {
+  test('history.workflow() returns the task and no chords, instead of failing, on a backend without chord counters', async () => {
     expect(await site.app().history.workflow('unknown')).toMatchObject({ tasks: [{ id: 'unknown' }], chords: [] });
   });
   if (kind === 'django-db' || kind === 'db+') inDatabase(() => site);

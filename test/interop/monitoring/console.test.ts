@@ -416,7 +416,7 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     await app.broker.command('DEL', 'stale');
   });
 
-  test("the counts in a chord's description link to its parts", async () => {
+  test("the counts in a chord's description link to its header tasks", async () => {
     for (const sentence of [/^Task /u, /^Chord /u]) {
       for (const [number, states] of [
         ['2', ['success', 'success']],

@@ -66,7 +66,7 @@ inBrowser('in a browser (skipped where there is no Chromium on the PATH)', () =>
     expect(await page.locator('body').innerText()).toContain("ValueError('no ☃')");
   });
 
-  test('the worker’s page has its tabs, and the buttons on them work', async () => {
+  test("Flower's worker page shows its tabs, and their buttons control the worker", async () => {
     const { node } = watched;
     await open(`/worker/${node}`);
     expect(await press('worker-pool-grow')).toBe(`Growing '${node}' worker's pool by 1`);

@@ -72,7 +72,7 @@ describe('clients and workers', () => {
     [OURS, OURS, FAILED],
     // celery-node's worker does not store errors, so the client gets no details.
     [OURS, THEIRS, { message: 'FAILURE', isError: true }],
-  ])('a %s client works with a %s worker', async (client, worker, failed) => {
+  ])('a %s client receives results and failures from a %s worker', async (client, worker, failed) => {
     await startTheir(worker);
     expect(await runClient(client)).toMatchObject({
       ...PRINTED,
@@ -88,7 +88,7 @@ describe('clients and workers', () => {
     });
   });
 
-  test('the clients of both libraries work with a regular celeriac worker and with a Python worker', async () => {
+  test("celery-node's client and celeriac's replacement for it get results and errors from celeriac and Python workers", async () => {
     for (const start of [startWorker, startPythonWorker]) {
       const worker = await start({ broker: url });
       const failed = { ...FAILED, exc_type: 'ValueError' };

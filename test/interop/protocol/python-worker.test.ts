@@ -58,7 +58,7 @@ test('a Python failure is thrown as a TaskError with its details and traceback, 
   );
 });
 
-test('compression, countdown, expiry and result timeouts work with a Python worker', async () => {
+test('a Python worker runs compressed calls, delays calls with a countdown, and revokes expired ones', async () => {
   for (const compression of ['gzip', 'brotli', 'zstd']) {
     const result = await app.sendTask<string>('tasks.echo', { args: ['x'.repeat(5000)], compression });
     expect(await result.get({ timeout: 60 })).toHaveLength(5000);

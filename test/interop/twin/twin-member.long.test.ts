@@ -171,7 +171,7 @@ app.send_task('t.echo', task_id='done')
 pass_through()
 answer += [ask('revoke', task_id='done'), ask('revoke', task_id='done', terminate=True), end_of('early'), end_of('done')]`));
 
-  test('saving, restoring, forgetting and deleting a group work as in Celery', () =>
+  test('saving, restoring, forgetting and deleting a group have the same effects as in Celery', () =>
     expectTheSame(`
 parts = [app.signature(name, args=(1,), task_id=name) for name in ('t.echo', 't.fail', 't.fail_ignored')]
 group(parts).apply_async(task_id='saved').save()

@@ -40,7 +40,7 @@ test.each<[string, object]>([
   ],
   ['sqlite:////srv/my%20site/db.sqlite3', { engine: 'sqlite', path: '/srv/my site/db.sqlite3' }],
   ['sqlite:///db.sqlite3', { path: resolve('db.sqlite3') }],
-])('%s is read as Python reads it', (url, expected) => {
+])('the database URL %s is parsed as Python parses it', (url, expected) => {
   expect(parse(url)).toMatchObject(expected);
 });
 

@@ -42,7 +42,7 @@ describe("the result backend's retry policy", () => {
     ).toBe(Infinity);
   });
 
-  test('pauses double up to the cap, and half of each is jitter', () => {
+  test('retry delays double up to the maximum, and half of each delay is random jitter', () => {
     const least = retryPolicy(configWith({ resultBackendAlwaysRetry: true }), false, () => 0);
     const most = retryPolicy(configWith({ resultBackendAlwaysRetry: true }), false, () => 1);
     expect([1, 2, 3, 30, 5000].map((retry) => least.pauseMs(retry))).toEqual([10, 20, 40, 5000, 5000]);

@@ -93,6 +93,6 @@ test.each([
   [{ resultBackend: 'django-db' }, ['celery.backend_cleanup']],
   [{ resultBackend: 'db+sqlite:///results', resultExpires: null }, []],
   [{ resultBackend: 'redis://localhost/1' }, []],
-])('with %j the beat adds %j', (settings, tasks) => {
+])('with the settings %j, beat schedules the built-in tasks %j', (settings, tasks) => {
   expect(readEntries(new Celeriac('beat', settings)).map(({ task }) => task)).toEqual(tasks);
 });

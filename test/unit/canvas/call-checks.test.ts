@@ -17,13 +17,16 @@ const canvases = Object.entries({
 });
 
 describe.each<[string, object]>([['task', task], ...canvases])('a %s', (_name, target) => {
-  test.each(['applyAsync', 'apply'])('rejects in %s exactly the calls that would lose a value', async (method) => {
-    for (const args of LOSSY) await expect(call(target, method, ...args)).rejects.toThrow('are one object');
-    await expect(call(target, method, { userId: 1 })).rejects.toThrow('unknown option "userId"');
-    await expect(call(target, method, { args: 5 })).rejects.toThrow('must be a list');
-    for (const args of [[], [[]], [[], {}], [queue, undefined], [queue, 0, [queue]]])
-      await expect(call(target, method, ...args)).resolves.toBeDefined();
-  });
+  test.each(['applyAsync', 'apply'])(
+    'rejects a call of %s if one of the given arguments or options would be silently ignored',
+    async (method) => {
+      for (const args of LOSSY) await expect(call(target, method, ...args)).rejects.toThrow('are one object');
+      await expect(call(target, method, { userId: 1 })).rejects.toThrow('unknown option "userId"');
+      await expect(call(target, method, { args: 5 })).rejects.toThrow('must be a list');
+      for (const args of [[], [[]], [[], {}], [queue, undefined], [queue, 0, [queue]]])
+        await expect(call(target, method, ...args)).resolves.toBeDefined();
+    },
+  );
 });
 
 test.each<[string, object, unknown[]]>([
@@ -33,20 +36,23 @@ test.each<[string, object, unknown[]]>([
   ['signature', task, []],
   ['signature', app.remote('t'), []],
   ['applyAsync', app.remote('t'), []],
-])('%s rejects options that it would lose (%#)', async (method, target, first) => {
+])('%s rejects options that it would otherwise silently ignore (%#)', async (method, target, first) => {
   for (const args of LOSSY) await expect(call(target, method, ...first, ...args)).rejects.toThrow('are one object');
 });
 
-test.each(canvases)('the methods of a %s reject values that they would lose', async (_name, target) => {
-  for (const method of ['link', 'linkError', 'onError', 'pipe'])
-    await expect(call(target, method, task.s(), task.s())).rejects.toThrow('one signature');
-  await expect(call(target, 'clone', queue)).rejects.toThrow('must be a list');
-  await expect(call(target, 'replace', queue)).rejects.toThrow('unknown option "queue"');
-  await expect(call(target, 'set', {}, queue)).rejects.toThrow('one object');
-  await expect(call(target, 'freeze', 'id')).rejects.toThrow('one object');
-  await expect(call(target, 'freeze', { task_id: 'id' })).rejects.toThrow('unknown option "task_id"');
-  await expect(call(target, 'stamp', { a: 1 }, { b: 2 })).rejects.toThrow('unknown option "b"');
-});
+test.each(canvases)(
+  'the methods of a %s reject arguments that they would otherwise silently ignore',
+  async (_name, target) => {
+    for (const method of ['link', 'linkError', 'onError', 'pipe'])
+      await expect(call(target, method, task.s(), task.s())).rejects.toThrow('one signature');
+    await expect(call(target, 'clone', queue)).rejects.toThrow('must be a list');
+    await expect(call(target, 'replace', queue)).rejects.toThrow('unknown option "queue"');
+    await expect(call(target, 'set', {}, queue)).rejects.toThrow('one object');
+    await expect(call(target, 'freeze', 'id')).rejects.toThrow('one object');
+    await expect(call(target, 'freeze', { task_id: 'id' })).rejects.toThrow('unknown option "task_id"');
+    await expect(call(target, 'stamp', { a: 1 }, { b: 2 })).rejects.toThrow('unknown option "b"');
+  },
+);
 
 test('the copy of a chain or group rejects arguments', () => {
   expect(() => chain(task.s(), task.s()).clone([1])).toThrow('stores no arguments');

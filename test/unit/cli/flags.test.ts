@@ -14,7 +14,7 @@ test('the settings table names more than 15 worker flags', () => {
   expect(flags.length).toBeGreaterThan(15);
 });
 
-test.each(flags)('%s is set by %s', (name, long) => {
+test.each(flags)('the setting %s is set by the flag %s', (name, long) => {
   const option = workerCommand().options.find((candidate) => candidate.long === long);
   if (option === undefined) throw new Error(`worker has no option ${long}`);
   const attribute = option.attributeName();

@@ -64,7 +64,7 @@ describe('setting names', () => {
     ['timezne', 'did you mean "timezone"?'],
     ['entirely_else', 'docs/settings.md lists them'],
     ['constructor', 'docs/settings.md lists them'],
-  ])('%s is unknown: %s', (key, hint) => {
+  ])('the unknown setting %s is reported with the message: %s', (key, hint) => {
     expect(refusal({ explicit: settings({ [key]: 1 }) })).toBe(`the app: unknown setting "${key}", ${hint}`);
   });
 
@@ -139,7 +139,7 @@ describe('setting names', () => {
     );
   });
 
-  test('one setting under both names is refused when they differ', () => {
+  test('a setting that is given in both snake_case and camelCase with different values is rejected', () => {
     expect(refusal({ explicit: { timezone: 'UTC', task_serializer: 'json', taskSerializer: 'yaml' } })).toContain(
       'given twice',
     );
@@ -286,7 +286,7 @@ describe('setting values', () => {
 });
 
 describe('precedence', () => {
-  test('the order is command line, environment, app, module, default', () => {
+  test('a setting is taken from the command line first, then the environment, the app, the settings module and the default', () => {
     const module = { task_default_queue: 'module', worker_concurrency: 1, task_time_limit: 1, result_expires: 1 };
     const explicit = { taskDefaultQueue: 'app', workerConcurrency: 2, task_time_limit: 2 };
     const env = { CELERY_TASK_DEFAULT_QUEUE: 'env', CELERY_WORKER_CONCURRENCY: '3' };

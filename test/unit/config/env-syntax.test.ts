@@ -8,9 +8,12 @@ function parse(line: string): unknown[] {
   return [others, ...warnings];
 }
 
-test.each(['', '  ', '\t', '\u00A0', '  # a comment', '\t# A=1', "# it's"])('the line %j is skipped', (line) => {
-  expect(parse(line)).toEqual([{}]);
-});
+test.each(['', '  ', '\t', '\u00A0', '  # a comment', '\t# A=1', "# it's"])(
+  'the env file line %j is skipped',
+  (line) => {
+    expect(parse(line)).toEqual([{}]);
+  },
+);
 
 test.each([
   ['\tA = b c ', 'b c'],
@@ -29,7 +32,7 @@ test.each([
   ['A="b\n  \n # c\nD=e"', 'b\n  \n # c\nD=e'],
   ['A="C:\\dir\\"', 'C:\\dir\\'],
   ['A="{\\"b\\": 1}"', '{"b": 1}'],
-])('%j assigns %j', (line, A) => {
+])('the env file text %j sets the variables %j', (line, A) => {
   expect(parse(line)).toEqual([{ A }]);
 });
 
@@ -39,6 +42,6 @@ test.each([
   ['A=b#secret', { A: 'b' }, 'ends at "#"'],
   ['A="secret', { A: '"secret' }, 'no closing quote'],
   ['A="b" secret', { A: 'b' }, 'second quote'],
-])('%j gives a warning with its line number and without its value', (line, variables, warning) => {
+])('the env file text %j gives a warning with its line number and without its value', (line, variables, warning) => {
   expect(parse(line)).toEqual([variables, expect.stringMatching(`^(?!.*secret)line 2.*${warning}`)]);
 });

@@ -13,7 +13,7 @@ test.each([
   ['Europe/Rome', 'Europe/Rome'],
   [':/etc/localtime', 'UTC'],
   ['', 'UTC'],
-])('with TZ=%s the system is in %s', (TZ, zone) => {
+])('with TZ=%s, the system time zone is detected as %s', (TZ, zone) => {
   const script = 'process.stdout.write(JSON.stringify([Intl.DateTimeFormat().resolvedOptions().timeZone]))';
   const printed = execFileSync(process.execPath, ['-e', script], { env: { ...process.env, TZ, NODE_OPTIONS: '' } });
   const [system] = JSON.parse(printed.toString()) as [string | null];

@@ -70,10 +70,13 @@ test('the receiver delivers single and batched events in order', () => {
   expect(events[0]).toMatchObject({ clock: 20, local_received: expect.any(Number) });
 });
 
-test.each([5, 0, -5.5, -9])('the time of a sender %d hours west of UTC is not shifted', (utcoffset) => {
-  publish(envelope(event({ utcoffset })));
-  expect(events[0]?.timestamp).toBe(1000.5);
-});
+test.each([5, 0, -5.5, -9])(
+  'the timestamp of an event from a sender %d hours west of UTC is left unchanged',
+  (utcoffset) => {
+    publish(envelope(event({ utcoffset })));
+    expect(events[0]?.timestamp).toBe(1000.5);
+  },
+);
 
 describe("the receiver's logical clock", () => {
   test('advances past the clock of a received event', () => {

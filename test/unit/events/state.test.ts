@@ -44,7 +44,7 @@ describe('worker state from events', () => {
     expect([worker?.isAlive(1119), worker?.isAlive(1120)]).toEqual([true, false]);
   });
 
-  test('onNodeJoin and onNodeLeave are called, and an unknown worker going offline only leaves', () => {
+  test('onNodeJoin and onNodeLeave are called, and an unknown worker that goes offline triggers only onNodeLeave', () => {
     const told: string[] = [];
     const options = {
       onNodeJoin: ({ hostname }: { hostname: string }) => told.push(`+${hostname}`),

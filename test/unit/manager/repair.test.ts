@@ -45,7 +45,7 @@ test('a job that cannot be sent blocks neither other jobs nor the index repair',
   expect(lines).toEqual([expect.stringMatching(/^ERROR job bad waits/)]);
 });
 
-test('the repair stops resending jobs after the first broker connection error', async () => {
+test("the manager's background repair stops resending jobs after the first broker connection error", async () => {
   const asked: string[] = [];
   const { repair } = repairOf(['one', 'two'], async (id) => {
     asked.push(id);

@@ -33,7 +33,7 @@ function world({ software = 'py-celery', isSolo = false, hasHeartbeats = true } 
 const lease = (isAlive: boolean): Member[] => [{ node: 'w', liveness: isAlive ? 'alive' : 'dead' } as Member];
 
 test.each([true, false])(
-  'a vanished Python worker (heartbeats: %s) is marked lost only if its mailbox remains',
+  'a vanished Python worker (heartbeats: %s) is marked lost only if its remote control queue remains',
   (hasHeartbeats) => {
     for (const [mailboxes, status] of [
       [['w'], 'lost'],
@@ -54,7 +54,7 @@ test('an unresponsive solo worker is marked silent rather than lost, and online 
   expect(statusesAfter(1)).toEqual(['online']);
 });
 
-test('a celeriac worker is not lost while it renews its lease', () => {
+test('a celeriac worker is not reported as lost while it renews its lease', () => {
   const { state, statusesAfter } = world({ software: 'celeriac' });
   Object.assign(state, { isUp: false, members: lease(true) });
   expect(statusesAfter(100)).toEqual(['online']);
@@ -62,7 +62,7 @@ test('a celeriac worker is not lost while it renews its lease', () => {
   expect(statusesAfter(1)).toEqual(['lost']);
 });
 
-test('a Python worker is lost even if a celeriac worker with its name renews its lease', () => {
+test('a Python worker is reported as lost even if a celeriac worker with its name renews its lease', () => {
   const { state, statusesAfter } = world();
   Object.assign(state, { isUp: false, members: lease(true) });
   expect(statusesAfter(20)).toEqual(['lost']);

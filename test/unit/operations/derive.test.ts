@@ -63,11 +63,11 @@ test.each<[string, string | null, object[]]>([
   ['a death during a gap with a stored start', 'LOST worker-died runner', [STARTED, run('lost'), GAP, stored(null, { startedBy: 'runner' })]],
   ['an ignored task whose worker had died before', 'LOST worker-died runner', [IGNORED, run('lost', { left: { afterMs: 6000 } })]],
   ['a dead worker', 'LOST worker-died runner', [STARTED, run('lost')]],
-])('%s yields %s', (_, expected, parts) => {
+])("given %s, a task's derived state, reason and worker are %s", (_, expected, parts) => {
   const verdict = derive(parts);
   expect(verdict && `${verdict.state} ${verdict.reason ?? '-'} ${verdict.worker ?? '-'}`).toBe(expected);
 });
 
-test('the note names the dead holder, although the task has no worker', () => {
+test("a task's explanation names the dead worker that had its message, even if no worker is recorded for the task", () => {
   expect(derive([holder(false)])?.note).toBe('Worker holder died. The message waits to be delivered again.');
 });

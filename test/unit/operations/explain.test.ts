@@ -2,7 +2,7 @@ import { expect, test } from '@jest/globals';
 import { explain } from '../../../src/operations/state/explain.ts';
 import type { Facts } from '../../../src/operations/state/task-location.ts';
 
-test("a summary gives the position of each number, even if the task's name has the same words", () => {
+test("the explanation of a waiting task gives the text offset of each count, even if the task's name contains the same words", () => {
   const holders = ['a', 'b', 'c'].map((taskId) => ({ taskId, state: 'running' }));
   const limit = { name: 'api', key: null, concurrency: 6, running: 5, reserved: 1, holders, rate: null };
   const task = { taskId: 't', taskName: 'with 2 messages ahead', queue: 'q', worker: null, willBeDiscarded: null };

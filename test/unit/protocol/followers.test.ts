@@ -20,7 +20,7 @@ test('followersOf reads a reversed chain, including a nested chord, in execution
   ]);
 });
 
-test("only the first task of a chord's body follows the header", () => {
+test("followersOf lists only the first task of a chord's body as a direct successor of the header", () => {
   const chord = { subtask_type: 'chain', kwargs: { tasks: [task('a'), task('b')] } };
   expect(edges({ chord, callbacks: [{ task: 'without an id' }] })).toEqual(['first>a of g', 'a>b']);
 });

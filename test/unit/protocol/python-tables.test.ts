@@ -66,7 +66,7 @@ describe('JSON is accepted, refused and understood as kombu does', () => {
     expect(() => loads(json)).toThrow(CeleriacError);
   });
 
-  test('512 levels are read and written', () => {
+  test('JSON that is nested 512 levels deep is parsed and serialized', () => {
     for (const inner of ['', '1', 'NaN']) {
       const json = '['.repeat(512) + inner + ']'.repeat(512);
       expect(dumps(loads(json))).toBe(json);

@@ -56,7 +56,7 @@ describe('markRedelivered', () => {
     );
   });
 
-  test('changes at most two places and leaves all other text as it is', () => {
+  test('changes the message text in at most two spots, and leaves the rest identical', () => {
     const flag = /(, )?"redelivered": true/g;
     fc.assert(
       fc.property(anyEnvelope, (raw) => {
@@ -101,7 +101,7 @@ describe('markRedelivered', () => {
       withHeaders('{"n": NaN, "big": 9007199254740993}'),
       withHeaders('{"n": NaN, "big": 9007199254740993, "redelivered": true}'),
     ],
-  ])('marks %s', (raw, expected) => {
+  ])('sets the redelivered flags in %s', (raw, expected) => {
     const info = '{"exchange": ""}';
     expect(markRedelivered(raw)).toBe(expected.replace(info, '{"exchange": "", "redelivered": true}'));
   });

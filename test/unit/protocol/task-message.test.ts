@@ -42,7 +42,7 @@ describe('the headers of a task', () => {
     });
   });
 
-  test('are read with the hard time limit first', () => {
+  test('have a timelimit pair that is parsed as [hard limit, soft limit]', () => {
     expect(readHeaders(task({ timelimit: [10, 5] })).timelimit).toEqual({ hard: 10, soft: 5 });
     expect(readHeaders(task({ timelimit: [null, 0.5] })).timelimit).toEqual({ hard: null, soft: 0.5 });
   });
@@ -118,7 +118,7 @@ describe('the headers of a task', () => {
 
 describe('the body of a task', () => {
   test.each([[{}], [null], [{ callbacks: null, errbacks: null, chain: null, chord: null }]])(
-    'may have the embed %j',
+    'is parsed as having no callbacks, errbacks, chain or chord if its third element is %j',
     (embed) => {
       expect(readTaskBody([[1], { k: 2 }, embed])).toEqual({
         args: [1],
@@ -128,7 +128,7 @@ describe('the body of a task', () => {
     },
   );
 
-  test('carries signatures as they are', () => {
+  test('keeps its embedded signatures unchanged when it is parsed', () => {
     const signature = { task: 'x', anything: [1] };
     const body = readTaskBody([[], {}, { callbacks: [signature], errbacks: signature, chain: [], chord: signature }]);
     expect(body.embed).toEqual({ callbacks: [signature], errbacks: [signature], chain: [], chord: signature });

@@ -50,7 +50,7 @@ test('the slowest files are listed, the slowest first', () => {
   expect(describeSlowest(results, 2)).toEqual(['the slowest files:', '    61 s  test/61.2.ts', '     9 s  test/9.ts']);
 });
 
-describe('the recorded durations', () => {
+describe('the recorded durations of test files', () => {
   const durations = Object.entries(readDurations());
   /** On the two cores where they were recorded, three files run at once. */
   const minutes = (pattern: RegExp): number =>
@@ -74,12 +74,12 @@ describe('the recorded durations', () => {
   test('keep .ci/run within 60 minutes', () => {
     expect(INSTALL_MINUTES + quick + minutes(/\.long\.test\.ts$/)).toBeLessThan(60);
   });
-  test('start the slowest file first, and a new file before all', () => {
+  test('make the runner start files without a recorded duration first, and then the slowest', () => {
     const known = durations.toSorted(([, a], [, b]) => a - b).map(([file]) => ({ path: join(process.cwd(), file) }));
     const [quickest, slowest, added] = [known[0], known.at(-1), { path: 'new.test.ts' }];
     expect(new SlowestFirst().sort([quickest, slowest, added])).toEqual([added, slowest, quickest]);
   });
-  test('add up to the time of the busiest worker', () => {
+  test('give an estimated total run time equal to that of the busiest test worker', () => {
     expect(estimateWallTime([1, 5, 2, 2, 3], 2)).toBe(7);
   });
 });
@@ -138,7 +138,7 @@ describe('retrying failed test files', () => {
     ['broken.long.test.ts', { tally: tally(1, 2), failure: 'is not a function' }],
   ]);
 
-  test('reruns only failed files, and counts those that then pass as passed but unsteady', async () => {
+  test('reruns only failed files, and counts those that then pass as passed but flaky', async () => {
     const tried: string[] = [];
     const outcome = await tryAgain(first, async (file) => {
       tried.push(file);
@@ -150,11 +150,11 @@ describe('retrying failed test files', () => {
       unsteady: [{ file: 'chance.long.test.ts', failure: 'timed out' }],
     });
   });
-  test('does not apply to quick files', async () => {
+  test('is not done for files of the quick test suite', async () => {
     const quick = new Map([['race.test.ts', { tally: tally(2, 1), failure: 'timed out' }]]);
     expect(await tryAgain(quick, async () => ({ tally: tally(3, 0) }))).toEqual({ tally: tally(2, 1), unsteady: [] });
   });
-  test('tolerates two unsteady files, but a third fails the run', () => {
+  test('tolerates two flaky files, but a third fails the run', () => {
     const unsteady = ['a', 'b', 'c'].map((file) => ({ file, failure: 'timed out' }));
     expect(tallyOfUnsteady(unsteady.slice(0, 2))).toEqual(tally(0, 0));
     expect(tallyOfUnsteady(unsteady)).toEqual(tally(0, 1));
@@ -163,7 +163,7 @@ describe('retrying failed test files', () => {
   test('keeps the first result if the retry produces none', async () => {
     expect(await tryAgain(first, async () => undefined)).toEqual({ tally: tally(6, 4, 1), unsteady: [] });
   });
-  test('prints a report only if some file was unsteady', () => {
+  test('prints a report only if some file was flaky', () => {
     expect(describeUnsteady([])).toEqual([]);
     const [title, ...lines] = describeUnsteady([
       { file: `${process.cwd()}/test/unit/a.test.ts`, failure: 'it works\nError: no' },

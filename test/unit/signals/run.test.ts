@@ -111,7 +111,7 @@ describe('task signals', () => {
     expect(calls.slice(1).map(([name]) => name)).toEqual(['taskInternalError', 'taskFailure', 'taskPostrun']);
   });
 
-  test('the handler waits for an asynchronous prerun', async () => {
+  test('the handler waits for an asynchronous taskPrerun receiver', async () => {
     off.push(
       signals.taskPrerun.connect(async () => {
         await new Promise((resolve) => setImmediate(resolve));
@@ -135,7 +135,7 @@ describe('task signals', () => {
     ]);
   });
 
-  test('a receiver may listen to one task only', async () => {
+  test('a receiver that is connected for one task is not called for other tasks', async () => {
     off.push(signals.taskSuccess.connect(() => calls.push(['t']), { sender: { name: 'tasks.t' } }));
     off.push(signals.taskSuccess.connect(() => calls.push(['other']), { sender: 'tasks.other' }));
     await runWhole(bench(() => 5));

@@ -168,7 +168,7 @@ describe('sending a signal', () => {
   });
 });
 
-test('another copy of the package shares the receivers', async () => {
+test('signal receivers are shared between two loaded copies of celeriac', async () => {
   const calls: number[] = [];
   signal.connect(({ value }) => calls.push(value));
   const copy = new Signal<Payload>(signal.name);

@@ -90,7 +90,7 @@ describe('a task definition', () => {
 describe('the task registry', () => {
   const task = (name: string, handler: () => unknown = () => 0) => defineTask(name, {}, handler);
 
-  test('handles task names such as __proto__ and constructor', () => {
+  test('treats __proto__ and constructor as ordinary task names', () => {
     const registry = new TaskRegistry();
     expect(registry.find('__proto__')).toBeUndefined();
     expect(registry.has('constructor')).toBe(false);

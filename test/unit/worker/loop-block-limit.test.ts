@@ -9,7 +9,7 @@ test.each([
   [{ task_time_limit: 10 }, 40],
   [{ task_time_limit: 10, celeriac_loop_block_limit: 0 }, 40],
   [{ task_time_limit: 10, celeriac_loop_block_limit: 5 }, 5],
-])('with %j the event loop may be blocked for %d s', (settings, seconds) => {
+])('the settings %j limit the time for which the event loop may be blocked to %d s', (settings, seconds) => {
   const { config } = new Celeriac('blocked', { broker_url: 'redis://localhost', ...settings });
   expect(loopBlockLimitSeconds({ config, broker: brokerSettings(config, 'read') })).toBe(seconds);
 });

@@ -90,11 +90,14 @@ test('unknown queue fields and Python modules in imports each produce one warnin
   await expect(new Celeriac('shared', settings).loadTasks()).resolves.toBeUndefined();
 });
 
-test.each(['./shop/tasks', 'tasks.mjs', 'my-package'])('%s in imports must exist', async (module) => {
-  await expect(new Celeriac('own', { imports: [module] }).loadTasks()).rejects.toThrow(
-    `imports (the app): ${module}: there is no such module`,
-  );
-});
+test.each(['./shop/tasks', 'tasks.mjs', 'my-package'])(
+  'loading tasks fails if the imports setting names the missing module %s',
+  async (module) => {
+    await expect(new Celeriac('own', { imports: [module] }).loadTasks()).rejects.toThrow(
+      `imports (the app): ${module}: there is no such module`,
+    );
+  },
+);
 
 test('worker_max_memory_per_child far above the memory of the machine gets a warning that names the unit', async () => {
   expect(await warningsOf({ worker_max_memory_per_child: totalmem() })).toEqual([

@@ -39,7 +39,7 @@ test('connections try again every second while the shutdown waits for Redis, and
   expect(guard.end()).toBe('away');
 });
 
-test('later steps are awaited again if Redis returns while running tasks finish', async () => {
+test('a shutdown that gave up on a step during a Redis outage waits for its later steps once Redis is back', async () => {
   const complete = await abandonStep();
   isReady = true;
   complete();

@@ -87,7 +87,7 @@ test('with keepOrder, a later call does not start between two items of a map', a
   expect(starts).toEqual(['blocks', 'a2', 'a3', 'later']);
 });
 
-test('with keepOrder, a map goes to the end of the wait list whenever its key changes, and the worker warns once', async () => {
+test('with keepOrder, a map moves behind the other waiting tasks whenever its key changes, and the worker warns once', async () => {
   const warnings = (): string[] => log.filter((line) => line.includes('Send one map per key'));
   await (await ordered.starmap(pairs('b1', 'b2')).applyAsync()).get({ timeout: 60 });
   expect(warnings()).toEqual([]);

@@ -122,7 +122,7 @@ test('one of several idle workers gets a message, and none of them fetches a bat
   expect([starts, batches]).toEqual([ids, 0]);
 });
 
-test('the task runs once if the reply with its message is lost', async () => {
+test('a task sent to an idle worker runs once if the Redis reply that delivers it is lost', async () => {
   await start();
   await warmUp();
   const lost = proxy.lose('reply', delivers('lost'));
@@ -133,7 +133,7 @@ test('the task runs once if the reply with its message is lost', async () => {
   expect(starts).toEqual(['lost']);
 });
 
-test('the task runs if Redis has forgotten its scripts during the wait', async () => {
+test('a task sent to an idle worker runs even if Redis flushed its script cache while the worker waited', async () => {
   await start();
   await warmUp();
   await redis.command('SCRIPT', 'FLUSH');

@@ -453,7 +453,7 @@ test('why and inspect limits do not count calls that a debounce has replaced', a
   expect(reply).toMatchObject({ 'w0@h': { docs: { waiting: { d: 2 } } } });
 });
 
-test('without keepOrder, a task stays first in its wait list if the reply that started it is lost', async () => {
+test('without keepOrder, a task stays first among those waiting for a limit if the Redis reply that started it is lost', async () => {
   // The permit in the lost reply is released after two checks, whose interval depends on the lease.
   await start(proxy.url, { celeriacLeaseSeconds: 6, celeriacQueueLimits: { celery: { concurrency: 1 } } });
   const open = close('first');

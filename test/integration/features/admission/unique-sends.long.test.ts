@@ -156,7 +156,7 @@ test('a call keeps its unique key if its worker is killed before acknowledging i
   expect(await outcome(first)).toBe(1);
 });
 
-test('unique keys work with date arguments, msgpack, compression and large messages', async () => {
+test('a call takes its unique key even if it has date arguments, uses msgpack or compression, or is large', async () => {
   const date = new Date(0);
   const sent = [
     await send('slow', 1, date),

@@ -51,7 +51,7 @@ async function drain(lines: WaitLists, most = Infinity): Promise<string[]> {
 describe('fairBy under a concurrency limit', () => {
   const of = (customer: string) => ({ limitKeys: [`turns/celery:${customer}`, 'api'] });
 
-  test("customers take turns, each customer's tasks stay in order, and no keys remain in Redis", async () => {
+  test("tasks of different customers start in rotation, each customer's tasks stay in order, and no keys remain in Redis", async () => {
     const lines = await open({ api: { concurrency: 1 } });
     for (const field of ['a1', 'a2', 'a3', 'a4', 'a5']) await stand(lines, redis, field, of('a'));
     expect(await drain(lines, 1)).toEqual(['a1']);

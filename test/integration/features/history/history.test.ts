@@ -292,7 +292,7 @@ describe('the task history with managers', () => {
     expect((await app.history.coverage()).gaps).toMatchObject([{ fromMs: 1000, reason: 'no-recorder' }]);
   });
 
-  test('events are bounded in bytes, and hidden arguments are neither stored nor found', async () => {
+  test('stored events have a size limit, and hidden arguments are neither stored nor searchable', async () => {
     const world = await shop(withEvents);
     const { app, url, tasks } = world;
     await startJobApi(url, { celeriacHistoryMaxBytes: 1500, celeriacHideArguments: true });

@@ -100,7 +100,7 @@ describe('after an interruption', () => {
     expect(await stepsRun('python', id)).toBe('012');
   });
 
-  test('a successor that is named again keeps the steps that it has finished', async () => {
+  test('repeating the resume of a failed job keeps the steps that the new job has already finished', async () => {
     const id = await failedJob('again');
     const store = new JobStore(port, keys);
     const name = () => store.nameSuccessor(id, { id: 'next', seenInstance: null, takesProgress: true, isSent: true });
@@ -113,7 +113,7 @@ describe('after an interruption', () => {
     ]);
   });
 
-  test('a given celeriac_checkpoint_expires also applies to a failed job', async () => {
+  test("a failed job's checkpoint expires after celeriac_checkpoint_expires if that is set", async () => {
     const { config } = new Celeriac('short', { celeriacCheckpointExpires: 600 });
     await port.command('SET', keys.checkpoint('short'), '{}');
     await new JobStore(port, jobKeys(config)).release('short', { status: 'failed', completedAt: nowIso() });

@@ -28,7 +28,7 @@ test('the WRONGTYPE hint does not name keys that have no conflict', async () => 
 });
 
 test.each(['limits', 'permitOwners', 'uniques'] as const)(
-  "names admission's key %s if it has the wrong type",
+  'the WRONGTYPE hint names the Redis key for %s if that key has the wrong type',
   async (name) => {
     const key = admissionKeys[name](keys);
     expect(await explain(key)).toContain(`"${key}" is used for something else`);

@@ -11,7 +11,7 @@ describe('the order in which queue lists are consumed', () => {
     expect(create('round_robin', ['b', 'a']).lists).toEqual(['b', 'a', 'b:3', 'a:3']);
   });
 
-  test('round_robin: queues of the same priority take turns', () => {
+  test('round_robin: queues of the same priority are consumed alternately', () => {
     expect(create('round_robin', ['b', 'a']).withInboxes([]).width).toBe(2);
   });
 

@@ -97,7 +97,7 @@ test('a broadcast with an ETA beyond the range of setTimeout is delivered on tim
   expect(deliveries).toHaveLength(2);
 });
 
-test('a broadcast can be settled only once, and later attempts return false', async () => {
+test('a broadcast can be acknowledged or requeued only once, and later attempts return false', async () => {
   await consumer.start();
   send();
   const field = deliveries[0]?.field as string;

@@ -97,7 +97,7 @@ test.each([
   ['take', 'limited', 'limited', 'py.only'],
   ['take', 'py.only', 'limited', 'py.only'],
 ])(
-  'the fetcher calls %s after popping task %s, when %s is limited and %s is skipped',
+  'the fetcher makes a %s call after popping task %s, if task %s has a limit and task %s is left to other workers',
   async (call, task, limited, theirs) => {
     const pop = await popping();
     rig.limited = limited;

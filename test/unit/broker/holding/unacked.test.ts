@@ -23,10 +23,10 @@ async function parkThree(run: () => Promise<unknown>): Promise<number[]> {
   return heard;
 }
 
-test('the count of messages being parked drops before the listener is notified', async () => {
+test('the count of messages being stored until their ETA drops before the listener is notified', async () => {
   expect(await parkThree(() => Promise.resolve([]))).toEqual([2, 1, 0]);
 });
 
-test('the count of messages being parked also drops if parking fails permanently', async () => {
+test('the count of messages being stored until their ETA also drops if storing fails permanently', async () => {
   expect(await parkThree(() => Promise.reject(new Error('a bug of ours')))).toEqual([2, 1, 0]);
 });

@@ -38,7 +38,7 @@ test.each<[what: string, record: Partial<RunState>, told: (Crashes | null)[]]>([
   expect(['tried', 'long', 'waiting'].map((field) => blamed?.changeOf(field)(null))).toEqual(told);
 });
 
-test("a dead worker's only unacknowledged task is just a suspect, because other tasks may have been running", () => {
+test("a dead worker's only unacknowledged task is suspected of the crash but not blamed, because other tasks may have been running", () => {
   expect(blame({ state: 'runs' }, 'w', 1)?.changeOf('a')(null)).toEqual(anyOf(2));
 });
 

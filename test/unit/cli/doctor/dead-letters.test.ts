@@ -17,7 +17,7 @@ test('the dead letter count says "At least" only if the scan stopped at a limit'
   expect(await textOf(names(3), Buffer.alloc(5_000_000))).toMatch(/^At least 2 messages /u);
 });
 
-test('the dead letter finding lists the most frequent task names, with control characters escaped', async () => {
+test("doctor's report on dead letters lists the most frequent task names, with control characters escaped", async () => {
   expect(await textOf(['a', 'b', 'c', 'd', 'e', 'f', 'x\u001b', 'x\u001b'])).toContain(
     '(2 of x\\x1b, 1 of a, 1 of b, 1 of c, 1 of d, and calls of 2 more)',
   );

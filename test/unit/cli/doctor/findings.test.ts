@@ -27,7 +27,7 @@ test.each<[Partial<MachineFacts>, RegExp]>([
   [{ memoryBytes: 256 * MIB, pool: 'async' }, /^$/u],
   [{ memoryBytes: 192 * MIB, pool: 'async' }, /^surprises: .* 200 MiB, .* --max-old-space-size=96"`$/u],
   [{ concurrency: 40 }, /^delays: 40 processes share 4 CPUs/u],
-])('doctor reports the expected findings for the machine %j', (facts, told) => {
+])('doctor reports the problems, if any, of a machine with %j', (facts, told) => {
   expect(texts(machineFindings({ ...MACHINE, ...facts }))).toMatch(told);
 });
 
@@ -56,7 +56,7 @@ test.each<[Partial<ServerFacts>, RegExp]>([
   [{ clockSkew: -90.3 }, /^surprises: the clock of this machine is 90 s behind/u],
   [{ info: readInfo('redis_version:6.0.9') }, /^loses: .*is Redis 6\.0\.9; celeriac needs/u],
   [{ info: readInfo('') }, /^surprises: .*\+info$/u],
-])('doctor reports the expected findings for the Redis server %j', (facts, told) => {
+])('doctor reports the problems, if any, of a Redis server with %j', (facts, told) => {
   expect(texts(serverFindings({ ...SERVER, ...facts }))).toMatch(told);
 });
 

@@ -88,7 +88,7 @@ describe('shutdown signals', () => {
   });
 });
 
-test('a soft timeout of 30 days lasts 30 days', () => {
+test('a soft shutdown timeout of 30 days does not fire early', () => {
   const days = 24 * 3600;
   const { signals, codes } = stage(30 * days);
   signals.emit('SIGQUIT');

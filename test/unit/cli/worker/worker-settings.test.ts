@@ -51,7 +51,7 @@ describe('the worker’s options as settings', () => {
     ['prefork', 'prefork'],
     ['processes', 'prefork'],
     ['threads', 'threads'],
-  ])('pool %j is %s', (setting, pool) => {
+  ])('the pool option %j selects the %s pool', (setting, pool) => {
     expect(poolOf(setting)).toBe(pool);
   });
 

@@ -21,6 +21,6 @@ test.each([
   ['of tasks of other workers', 'b.limited', false],
   ['of a queue whose limit was removed', 'queue/mails', true],
   ['of a queue that still has it', 'queue/reports%3Abig', false],
-])('isStaleLimit classifies the stored limit %s', (_what, name, isEnded) => {
+])('a stored limit is stale only if it is no longer declared: the limit %s', (_what, name, isEnded) => {
   expect(isStaleLimit(name, types, new Map([['reports:big', {}]]))).toBe(isEnded);
 });

@@ -32,7 +32,7 @@ test.each([
   ["KeyError: 'order'", "KeyError: 'order'"],
   ['bad token: expired\n    at read (/app/keys.js:1:2)', 'bad token: expired\n    at read (/app/keys.js:1:2)'],
   ["{'routing_key': 'mails'}", "{'routing_key': 'mails'}"],
-])('%s is stored as %s', (text, masked) => {
+])('the task history stores %s as %s', (text, masked) => {
   expect(maskedText(text, 1024, [])).toBe(masked);
 });
 

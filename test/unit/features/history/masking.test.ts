@@ -49,7 +49,7 @@ test.each(['Authorization', 'proxy-authorization', 'Cookie', 'Set-Cookie', 'X-Ap
 );
 
 test.each(['author', 'authority', 'co_author_id', 'cookiecutter', 'Content-Type', 'spinner', 'pin_id', 'caribana'])(
-  'the value of %s is shown',
+  'the value of %s is not masked',
   (name) => {
     for (const text of NOTATIONS.map((notation) => notation.replaceAll('NAME', name)))
       expect(maskedText(text, 1024, ['iban'])).toBe(text);
@@ -68,7 +68,7 @@ test.each([
   "{'url': '/a?token=', 'page': 7}",
   "('https://x.example:8080/@ann', 'http://[::1]:80/a?to=ann@example.com')",
   "{'t': <Token object at 0x1>, 'u': <Token>, 'usage': 'login <password> [host]'}",
-])('%s contains no secret', (text) => {
+])('masking finds no secret in %s', (text) => {
   expect(maskedText(text, 1024, [])).toBe(text);
 });
 
@@ -85,7 +85,7 @@ test.each([
   ["('Bearer 0123456789abcdef0123', 7)", "('Bearer ********', 7)"],
   ["('eyJhbGciOiJub25lIn0.eyJzdWIiOiIxIn0.c2ln', 7)", "('********', 7)"],
   ["{'auth': ('ann', 'hunter2'), 'sessionId': 5}", "{'auth': '********', 'sessionId': '********'}"],
-])('%s is shown as %s', (text, masked) => {
+])('masking turns %s into %s', (text, masked) => {
   expect(maskedText(text, 1024, [])).toBe(masked);
 });
 
@@ -126,7 +126,7 @@ test.each([
   '://a:b/',
   "(\\'token=a",
   "token=\\'",
-])('a long repetition of %s takes no quadratic time', (piece) => {
+])('masking a long repetition of %s does not take quadratic time', (piece) => {
   const before = process.cpuUsage();
   maskedText(piece.repeat(30_000), Infinity, []);
   expect(process.cpuUsage(before).user).toBeLessThan(5_000_000);
@@ -141,6 +141,6 @@ test.each([
   ['(1,)', '(1,)'],
   ['()', '()'],
   ['hidden, by the sender', 'hidden, by the sender'],
-])('with a secret second parameter, %j is shown as %j', (args, masked) => {
+])("if a task's second parameter is a secret, its arguments %j are masked as %j", (args, masked) => {
   expect(maskedPositions(args, (index) => index === 1)).toBe(masked);
 });

@@ -26,7 +26,7 @@ test('a quantile of merged histograms is within the stated accuracy', () => {
   );
 });
 
-test('rows of any names and integers are unpacked as they were packed', () => {
+test('statistics rows with any names and integers are unchanged after encoding and decoding', () => {
   const numbers = fc.array(fc.integer({ min: -(2 ** 51), max: 2 ** 51 }));
   fc.assert(
     fc.property(fc.array(fc.record({ name: fc.string({ unit: 'binary' }), numbers })), (rows) => {

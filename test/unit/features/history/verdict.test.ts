@@ -56,26 +56,32 @@ async function readRosterTask(fields: object): Promise<unknown> {
   return process?.tasks?.[0];
 }
 
-test.each(RELEASED)('a note that was stored without a code is read as %s', async (reason, note) => {
-  expect(await readFinding({ note })).toMatchObject({ reason, note });
-  expect(await readRosterTask({ note })).toEqual({ reason, note });
-});
+test.each(RELEASED)(
+  "a task's explanation that an earlier release stored as text only is read with the reason code %s",
+  async (reason, note) => {
+    expect(await readFinding({ note })).toMatchObject({ reason, note });
+    expect(await readRosterTask({ note })).toEqual({ reason, note });
+  },
+);
 
-test.each(RELEASED)('a finding with the reason %s is stored with its released note', async (reason, note) => {
-  let stored: unknown;
-  const transaction = ([add]: Buffer[][]) =>
-    (stored = JSON.parse(inflateRawSync(add?.at(-1) ?? '').toString()) as unknown);
-  const findings = new Findings({ transaction } as unknown as RedisPort, keys);
-  await findings.store([{ ...finding, ...explained(reason, 'w$&@h') }], 0, 60);
-  expect(stored).toEqual([{ ...finding, reason, note }]);
-});
+test.each(RELEASED)(
+  'the reason code %s is stored with the explanation text that earlier releases use',
+  async (reason, note) => {
+    let stored: unknown;
+    const transaction = ([add]: Buffer[][]) =>
+      (stored = JSON.parse(inflateRawSync(add?.at(-1) ?? '').toString()) as unknown);
+    const findings = new Findings({ transaction } as unknown as RedisPort, keys);
+    await findings.store([{ ...finding, ...explained(reason, 'w$&@h') }], 0, 60);
+    expect(stored).toEqual([{ ...finding, reason, note }]);
+  },
+);
 
-test('a stored code is read whatever the wording of its note', async () => {
+test("a task's stored reason code is read unchanged even if its explanation text is unfamiliar", async () => {
   const fields = { reason: 'purged', note: 'Other words.' };
   expect([await readFinding(fields), await readRosterTask(fields)]).toMatchObject([fields, fields]);
 });
 
-test('the roster corrects a code that an earlier release has left beside a newer note', async () => {
+test("a stale reason code in a worker's task list is corrected from the newer text that an earlier release wrote", async () => {
   expect(await readRosterTask({ reason: 'worker-died', note: 'It was sent again.' })).toMatchObject({
     reason: 'resent',
   });

@@ -90,7 +90,7 @@ test.each([
   expect(() => loadPickle(data)).toThrow(reason);
 });
 
-test('the number of opcodes is bounded', () => {
+test('a pickle with too many opcodes is rejected', () => {
   expect(() => loadPickle(pickle('N0'.repeat(MAX_OPCODES / 2)))).toThrow(/more than 10000000 opcodes/);
 });
 

@@ -15,7 +15,7 @@ test.each([
   ['an enum of numbers', reduce('__main__.Level', 'K\x02'), 2],
   ['an HTTP status', reduce('http.HTTPStatus', 'K\xc8'), 200],
   ['an enum as a key', `}${reduce('shop.Status', text('paid'))}K\x01s`, { paid: 1 }],
-])('%s is plain data in a result, but not in a message', (_what, opcodes, value) => {
+])('a pickled %s is decoded as plain data in a result, but not in a task message', (_what, opcodes, value) => {
   expect(loadStoredPickle(pickle(opcodes), 'SUCCESS')).toEqual(value);
   expect(() => loadPickle(pickle(opcodes))).toThrow(/not plain data: send its fields/u);
 });
@@ -69,7 +69,7 @@ test('each reference to a shared value gets its own copy', () => {
   expect(second?.a).not.toBe(first?.a);
 });
 
-test('objects that need far more memory than JSON would are refused', () => {
+test('a pickle whose objects would need far more memory than the equivalent JSON is rejected', () => {
   expect(() => loadPickle(pickle(`(${'\x8f'.repeat(400_000)}t`))).toThrow(/too many objects for its size/u);
   expect(loadPickle(pickle(`(${'}\x94'.repeat(1_200_000)}t`))).toHaveLength(1_200_000);
 });
@@ -85,7 +85,7 @@ test.each([
   ['a skipped time with fold', berlin, 1, '2026-03-29T02:30:00+02:00'],
   ['a time just after a change', berlin, 0, '2026-03-29T03:00:00+02:00'],
   ['an offset with seconds', berlin, 0, '1880-01-01T00:00:00+00:53:28'],
-])('%s has the offset that Python gives it', (_what, zone, fold, expected) => {
+])('%s is unpickled with the UTC offset that Python gives it', (_what, zone, fold, expected) => {
   const [year = 0, month = 0, ...rest] = expected.slice(0, 19).split(/\D/u).map(Number);
   const packed = String.fromCharCode(year >> 8, year & 0xff, month + fold * 0x80, ...rest, 0, 0, 0);
   const time = loadPickle(pickle(reduce('datetime.datetime', `C\x0a${packed}${zone}`)));

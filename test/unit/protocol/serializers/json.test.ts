@@ -155,7 +155,7 @@ describe('loads', () => {
     expect(loads('0.30000000000000004')).toBe(0.30000000000000004);
   });
 
-  test('detects an integer beyond 2^53 at any position', () => {
+  test('returns an integer above 2^53 as an exact bigint wherever it appears in the JSON text', () => {
     for (const number of [9007199254740993n, 12345678901234567890123n]) {
       for (let shift = 0; shift < 40; shift += 1) {
         const spaces = ' '.repeat(shift);

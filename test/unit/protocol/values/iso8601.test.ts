@@ -108,6 +108,6 @@ test.each([
   ['soon', 'soon'],
   [5, 5],
   [null, null],
-])('%j is written with an offset', (time, expected) => {
+])('the time %j is formatted with a UTC offset', (time, expected) => {
   expect(toAwareIsoString(time)).toBe(expected);
 });

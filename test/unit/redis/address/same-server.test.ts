@@ -9,7 +9,10 @@ test.each([
   ['redis://host:1', 'redis://host:2', false],
   ['redis://:secret@host', 'redis://:another@host', false],
   ['redis://host', 'rediss://host', false],
-])('isSameServer compares %s and %s', (one, other, expected) => {
-  const server = (url: string) => parseRedisTarget([url]).servers[0];
-  expect(isSameServer(server(one), server(other))).toBe(expected);
-});
+])(
+  'isSameServer is true only for URLs with the same address, credentials and TLS use: %s and %s',
+  (one, other, expected) => {
+    const server = (url: string) => parseRedisTarget([url]).servers[0];
+    expect(isSameServer(server(one), server(other))).toBe(expected);
+  },
+);

@@ -170,7 +170,7 @@ describe('failover', () => {
     }
   });
 
-  test('different databases are refused', () =>
+  test('failover URLs with different database numbers are rejected', () =>
     expect(refusal('redis://a/1;redis://b/2')).toContain('different databases (1 and 2)'));
 });
 

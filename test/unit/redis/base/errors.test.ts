@@ -25,7 +25,7 @@ const reply = (text: string): Error => Object.assign(new Error(text), { name: 'R
 
 describe.each(wrappings)('an error reply in the format of %s', (_, wrap) => {
   test.each(Object.entries(TEXTS))(
-    '%s is classified, and the script details are stripped from its message',
+    "%s becomes the error's reply code, and the Lua script details are stripped from its message",
     (word, text) => {
       const error = replyError(reply(wrap(text)));
       expect(error.reply).toBe(word);
@@ -42,7 +42,7 @@ test.each([
   `ERR The user executing the script can't access at least one of the keys mentioned in the command arguments script: ${DIGEST}, on @user_script:1.`,
   `ERR ACL failure in script: No permissions to access a key script: ${DIGEST}, on @user_script:1.`,
   'ERR ACL failure in script: No permissions to access a key script: on @user_script:1.',
-])('an ACL error inside a script is classified as NOPERM: %s', (text) => {
+])('an ACL error inside a script gets the reply code NOPERM: %s', (text) => {
   expect(replyError(reply(text)).reply).toBe('NOPERM');
 });
 

@@ -29,17 +29,23 @@ test.each([
   ['volatile-ttl', 1000, /results and unfinished chords/],
   ['allkeys-lru', 0, undefined],
   ['noeviction', 1000, undefined],
-])('evictionWarning checks maxmemory-policy %s with maxmemory %i', (policy, limit, expected) => {
-  const warning = evictionWarning(readInfo(`maxmemory:${limit}\r\nmaxmemory_policy:${policy}\r\n`));
-  if (expected === undefined) expect(warning).toBeUndefined();
-  else expect(warning).toMatch(expected);
-});
+])(
+  'an eviction warning is given only if Redis can evict keys: maxmemory-policy %s, maxmemory %i',
+  (policy, limit, expected) => {
+    const warning = evictionWarning(readInfo(`maxmemory:${limit}\r\nmaxmemory_policy:${policy}\r\n`));
+    if (expected === undefined) expect(warning).toBeUndefined();
+    else expect(warning).toMatch(expected);
+  },
+);
 
-test.each(['6.2.0', '6.2', '6.10.1', '7.0.15', '8.2.1', '255.255.255'])('Redis %s is accepted', (version) => {
-  expect(check(info(version))).not.toThrow();
-});
+test.each(['6.2.0', '6.2', '6.10.1', '7.0.15', '8.2.1', '255.255.255'])(
+  'the server check accepts Redis version %s',
+  (version) => {
+    expect(check(info(version))).not.toThrow();
+  },
+);
 
-test.each(['6.0.16', '5.0.7', '3.2'])('Redis %s is refused', (version) => {
+test.each(['6.0.16', '5.0.7', '3.2'])('the server check rejects Redis version %s', (version) => {
   expect(check(info(version))).toThrow(`redis://h:6379/0 is Redis ${version}; celeriac needs Redis 6.2 or newer`);
 });
 

@@ -146,7 +146,7 @@ test('the watchdog gives a large command enough time to cross a slow link', () =
   expect(seen.drops).toEqual(['no reply for 60 s, the connection is considered dead']);
 });
 
-test('markSuspect() triggers an immediate probe, and received data clears the suspicion', async () => {
+test('marking a connection as suspect makes the watchdog probe the server at once, and received data clears the mark', async () => {
   const seen = watch(null, 60_000, 5_000);
   dog.check(0);
   dog.markSuspect();

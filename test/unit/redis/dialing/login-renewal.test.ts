@@ -37,21 +37,21 @@ async function logIn(setting: string, provider: CredentialProvider, isSubscriber
 
 const BACKOFF = [0, 1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 812];
 
-test('expiresAt in seconds gets a warning, and the checks slow down to the usual interval', async () => {
+test('credentials with expiresAt in seconds cause a warning, and renewal attempts back off to the usual interval', async () => {
   const calls = await logIn('seconds', () => ({ password: 'token', expiresAt: Date.now() / 1000 + 3600 }));
   expect(warnings).toEqual([expect.stringMatching(/^seconds gave .* expired: expiresAt looks like seconds/)]);
   await jest.advanceTimersByTimeAsync(900_000);
   expect(calls).toEqual(BACKOFF);
 });
 
-test('a subscriber that reconnects for each expired password slows down too', async () => {
+test('a subscriber that keeps getting expired passwords reconnects with growing delays', async () => {
   const calls = await logIn('subscriber', () => ({ password: `token${Date.now()}`, expiresAt: Date.now() }), true);
   await jest.advanceTimersByTimeAsync(900_000);
   expect([...new Set(calls)]).toEqual(BACKOFF);
   expect(warnings[0]).toContain('expiresAt is in the past');
 });
 
-test('valid credentials end the backoff', async () => {
+test('the backoff between credential renewals ends once valid credentials arrive', async () => {
   let lifeMs = -1;
   const calls = await logIn('late', () => ({ password: 'token', expiresAt: Date.now() + lifeMs }));
   await jest.advanceTimersByTimeAsync(20_000);

@@ -23,7 +23,7 @@ test.each<[handler: (...args: never[]) => unknown, by: string, key: string]>([
   [(region = 'eu') => region, 'region', 'eu'],
   [(where = { shop: { ids: [7] } }) => where, 'where.shop.ids.0', '7'],
   [(region = process.title) => region, 'region', 'has no argument region'],
-])('an omitted argument has the key of its default, if that is a literal: %s', (handler, by, key) => {
+])('omitting an argument gives the same limit or unique key as passing its literal default: %s', (handler, by, key) => {
   const read = keyReader(by, defineTask('tasks.defaults', {}, handler));
   const found = read([], {});
   expect(found instanceof BadKey ? found.reason : found).toBe(key);
@@ -31,7 +31,7 @@ test.each<[handler: (...args: never[]) => unknown, by: string, key: string]>([
   expect(read([null], {})).toBeInstanceOf(BadKey);
 });
 
-describe('keyReader reads a key', () => {
+describe("keyReader derives a limit or unique key from a call's arguments", () => {
   test.each([
     ['by keyword', 'tenant_id', [], { tenant_id: 'acme' }, 'acme'],
     ['by position', 'tenant_id', ['acme'], {}, 'acme'],

@@ -74,7 +74,7 @@ describe('an asynchronous schema', () => {
     await expect(bind([2], {})).rejects.toThrow(new ValidationError('1 validation error for t\nx: no', []));
   });
 
-  test('works with the refinements of zod', async () => {
+  test('accepts or rejects input according to an async zod refinement', async () => {
     const refined = z.object({ x: z.number().refine(async (x) => x > 0, 'must be positive') });
     await expect(compileSchema('t', 't', refined)([1], {})).resolves.toEqual({ x: 1 });
     await expect(compileSchema('t', 't', refined)([-1], {})).rejects.toThrow('x: must be positive');

@@ -52,7 +52,7 @@ test.each<[string, Middleware, boolean, object]>([
   ['asks for a retry', (task, next) => next().catch(() => task.retry()), true, { kind: 'retry' }],
   ['ignores the task', () => Promise.reject(new Ignore()), false, { kind: 'ignored' }],
   ['throws an error listed in autoretryFor', () => Promise.reject(new RangeError('busy')), false, { kind: 'retry' }],
-])('the task has the expected outcome if a middleware %s', async (_what, middleware, throws, outcome) => {
+])("a middleware determines the task's outcome if it %s", async (_what, middleware, throws, outcome) => {
   const task = eagerApp().task('one', { middleware, autoretryFor: [RangeError] }, async () => {
     if (throws) throw await Promise.resolve(new Error('no'));
     return 1;
@@ -82,7 +82,7 @@ test('a middleware that is not a function is rejected at registration', () => {
   expect(() => eagerApp().task('one', { middleware: ['x'] as never }, () => 1)).toThrow(/middleware/u);
 });
 
-test('a run that was terminated is rolled back, although its handler returned', async () => {
+test("a terminated task's resources are rolled back, even though its handler returned", async () => {
   const steps: string[] = [];
   const controller = new AbortController();
   const task = eagerApp().task('one', { middleware: transaction(steps) }, () =>

@@ -10,22 +10,25 @@ test.each<[string, (task: TaskContext) => unknown]>([
   ['retry', (task) => task.retry()],
   ['ignored', () => Promise.reject(new Ignore())],
   ['rejected', () => Promise.reject(new Reject())],
-])('after the outcome %s, a handler can only write the state of another task', async (kind, end) => {
-  let late!: TaskContext;
-  const job = new Celeriac('shop').task('job', { bind: true, job: true }, (task) => end((late = task)));
-  const { outcome, states } = await runTask(job, { checkpoint: 'kept' });
-  await late.progress(10, 10);
-  await late.checkpoint.save('late');
-  await late.checkpoint.clear();
-  await late.updateState({ state: 'SEEN', taskId: 'other' });
-  await expect(late.updateState({ state: '' })).rejects.toThrow(TypeError);
-  await expect(late.updateState({ state: 'BAD', meta: () => 1 })).rejects.toThrow(EncodeError);
-  expect(outcome.kind).toBe(kind);
-  expect(states).toEqual([{ taskId: 'other', state: 'SEEN', meta: null }]);
-  expect(await late.checkpoint.load()).toBe('kept');
-});
+])(
+  "after its task ends as %s, a handler cannot change that task's state or checkpoint, but can update another task",
+  async (kind, end) => {
+    let late!: TaskContext;
+    const job = new Celeriac('shop').task('job', { bind: true, job: true }, (task) => end((late = task)));
+    const { outcome, states } = await runTask(job, { checkpoint: 'kept' });
+    await late.progress(10, 10);
+    await late.checkpoint.save('late');
+    await late.checkpoint.clear();
+    await late.updateState({ state: 'SEEN', taskId: 'other' });
+    await expect(late.updateState({ state: '' })).rejects.toThrow(TypeError);
+    await expect(late.updateState({ state: 'BAD', meta: () => 1 })).rejects.toThrow(EncodeError);
+    expect(outcome.kind).toBe(kind);
+    expect(states).toEqual([{ taskId: 'other', state: 'SEEN', meta: null }]);
+    expect(await late.checkpoint.load()).toBe('kept');
+  },
+);
 
-test('a hook writes, but a branch of the handler that continues during the hook does not', async () => {
+test("an onFailure hook can update the task's state, while late updates from the failed handler are ignored", async () => {
   let release!: () => void;
   let branch: Promise<void>;
   const onFailure = async (task: TaskContext): Promise<void> => {
@@ -41,7 +44,7 @@ test('a hook writes, but a branch of the handler that continues during the hook 
   expect(await runTask(job)).toMatchObject({ states: [{ state: 'CLEANED' }], checkpoint: 'hook' });
 });
 
-test('the end of a run waits for a write that is in flight', async () => {
+test('a task does not finish until its pending write to the result backend has completed', async () => {
   const run = {};
   let isWritten = false;
   void guardWrite(run, async () => void (isWritten = await setImmediate(true)));

@@ -46,7 +46,9 @@ describe('the CPU quota', () => {
       null,
     ],
     ['another system than Linux', {}, null],
-  ])('is determined for %s', (_name, files, expected) => expect(cpuQuota(reader(files))).toBe(expected));
+  ])('is read from the cgroup files, or is null if there is none: %s', (_name, files, expected) =>
+    expect(cpuQuota(reader(files))).toBe(expected),
+  );
 
   test('caps the usable CPU count, rounded up to at least one', () => {
     const all = availableParallelism();

@@ -43,7 +43,7 @@ describe('the memory limit', () => {
       128,
     ],
     ['another system than Linux', {}, null],
-  ])('is determined for %s', (_name, files, mebibytes) => {
+  ])('is read from the cgroup files, or is null if there is none: %s', (_name, files, mebibytes) => {
     expect(memoryLimit(reader(files))).toBe(mebibytes === null ? null : mebibytes * MIB);
   });
 });

@@ -15,7 +15,7 @@ test.each([
   ['[]-a]', 'a]^'],
   ['[\\]', '\\'],
   ['[', '['],
-])('%s matches %j, as in fnmatch', (pattern, matched) => {
+])('the glob pattern %s matches %j, as in fnmatch', (pattern, matched) => {
   const regExp = globToRegExp(pattern);
   expect(CHARACTERS.filter((character) => regExp.test(character)).join('')).toBe(matched);
 });

@@ -27,7 +27,7 @@ test.each([
   'AUTH_TOKEN',
   'credential_provider',
   'stripe.api',
-])('%s is a secret name', (name) => {
+])('a value named %s is treated as a secret', (name) => {
   expect(isSecretName(name)).toBe(true);
 });
 
@@ -39,7 +39,7 @@ test.each([
   'socket_keepalive',
   'broker_url',
   'rapid_refresh',
-])('%s is not a secret name', (name) => {
+])('a value named %s is not treated as a secret', (name) => {
   expect(isSecretName(name)).toBe(false);
 });
 
@@ -57,7 +57,7 @@ test('maskSecrets masks nested secrets without changing its input', () => {
   expect(value.broker_url[0]).toBe('redis://:a@h');
 });
 
-test('maskSecrets handles circular values', () => {
+test('maskSecrets does not recurse forever on circular values', () => {
   const loop: Record<string, unknown> = {};
   loop.self = loop;
   expect(() => maskSecrets(loop)).not.toThrow();

@@ -18,6 +18,9 @@ test.each<[what: string, value: unknown, isPlain: boolean, isObject: boolean]>([
   ['null', null, false, false],
   ['a function', () => 1, false, false],
   ['a text', 'x', false, false],
-])('isPlainObject and isObjectNotArray classify %s', (_what, value, isPlain, isObject) => {
-  expect([isPlainObject(value), isObjectNotArray(value)]).toEqual([isPlain, isObject]);
-});
+])(
+  'isPlainObject accepts only plain objects, and isObjectNotArray any object but an array: %s',
+  (_what, value, isPlain, isObject) => {
+    expect([isPlainObject(value), isObjectNotArray(value)]).toEqual([isPlain, isObject]);
+  },
+);

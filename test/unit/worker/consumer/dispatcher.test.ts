@@ -56,7 +56,7 @@ function rig(concurrency: number, prefetchMultiplier: number, more: Partial<Disp
 
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-test('rate-limited requests count against the prefetch limit, but use no slots', () => {
+test('tasks that wait for a rate limit count against the prefetch limit, but use no pool slots', () => {
   const subject = rig(2, 4);
   expect(subject.dispatcher.demand()).toEqual({ free: 2, room: 6, ahead: 0 });
   subject.limited = 3;
@@ -67,7 +67,7 @@ test('rate-limited requests count against the prefetch limit, but use no slots',
   expect(subject.dispatcher.demand()).toMatchObject({ free: 0, room: 0 });
 });
 
-test('a sole consumer fetches up to its prefetch limit, and running tasks count only if they use acksLate', () => {
+test("a queue's only worker fetches up to its prefetch limit, and running tasks count only if they use acksLate", () => {
   const subject = rig(2, 4);
   subject.isAlone = true;
   expect(subject.dispatcher.demand()).toEqual({ free: 8, room: 0, ahead: 0 });
@@ -78,13 +78,13 @@ test('a sole consumer fetches up to its prefetch limit, and running tasks count 
   expect(subject.dispatcher.demand()).toMatchObject({ free: 0, room: 0 });
 });
 
-test('a sole consumer with a prefetch multiplier of 1 fetches only as many tasks as it can start', () => {
+test("a queue's only worker with a prefetch multiplier of 1 fetches only as many tasks as it can start", () => {
   const subject = rig(2, 1);
   subject.isAlone = true;
   expect(subject.dispatcher.demand()).toEqual({ free: 2, room: 0, ahead: 0 });
 });
 
-test('the dispatcher caps waiting requests even if prefetch is unlimited', () => {
+test('the dispatcher caps the number of prefetched tasks even if prefetch is unlimited', () => {
   const subject = rig(2, 0);
   subject.limited = 20_000;
   expect(subject.dispatcher.demand()).toMatchObject({ free: 0, room: 0 });

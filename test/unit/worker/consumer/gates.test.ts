@@ -62,14 +62,14 @@ function rig(given: Given = {}, steps: string[] = []) {
 
 const requestWith = (fields: Partial<Request>): Request => Object.assign(makeRequest().request, fields);
 
-test('a task without options passes all gates synchronously', () => {
+test('a task without options passes all pre-run checks synchronously', () => {
   const { gates, steps } = rig();
   const { request } = makeRequest();
   expect([gates.admit(request), gates.mayStart(request)]).toEqual([undefined, true]);
   expect(steps).toEqual(['limits', 'rate limit', 'slot']);
 });
 
-test('the gates check revocation first, then expiry, then the ETA, and only then the limits', async () => {
+test('before it runs a task, the worker checks revocation first, then expiry, then the ETA, and only then the limits', async () => {
   const { admit, state } = rig();
   const etaMs = Date.now() + 60_000;
   expect(await admit(requestWith({ etaMs }))).toEqual(['parked', 'left']);
@@ -86,7 +86,7 @@ test('a task that is revoked while it waits for a slot does not start', async ()
   expect([await gates.mayStart(request), ...steps]).toEqual([false, 'revoked']);
 });
 
-test('a request counts as pending while a gate waits for Redis, and is released if the gate throws', async () => {
+test('a task counts as pending while a pre-run check waits for Redis, and is released if the check throws', async () => {
   const { gates, steps } = rig({ admit: () => Promise.reject(new Error('refused')) });
   const admitted = gates.admit(makeRequest().request);
   expect(gates.pending).toBe(1);

@@ -84,7 +84,7 @@ async function end(name: string): Promise<void> {
 
 const names = (): string[] => [...running.keys()];
 
-test('crash suspects run one at a time in isolation, and each run is recorded before it starts', async () => {
+test('tasks suspected of crashing a worker run alone, one at a time, and each run is recorded before it starts', async () => {
   await reserve('s1', ONCE);
   await reserve('s2', ONCE);
   await reserve('other');
@@ -102,7 +102,7 @@ test('crash suspects run one at a time in isolation, and each run is recorded be
   expect(clock.pending).toBe(0);
 });
 
-test('a crash suspect waits a limited time for running tasks, and then runs alongside them', async () => {
+test('a task suspected of crashing a worker waits a limited time for running tasks, and then runs alongside them', async () => {
   await reserve('long');
   await reserve('short');
   const suspect = await reserve('s', ONCE);
@@ -123,7 +123,7 @@ test('a crash suspect waits a limited time for running tasks, and then runs alon
   expect(notes).toEqual([BESIDE]);
 });
 
-test('the worker resumes fetching if the crash suspect that it was draining for is removed', async () => {
+test('a worker that stopped fetching to run a crash-suspected task alone resumes fetching if that task is removed', async () => {
   await reserve('long');
   await reserve('s', ONCE);
   expect(dispatcher.demand().free).toBe(0);
@@ -133,7 +133,7 @@ test('the worker resumes fetching if the crash suspect that it was draining for 
   expect(clock.pending).toBe(0);
 });
 
-test('a long-running crash suspect blocks other tasks only once, for a limited time', async () => {
+test('a long-running task suspected of crashing a worker blocks other tasks only once, for a limited time', async () => {
   await reserve('s1', ONCE);
   await reserve('s2', ONCE);
   await reserve('other');
@@ -146,7 +146,7 @@ test('a long-running crash suspect blocks other tasks only once, for a limited t
   expect(names()).toEqual(['s1', 's2', 'other']);
 });
 
-test('a crash suspect stays recorded as isolated until another task starts', async () => {
+test('a task suspected of crashing a worker stays recorded as running alone until another task starts', async () => {
   await reserve('s', ONCE);
   clock.advance(600_000);
   await turn();
@@ -157,7 +157,7 @@ test('a crash suspect stays recorded as isolated until another task starts', asy
   expect(names()).toEqual(['s', 'other']);
 });
 
-test('the isolation time of a task grows with its crash count', async () => {
+test('the more often a task has crashed a worker, the longer it may run alone', async () => {
   await reserve('s', { ...ONCE, among: 3 });
   await reserve('other');
   clock.advance(49_999);
@@ -182,14 +182,14 @@ test.each<Case>([
   ['that acknowledges early', false, ONCE, { acksLate: false }],
   ['under maxCrashes: 0', false, ONCE, { maxCrashes: 0 }],
   ['that has exceeded maxCrashes', false, { ...ONCE, alone: ['1', '2', '3', '4'] }],
-])('a task %s is isolated: %s', async (...[, isIsolated, crashes, given]) => {
+])('whether a task %s must run alone on the worker: %s', async (...[, isIsolated, crashes, given]) => {
   start(given);
   await reserve('s', crashes, given?.acksLate);
   await reserve('other');
   expect(names()).toEqual(isIsolated ? ['s'] : ['s', 'other']);
 });
 
-test('a crash suspect still runs if its isolation run cannot be recorded in Redis', async () => {
+test('a task suspected of crashing a worker still runs if Redis cannot record that it runs alone', async () => {
   start({ recordRun: () => Promise.reject(new Error('away')) });
   await reserve('s', ONCE);
   await end('s');

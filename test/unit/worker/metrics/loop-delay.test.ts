@@ -10,7 +10,7 @@ test('the event loop delay is zero before the first sample', () => {
   meter.stop();
 });
 
-test('the meter detects every 100 ms block of the event loop, and reset() clears it', async () => {
+test('the event loop delay metric reflects every 100 ms block of the loop, and reset() clears it', async () => {
   const meter = new LoopDelayMeter();
   for (let block = 0; block < 5; block += 1) {
     await until('the meter has a sample', () => meter.read().max > 0);

@@ -176,9 +176,12 @@ test.each<[what: string, outcome: Outcome, options: object, steps: string[]]>([
     { ...late, retryOnWorkerLost: true, rejectOnWorkerLost: true, maxRetries: 0 },
     ['FAILURE', 'ack'],
   ],
-])('the worker stores the state and settles the message: %s', async (_what, outcome, options, steps) => {
-  expect((await settle(outcome, { options })).steps).toEqual(steps);
-});
+])(
+  "the worker stores the task's state and acknowledges or requeues its message according to the outcome: %s",
+  async (_what, outcome, options, steps) => {
+    expect((await settle(outcome, { options })).steps).toEqual(steps);
+  },
+);
 
 /** Matches the Celery 5.6.3 recordings in scenarios.jsonl, except for the exceptions of terminated runs. */
 test.each<[what: string, outcome: Outcome, options: object, events: object[]]>([

@@ -35,17 +35,20 @@ const upTo = (end: number) => ({
   cursorOf: (n: number) => n,
 });
 
-describe('steps', () => {
+describe('task.step() in a job', () => {
   test.each([
     [undefined, undefined],
     [null, null],
     [new Date(5), new Date(5)],
     [{ toJSON: () => 'text' }, 'text'],
-  ])('the result %p is the same in the first run and in a later one', async (value, expected) => {
-    const run = newJob();
-    for (const work of [() => value, fail])
-      expect(await run(async (task) => [await task.step('a', work)])).toEqual([expected]);
-  });
+  ])(
+    'a step with the result %p returns the same value when it first runs and when it is replayed',
+    async (value, expected) => {
+      const run = newJob();
+      for (const work of [() => value, fail])
+        expect(await run(async (task) => [await task.step('a', work)])).toEqual([expected]);
+    },
+  );
 
   test.each<[string, (task: TaskContext) => Promise<unknown>]>([
     ['step "a" cannot be stored', (task) => task.step('a', () => fail)],
@@ -59,7 +62,7 @@ describe('steps', () => {
     ['concurrency must be', (task) => task.processWithCursor(upTo(1), fail, { concurrency: 0 })],
     ['collect would keep', (task) => task.processWithCursor(upTo(1), fail, { collect: true } as never)],
     ['use processWithCursor', (task) => task.processWithCheckpoints(upTo(1).read(0) as never, fail)],
-  ])('a mistake is reported as: %s', async (message, handler) => {
+  ])('incorrect use fails with the error: %s', async (message, handler) => {
     await expect(newJob()(handler)).rejects.toThrow(message);
   });
 
@@ -75,7 +78,7 @@ describe('steps', () => {
     expect(await run((task) => Promise.all([task.step('slow', fail), task.step('next', () => 2)]))).toEqual([1, 2]);
   });
 
-  test('checkpoints and progress keep the steps, and a finished step drops its lists', async () => {
+  test("a finished step's result survives later checkpoints and progress updates, and its loop state is deleted", async () => {
     const run = newJob();
     await run(async (task) => {
       await task.step('a', () => task.processWithCheckpoints([1], (n) => n, { collect: true }));
@@ -97,7 +100,7 @@ describe('steps', () => {
   });
 });
 
-describe('lists', () => {
+describe('a job that processes a list of items with checkpoints', () => {
   /** Finishes two items of `before`, and returns the items of `after` that the next run processes. */
   async function resumed(before: unknown[], after: unknown[], options = {}): Promise<unknown[]> {
     const run = newJob();
@@ -118,11 +121,14 @@ describe('lists', () => {
     ['batches', inBatches(rows(1, 2, 3, 4, 5), 2), inBatches(rows(1, 2, 3, 5, 6), 2)],
     ['items without an identity', [{}, {}, {}, {}], [{}, {}, {}]],
     ['batches without an identity', inBatches([{}, {}, {}, {}, {}, {}], 2), inBatches([{}, {}, {}, {}, {}], 2)],
-  ])('a changed list of %s fails and names idOf', async (_, before, after) => {
-    await expect(resumed(before, after)).rejects.toThrow('idOf');
-  });
+  ])(
+    'resuming with a changed list of %s fails with an error that mentions the idOf option',
+    async (_, before, after) => {
+      await expect(resumed(before, after)).rejects.toThrow('idOf');
+    },
+  );
 
-  test('a list resumes if only its end has changed', async () => {
+  test('the job resumes if only the end of its list has changed', async () => {
     expect(await resumed([1, 2, 3], [1, 2, 3, 4])).toEqual([3, 4]);
     expect(await resumed([1, 2, 3, 4], [1, 2, 4])).toEqual([4]);
     expect(await resumed(inBatches([1, 2, 3], 2), inBatches([1, 2, 3, 4, 5], 2))).toEqual([[3, 4], [5]]);
@@ -155,8 +161,8 @@ describe('lists', () => {
   });
 });
 
-describe('cursors', () => {
-  test('a resume reads on after the last finished item, with its state', async () => {
+describe('a job that processes items from a cursor', () => {
+  test('a resumed job continues after the last finished item, with its saved state', async () => {
     const run = newJob();
     const sum = (bad: number) => (task: TaskContext) =>
       task.processWithCursor(upTo(5), (n, _, state) => ((state.sum += n), n === bad && fail()), { state: { sum: 0 } });
@@ -164,7 +170,7 @@ describe('cursors', () => {
     expect(await run(sum(3))).toEqual({ processed: 5, state: { sum: 15 } });
   });
 
-  test('a slow item holds back the cursor and the reading', async () => {
+  test('a slow item keeps the saved cursor from advancing, and limits how far the job reads ahead', async () => {
     const run = newJob();
     let last = 0;
     const each = (n: number) => (n === 2 ? until('the others', () => last > 1000).then(fail) : (last = n));
@@ -177,7 +183,7 @@ describe('cursors', () => {
     expect(seen).toEqual([2, 3]);
   });
 
-  test('a cursor that two items share fails every run', async () => {
+  test('the job fails on every run if two items have the same cursor', async () => {
     const run = newJob();
     const source = { ...upTo(0), read: (after: number) => [1, 1, 2].filter((n) => n > after) };
     const handler = (task: TaskContext) => task.processWithCursor(source, () => 0);
@@ -185,7 +191,7 @@ describe('cursors', () => {
     await expect(run(handler)).rejects.toThrow('two items have the cursor 1');
   });
 
-  test('lists inside the items leave nothing behind', async () => {
+  test('checkpointed loops inside an item leave no stored data once they finish', async () => {
     const run = newJob();
     await run((task) => task.processWithCursor(upTo(20), () => task.processWithCheckpoints([1, 2], () => 0)));
     expect(Object.keys(await run(stored))).toHaveLength(2);

@@ -17,7 +17,7 @@ function open(): { readonly members: Members; readonly leases: Map<string, numbe
   return { members: new Members(port, new BrokerKeys(), 60), leases, reads: () => reads };
 }
 
-test('a worker that joined after the member list was cached counts as live', async () => {
+test('a worker that joined after the list of workers was cached counts as live', async () => {
   const { members, leases } = open();
   leases.set('old', 2000);
   expect(await members.liveInstances(['old'])).toEqual(new Set(['old']));
@@ -25,7 +25,7 @@ test('a worker that joined after the member list was cached counts as live', asy
   expect(await members.liveInstances(['old', 'new'])).toEqual(new Set(['old', 'new']));
 });
 
-test('repeated lookups of dead workers reload the member list only once', async () => {
+test('repeated lookups of dead workers reload the list of workers only once', async () => {
   const { members, leases, reads } = open();
   leases.set('old', 2000).set('dead', 500);
   for (let i = 0; i < 5; i += 1) expect(await members.liveInstances(['old', 'dead', 'gone'])).toEqual(new Set(['old']));

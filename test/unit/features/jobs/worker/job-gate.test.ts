@@ -56,7 +56,7 @@ test('a job does not start if it was resumed elsewhere between the check and the
   expect(ends).toEqual(['ack']);
 });
 
-test('the job gate retries a read that Redis denies with NOPERM, and then starts the job', async () => {
+test("a worker retries a job's pre-run read that Redis denies with NOPERM, and then starts the job", async () => {
   const answers = [new RedisReplyError('NOPERM', 'NOPERM ...')];
   const gate = gateOn({
     readOne: async () => {

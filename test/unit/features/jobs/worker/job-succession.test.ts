@@ -121,13 +121,16 @@ test.each<[string, Known, unknown, string[]]>([
     ['claimed old'],
   ],
   ['has failed before', { state: 'FAILURE', result: null }, { kind: 'starts', continues: [] }, ['claimed old']],
-])('a job tries to resume a job that %s', async (_what, old, expected, done) => {
-  const tried = successionOf({ old });
-  expect(await tried.succession.of(resuming(), NOTHING)).toMatchObject(expected as object);
-  expect(tried.done).toEqual(done);
-});
+])(
+  "the earlier job's state decides whether and how a resuming job starts: the earlier job %s",
+  async (_what, old, expected, done) => {
+    const tried = successionOf({ old });
+    expect(await tried.succession.of(resuming(), NOTHING)).toMatchObject(expected as object);
+    expect(tried.done).toEqual(done);
+  },
+);
 
-test('resuming an already resumed job continues its successor instead', async () => {
+test('resuming an already resumed job continues the job that the first resume created', async () => {
   const { succession, done } = successionOf({ old: { ...HELD, record: { resumedAs: 'second' } }, second: HELD });
   expect(await succession.of(resuming(), NOTHING)).toMatchObject({ kind: 'starts', continues: ['second'] });
   expect(done).toEqual(['claimed second']);

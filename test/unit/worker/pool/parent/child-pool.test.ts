@@ -130,7 +130,7 @@ test('the pool waits at most one second for a child that survives SIGKILL', asyn
   expect(made).toHaveLength(2);
 });
 
-test('terminating a task in a shared process revokes it immediately and lets the other task finish', async () => {
+test('terminating one of two tasks in the same child process revokes it immediately and lets the other finish', async () => {
   const { pool, made, run } = await started({ slots: 2 });
   const [over, neighbour] = [run(), run()];
   const [child] = made as [FakeChild];
@@ -141,7 +141,7 @@ test('terminating a task in a shared process revokes it immediately and lets the
   expect(child.signals).toEqual([]);
 });
 
-test('an unresponsive shared process is killed, but time in which the worker itself was blocked does not count', async () => {
+test("a child process that ignores a terminate request is killed, but gets one more second if the worker's event loop was blocked", async () => {
   const { pool, made, clock, run } = await started({ slots: 2 });
   const over = run();
   void run();
@@ -175,14 +175,14 @@ test('a started task is reported as lost when its child dies', async () => {
   expect(await ended).toMatchObject({ kind: 'lost', pid: 100 });
 });
 
-test("a task is reported as lost if its dead child's last frames are missing, because it may have started", async () => {
+test('a task is reported as lost if the last messages from its dead child process are missing, because it may have started', async () => {
   const { made, run } = await started();
   const { ended } = run();
   made[0]?.exit(SIGKILL);
   expect(await ended).toMatchObject({ kind: 'lost', pid: 100 });
 });
 
-test('a task whose child dies before receiving it moves to a free child immediately', async () => {
+test('a task is reassigned to a free child process immediately if its own dies before receiving it', async () => {
   const { pool, made } = await started({ size: 2, spares: 0 });
   ready(made[1]);
   const { request } = makeRequest();

@@ -48,7 +48,7 @@ async function started(given: Partial<SupervisorOptions> = {}): Promise<ReturnTy
   return all;
 }
 
-test('start() resolves when the first child is ready, and the spare is launched when all are ready', async () => {
+test('start() resolves when the first child process is ready, and a standby process is launched when all are ready', async () => {
   const { crew, made } = rig();
   const start = crew.start();
   expect(made).toHaveLength(2);
@@ -60,7 +60,7 @@ test('start() resolves when the first child is ready, and the spare is launched 
   expect([pids(crew), crew.free]).toEqual([[100, 101], 2]);
 });
 
-test('the spare replaces a dead child immediately, and a new spare is launched', async () => {
+test('the standby process replaces a dead child process immediately, and a new standby is launched', async () => {
   const { crew, made, lines, gone } = await started();
   const child = crew.pick() as Child;
   child.occupy(7);
@@ -153,7 +153,7 @@ test('simultaneous child failures count as one for the backoff, which resets aft
   expect(lines.filter((line) => line.includes('in a row'))).toEqual([]);
 });
 
-test('a retired child finishes its task while its replacement is already available', async () => {
+test('a child process that is being replaced finishes its task while its replacement is already available', async () => {
   const { crew, made } = await started();
   const child = crew.pick() as Child;
   child.occupy(1);
@@ -165,7 +165,7 @@ test('a retired child finishes its task while its replacement is already availab
   expect(pids(crew)).toEqual([101, 102]);
 });
 
-test('the pool shrinks by stopping idle children, and grows by using the spare', async () => {
+test('the pool shrinks by stopping idle children, and grows by using the standby process', async () => {
   const { crew, made } = await started();
   crew.pick()?.occupy(1);
   crew.resize(1);

@@ -8,7 +8,7 @@ import { decodeOutcome, encodeOutcome } from '../../../../../src/worker/pool/wir
 const there = (outcome: RunOutcome, forNobody = false): RunOutcome =>
   decodeOutcome(encodeOutcome(1, outcome, forNobody).frame);
 
-test('a result is transferred as its stored JSON text, and is decoded only on access', () => {
+test('a result is sent from the pool child to the worker as its stored JSON text, and is decoded only on access', () => {
   const outcome = there({ kind: 'success', value: [1, new Decimal('1.10')], runtimeSeconds: 1e-7 });
   if (outcome.kind !== 'success') throw new Error(outcome.kind);
   const value = outcome.value as EncodedJson;
@@ -18,7 +18,7 @@ test('a result is transferred as its stored JSON text, and is decoded only on ac
   expect(value.value).toBe(value.value);
 });
 
-test('a returned AsyncResult is transferred with the repr that monitors show', () => {
+test('a returned AsyncResult is sent from the pool child to the worker with the repr that monitors show', () => {
   const value = new (class {
     readonly id = 'next';
     asTuple = (): unknown => [['next', null], null];
@@ -46,7 +46,7 @@ test.each<RunOutcome>([
   },
   { kind: 'rejected', reason: 'no', requeue: true, runtimeSeconds: 1 },
   { kind: 'revoked', reason: 'terminated', signum: null },
-])('the outcome %j round-trips unchanged', (outcome) => {
+])('the task outcome %j is unchanged after it is encoded in a pool child and decoded in the worker', (outcome) => {
   const back = there(outcome);
   const plain = back.kind === 'success' ? { ...back, value: plainValue(back.value) } : back;
   expect(plain).toEqual(outcome);
@@ -82,7 +82,7 @@ describe('an unserializable return value', () => {
   });
 });
 
-test('a task replacement is transferred with its call, or without it if the arguments are not serializable', () => {
+test('a task replacement is sent from the pool child to the worker with its call, or without it if the arguments are not serializable', () => {
   const replacedWith = (...args: unknown[]): RunOutcome => ({
     kind: 'ignored',
     runtimeSeconds: 1,
