@@ -38,6 +38,7 @@ export class Proxy {
   readonly #links = new Set<Link>();
   readonly #traps: Trap[] = [];
   #interceptor: Trap | undefined;
+  #stall: Trap | undefined;
   #isRefusing = false;
   #failing: Matcher | null = null;
 
@@ -73,6 +74,16 @@ export class Proxy {
   /** Hands each further reply that no `hold()` matches to `decide`, which must pass or cut it. */
   interceptReplies(decide: (held: Held) => void): void {
     this.#interceptor = { instant: 'reply', matches: () => true, spring: decide };
+  }
+
+  /** Pauses every connection at its next command, until the returned function is called. */
+  stall(): () => void {
+    const stalled: Held[] = [];
+    this.#stall = { instant: 'command', matches: () => true, spring: (held) => stalled.push(held) };
+    return () => {
+      this.#stall = undefined;
+      for (const held of stalled) held.pass();
+    };
   }
 
   /** Drops the next matching command or reply, and closes its connection. */
@@ -126,7 +137,7 @@ export class Proxy {
   readonly #findTrap: FindTrap = (instant, command, reply) => {
     const index = this.#traps.findIndex((trap) => trap.instant === instant && trap.matches(command, reply));
     if (index !== -1) return this.#traps.splice(index, 1)[0];
-    return instant === 'reply' ? this.#interceptor : undefined;
+    return instant === 'reply' ? this.#interceptor : this.#stall;
   };
 }
 

@@ -71,6 +71,9 @@ function act(model: Model, action: Action): void {
     case 'purge':
       purge(model);
       break;
+    case 'outage':
+      // No call is lost, and none runs again.
+      break;
     case 'lift rates':
       model.hasRates = false;
       break;
@@ -125,8 +128,8 @@ function send(model: Model, { label, kind, key, queue, timing, inChord }: Extrac
     diedUnseen: false,
   };
   model.calls.push(call);
-  if (timing !== 'expired' && timing !== 'brief') return;
-  call.lingers = timing === 'expired' && isAttended(model, call) ? false : 'waiting';
+  if (timing !== 'expired' && timing !== 'brief' && !timing.startsWith('revoked')) return;
+  call.lingers = timing !== 'brief' && isAttended(model, call) ? false : 'waiting';
   end(model, call, REVOKED);
 }
 

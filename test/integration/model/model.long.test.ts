@@ -1,6 +1,6 @@
 /**
  * Model-based test. Runs random sequences of sends, debounces, revokes, expiries, retries, replacements, reruns, time
- * limits, pauses, purges, restarts, kills and takeovers by Python. The tasks have any mix of options and use two
+ * limits, pauses, purges, restarts, kills, outages and takeovers by Python. The tasks have any mix of options and use two
  * queues, and Redis' replies are delayed and dropped. After each step, the real workers must settle in a state that the
  * model (model.ts) allows: the same runs in the same order, the same outcomes for callers and chords, and the correct
  * answer from `why`. At the end Redis must be clean. A failing scenario is shrunk.
@@ -9,25 +9,28 @@
  * for shrinking, which is faster with a lower CELERIAC_TEST_MODEL_PATIENCE_SECONDS.
  */
 import { beforeAll, expect, test } from '@jest/globals';
-import { useRedis } from '../../support/fixture.ts';
+import { startServer } from '../../support/redis.ts';
 import { play, type Failure } from './play.ts';
 import { shrink } from './shrink.ts';
 import { scenarioOf, type Scenario } from './steps.ts';
 
 const { CELERIAC_TEST_MODEL_RUNS: runs, CELERIAC_TEST_MODEL_SEED: firstSeed } = process.env;
-/** These reach order, replace, rerun, debounce, tokens, time limits, kills, Python, two workers and dropped replies. */
-const CHOSEN_SEEDS = [23, 33, 225, 254];
+/**
+ * These reach order, replace, rerun, debounce, tokens, time limits, kills, Python, two workers, dropped replies, sends
+ * after a revoke, and outages with early and late acknowledgement.
+ */
+const CHOSEN_SEEDS = [8, 23, 33, 120, 225, 254];
 const SEEDS =
   firstSeed === undefined ? CHOSEN_SEEDS : Array.from({ length: Number(runs ?? 1) }, (_, i) => Number(firstSeed) + i);
 /** Longer than the slowest check for a waiting task. */
 const TIMEOUT_MS = Number(process.env['CELERIAC_TEST_MODEL_PATIENCE_SECONDS'] ?? 30) * 1000;
 const SHRINK_MS = Number(process.env['CELERIAC_TEST_MODEL_SHRINK_SECONDS'] ?? 300) * 1000;
 
-const server = useRedis();
 let url: string;
 
-beforeAll(() => {
-  url = server.freshDb();
+// An outage freezes the whole server, so it cannot be a shared one.
+beforeAll(async () => {
+  url = `${(await startServer()).url}/1`;
 });
 
 test.each(SEEDS)(

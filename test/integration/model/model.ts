@@ -30,6 +30,8 @@ export interface Setup {
   readonly replies: 'prompt' | 'delayed' | 'dropped';
   /** Selects the replies that are delayed or dropped. */
   readonly seed: number;
+  /** The scenario has an outage, and calls that are revoked before they are sent. Leases are short, and revokes last. */
+  readonly hasIncidents?: boolean;
 }
 
 export const QUEUES = ['celery', 'other'] as const;
@@ -51,9 +53,18 @@ export type Ending =
 
 /**
  * `later` is a day ahead, so it never comes. A `brief` call expires while it waits. Each run of a `time-limited` one
- * exceeds its hard time limit.
+ * exceeds its hard time limit. A `revoked` one is sent as soon as the revoke of its id or stamp has returned.
  */
-export type Timing = 'now' | 'soon' | 'later' | 'expired' | 'brief' | 'time-limited' | DebounceTiming;
+export type Timing =
+  | 'now'
+  | 'soon'
+  | 'later'
+  | 'expired'
+  | 'brief'
+  | 'time-limited'
+  | 'revoked by id'
+  | 'revoked by stamp'
+  | DebounceTiming;
 export type DebounceTiming = 'debounced' | 'debounced for later';
 
 export type Action =
@@ -81,6 +92,8 @@ export type Action =
   /** A Python worker runs these calls, which are all that the queue's list has. */
   | { readonly do: 'python takes over'; readonly queue: Queue; readonly labels: readonly string[] }
   | { readonly do: 'start' | 'stop' | 'kill' | 'kill and start'; readonly worker: number }
+  /** Redis freezes for longer than a lease, while these calls run. */
+  | { readonly do: 'outage'; readonly labels: readonly string[] }
   | { readonly do: 'purge' | 'lift rates' };
 
 export type Outcome = { readonly state: 'SUCCESS'; readonly value: string } | { readonly state: 'FAILURE' | 'REVOKED' };

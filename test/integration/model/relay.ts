@@ -8,11 +8,10 @@ import type { Setup } from './model.ts';
 
 const DELAYED_SHARE = 0.2;
 const MAX_DELAY_MS = 40;
-/**
- * Only replies to a worker's calls on its own messages and permits are dropped. A task that is sent again after a lost
- * reply may run twice, as the manual says, and the model would have to allow that for every call.
- */
+/** The keys of a worker's calls on its own messages and permits. */
 const DROPPABLE = /^celeriac:(answers|held|slots):/u;
+/** Each send has such a key. The model allows no further run for a send that is repeated. */
+const SEND_MARK = /^celeriac:sent:/u;
 
 export class Relay {
   readonly #proxy: Proxy;
@@ -20,6 +19,7 @@ export class Relay {
   readonly #drops: boolean;
   /** The number of droppable replies until one is dropped. */
   #countdown = Infinity;
+  #dropsSend = false;
 
   private constructor(proxy: Proxy, { replies, seed }: Setup) {
     this.#proxy = proxy;
@@ -36,9 +36,18 @@ export class Relay {
     return this.#proxy.url;
   }
 
-  /** Called before each action. For every third one, one of the next replies is lost with its connection. */
+  /**
+   * Called before each action. For every third one, one of the next replies is lost with its connection. So is the reply
+   * to the next send, for every fourth one.
+   */
   arm(): void {
     if (this.#drops && this.#random.below(3) === 0) this.#countdown = this.#random.below(4);
+    if (this.#drops && this.#random.below(4) === 0) this.#dropsSend = true;
+  }
+
+  /** Holds all commands, until the returned function is called. */
+  stall(): () => void {
+    return this.#proxy.stall();
   }
 
   /** Holds the reply to the next command that contains `text`. */
@@ -51,7 +60,10 @@ export class Relay {
   }
 
   #disturb(held: Held): void {
-    if (held.command.some((word) => DROPPABLE.test(word)) && (this.#countdown -= 1) === -1) held.cut();
+    if (this.#dropsSend && held.command.some((word) => SEND_MARK.test(word))) {
+      this.#dropsSend = false;
+      held.cut();
+    } else if (held.command.some((word) => DROPPABLE.test(word)) && (this.#countdown -= 1) === -1) held.cut();
     else if (this.#random.next() < DELAYED_SHARE) setTimeout(() => held.pass(), this.#random.below(MAX_DELAY_MS));
     else queueMicrotask(() => held.pass());
   }

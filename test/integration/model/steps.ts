@@ -96,6 +96,8 @@ const scenario = fc.record({
 export type Step = (typeof step extends fc.Arbitrary<infer T> ? T : never) & {
   /** The calls that the step made or chose when it was first played. It keeps them when other steps are left out. */
   readonly labels?: readonly string[];
+  /** Takes the place of `do`. */
+  readonly incident?: 'outage' | 'revoke and send';
 };
 
 export interface Scenario {
@@ -103,8 +105,16 @@ export interface Scenario {
   readonly steps: readonly Step[];
 }
 
+/** Only every fourth scenario has incidents, because an outage takes as long as all other steps. */
 export function scenarioOf(seed: number): Scenario {
-  return fc.sample(scenario, { numRuns: 1, seed, plugins: [fc.unbiased()] })[0] as Scenario;
+  const sampled = fc.sample(scenario, { numRuns: 1, seed, plugins: [fc.unbiased()] })[0] as Scenario;
+  if (seed % 4 !== 0) return sampled;
+  const outageAt = sampled.steps.findLastIndex((each) => each.do === 'send');
+  const steps = sampled.steps.flatMap((each, i): Step[] => {
+    if (i === outageAt) return [each, { ...each, incident: 'outage' }];
+    return i % 4 === 0 ? [{ ...each, incident: 'revoke and send' }, each] : [each];
+  });
+  return { setup: { ...sampled.setup, hasIncidents: true }, steps };
 }
 
 /** Returns the actions of a step, which are done without a pause. There are none if the step does not apply now. */
@@ -120,7 +130,13 @@ export function actionsOf(model: Model, step: Step): Action[] {
   const resume = model.paused.slice(0, 1).map((queue): Action => ({ do: 'resume queue', queue }));
   // A dead letter counts as sent when a worker receives it. A failed job is restarted by its manager.
   const mayRunAgain = (call: Call): boolean => isAttended(model, call) && !kindOf(model, call).isJob;
-  switch (step.do) {
+  switch (step.incident ?? step.do) {
+    case 'outage':
+      return running.length === 0 ? [] : [{ do: 'outage', labels: running.map(({ label }) => label) }];
+    case 'revoke and send':
+      return sends(model, step, 1)
+        .filter((send) => isAttended(model, send))
+        .map((send) => ({ ...send, timing: number % 3 === 0 ? 'revoked by stamp' : 'revoked by id' }));
     case 'send':
       return sends(model, step, 1);
     case 'burst':
@@ -187,7 +203,12 @@ export function actionsOf(model: Model, step: Step): Action[] {
   }
 }
 
-function sends(model: Model, step: Step, count: number, debounce?: 'debounced' | 'debounced for later'): Action[] {
+function sends(
+  model: Model,
+  step: Step,
+  count: number,
+  debounce?: 'debounced' | 'debounced for later',
+): Extract<Action, { do: 'send' }>[] {
   if (model.calls.filter((each) => isWaiting(each) && !each.isForLater).length + count > MAX_WAITING) return [];
   const kind = step.number % model.setup.kinds.length;
   const call = { kind, key: step.key, queue: queueOf(model, { kind }, step) };

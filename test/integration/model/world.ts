@@ -46,11 +46,11 @@ interface Ids {
 const ALL_QUEUES = [...QUEUES, 'bodies'];
 const DEBOUNCE_SECONDS = { debounced: 0.001, 'debounced for later': 86_400 };
 const REVOKE_SECONDS = 1;
+const SHORT_LEASE_SECONDS = 15;
 const BRIEF_MS = 150;
 const keys = new BrokerKeys();
 const SETTINGS = {
   task_queues: Object.fromEntries(QUEUES.map((queue) => [queue, {}])),
-  worker_revoke_expires: REVOKE_SECONDS,
   celeriac_recovery_interval: 0.2,
   // Else tasks that were redelivered after a kill would run one at a time.
   celeriac_max_crashes: 0,
@@ -154,6 +154,8 @@ export class World {
       case 'purge':
         await control.purge();
         return;
+      case 'outage':
+        return this.#freeze(action.labels);
       case 'lift rates':
         return this.#liftRates();
       case 'stop':
@@ -230,11 +232,15 @@ export class World {
       expired: expires,
       brief: expires,
       'time-limited': { timeLimit: 0.05 },
+      'revoked by id': {},
+      'revoked by stamp': {},
     }[timing];
     const first = `id-of-${label}`;
     const signature = this.#app.signature(`model.kind${kind}`, { args: [label, key], taskId: first, queue, ...when });
     signature.stamp({ label });
     const body = this.#app.signature('model.body', { queue: 'bodies' });
+    if (timing === 'revoked by id') await this.#operator.control.revoke(first);
+    if (timing === 'revoked by stamp') await this.#operator.control.revokeByStampedHeaders({ label });
     const result = await (inChord ? chord([signature], body) : signature).applyAsync();
     this.#ids.set(label, { first, current: first, body: inChord ? result.id : null });
     const passed = Date.now() + 100;
@@ -262,6 +268,23 @@ export class World {
       labels.every((label) => python.output().includes(`[${this.#idOf(label)}] succeeded`)),
     );
     await python.stop();
+  }
+
+  /** Freezes Redis for longer than a lease. The operator gets its answers before any worker can renew its lease. */
+  async #freeze(running: readonly string[]): Promise<void> {
+    const resume = this.#relay.stall();
+    try {
+      await this.#redis.command('CLIENT', 'PAUSE', (SHORT_LEASE_SECONDS + 1) * 1000);
+      for (const when of ['during', 'after']) {
+        const answers = await Promise.all(
+          running.map((label) => this.#operator.why(this.#idOf(label), { timeout: 0.2 })),
+        );
+        const lost = answers.find(({ taskState, worker }) => taskState === 'LOST' || worker?.isAlive === false);
+        if (lost !== undefined) throw new Error(`why gives up a running call ${when} an outage: ${lost.summary}`);
+      }
+    } finally {
+      resume();
+    }
   }
 
   async #liftRates(): Promise<void> {
@@ -316,12 +339,13 @@ export class World {
   }
 }
 
-function settingsOf({ hasDeadLetters, replies }: Setup): Record<string, unknown> {
+function settingsOf({ hasDeadLetters, hasIncidents = false, replies }: Setup): Record<string, unknown> {
   return {
     ...SETTINGS,
+    worker_revoke_expires: hasIncidents ? 3600 : REVOKE_SECONDS,
     ...(hasDeadLetters ? { task_dead_letter_queue: 'failed' } : {}),
     // After a cut connection, a worker trusts no lease for this long, and the test must be able to wait for that.
-    celeriac_lease_seconds: replies === 'dropped' ? 15 : 60,
+    celeriac_lease_seconds: replies === 'dropped' || hasIncidents ? SHORT_LEASE_SECONDS : 60,
   };
 }
 
