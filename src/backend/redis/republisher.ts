@@ -7,8 +7,9 @@
  */
 import type { Logger } from '../../log.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
-import { REPUBLISH } from './scripts.ts';
 import { sleep } from '../../util/async/sleep.ts';
+import { setTimeout } from '../../util/async/timers.ts';
+import { REPUBLISH } from './scripts.ts';
 
 /** A batch accepts results for `COLLECT_MS` and is published after `DELAY_MS`, so each waits at least the difference. */
 const COLLECT_MS = 100;
