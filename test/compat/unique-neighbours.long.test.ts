@@ -53,19 +53,24 @@ const missing = await whyNotReleased(WITH_UNIQUE[0]);
       ['unique.skip', 0, [1, 'duplicate', 'duplicate']],
       ['unique.join', 2, [1, 1, 1]],
       ['unique.after', 1, [1, 'duplicate', 3]],
-    ])('%s handles the duplicates according to its onDuplicate mode', async (task, waiting, expected) => {
-      const [log, gate] = [join(folder, `${task}.${here}`), join(folder, `${task}.${here}.gate`)];
-      writeFileSync(log, '');
-      const send = (queue: string, write: number) => client.sendTask(task, { args: [log, here, gate, write], queue });
-      const first = await send(here, 1);
-      await until('the holder to run', () => linesOf(log).length === 1);
-      const others = [await send(there, 2), await send(there, 3)];
-      for (const refused of others.slice(0, 2 - waiting)) await outcome(refused);
-      await until('the others to wait', async () => (await redis.command('ZCARD', keys.parked(there))) === waiting);
-      writeFileSync(gate, '');
-      expect(await Promise.all([first, ...others].map(outcome))).toEqual(expected);
-      expect(linesOf(log).map(({ sign }) => sign)).toEqual(task === 'unique.after' ? ['+', '-', '+', '-'] : ['+', '-']);
-    });
+    ])(
+      "%s discards each duplicate, gives it the first call's result or runs it later, as its onDuplicate option says",
+      async (task, waiting, expected) => {
+        const [log, gate] = [join(folder, `${task}.${here}`), join(folder, `${task}.${here}.gate`)];
+        writeFileSync(log, '');
+        const send = (queue: string, write: number) => client.sendTask(task, { args: [log, here, gate, write], queue });
+        const first = await send(here, 1);
+        await until('the holder to run', () => linesOf(log).length === 1);
+        const others = [await send(there, 2), await send(there, 3)];
+        for (const refused of others.slice(0, 2 - waiting)) await outcome(refused);
+        await until('the others to wait', async () => (await redis.command('ZCARD', keys.parked(there))) === waiting);
+        writeFileSync(gate, '');
+        expect(await Promise.all([first, ...others].map(outcome))).toEqual(expected);
+        expect(linesOf(log).map(({ sign }) => sign)).toEqual(
+          task === 'unique.after' ? ['+', '-', '+', '-'] : ['+', '-'],
+        );
+      },
+    );
 
     test('a task keeps its unique key while it waits for a retry', async () => {
       const args = [join(folder, 'retries'), here, 0];

@@ -123,7 +123,7 @@ const commands: readonly (readonly [string, (control: CoreControl) => Promise<un
   ],
 ];
 
-describe('a command is broadcast as Celery broadcasts it', () => {
+describe('celeriac broadcasts the same message as Celery for the remote control command', () => {
   test.each(commands)('%s', async (name, use) => {
     const { body, envelope } = recorded(name);
     const { ticket: _ticket, reply_to: _replyTo, ...plain } = body;

@@ -67,7 +67,7 @@ describe.each(readable)('the recorded RedBeat entry $key', ({ definition, meta, 
     expect(text).toBe(withoutMicroseconds(meta).replace('"timezone": 0.0', '"timezone": "UTC"'));
   });
 
-  test('gets the score that RedBeat computed', () => {
+  test("gets the same next-run score in the schedule's sorted set as in RedBeat", () => {
     const runs = readMeta(meta);
     // An overdue entry's score is the time at which it was saved.
     const now = Math.max(runs.lastRunAt as number, runs.zone === null ? score * 1000 : 0);

@@ -185,7 +185,7 @@ interface Table {
 const tables = readRecording<Table>('misc-tables');
 
 test.each(tables.filter(({ kind }) => kind === 'rate'))(
-  'the rate $input is $per_second a second',
+  'the rate limit $input is parsed as $per_second tasks per second',
   ({ input, per_second, error }) => {
     if (error !== undefined) expect(() => parseRate(input)).toThrow(/rate limit/);
     else expect(parseRate(input)).toBeCloseTo(per_second as number, 12);

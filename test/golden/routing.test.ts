@@ -51,7 +51,7 @@ describe('a priority', () => {
 
   test('has recorded cases', () => expect(cases.length).toBeGreaterThan(20));
 
-  test.each(cases)('of $priority goes to step $step of $steps', ({ steps, priority, step }) => {
+  test.each(cases)('of $priority is mapped to step $step of the priority_steps $steps', ({ steps, priority, step }) => {
     // The recording has only the lookup. The transport clamps the priority first.
     expect(priorityStep(Math.min(priority, 9), steps)).toBe(step);
   });

@@ -180,11 +180,11 @@ describe('docs/reference/values.md', () => {
     ([, wire = '', kind = '', back = '']) => [wire, kind, back === 'the same' ? wire : back.slice(1, -1)] as const,
   );
 
-  test('has a table', () => {
+  test('has a table of more than 20 example values', () => {
     expect(rows.length).toBeGreaterThan(20);
   });
 
-  test.each(rows)('%s is %s and written back as %s', (wire, kind, back) => {
+  test.each(rows)('the documented JSON %s is decoded as %s and encoded again as %s', (wire, kind, back) => {
     const value = loads(wire);
     const isPlain = typeof value !== 'object' || value === null;
     expect(isPlain ? (value === null ? 'null' : typeof value) : value.constructor.name).toBe(kind);

@@ -53,7 +53,7 @@ describe.each([
     expect(await reader.metas.read('a', payload)).toMatchObject({ status: 'SUCCESS', result: long });
   });
 
-  test('parts of a chord and saved groups are compressed, and read without the setting', async () => {
+  test('chord header results and saved groups are compressed, and read without the setting', async () => {
     const backend = await open({ resultCompression });
     const reader = await open();
     await backend.chords.setSize('g', 2);

@@ -405,7 +405,7 @@ describe('task messages', () => {
   });
 });
 
-describe('the Beat service', () => {
+describe('the Beat class', () => {
   test('a beat emits its init signals, sends tasks until it is stopped, and saves the run count', async () => {
     const heard: string[] = [];
     onCleanup(signals.beatInit.connect(({ instance }) => heard.push(`init ${instance.scheduler}`)));

@@ -94,7 +94,7 @@ describe('fetching messages', () => {
     expect(opening.deliveries.filter((delivery) => delivery.queue === 'a')).toHaveLength(3);
   });
 
-  test('prefetching takes at most a quarter of the remaining queue', async () => {
+  test('prefetching takes at most a quarter of the messages that remain in the queue', async () => {
     for (let i = 0; i < 42; i += 1) await redis.command('LPUSH', 'celery', envelope());
     const opening = open();
     opening.demand = { free: 2, room: 100, ahead: 0 };
@@ -524,7 +524,7 @@ describe('worker leases and recovery', () => {
     await until('the mutex is free', async () => (await redis.command('EXISTS', 'unacked_mutex')) === 0);
   });
 
-  test('the visibility sweep dead-letters a malformed unacked entry, and restores the next one', async () => {
+  test('visibility timeout recovery dead-letters a malformed unacked entry, and restores the next one', async () => {
     const old = Date.now() / 1000 - 100;
     await redis.command(
       'HSET',

@@ -78,7 +78,7 @@ test('cached script replies of an unregistered or stopped worker get a TTL of on
   expect(await ttl(keys.answers(instance))).toBeGreaterThan(DAY - 60);
 });
 
-test('the keys of the peer registry have a TTL only while no worker is running', async () => {
+test('the Redis keys that list the known workers have a TTL only while no worker is running', async () => {
   const memory = new PeerRegistry(redis, keys, 600);
   const [one, two] = [await start(), await start()];
   await memory.remember('celery', ['py@h'], ['tasks.python']);

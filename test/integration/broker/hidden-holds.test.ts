@@ -58,7 +58,7 @@ async function deadLetters(): Promise<DeadLetterEntry[]> {
   return stream.map(([, fields]) => readDeadLetterEntry(fields));
 }
 
-test("fetched messages stay hidden from Python's visibility sweep until they are validated, even across a lease renewal", async () => {
+test("fetched messages stay hidden from Python's visibility timeout recovery until they are validated, even across a lease renewal", async () => {
   const { channel, reply } = await take(tagged('b'), tagged('bad', { headers: [] }), tagged('a'));
   const { instance } = channel;
   const lease = { instance, held: keys.held(instance), member: keys.member(instance), answers: keys.answers(instance) };
@@ -95,7 +95,7 @@ test('recovery keeps the bytes and the queue of each malformed message, and requ
   expect((await deadLetters()).toReversed()).toMatchObject(malformed.map((message) => ({ queue: 'celery', message })));
 });
 
-test('only unacknowledged messages are revealed to the visibility sweep, and whenHoldSent waits for that call', async () => {
+test('of a fetched batch, only the messages that are still unacknowledged are exposed to visibility timeout recovery', async () => {
   await redis.command('LPUSH', 'celery', tagged('acknowledged'), tagged('kept'));
   const waits: unknown[] = [];
   const revealed = proxy.hold('command', (command) => reveals('kept')(command) && !command.includes('acknowledged'));
@@ -110,7 +110,7 @@ test('only unacknowledged messages are revealed to the visibility sweep, and whe
   expect(await waits[0]).toBe(true);
 });
 
-test('a delayed REVEAL script does not change an unacked entry that a Python worker has taken over', async () => {
+test("a worker's delayed update of an unacked entry changes nothing if a Python worker has taken over the message", async () => {
   await redis.command('LPUSH', 'celery', tagged('copy', { headers: null }));
   const revealing = proxy.hold('command', reveals('copy'));
   const { deliveries } = await start();
@@ -138,7 +138,7 @@ test.each([
   expect(await redis.command('EXISTS', keys.unacked, keys.unackedIndex)).toBe(0);
 });
 
-test('a malformed entry among the due messages becomes a dead letter, and the others are delivered', async () => {
+test('a malformed entry among the messages whose ETA is due becomes a dead letter, and the others are delivered', async () => {
   const due = Date.now() / 1000 - 1;
   for (const [field, raw] of Object.entries({ a: '{"body": ', b: tagged('b') })) {
     await redis.command('HSET', keys.unacked, field, `[${raw}, "", "celery"]`);

@@ -203,7 +203,7 @@ describe.each(instants)('when a disconnect loses a %s', (instant) => {
     expect(await fieldsHeld()).toEqual(['b']);
   });
 
-  test('parking a message until its ETA delivers it once when it is due', async () => {
+  test('a message that is being stored until its ETA is delivered once when it is due', async () => {
     const { channel, deliveries, log } = await holding(['later']);
     const eta = Date.now() / 1000 + 0.5;
     const lost = proxy.lose(instant, calls(PARK));
@@ -546,7 +546,7 @@ describe('acknowledging and releasing messages', () => {
     await expectNothingLeft();
   });
 
-  test('ack, park, requeue and deadLetter succeed while Redis is out of memory', async () => {
+  test('acknowledging, delaying, requeueing and dead-lettering a message all succeed while Redis is out of memory', async () => {
     const full = await startServer();
     const port = testPort(full.url);
     const { channel, deliveries } = testChannel(full.url);

@@ -86,14 +86,14 @@ test('messages are counted and found whether they are queued, being fetched, una
   expect((await places.find(['parked'], { queues: [], otherQueues: true })).found).toHaveLength(1);
 });
 
-test('a search finds task ids that are typed UUIDs, escaped or non-ASCII', async () => {
+test('a search of the queues finds task ids that are typed UUIDs, escaped or non-ASCII', async () => {
   const uuid = randomUUID();
   const typed = message({ __type__: 'uuid', __value__: { hex: uuid.replaceAll('-', '') } });
   await redis.command('LPUSH', list, typed, message('"größe"').replace('ö', '\\u00f6'), message('日本'));
   for (const id of [uuid, '"größe"', '日本']) expect(await find(id)).toMatchObject([{ taskId: id }]);
 });
 
-test('a search counts higher-priority messages as ahead, and reports where maxCount stopped it', async () => {
+test('a queue search counts higher-priority messages as ahead of the task, and reports where maxCount stopped it', async () => {
   await redis.command('LPUSH', list, ...Array.from({ length: 2500 }, (_, i) => message(`m${i}`)));
   await redis.command('LPUSH', keys.list(queue, 6), message('low'));
   expect(await find('m0', 'low')).toMatchObject([{ ahead: 0 }, { ahead: 2500 }]);

@@ -75,7 +75,7 @@ test.each(['taken', 'due'])(
   },
 );
 
-test('the visibility sweep retries a message whose bindings it cannot read, instead of dead-lettering it', async () => {
+test('visibility timeout recovery retries a message whose bindings it cannot read, instead of dead-lettering it', async () => {
   const user = 'without-bindings';
   await redis.command('ACL', 'SETUSER', user, 'on', '>p', '~*', '&*', '+@all', '-smembers');
   onCleanup(() => redis.command('ACL', 'DELUSER', user));

@@ -11,7 +11,7 @@ import { until } from '../../support/until.ts';
 const keys = new BrokerKeys();
 const server = useRedis();
 
-test('a worker that resumes after its lease expired detects which of its messages other workers have requeued', async () => {
+test('a worker that reconnects after its lease expired cannot ack a message that was requeued meanwhile, but can ack the others', async () => {
   const url = server.freshDb();
   const redis = testPort(url);
   const proxy = await Proxy.start(url);

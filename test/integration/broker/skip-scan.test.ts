@@ -166,7 +166,7 @@ test('after one full scan of a queue, one cheap call finds a new task, even whil
   }
 });
 
-test('a task is found at once behind skipped messages that were popped and requeued unchanged', async () => {
+test("a worker finds its task at once behind other workers' messages that were popped and requeued unchanged", async () => {
   const ours = message('ours');
   await redis.command('LPUSH', 'celery', ...theirs(2000));
   await takeAll();

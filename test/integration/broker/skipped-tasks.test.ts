@@ -78,7 +78,7 @@ test('a worker leaves a task on its skip list queued at every priority, but only
   for (const [i, list] of lists.entries()) expect(await waiting(list)).toEqual(theirs[i]);
 });
 
-test('a worker finds its own tasks behind 3,000 skipped messages, even as the queue changes', async () => {
+test('a worker finds tasks that it can run behind 3,000 messages meant for other workers, even as the queue changes', async () => {
   const theirs = others(3000);
   await push('celery', [...theirs, message('ours', 'a')]);
   const rig = await open({}, 1);
@@ -98,7 +98,7 @@ test('a worker finds its own tasks behind 3,000 skipped messages, even as the qu
   expect(await waiting()).toEqual(theirs.slice(2900));
 });
 
-test('a worker suspends its blocking pop on a list that has only skipped messages, and resumes when the list is empty', async () => {
+test('a worker suspends its blocking pop on a list that has only messages meant for other workers, and resumes when the list is empty', async () => {
   const rig = await open();
   await until('four lists are waited on', async () => (await blockedPops()) === 4);
   const [only] = others(1) as [string];
@@ -115,7 +115,7 @@ test('a worker suspends its blocking pop on a list that has only skipped message
 test.each([
   ['a non-ASCII task name', 'tâche.python', {}],
   ['a nested header named "task"', 'py.only', { mine: { task: 'ours' } }],
-])("another worker's message with %s is skipped", async (_what, task, headers) => {
+])('a message with %s stays queued if its task is meant for another worker', async (_what, task, headers) => {
   const theirs = [message(task, 't', headers), JSON.stringify(JSON.parse(message(task, 'u', headers)))];
   await push('celery', [...theirs, message('ours', 'a', { mine: { task: 'py.only' } })]);
   const opened = testChannel(url);
@@ -148,7 +148,7 @@ test.each([
   ['a name outside the BMP, and half a character', 'celery.map', 'py.😀\ud83d', {}],
   ['an escaped name beside a header named task', 'tâche', 'tâche', { mine: { task: 'ours' } }],
 ])(
-  'leaveToOthers records the task that a message needs, and the worker then skips it: %s',
+  'a message left for other workers is requeued with the name of the task it needs, and is not fetched again: %s',
   async (_what, header, task, headers) => {
     const plain = message(header, 'plain', headers).replace('â', '\\u00e2');
     const numbered = withPosition(message(header, 'numbered', headers).replace('â', '\\u00e2'), 1_700_000_000_000_000);

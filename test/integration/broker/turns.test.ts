@@ -97,7 +97,7 @@ test.each([
   ['round_robin', ['a', 'b']],
   ['priority', ['a']],
 ] as const)(
-  'with the queue order %s, the queues that get first pick of messages waiting for a limit are %j',
+  'with queue_order_strategy %s, polls for tasks that wait for a limit start with the queues %j',
   async (queueOrderStrategy, expected) => {
     const first = new Set<string | undefined>();
     let asked = 0;

@@ -59,7 +59,7 @@ interface Page {
   readonly next_cursor: string | null;
 }
 
-test('a job is paused, resumed, cancelled, restarted, and shown', async () => {
+test('the jobs command pauses, resumes, cancels, restarts and shows a job', async () => {
   const id = await manager.createJob('reports.build', { userId: 'cid' });
   const { store } = await manager.parts();
   await store.redis.command('RPUSH', store.keys.log(id), '{"timestamp": "now", "level": "info", "message": "begins"}');

@@ -57,17 +57,20 @@ test.each([
   ['async', 'SIGTERM', 0],
   ['solo', 'SIGINT', 1],
   ['threads', 'SIGTERM', 0],
-] as const)('pool %s: handlers of %s run after the task, and the exit code stays %d', async (pool, signal, code) => {
-  const { worker, gate, result, logged } = await busyWorker({ pool, early: 'exits,last,once,removed' });
-  await worker.kill(signal);
-  await logged(`The app's ${signal} handlers run after the shutdown`);
-  gate.open();
-  expect(await worker.ended).toBe(code);
-  expect(await result.state()).toBe('SUCCESS');
-  const handled = ['once', 'last', 'exits'].map((kind) => `${kind} ${signal}`);
-  expect(notesOf(worker.pid)).toEqual(['shutting down', 'finished', ...handled]);
-  expect(worker.output()).not.toMatch(/will terminate all|still running/u);
-});
+] as const)(
+  "pool %s: the app's %s handlers run after the running task has finished, and the exit code stays %d",
+  async (pool, signal, code) => {
+    const { worker, gate, result, logged } = await busyWorker({ pool, early: 'exits,last,once,removed' });
+    await worker.kill(signal);
+    await logged(`The app's ${signal} handlers run after the shutdown`);
+    gate.open();
+    expect(await worker.ended).toBe(code);
+    expect(await result.state()).toBe('SUCCESS');
+    const handled = ['once', 'last', 'exits'].map((kind) => `${kind} ${signal}`);
+    expect(notesOf(worker.pid)).toEqual(['shutting down', 'finished', ...handled]);
+    expect(worker.output()).not.toMatch(/will terminate all|still running/u);
+  },
+);
 
 test('signal handlers that a task adds run after the shutdown, even if the task removes all other handlers', async () => {
   const { worker, gate, logged } = await busyWorker({ early: 'last', late: ['replaces', 'exits', 'removed'] });
@@ -89,7 +92,7 @@ test('with --reload, a preloaded handler does not end the supervising process be
   expect(await result.state()).toBe('SUCCESS');
 });
 
-test('handlers that hang or throw are reported, and stop neither the others nor the exit', async () => {
+test('signal handlers that hang or throw are reported, the other handlers still run, and the process exits', async () => {
   const worker = await start([...command, 'worker', '-l', 'info'], 'hangs,throws,last', / ready\./u);
   expect(await worker.stop()).toBe(0);
   expect(worker.output()).toMatch(/handler of the app failed: Error: cannot disconnect[^]*did not finish within 5 s/u);
@@ -103,7 +106,7 @@ test("on SIGQUIT, the worker logs the interrupted task, and keeps the exit code 
   expect(worker.output().split(`gated[${result.id}] is still running as the worker exits`)).toHaveLength(2);
 });
 
-test('prefork: a child runs its handlers when the worker stops', async () => {
+test("prefork: a child process runs the app's signal handlers when the worker stops", async () => {
   const { worker, gate, pid, logged } = await busyWorker({ pool: 'prefork', early: 'exits' });
   await worker.kill('SIGTERM');
   await logged('Warm shutdown');
@@ -150,7 +153,7 @@ test.each([
   expect(worker.output()).toContain(`gated[${result.id}] is still running as the worker exits; it is not delivered`);
 });
 
-test('startWorker leaves signals to the program, and logs the tasks that its exit ends', async () => {
+test('startWorker installs no signal handlers, and logs the tasks that are interrupted when the program exits', async () => {
   const program = `
     import { startWorker } from ${JSON.stringify(join(root, 'dist', 'index.js'))};
     import { app } from ${JSON.stringify(command[2])};

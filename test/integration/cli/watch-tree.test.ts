@@ -41,7 +41,7 @@ test.each<[editor: string, save: (path: string, text: string) => void]>([
       unlinkSync(`${path}~`);
     },
   ],
-])('the watcher detects every save of an editor that %s', async (_editor, save) => {
+])('the file watcher reports every save of an editor that %s', async (_editor, save) => {
   const path = join(folder, 'lib', 'tasks.mjs');
   for (let i = 1; i <= 5; i += 1) {
     heard.length = 0;
@@ -50,7 +50,7 @@ test.each<[editor: string, save: (path: string, text: string) => void]>([
   }
 });
 
-test('the watcher detects files in new and recreated folders, and ignores excluded folders', async () => {
+test('the file watcher reports files in new and recreated folders, and ignores excluded folders', async () => {
   const fresh = join(folder, 'new', 'deep');
   mkdirSync(fresh, { recursive: true });
   writeFileSync(join(fresh, 'a.mjs'), '');

@@ -49,27 +49,30 @@ const marks = async (): Promise<string[]> => (await redis.command('KEYS', 'celer
 const anySend: Matcher = (command) => command.some((word) => word.startsWith('celeriac:sent:'));
 
 test.each(['command', 'reply'] as const)(
-  'several batches are queued once and in order after a lost %s',
+  'several batches are queued once and in order after a lost Redis %s',
   async (instant) => {
     const [ids] = await Promise.all([sendMany(client(), 1100), proxy.lose(instant, pushes())]);
     expect(await idsIn()).toEqual(ids);
   },
 );
 
-test.each(['plain', 'unique'])('a repeated batch of %s calls reports the one that Redis has refused', async (name) => {
-  const app = client();
-  const send = (queue: string): Promise<unknown> => app.sendTask(name, { args: ['key'], queue });
-  for (const queue of ['celery', 'no-list']) await send(queue);
-  await redis.command('SET', 'no-list', '');
-  const [sent] = await Promise.all([
-    Promise.allSettled(['celery', 'no-list', 'celery'].map(send)),
-    proxy.lose('reply', anySend),
-  ]);
-  expect(sent).toMatchObject([{ status: 'fulfilled' }, { reason: { reply: 'WRONGTYPE' } }, { status: 'fulfilled' }]);
-  expect(await idsIn()).toHaveLength(3);
-});
+test.each(['plain', 'unique'])(
+  'if a batch of %s calls is resent after a lost reply, only the call that Redis refused fails, and the others are queued once',
+  async (name) => {
+    const app = client();
+    const send = (queue: string): Promise<unknown> => app.sendTask(name, { args: ['key'], queue });
+    for (const queue of ['celery', 'no-list']) await send(queue);
+    await redis.command('SET', 'no-list', '');
+    const [sent] = await Promise.all([
+      Promise.allSettled(['celery', 'no-list', 'celery'].map(send)),
+      proxy.lose('reply', anySend),
+    ]);
+    expect(sent).toMatchObject([{ status: 'fulfilled' }, { reason: { reply: 'WRONGTYPE' } }, { status: 'fulfilled' }]);
+    expect(await idsIn()).toHaveLength(3);
+  },
+);
 
-test('a debounced call is not stored again if it has run before it is repeated', async () => {
+test('a debounced call that is resent after a lost reply is not stored again if it has run meanwhile', async () => {
   const holding = proxy.hold('reply', anySend);
   const sent = client().sendTask('plain', { debounce: { key: 'a', wait: 60 } });
   const held = await holding;
@@ -93,7 +96,7 @@ test('consecutive sends share one deduplication key, which stops a replayed send
   expect(await marks()).toEqual([]);
 });
 
-test("a retry, a chain's next task and a chord's body run once", async () => {
+test("a retry, a chain's next task and a chord's body each run once, even if a lost connection repeats their sends", async () => {
   const app = client();
   const runs: string[] = [];
   const step = app.task('step', { bind: true }, (task, label: string) => {

@@ -72,7 +72,7 @@ test('a job whose ETA is beyond the retention period is kept until that ETA, whi
   expect(await daysOf(`job:meta:${ours}`)).toBeGreaterThan(29);
 });
 
-test("the manager deletes a job's restart data after another program has deleted the job", async () => {
+test('the manager deletes the data kept for restarting a job after another program has deleted the job', async () => {
   const worker = autoClose(await startTestWorker(makeApp()));
   const ids = [
     await manager.createJob('reports.sum', { args: [1, 2] }),

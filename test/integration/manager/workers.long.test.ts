@@ -53,7 +53,7 @@ test('a job for a task that no live worker knows is created with a warning, or r
   expect((await create('limits.none', true)).status).toBe(201);
 });
 
-test('the manager recognizes task names that contain spaces, with or without a rate limit', async () => {
+test('the manager accepts jobs for registered task names that contain spaces, with or without a rate limit', async () => {
   const own = redis.freshDb();
   const app = autoClose(new Celeriac('reports', { brokerUrl: own, resultBackend: own }));
   app.task('send report', () => null);

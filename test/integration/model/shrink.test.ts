@@ -11,12 +11,12 @@ async function retry(candidate: Scenario): Promise<Scenario | null> {
   return candidate.setup.workers === 2 && needed.every((step) => candidate.steps.includes(step)) ? candidate : null;
 }
 
-test('shrinking keeps only the steps and options that reproduce the failure', async () => {
+test('minimizing a failing random scenario keeps only the steps and options that reproduce the failure', async () => {
   const { steps, setup } = await shrink(failing, retry, () => false);
   expect(steps).toEqual(needed);
   expect(setup).toMatchObject({ workers: 2, isFair: false, replies: 'prompt' });
 });
 
-test('shrinking returns the scenario unchanged after the deadline', async () => {
+test('minimizing a failing random scenario returns it unchanged once the time budget is used up', async () => {
   expect(await shrink(failing, retry, () => true)).toBe(failing);
 });

@@ -40,7 +40,7 @@ test("a chord's lost header task is not counted again if its worker has already 
   expect(await finish('b', 1)).toBe('complete');
 });
 
-test('failLostPart can be repeated after it failed to store the failure', async () => {
+test("marking a chord's lost header task as failed can be repeated if storing the failure did not succeed", async () => {
   await finish('a', 0);
   jest.spyOn(await app.backend(), 'store').mockRejectedValueOnce(new Error('gone'));
   await expect(fail('b')).rejects.toThrow('gone');

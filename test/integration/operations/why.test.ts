@@ -138,7 +138,7 @@ test('why explains a dead letter, and reports an id that does not exist as unkno
   await expect(app.why('')).rejects.toThrow('needs the id of a task');
 });
 
-test("why names the missing parts for a chord's body, and the previous task for a chain's step", async () => {
+test("why names the unfinished header tasks for a chord's body, and the previous task for a chain's step", async () => {
   const gate = closedGate();
   const part = (taskId: string, path: string | 0, options = {}) =>
     app.signature('limits.none', { args: ['/dev/null', 'part', path], taskId, ...options });

@@ -99,7 +99,7 @@ test('scripts and transactions wait during a hash slot migration, and then run o
   ]);
 });
 
-test('workers, beat and jobs work with the broker and results on different shards, before and after a slot migration', async () => {
+test('workers, beat and jobs keep running with the broker and results on different shards, before and after a slot migration', async () => {
   const settings = prefixes('{a}:', '{b}:');
   const { url } = await cluster.otherPrimary('{a}');
   const app = appAt(url, settings);

@@ -33,7 +33,7 @@ withServer('with a server on the PATH', () => {
     started = autoClose(await startRedis({ log: keptLog(), urlFrom: VARIABLE }));
   });
 
-  test('the server starts on a free loopback port, without persistence', async () => {
+  test('the test Redis server starts on a free loopback port, without persistence', async () => {
     expect(started.kind).toBe('path');
     expect(started.port).not.toBe(6379);
     const [bind, save, appendonly] = await askRedis(started.url, [
@@ -74,7 +74,7 @@ withServer('with a server on the PATH', () => {
     expect(execFileSync('redis-server', ['--version'], { encoding: 'utf8' })).toMatch(/v=\d/);
   });
 
-  test('stop shuts the server down, and can be called twice', async () => {
+  test('stop() shuts the test Redis server down, and can be called twice', async () => {
     const second = await startRedis({ log: keptLog(), urlFrom: VARIABLE });
     await second.stop();
     await expect(checkServer(second.url)).rejects.toThrow('ECONNREFUSED');

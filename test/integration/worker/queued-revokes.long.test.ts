@@ -109,7 +109,7 @@ test('an expired revoke still applies to a task in a queue that the worker start
   expect(await drained('extra')).toEqual([]);
 });
 
-test('only the latest worker_revokes_max revokes and messages are remembered', async () => {
+test('only the latest worker_revokes_max revokes and revoked messages are remembered', async () => {
   await start();
   await client.control.pauseQueue('celery', { timeout: 60 });
   const ids = Array.from({ length: 42 }, (_, i) => `id-${i}`);

@@ -109,7 +109,7 @@ test('a running worker can add and cancel queues, including its last one', async
   ]);
 }, 300_000);
 
-test('a worker keeps working after malformed control messages and events', async () => {
+test('a worker still answers commands and runs tasks after malformed control messages and events', async () => {
   const { app, admin, url, start } = setUp();
   const worker = await start('only');
   const db = new URL(url).pathname.slice(1);

@@ -99,7 +99,7 @@ describe.each([
   });
 });
 
-test('the last of several pages of new revokes applies, and other tasks run', async () => {
+test('the last of 2,501 ids that are revoked at once does not run, and other tasks do', async () => {
   await start();
   await blocked();
   await client.control.revoke([...Array.from({ length: 2500 }, (_, i) => `id-${i}`), 'doomed']);

@@ -210,7 +210,7 @@ withPython.each(['json', 'yaml', 'msgpack'])(
 withPython('a backend shared with Celery 5.7 with result_compression (needs CELERIAC_TEST_PYTHON)', () => {
   // bzip2 and lzma are read, not written.
   test.each(['gzip', 'bzip2', 'lzma'])(
-    "with %s, Celery and celeriac read each other's results and chord parts, and never overwrite a SUCCESS",
+    "with %s, Celery and celeriac read each other's results and chord header results, and never overwrite a SUCCESS",
     async (name) => {
       const url = server.freshDb();
       const peer = await Peer.start(python, url, 'json', name);

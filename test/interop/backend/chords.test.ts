@@ -52,7 +52,7 @@ ifPython(`chords shared by Python and celeriac workers (seed ${seed})`, () => {
     return ((await port.command('LRANGE', queue, 0, -1)) as string[]).map((raw) => JSON.parse(raw) as Message);
   }
 
-  test(`each of ${CHORDS} chords sends its body or errback once, although every part is delivered twice`, async () => {
+  test(`each of ${CHORDS} chords sends its body or errback once, although every header task is delivered twice`, async () => {
     const random = seededRandom(seed);
     const task = (name: string, args: unknown[], queue: string): ReturnType<Celeriac['signature']> =>
       app.signature(name, { args, queue });

@@ -71,7 +71,7 @@ print(json.dumps([result.get(timeout=60).split('@')[0] for result in results]))`
   expect(await python({ broker: url }, program, SETTINGS)).toEqual(WAYS.map(([, , who]) => who));
 });
 
-test('worker_direct lets clients of both languages address a single worker', async () => {
+test('worker_direct lets Python and TypeScript clients address a single worker', async () => {
   const hosts = await Promise.all([
     (await client.sendTask<string>('tasks.who', {})).get({ timeout: 60 }),
     (await client.sendTask<string>('tasks.who', { queue: 'mails' })).get({ timeout: 60 }),

@@ -140,7 +140,7 @@ describe('output and exit codes of the CLI', () => {
     expect(await run(ours, ['result', 'no-such-id', '--timeout', '0.2'])).toMatchObject({ code: 1 });
   });
 
-  test('commands that need no tasks work without -A', async () => {
+  test('call and purge succeed without -A, but worker exits with a usage error', async () => {
     const bare = [...ours.slice(0, 2), '-b', broker, '--result-backend', broker];
     const { stdout } = await run(bare, ['call', 'tasks.echo', '--queue', 'bare', '--json']);
     expect(JSON.parse(stdout)).toEqual({ task_id: expect.stringMatching(/^[\da-f-]{36}$/u) });

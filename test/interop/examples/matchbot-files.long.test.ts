@@ -174,7 +174,7 @@ describe('a PDF', () => {
     return document.save();
   }
 
-  test('readTable handles wrapped text, empty cells, and pages with and without column titles', async () => {
+  test('readTable extracts the orders despite wrapped text, empty cells, and pages with and without column titles', async () => {
     const bytes = await pdf(
       [[760, 'Order 7'], TITLES, [680, 'chair with', '2', '3 Nov 2026'], [668, 'armrests'], [648, 'pen', '50']],
       [[760, 'Order 7', '', '30/11/2026'], TITLES, [680, 'ink', '1', '4 Nov 2026'], [40, 'Dora', '', 'Page 2']],

@@ -201,7 +201,7 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     expect(page.url()).toBe(`${home()}/#/tasks?search=hunter2`);
   });
 
-  test('an admin reruns failed tasks of both languages, singly or by filter', async () => {
+  test('an admin reruns failed tasks of Python and celeriac workers, singly or by filter', async () => {
     await operator.open(`tasks/${ids.charge}`);
     await operator.act('Run again', '1 task sent again.', async (dialog) => {
       expect(await operator.accessibilityFindings()).toEqual([]);
@@ -309,26 +309,29 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     ['Pause: legacy', () => 'queues', /cluster\/workers/u],
     ['Send a task', () => 'queues/legacy', /task-routes$/u],
     ['Run all again', () => 'tasks?state=FAILURE', /history\/rerun/u],
-  ])('the dialog "%s" cannot be confirmed while it checks the consequences', async (button, fragment, check) => {
-    await operator.open(fragment());
-    const release = await hold(check);
-    await operator.button(button).click();
-    const dialog = page.getByRole('dialog');
-    await operator.sees('Checking…', dialog);
-    await dialog.locator('form').dispatchEvent('submit');
-    expect(await dialog.locator('[type=submit]').isDisabled()).toBe(true);
-    await release();
-    await dialog.getByRole('button', { name: /^(?:Pause|Send|Run)/u, disabled: false }).waitFor();
-    expect(await dialog.getByRole('alert', { includeHidden: true }).textContent()).toBe('');
-    await page.keyboard.press('Escape');
-  });
+  ])(
+    'the dialog "%s" cannot be confirmed while it checks what the action would affect',
+    async (button, fragment, check) => {
+      await operator.open(fragment());
+      const release = await hold(check);
+      await operator.button(button).click();
+      const dialog = page.getByRole('dialog');
+      await operator.sees('Checking…', dialog);
+      await dialog.locator('form').dispatchEvent('submit');
+      expect(await dialog.locator('[type=submit]').isDisabled()).toBe(true);
+      await release();
+      await dialog.getByRole('button', { name: /^(?:Pause|Send|Run)/u, disabled: false }).waitFor();
+      expect(await dialog.getByRole('alert', { includeHidden: true }).textContent()).toBe('');
+      await page.keyboard.press('Escape');
+    },
+  );
 
   test.each([
     ['Pause: legacy', 'queues', /cluster\/workers/u],
     ['Send a task', 'queues/legacy', /task-routes$/u],
     ['Run all again', 'tasks?state=FAILURE', /history\/rerun/u],
   ])(
-    'the dialog "%s" reports a failed check of the consequences, and can still be confirmed',
+    'the dialog "%s" shows an error if its preview of the action fails, and can still be confirmed',
     async (button, fragment, check) => {
       await operator.open(fragment);
       await page.route(check, (request) => request.fulfill({ status: 500, json: { detail: 'the check broke' } }));

@@ -57,7 +57,7 @@ const waiting = async (query = '') =>
 const workers = async () => ((await ask('/cluster/workers')) as z.output<typeof documents.WorkerList>).workers;
 const result = (id: unknown) => app.asyncResult(String(id)).get({ timeout: 60 });
 
-test("the API lists scheduled tasks of both languages, only celeriac's can start early, and a revoke survives a Python worker's restart", async () => {
+test("the API lists scheduled tasks of Python and celeriac workers, only celeriac's can start early, and a revoke survives a Python worker's restart", async () => {
   const options = { celery: '5.6', args: ['-P', 'solo', '-Q', 'legacy', '-n', 'py@h'] } as const;
   const [first] = await Promise.all([
     startPythonWorker({ broker }, options),

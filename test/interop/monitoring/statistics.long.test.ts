@@ -127,7 +127,7 @@ test('statistics sorted by p95 list the slowest task first, and filters find the
   expect((await list('retried=true')).tasks).toMatchObject([{ name: 'stock.sync' }]);
 });
 
-test('failures of both languages are kept after successes are trimmed, grouped by origin, and rerun by group', async () => {
+test('failures of Python and celeriac workers are kept after successes are trimmed, grouped by origin, and rerun by group', async () => {
   await run(client, 'orders.charge', 'mails', [[1], [2], [3]]);
   const [failed] = await run(client, 'tasks.fail', 'legacy', [[{ customer_iban: 'DE02' }], ['another text']]);
   for (let round = 0; round < 3; round += 1) await run(client, 'mails.send', 'mails', times(MAX_TASKS, 'ann'));

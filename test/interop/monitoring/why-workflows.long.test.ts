@@ -79,7 +79,7 @@ const NAMES_PYTHON = /a later step of a chain or chord.* a Python worker/u;
   }
 
   test.each(['group', 'chord', 'chord with a chain as its body'])(
-    'app.why lists the running and waiting parts of a task that replaced itself with a %s',
+    'app.why lists the running and waiting subtasks of a task that replaced itself with a %s',
     expectPartsInEveryPlace,
     120_000,
   );
@@ -130,7 +130,7 @@ const NAMES_PYTHON = /a later step of a chain or chord.* a Python worker/u;
     }, 180_000);
 
     test(
-      'app.why lists the running and waiting parts of a replaced task',
+      'app.why lists the running and waiting subtasks of a replaced task',
       () => expectPartsInEveryPlace('chord'),
       120_000,
     );

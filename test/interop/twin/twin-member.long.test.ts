@@ -76,7 +76,7 @@ answer = app.AsyncResult('later').state`);
     ['cancel_consumer', '', 'queue="q"', 'queue="q"'],
     ['nope', ''],
   ];
-  test.each(odd)('the command %s handles unusual arguments as Celery does', (command, ...args) =>
+  test.each(odd)('the command %s gives the same replies as Celery to unusual arguments', (command, ...args) =>
     expectTheSame(`answer = [${args.map((each) => `ask('${command}'${each === '' ? '' : ', '}${each})`).join(', ')}]`),
   );
 
@@ -88,7 +88,7 @@ names = '''max_retries name acks_late rate_limit default_retry_delay ignore_resu
   retry_backoff retry_jitter retry_backoff_max store_eager_result'''
 answer = [ask('registered'), ask('registered', taskinfoitems=names.split())]`));
 
-  test('inspect, events and revoke support a UUID object as a task id', async () => {
+  test('a task whose id is a UUID object appears in inspect replies and events, and can be revoked', async () => {
     await expectTheSame(`
 ids = [UUID(int=number) for number in (1, 2, 3)]
 hold(ids[0])

@@ -76,7 +76,7 @@ test.each([
   expect(ours).toBeLessThan(0.5 + slack);
 });
 
-test('clients of both languages get results from a shared queue, and TypeScript also gets errors', async () => {
+test('Python and TypeScript clients get results from a shared queue, and TypeScript also gets errors', async () => {
   const { url, client } = pairs[0] as (typeof pairs)[number];
   const results = await Promise.all(
     Array.from({ length: 40 }, (_, i) => client.sendTask<number>('tasks.add', { args: [i, i] })),

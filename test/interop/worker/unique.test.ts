@@ -52,7 +52,7 @@ const lines = (wanted: '+' | '-'): string[] =>
     .filter(({ sign }) => sign === wanted)
     .map(({ key }) => key);
 
-test("with 'skip', a duplicate from Python is revoked and fails its chord, and a later call runs", async () => {
+test("with onDuplicate 'skip', a duplicate from Python is revoked and fails its chord, and a later call runs", async () => {
   await start();
   const told = await python(
     { broker: url },
@@ -89,7 +89,7 @@ test('a unique task holds its key from the time it is sent, before any worker re
   expect(await (await send('unique.skip', 3)).get({ timeout: 60 })).toBe(3);
 }, 300_000);
 
-test("with until: 'started', a later call runs concurrently with the first, and an earlier duplicate can join it", async () => {
+test("with until: 'started', a later call runs concurrently with the first, and an earlier duplicate can share its result", async () => {
   const send = (task: string, write: number) => client.sendTask(task, { args: [log, task, gate(), write] });
   const sent = [];
   for (const task of ['unique.started_after', 'unique.started_join'])
@@ -103,7 +103,7 @@ test("with until: 'started', a later call runs concurrently with the first, and 
   expect(lines('+')).toHaveLength(4);
 }, 300_000);
 
-test("with 'join', duplicates get the first call's result and pass it to their chains and chords", async () => {
+test("with onDuplicate 'join', duplicates get the first call's result and pass it to their chains and chords", async () => {
   await start();
   const told = await python(
     { broker: url },
@@ -125,7 +125,7 @@ print(json.dumps([first.get(), next.parent.get(), next.get(), body.get()]))`,
   expect(lines('+')).toEqual(['a']);
 }, 300_000);
 
-test("with 'after', only the newest duplicate runs once the first call has finished", async () => {
+test("with onDuplicate 'after', only the newest duplicate runs once the first call has finished", async () => {
   await start();
   const send = (write: number, ms: number | string) =>
     client.sendTask('unique.after', { args: [log, 'doc', ms, write] });

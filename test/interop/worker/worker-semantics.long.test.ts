@@ -111,7 +111,7 @@ out(call('s.retry', priority=7, headers={'x-mine': 1}, time_limit=50, expires=60
     });
   });
 
-  test('RETRY is stored with the cause, and the task itself as its child', async () => {
+  test("a retrying task's result has the state RETRY and the causing error, and lists the task itself as a child", async () => {
     const seen = (await ask(`
 states = []
 result = send('s.retry', {'countdown': 0.5})

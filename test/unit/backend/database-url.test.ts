@@ -99,10 +99,13 @@ test.each([
   ['?sslmode=verify-full', false, true, true],
   ['?sslrootcert=system', false, true, true],
   ['?ssl_ca=package.json', false, true, false],
-])('TLS with "%s": optional %s, certificate checked %s, name checked %s', (query, ...expected) => {
-  const { tls, isTlsOptional } = parse(`mysql://db/app${query}`) as ServerTarget;
-  expect([isTlsOptional, tls?.rejectUnauthorized, tls?.checkServerIdentity === undefined]).toEqual(expected);
-});
+])(
+  'the database URL query "%s" sets TLS to optional: %s, verify certificate: %s, verify host name: %s',
+  (query, ...expected) => {
+    const { tls, isTlsOptional } = parse(`mysql://db/app${query}`) as ServerTarget;
+    expect([isTlsOptional, tls?.rejectUnauthorized, tls?.checkServerIdentity === undefined]).toEqual(expected);
+  },
+);
 
 test.each([
   ['u:secret@db/app', /this is not a URL; write postgres/u],

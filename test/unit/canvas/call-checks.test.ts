@@ -54,7 +54,7 @@ test.each(canvases)(
   },
 );
 
-test('the copy of a chain or group rejects arguments', () => {
+test('cloning a chain or group with arguments throws, because neither stores arguments', () => {
   expect(() => chain(task.s(), task.s()).clone([1])).toThrow('stores no arguments');
   expect(() => signature(group(task.s()), { kwargs: { a: 1 } })).toThrow('stores no arguments');
 });

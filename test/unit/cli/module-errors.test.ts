@@ -14,7 +14,7 @@ test.each([
   ["only the user's frames are shown", [OWN, INSTALLED, 'Array.map (<anonymous>)', LIBRARY, USER, NODE], [USER]],
   ["a compiler's frames are never shown", [ESBUILD, NODE], []],
   ['a package that throws while it is imported shows its own frames', [LIBRARY, NODE, OWN], [LIBRARY]],
-])('%s', (_name, frames, shown) => {
+])('stack trace of an app load error: %s', (_name, frames, shown) => {
   const error = Object.assign(new Error('failed'), { stack: `Error: failed${stackOf(frames)}` });
   expect(userStackFrames(error)).toBe(stackOf(shown));
 });

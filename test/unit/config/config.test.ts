@@ -584,7 +584,7 @@ test('settingWithOrigin names the source of a setting', () => {
   expect(settingWithOrigin(config, 'redbeat_redis_url')).toBe('redbeat_redis_url');
 });
 
-test('each setting kind also provides a validation schema', () => {
+test("a setting's validation schema parses a valid value and rejects an invalid one", () => {
   const { schema } = SETTINGS.worker_concurrency.kind;
   expect(schema.parse('auto')).toBeNull();
   expect(schema.safeParse('many')).toMatchObject({ success: false });

@@ -405,7 +405,7 @@ describe('rotation by size', () => {
     expect(told).toEqual([expect.stringMatching(/w\.log cannot be rotated, .* EISDIR/u)]);
   });
 
-  test('is set by the settings of a worker or beat', async () => {
+  test('follows celeriacLogMaxBytes and celeriacLogBackupCount', async () => {
     const settings = { celeriacLogMaxBytes: 4, celeriacLogBackupCount: 1, workerLogFormat: '%(message)s' };
     const logger = await openProcessLog(new Celeriac('x', settings).config, { loglevel: 'info', color: false }, file);
     for (const line of ['one', 'two', 'six']) logger.info(line);

@@ -21,9 +21,12 @@ test.each([
   ['schema', [1, 2], {}, 'args'],
   ['plain', [1], { other: 2 }, 'kwargs'],
   ['schema', [], { id: 'x' }, 'kwargs.id'],
-])('the error of a %s task called with %j and %j has the path %s', async (name, args, kwargs, path) => {
-  const app = new Celeriac('jobs');
-  app.task('plain', (id: number) => id);
-  app.task('schema', { args: z.object({ id: z.number() }) }, ({ id }) => id);
-  await expect(checkArguments(app.registry.find(name), args, kwargs)).rejects.toMatchObject({ issues: [{ path }] });
-});
+])(
+  'invalid arguments for a %s task (args %j, kwargs %j) are rejected with the error path %s',
+  async (name, args, kwargs, path) => {
+    const app = new Celeriac('jobs');
+    app.task('plain', (id: number) => id);
+    app.task('schema', { args: z.object({ id: z.number() }) }, ({ id }) => id);
+    await expect(checkArguments(app.registry.find(name), args, kwargs)).rejects.toMatchObject({ issues: [{ path }] });
+  },
+);

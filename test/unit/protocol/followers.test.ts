@@ -25,7 +25,7 @@ test("followersOf lists only the first task of a chord's body as a direct succes
   expect(edges({ chord, callbacks: [{ task: 'without an id' }] })).toEqual(['first>a of g', 'a>b']);
 });
 
-test('followersOf tolerates signatures of any shape and respects its limit', () => {
+test('followersOf does not throw on malformed signatures, and returns no more tasks than its limit', () => {
   const key = fc.constantFrom(
     'subtask_type',
     'kwargs',

@@ -47,14 +47,14 @@ describe('the headers of a task', () => {
     expect(readHeaders(task({ timelimit: [null, 0.5] })).timelimit).toEqual({ hard: null, soft: 0.5 });
   });
 
-  test("coerce string time limits, and read ignore_result by Python's truthiness", () => {
+  test("are parsed with string time limits converted to numbers, and ignore_result read by Python's truthiness", () => {
     expect(readHeaders(task({ timelimit: ['60', '0.5'] })).timelimit).toEqual({ hard: 60, soft: 0.5 });
     expect(readHeaders(task({ timelimit: ['', null] })).timelimit).toEqual({ hard: null, soft: null });
     const ignored = ['False', 1, '', 0].map((given) => readHeaders(task({ ignore_result: given })).ignoreResult);
     expect(ignored).toEqual([true, true, false, false]);
   });
 
-  test('convert UUID ids to strings', () => {
+  test('have their UUID ids converted to strings when parsed', () => {
     const uuid = new Uuid('12345678123456781234567812345678');
     const text = '12345678-1234-5678-1234-567812345678';
     const envelope = task({ id: uuid, root_id: uuid, parent_id: uuid, group: uuid });

@@ -68,7 +68,7 @@ describe('result tuples', () => {
     expect(resultFromTuple(wire, ports).parent).toBeInstanceOf(GroupResult);
   });
 
-  test('handle a chain of 10,000 results without a stack overflow', () => {
+  test('are built for a chain of 10,000 results without a stack overflow', () => {
     const ports = portsOf({});
     let result = new AsyncResult('0', ports);
     for (let n = 1; n < 10_000; n += 1) result = new AsyncResult(String(n), ports, result);

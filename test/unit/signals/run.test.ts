@@ -143,7 +143,7 @@ describe('task signals', () => {
   });
 });
 
-test('without receivers, a run needs no end callbacks and creates no logger', async () => {
+test('a task run without signal receivers registers no completion callbacks and creates no logger', async () => {
   const silent = bench(() => 5);
   expect(needsEndCallbacks(silent.definition)).toBe(false);
   let asked = 0;
@@ -154,7 +154,7 @@ test('without receivers, a run needs no end callbacks and creates no logger', as
   expect(needsEndCallbacks(silent.definition)).toBe(true);
 });
 
-test('an eager run sends the same signals', async () => {
+test('an eager task sends the same signals as a task on a worker', async () => {
   listenToAll();
   const app = new Celeriac('eager', { brokerUrl: 'redis://localhost:1', taskAlwaysEager: true });
   await app.task('tasks.t', (x: number) => x + 1).applyAsync({ args: [1], taskId: 'id-1' });

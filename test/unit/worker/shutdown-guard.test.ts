@@ -32,7 +32,7 @@ async function abandonStep(): Promise<() => void> {
   return complete;
 }
 
-test('connections try again every second while the shutdown waits for Redis, and then back off as usual', async () => {
+test('Redis connections are retried every second while the shutdown waits for Redis, and then back off as usual', async () => {
   await abandonStep();
   await jest.advanceTimersByTimeAsync(60_000);
   expect(link.skipBackoff).toHaveBeenCalledTimes(5);
@@ -52,7 +52,7 @@ test('a shutdown that gave up on a step during a Redis outage waits for its late
   expect(guard.end()).toBe('done');
 });
 
-test('a shutdown is not clean while an abandoned step is still pending', async () => {
+test('a shutdown is not reported as clean while a step that it stopped waiting for is still pending', async () => {
   await abandonStep();
   isReady = true;
   await guard.run(Promise.resolve());

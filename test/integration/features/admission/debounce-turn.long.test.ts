@@ -119,7 +119,7 @@ describe("after maxWait, the newest debounced call takes the first call's positi
     ]);
   });
 
-  test('even if a requeue has written the first call back', async () => {
+  test("even if a requeue has restored the first call's original message", async () => {
     await start(1);
     const release = await block('plain');
     const first = await waiting(call('plain', 'first'));
@@ -199,7 +199,7 @@ const waitingForKey = ({ id }: AsyncResult, key: string): Promise<void> =>
   until(`it to wait for ${key}`, () => redis('HEXISTS', `celeriac:waiting-unique:${key}`, id));
 
 describe('a debounced call that must wait again for a different key can still be replaced', () => {
-  test.each(['limited', 'ordered'])('in the wait list of the %s task', async (task) => {
+  test.each(['limited', 'ordered'])('while it waits for the limit of the %s task', async (task) => {
     await start(3);
     const [releaseA, releaseB] = [await block(task, 'a', 'a'), await block(task, 'b', 'b')];
     const first = await waiting(call(task, 'first', 'a'));
@@ -234,7 +234,7 @@ describe('a debounced call that must wait again for a different key can still be
     ]);
   });
 
-  test('while its worker finds out that it must wait', async () => {
+  test('while its worker is still checking the limit of the new key', async () => {
     await start(3);
     const [releaseA, releaseB] = [await block('limited', 'a', 'a'), await block('limited', 'b', 'b')];
     const first = await waiting(call('limited', 'first', 'a'));
@@ -296,7 +296,7 @@ describe('a debounced call with a different unique key than the call that it rep
     expect(await outcomes(later)).toEqual(['later']);
   });
 
-  test('counts as newer than a call that was sent between the two', async () => {
+  test('runs after a call with the same key that was sent between the replaced call and its replacement', async () => {
     await start(3);
     const release = await block('both', 'blocks', 'c');
     const first = await waiting(call('both', 'first', 'a'));

@@ -27,12 +27,15 @@ test.each([
   ['a number', '7', 5],
   ['the limit of older code', '{"concurrency":2,"given":"{}"}', 5],
   ['a runtime change', JSON.stringify({ concurrency: 9, given }), 9],
-])('declaring a limit overwrites everything but a runtime change; Redis has %s', async (_what, before, concurrency) => {
-  const redis = testPort(server.freshDb());
-  if (before !== undefined) await redis.command('HSET', admissionKeys.limits(keys), 'api', before);
-  await declareLimits(redis, keys, new Map([['api', allowance]]));
-  expect(await readLimitConfig(redis, keys, 'api')).toEqual({ concurrency, given });
-});
+])(
+  'a limit declared in code overwrites the stored one, unless that was changed at runtime: Redis has %s',
+  async (_what, before, concurrency) => {
+    const redis = testPort(server.freshDb());
+    if (before !== undefined) await redis.command('HSET', admissionKeys.limits(keys), 'api', before);
+    await declareLimits(redis, keys, new Map([['api', allowance]]));
+    expect(await readLimitConfig(redis, keys, 'api')).toEqual({ concurrency, given });
+  },
+);
 
 test.each<[string, readonly [string, ...string[]], number]>([
   ['a concurrency stored as a string', ['HSET', admissionKeys.limits(keys), 'api', '{"concurrency":"1"}'], 1],

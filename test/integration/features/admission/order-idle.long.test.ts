@@ -165,7 +165,7 @@ test('an idle worker does not take a message from a paused queue', async () => {
   await untilDone(1);
 });
 
-test('on Redis Cluster, plain and ordered tasks reach an idle worker', async () => {
+test('on Redis Cluster, an idle worker starts both plain and keepOrder tasks without logging errors', async () => {
   const cluster = await TestCluster.start(1, 0);
   const [node] = cluster.nodes as [ClusterNode];
   const log: string[] = [];

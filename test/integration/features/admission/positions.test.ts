@@ -54,7 +54,7 @@ async function giveUp(field: string): Promise<void> {
   ]);
 }
 
-test('possibly unique or ordered messages get a position, and only possibly ordered ones enter the unsorted set', async () => {
+test('a fetch gives sequence numbers to messages that may be unique or keepOrder, and tracks only the latter as awaiting ordering', async () => {
   const sent = [
     messageOf('plain', { task: 'plain' }),
     messageOf('unique', { task: 'unique' }),
@@ -86,7 +86,7 @@ test('a message with a future ETA does not block other messages after the clock 
   expect(await unsorted()).toEqual([]);
 });
 
-test('maintenance removes purged messages from the unsorted set, and keeps held and requeued ones', async () => {
+test('cleanup deletes the ordering record of a purged message, and keeps those of unacknowledged and requeued ones', async () => {
   const [, returned] = await take(...['held', 'returned', 'purged'].map((tag) => messageOf(tag, { task: 'ordered' })));
   await Promise.all([giveUp('returned'), giveUp('purged')]);
   await redis.command('RPUSH', 'celery', String(returned?.stored), ...Array.from({ length: 50 }, () => '{}'));
@@ -122,7 +122,7 @@ test('a message whose ETA is moved to the present gets a new sequence number, an
   ]);
 });
 
-test('maintenance keeps a delayed message in the unsorted set, unless it was postponed or revoked', async () => {
+test('cleanup keeps the ordering record of a message that waits for its ETA, unless it was postponed or revoked', async () => {
   const etaMs = Date.now() + 60_000;
   const eta = new Date(etaMs).toISOString();
   await take(...['parked', 'postponed', 'revoked'].map((tag) => messageOf(tag, { task: 'ordered', eta })));

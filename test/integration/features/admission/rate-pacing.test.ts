@@ -66,30 +66,33 @@ test.each<[string, readonly string[], (redis: RedisPort) => Promise<unknown>]>([
       reopenWaitLists(redis, keys, ['celery'], await declareLimits(redis, keys, new Map([['api', often]]))),
   ],
   ['removed from the code', ['api'], (redis) => reopenWaitLists(redis, keys, ['celery'], [], ['api'])],
-])('waiting tasks stop waiting for the old rate when their limit is %s', async (_what, ended, change) => {
-  const url = server.freshDb();
-  const redis = testPort(url);
-  await declareLimits(redis, keys, new Map([['api', perHour]]));
-  await redis.command('HSET', keys.member('w'), 'node', 'w');
-  const before = autoClose(openLines(url, redis));
-  const after = autoClose(openLines(url, redis, { ended }));
-  for (const key of ['a', 'a', 'a', 'b']) await stand(before, redis, randomUUID(), `api:${key}`);
-  await before.idle();
-  expect(await before.take('w', ['celery'], 100, 1e6)).toHaveLength(2);
-  expect(await before.take('w', ['celery'], 100, 1e6)).toHaveLength(0);
-  await change(redis);
-  let started = 0;
-  await until(
-    'the others to start',
-    async () => (started += (await after.take('w', ['celery'], 100, 1e6)).length) === 2,
-  );
-  // No task was waiting for this key, but its next task must not wait for the old rate either.
-  await stand(after, redis, randomUUID(), 'api:b');
-  await after.idle();
-  // Workers do this periodically, because other workers may still use a limit that was removed.
-  await after.maintain();
-  await until('the next to start', async () => (await after.take('w', ['celery'], 100, 1e6)).length === 1);
-});
+])(
+  'tasks that wait for a rate limit are not delayed by its old rate once the limit is %s',
+  async (_what, ended, change) => {
+    const url = server.freshDb();
+    const redis = testPort(url);
+    await declareLimits(redis, keys, new Map([['api', perHour]]));
+    await redis.command('HSET', keys.member('w'), 'node', 'w');
+    const before = autoClose(openLines(url, redis));
+    const after = autoClose(openLines(url, redis, { ended }));
+    for (const key of ['a', 'a', 'a', 'b']) await stand(before, redis, randomUUID(), `api:${key}`);
+    await before.idle();
+    expect(await before.take('w', ['celery'], 100, 1e6)).toHaveLength(2);
+    expect(await before.take('w', ['celery'], 100, 1e6)).toHaveLength(0);
+    await change(redis);
+    let started = 0;
+    await until(
+      'the others to start',
+      async () => (started += (await after.take('w', ['celery'], 100, 1e6)).length) === 2,
+    );
+    // No task was waiting for this key, but its next task must not wait for the old rate either.
+    await stand(after, redis, randomUUID(), 'api:b');
+    await after.idle();
+    // Workers do this periodically, because other workers may still use a limit that was removed.
+    await after.maintain();
+    await until('the next to start', async () => (await after.take('w', ['celery'], 100, 1e6)).length === 1);
+  },
+);
 
 test('a new task does not overtake a waiting task, even if the rate limit would let it start', async () => {
   const url = server.freshDb();

@@ -414,7 +414,7 @@ describe.each(Object.entries(ENDING_WITH_KEY))(
 describe("with onDuplicate 'join', a canvas that replaces a unique task", () => {
   const name = 'join.done';
 
-  test('passes its outcome to a duplicate that arrives after the first step', async () => {
+  test('passes its outcome to a duplicate call that arrives after the first step', async () => {
     close('last');
     await running(name, 'first', (task) => task.replace(chain(call(name, 'step'), plain('last'))));
     const late = await sendToBusyQueue(name, 'late');
@@ -426,7 +426,7 @@ describe("with onDuplicate 'join', a canvas that replaces a unique task", () => 
     expect(await outcome(late)).toBe('last');
   });
 
-  test('passes its own outcome to a joined call, even if another call runs between its steps', async () => {
+  test('passes its own outcome to a waiting duplicate call, even if another call runs between its steps', async () => {
     close('between', 'last');
     await running(name, 'first', (task) => task.replace(chain(plain('between'), call(name, 'last'))));
     const joined = await send(name, 'joined');
@@ -448,7 +448,7 @@ describe("with onDuplicate 'join', a canvas that replaces a unique task", () => 
     ['retries', WITH_SAME_KEY.retry()],
     ['is replaced by one task', WITH_SAME_KEY.replacement(name)],
     ['is replaced by a canvas', (task) => task.replace(chain(plain('a'), call(name, 'next')))],
-  ])('does not let a new call join an intermediate step that %s', async (_, action) => {
+  ])('does not let a new call take the result of an intermediate step that %s', async (_, action) => {
     close('step');
     actions.set('step', action);
     actions.set('first', (task) => task.replace(chain(call(name, 'step'), plain('last'))));
@@ -461,7 +461,7 @@ describe("with onDuplicate 'join', a canvas that replaces a unique task", () => 
   });
 
   test.each(UNTILS)(
-    'does not let a new call join an intermediate step that is still queued (until: %s)',
+    'does not let a new call take the result of an intermediate step that is still queued (until: %s)',
     async (end) => {
       const task = `join.${end}`;
       close('before');
@@ -479,7 +479,7 @@ describe("with onDuplicate 'join', a canvas that replaces a unique task", () => 
     },
   );
 
-  test('makes `why` report that a joined call waits for the outcome, not for the key', async () => {
+  test('makes `why` report that a duplicate call waits for the outcome, not for the key', async () => {
     close('last');
     const first = await running(name, 'first', (task) => task.replace(chain(plain('a'), plain('last'))));
     const joined = await send(name, 'joined');
@@ -492,7 +492,7 @@ describe("with onDuplicate 'join', a canvas that replaces a unique task", () => 
     expect(why.waitsFor).toMatchObject({ holder: first.id, isJoined: true });
   });
 
-  test('ends a joined call at once if the last step stores no outcome', async () => {
+  test('ends a waiting duplicate call at once if the last step stores no outcome', async () => {
     actions.set('last', () => Promise.reject(new Ignore()));
     await running(name, 'first', (task) => task.replace(chain(call(name, 'step'), call(name, 'last'))));
     const joined = await send(name, 'joined');
@@ -501,7 +501,7 @@ describe("with onDuplicate 'join', a canvas that replaces a unique task", () => 
     expect(await outcome(joined)).toBe('duplicate');
   });
 
-  test('ends a joined call if an intermediate step is revoked', async () => {
+  test('ends a waiting duplicate call if an intermediate step is revoked', async () => {
     const step = call(name, 'step').set({ taskId: `step ${key}`, countdown: 3600 });
     const first = await running(name, 'first', (task) => task.replace(chain(step, call(name, 'last'))));
     const joined = await send(name, 'joined');
@@ -512,19 +512,24 @@ describe("with onDuplicate 'join', a canvas that replaces a unique task", () => 
     expect([await outcome(first), await outcome(joined), runs]).toEqual(['revoked', 'revoked', ['first']]);
   });
 
-  test.each(['revoked', 'lost'])('does not leave a joined call waiting forever if the canvas is %s', async (fate) => {
-    const stuck = plain('stuck').set({ queue: 'nowhere' });
-    const first = await running(name, 'first', (task) => task.replace(chain(call(name, 'step'), stuck, plain('last'))));
-    const joined = await send(name, 'joined');
-    await parked(1);
-    open('first');
-    await until('the canvas to be lost', async () => (await app.broker.command('DEL', 'nowhere')) === 1);
-    // The record of the run expires after a day.
-    await (fate === 'lost'
-      ? app.broker.command('DEL', `${keys.own}unique::${first.id}:${name}:${key}`)
-      : first.revoke());
-    expect(await outcome(joined)).toBe(fate === 'lost' ? 'joined' : 'revoked');
-  });
+  test.each(['revoked', 'lost'])(
+    'does not leave a duplicate call waiting forever if the canvas is %s',
+    async (fate) => {
+      const stuck = plain('stuck').set({ queue: 'nowhere' });
+      const first = await running(name, 'first', (task) =>
+        task.replace(chain(call(name, 'step'), stuck, plain('last'))),
+      );
+      const joined = await send(name, 'joined');
+      await parked(1);
+      open('first');
+      await until('the canvas to be lost', async () => (await app.broker.command('DEL', 'nowhere')) === 1);
+      // The record of the run expires after a day.
+      await (fate === 'lost'
+        ? app.broker.command('DEL', `${keys.own}unique::${first.id}:${name}:${key}`)
+        : first.revoke());
+      expect(await outcome(joined)).toBe(fate === 'lost' ? 'joined' : 'revoked');
+    },
+  );
 });
 
 /** Ways to repeat a call with the note `old`. Each lets it end, and returns the function that repeats it. */

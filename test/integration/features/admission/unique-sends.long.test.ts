@@ -174,7 +174,7 @@ test('a call takes its unique key even if it has date arguments, uses msgpack or
   expect(Object.values(answers ?? {})[0]).toMatchObject({ 'unique/skip.done': { taken: { zipped: sent[1]?.id } } });
 });
 
-test("with 'after', a call that is sent again after a lost reply does not replace a newer one", async () => {
+test("with onDuplicate 'after', a call that is sent again after a lost reply does not replace a newer one", async () => {
   const proxy = await Proxy.start(url);
   const far = autoClose(new Celeriac('far', { brokerUrl: proxy.url, resultBackend: url }));
   far.task('after.done', { unique: { by: 'key', onDuplicate: 'after' } }, (key: string, _write: number) => key);

@@ -398,7 +398,7 @@ test("with onDuplicate 'after', queue order decides which call is newest, regard
   expect([await enter('e', from(5)), await enter('g', from(7))]).toEqual(['duplicate', 'run']);
 });
 
-test('a call that is about to wait for a unique key does not miss an earlier wake-up', async () => {
+test('a duplicate call becomes due immediately if its unique key was released just before it began to wait', async () => {
   const redis = testPort(server.freshDb());
   const { uniques, call, enterAll } = callsOn(redis, 'join');
   expect(await enterAll('ab')).toEqual(['run', 'wait']);

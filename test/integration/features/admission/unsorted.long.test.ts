@@ -36,7 +36,7 @@ async function expectNoStall(): Promise<void> {
   expect(await client.broker.command('ZCARD', UNSORTED)).toBe(0);
 }
 
-test('a keepOrder message that a debounce deletes before admission does not block later tasks', async () => {
+test('a keepOrder message that a debounce deletes before its limit is checked does not block later tasks', async () => {
   const admitting = proxy.hold('command', calls(ADMIT));
   await change('replaced', { debounce: { key: 'k', wait: 0.001 } });
   const admission = await admitting;
@@ -51,7 +51,7 @@ test('an expired keepOrder message does not block later tasks, even if deleting 
   await expectNoStall();
 });
 
-test('a keepOrder message that is requeued and purged before admission does not block later tasks', async () => {
+test('a keepOrder message that is requeued and purged before its limit is checked does not block later tasks', async () => {
   const admitting = proxy.hold('command', calls(ADMIT));
   await change('purged');
   const admission = await admitting;

@@ -107,7 +107,7 @@ describe('only tasks that run count against a limit', () => {
     expect(await drain(other)).toEqual(['o1', 'o2']);
   });
 
-  test('a task that no worker has registered leaves the wait list without using the rate', async () => {
+  test('a task that no worker has registered stops waiting without using up the rate limit', async () => {
     const lines = await open(hourly, { isUnknownEverywhere: () => true });
     await stand(lines, redis, 'removed', { limitKeys: ['api'], task: 'removed' });
     expect(await take(lines)).toEqual([]);

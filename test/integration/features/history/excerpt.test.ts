@@ -34,7 +34,7 @@ beforeEach(async () => {
     await storeFailure(app.broker, keys, { seconds: 600, tasks: 10, bytes: 100_000 }, { id, facts, message: '{}' });
 });
 
-test('a history excerpt contains the requested task, the tasks that refer to it, and the recording gaps', async () => {
+test('a history excerpt contains the requested task, the tasks that refer to it, and the periods in which no events were recorded', async () => {
   const [mail, kept, body] = await Promise.all(['mail', 'kept', 'body'].map((id) => app.history.pastAbout(id)()));
   const whole = await app.history.past();
   expect([...(mail?.tasks() ?? [])]).toEqual([whole.task('mail')]);
@@ -43,7 +43,7 @@ test('a history excerpt contains the requested task, the tasks that refer to it,
   expect(mail?.hasGap(now, now)).toBe(true);
 });
 
-test('why loads the whole history only for a workflow', async () => {
+test("why explains a single task without loading the whole history, and still names a chord's missing header task", async () => {
   const loads = jest.spyOn(app.history, 'past');
   expect(await app.why('mail')).toMatchObject({ taskName: 'mails.send', exception: "KeyError(token='********')" });
   expect(await app.why('kept')).toMatchObject({ taskName: 'charge', taskState: 'FAILURE' });

@@ -265,7 +265,7 @@ describe('the task history with managers', () => {
     expect(await app.history.coverage()).toMatchObject({ isRecording: true, gaps: [{ reason: 'no-recorder' }] });
   });
 
-  test('an event that arrives before the subscription is confirmed does not shorten the recording gap', async () => {
+  test('an event that arrives before the subscription is confirmed does not shorten the period that is marked as unrecorded', async () => {
     const { app } = await shop();
     const keys = new HistoryKeys(new BrokerKeys());
     await app.broker.command('HSET', keys.recorder, 'until', 1000);

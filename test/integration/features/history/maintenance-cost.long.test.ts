@@ -71,7 +71,7 @@ test('an idle manager does not rescan its tasks, but still checks a new one', as
   await until('the finding', async () => (await app.broker.command('EXISTS', keys.findings)) === 1);
 });
 
-test('each manager decodes a task event once, whether it records or not', async () => {
+test('each of two managers processes a task event exactly once, whether or not it is the one that records the history', async () => {
   const [starts, stops] = [jest.spyOn(EventReceiver.prototype, 'start'), jest.spyOn(EventReceiver.prototype, 'stop')];
   const observed = jest.spyOn(EventSenders.prototype, 'observe');
   const fed = jest.spyOn(EventSenders.prototype, 'setFed');

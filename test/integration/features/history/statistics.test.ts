@@ -62,7 +62,7 @@ test('statistics compare the last 30 days with the 30 days before, and store not
     expect(await app.broker.command('PTTL', key)).toBeLessThanOrEqual(61 * DAY_MS);
 });
 
-test('statistics hold 10,000 task names, and keep the busy and failing ones when space runs out', async () => {
+test('statistics track 10,000 task names, and keep the busy and failing ones when space runs out', async () => {
   const nameOf = (at: number): string => `shop.${createHash('sha1').update(String(at)).digest('hex').slice(0, 8)}`;
   const runs = Array.from({ length: 10_000 }, (_, at): Run => [nameOf(at), 0, 1 + (at % 50)]);
   await store(runs);

@@ -14,7 +14,7 @@ const server = useRedis();
 test.each([
   ['releases its lock', null],
   ['leaves the lock of a manager that has taken over', 'successor'],
-])('a watcher that stops %s', async (_name, owner) => {
+])('a manager that stops monitoring workers %s', async (_name, owner) => {
   const app = autoClose(new Celeriac('shop', { brokerUrl: server.freshDb() }));
   const stop = new AbortController();
   const ports = app.history.watchPorts(stop.signal);

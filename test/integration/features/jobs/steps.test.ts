@@ -44,7 +44,7 @@ async function failedJob(name: string): Promise<string> {
 }
 
 test.each(['async', 'threads', 'prefork'])(
-  'in pool %s, a retry keeps the steps, and replace and success clear them',
+  'in pool %s, a retry skips finished steps, while task.replace and success delete their stored results',
   async (pool) => {
     await open(pool);
     const { id } = await app.sendTask('steps.plain', { args: ['plain', tree, { 3: 'retry', 7: 'replace' }] });
@@ -53,7 +53,7 @@ test.each(['async', 'threads', 'prefork'])(
   },
 );
 
-describe('after an interruption', () => {
+describe('an interrupted job with checkpointed steps', () => {
   beforeAll(() => open('async'));
 
   test('a failed job shows its steps, and resumes at the failed one', async () => {
@@ -83,7 +83,7 @@ describe('after an interruption', () => {
     expect(await port.command('EXISTS', keys.results(id))).toBe(0);
   });
 
-  test('a rerun runs all steps', async () => {
+  test('a rerun executes all steps again, including finished ones', async () => {
     const { id } = await app.sendTask('steps.plain', { args: ['rerun', tree, { 3: 'error' }] });
     await until('the failure', async () => (await app.asyncResult(id).state()) === 'FAILURE');
     await until('its kept message', () => app.history.rerun(id, { dryRun: true }).catch(() => false));

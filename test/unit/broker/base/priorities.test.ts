@@ -19,6 +19,6 @@ test.each([
   [NaN, 0],
   [Infinity, 0],
   [[9], 0],
-])('a priority of %p goes to step %d, as int() reads it in Python', (priority, step) => {
+])("a priority of %p is converted as by Python's int(), and mapped to priority step %d", (priority, step) => {
   expect(priorityStep(priority)).toBe(step);
 });

@@ -7,7 +7,7 @@ const create = (strategy: QueueOrderStrategy, queues: readonly string[], steps: 
   new Sources(keys, steps, strategy, queues);
 
 describe('the order in which queue lists are consumed', () => {
-  test('priority steps come before queues', () => {
+  test('higher-priority lists of all queues come before any lower-priority list', () => {
     expect(create('round_robin', ['b', 'a']).lists).toEqual(['b', 'a', 'b:3', 'a:3']);
   });
 
@@ -46,8 +46,8 @@ describe('each queue list', () => {
   });
 });
 
-describe('inboxes that contain a message', () => {
-  test('are consumed first, and are repeated to fill a whole round-robin row', () => {
+describe("a worker's private lists of already popped messages", () => {
+  test('come before all queues in the fetch order, repeated to fill one round-robin cycle', () => {
     const lists = create('round_robin', ['a', 'b', 'c'], [0]).withInboxes([['in:b', 'b']]);
     expect(lists.keys).toEqual(['in:b', 'in:b', 'in:b', 'a', 'b', 'c']);
     expect(lists.queues).toEqual(['b', 'b', 'b', 'a', 'b', 'c']);

@@ -44,7 +44,7 @@ test('prefetch capacity that grows during a fetch is used immediately', async ()
   expect(requestOf(await rig.next('take')).room).toBe(4);
 });
 
-test('a slot that becomes free during a check of the limit wait lists is filled immediately', async () => {
+test('a slot that becomes free during a poll for tasks that wait for a limit is filled immediately', async () => {
   (await rig.next('take-due')).answer(NOTHING_DUE);
   const first = await rig.next('take');
   rig.demand = { free: 0, room: 0, ahead: 0 };
@@ -108,7 +108,7 @@ test.each([
   },
 );
 
-test('a late pop reply delivers nothing if its inbox has been requeued since', async () => {
+test('a late reply to a blocking pop delivers nothing if the popped message has been requeued meanwhile', async () => {
   const pop = await popping();
   rig.fetcher.recheck();
   (await rig.next('take')).answer(NOTHING_TAKEN);

@@ -7,7 +7,7 @@ import { keepingLogger } from '../../../support/quiet-logger.ts';
 beforeEach(() => void jest.useFakeTimers());
 afterEach(() => void jest.useRealTimers());
 
-test('the list poller sends one query at a time, until it finds a message and the wait ends', async () => {
+test('polling queue lists sends one Redis query at a time, and stops once it finds a message', async () => {
   const answers = [deferred<unknown>(), deferred<unknown>()];
   const asked: unknown[] = [];
   const command = (...words: unknown[]): Promise<unknown> => {

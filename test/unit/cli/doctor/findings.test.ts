@@ -74,7 +74,7 @@ test('doctor names workers with different visibility timeouts, and assumes the d
   expect(texts(visibilityFindings(byNode, 3600))).toBe('');
 });
 
-test('doctor checks the acknowledgement settings, and time limits above the visibility timeout', () => {
+test('doctor warns about risky acknowledgement and prefetch settings, and about time limits above the visibility timeout', () => {
   const app = new Celeriac('shop', { taskTimeLimit: 7200 });
   // Do not read the test runner's environment variables as settings.
   app.configure({ env: {} });

@@ -126,7 +126,7 @@ test('pagination returns each task once, even if tasks have the same timestamp',
   expect(seen).toEqual(['é', 'a', 'b', 'c', 'd']);
 });
 
-test("the step filter matches the runs that the statistics count, regardless of the task's final state", () => {
+test("filtering the history by a state such as FAILURE matches each attempt that reached it, whatever the task's final state", () => {
   const task = fold([
     ['t', 'RECEIVED', 1, 'a@host', { name: 'charge', queue: 'orders' }],
     ['t', 'STARTED', 2, 'a@host'],

@@ -79,7 +79,7 @@ describe('the JSON scanner', () => {
     expect(() => scan(text)).toThrow(DecodeError);
   });
 
-  test('handles millions of nesting levels or escapes without a stack overflow', () => {
+  test('scans millions of nesting levels or escapes without a stack overflow', () => {
     expect(() => scan('['.repeat(1e6) + ']'.repeat(1e6))).not.toThrow();
     expect(() => scan('{"a":'.repeat(3e5) + '1' + '}'.repeat(3e5))).not.toThrow();
     expect(() => scan(`"${'\\\\'.repeat(2e6)}"`)).not.toThrow();

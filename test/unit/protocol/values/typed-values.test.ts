@@ -34,7 +34,7 @@ describe('DateTime', () => {
     expect(date.isoformat()).toBeNull();
   });
 
-  test('handles very early years and times just before the epoch', () => {
+  test('parses the years 1 and 99 and times just before 1970 without shifting them', () => {
     expect(new DateTime('0001-01-01T00:00:00+05:00').isoformat()).toBe('0001-01-01T00:00:00+05:00');
     expect(new DateTime('0099-03-01').toISOString()).toBe('0099-03-01T00:00:00.000Z');
     expect(new DateTime('1969-12-31T23:59:59.999999').getTime()).toBe(-1);
@@ -95,7 +95,7 @@ test('Decimal converts numbers without rounding', () => {
   expect(() => new Decimal('five')).toThrow(DecodeError);
 });
 
-test('Uuid takes an integer of 128 bits', () => {
+test('Uuid can be constructed from a 128-bit integer', () => {
   expect(Uuid.fromInt(5).toString()).toBe('00000000-0000-0000-0000-000000000005');
   expect(Uuid.fromInt((1n << 128n) - 1n).hex).toBe('f'.repeat(32));
   for (const value of [-1, 1n << 128n, 1.5, NaN]) expect(() => Uuid.fromInt(value)).toThrow(DecodeError);

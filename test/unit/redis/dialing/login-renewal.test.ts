@@ -62,7 +62,7 @@ test('the backoff between credential renewals ends once valid credentials arrive
   expect(calls.slice(5)).toEqual([16, 32, 37, 42, 43, 44]);
 });
 
-test('a program that logs no background errors gets one process warning', async () => {
+test('expired credentials cause one Node.js process warning in a program that has no logger for background errors', async () => {
   const emitWarning = jest.spyOn(process, 'emitWarning').mockImplementation(() => undefined);
   const source = credentialSource(() => ({ password: 'token', expiresAt: 1 }), 'client', null, null);
   await currentCredentials(source);

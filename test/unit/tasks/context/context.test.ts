@@ -32,7 +32,7 @@ describe('task.retry()', () => {
     expect(context().retry({ throw: false })).toBeInstanceOf(Retry);
   });
 
-  test('plans the next attempt after the default delay of the task', () => {
+  test('schedules the next attempt after the default delay of the task', () => {
     expect(context({ retries: 1 }, { defaultRetryDelay: 7 }).retry({ throw: false }).plan).toEqual({
       retries: 2,
       countdownSeconds: 7,

@@ -60,7 +60,7 @@ test.each<[string, Middleware, boolean, object]>([
   expect((await runTask(task)).outcome).toMatchObject(outcome);
 });
 
-test('a middleware may call next again', async () => {
+test('a middleware that calls next() again after an error reruns the handler and returns its result', async () => {
   let calls = 0;
   const task = eagerApp().task('flaky', { middleware: (_task, next) => next().catch(next) }, () => {
     if ((calls += 1) === 1) throw new Error('deadlock');

@@ -117,7 +117,7 @@ test('the prefetch byte limit is lower in a container with little memory', () =>
   expect([192 * MiB, 8192 * MiB, null].map((memory) => prefetchBytes(memory) / MiB)).toEqual([3, 16, 16]);
 });
 
-test('an abandoned dispatcher neither settles nor starts tasks', async () => {
+test('after abandon(), the dispatcher starts no new task and does not process the outcome of a running one', async () => {
   const subject = rig(2, 4);
   subject.dispatcher.reserve(makeRequest().request);
   subject.dispatcher.reserve(makeRequest().request);
@@ -155,7 +155,7 @@ test('the dispatcher asks for the next task while the result of an acksLate task
   expect(subject.dispatcher.demand().free).toBe(8);
 });
 
-test('an accepted task starts only after pool.turn() resolves', async () => {
+test('an accepted task does not start until the pool signals that it may', async () => {
   let giveTurn: (value: unknown) => void = () => undefined;
   const started: string[] = [];
   const pool = fakePool({ turn: () => new Promise((resolve) => (giveTurn = resolve)) });

@@ -89,7 +89,7 @@ describe('the soft time limit', () => {
     expect(lines).toEqual(['WARNING Soft time limit (1.5s) exceeded for t.t[id-1]']);
   });
 
-  test('does not hide that the run was revoked later', async () => {
+  test('does not keep a task that is revoked afterwards from being reported as revoked', async () => {
     const { pool: subject, clock, states } = pool();
     const refused: unknown[] = [];
     const { made, go } = limited(async (task) => {
@@ -176,7 +176,7 @@ test.each([
   ['the setting', {}, {}, { task_time_limit: 9 }, 9],
   // Celery: `time_limit or task.time_limit`.
   ['the task, where the message says 0', { timeLimit: 0 }, { timeLimit: 8 }, {}, 8],
-])('the pool applies the time limit of %s', async (_what, message, options, settings, seconds) => {
+])('a hanging task times out after the time limit of %s', async (_what, message, options, settings, seconds) => {
   const { pool: subject, clock } = pool();
   const handler = (): Promise<void> => new Promise(() => undefined);
   const run = subject.run(makeRequest({ handler, message, options, settings }).request);

@@ -139,7 +139,7 @@ test('collected results survive a pause and a failure, are written once, and kee
   expect(written.flat()).toEqual(numbers(6).map((row) => `{"row": ${row}}`));
 });
 
-test('collected results work with any item id, and are null for items processed without collect', async () => {
+test('item results are collected for any item id, and are null for items processed without collect', async () => {
   const { ports } = setUp();
   const items = ['constructor', '__proto__', 'last'].map((id) => ({ id }));
   const failing = processItems(ports, items, ({ id }) => {

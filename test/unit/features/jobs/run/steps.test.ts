@@ -134,7 +134,7 @@ describe('a job that processes a list of items with checkpoints', () => {
     expect(await resumed(inBatches([1, 2, 3], 2), inBatches([1, 2, 3, 4, 5], 2))).toEqual([[3, 4], [5]]);
   });
 
-  test('stored indexes are not mistaken for the ids of a new idOf', async () => {
+  test('a job that gains an idOf option before it resumes does not skip an item whose id equals a finished index', async () => {
     expect(await resumed([7, 8, 1], [1], { idOf: (n: number) => n })).toEqual([1]);
   });
 

@@ -152,7 +152,7 @@ test('a rerun of a resumed job is an independent job, although it has the same m
   expect(await succession.of(again({}, '2026-01-02T03:04:06'), NOTHING)).toMatchObject({ kind: 'ended' });
 });
 
-test('a job reuses the claim on its predecessor that it made before its worker died', async () => {
+test('a resuming job that is redelivered after its worker died still continues the paused job and its chain', async () => {
   const { succession, done } = successionOf({ old: { ...HELD, record: { resumedAs: 'next' } } });
   const request = resuming();
   expect(await succession.of(request, NOTHING)).toEqual({ kind: 'starts', continues: ['old'] });

@@ -222,7 +222,7 @@ test('a successful task between child crashes resets the restart backoff', async
   }
 });
 
-test('a run that waits for a process can be terminated, and never starts', async () => {
+test('a task that waits for a free child process can be terminated, and never starts', async () => {
   const { pool, made, clock } = await started({ spares: 0 });
   const { request } = makeRequest();
   pool.assign(request);
