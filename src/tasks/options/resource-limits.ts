@@ -3,7 +3,7 @@
 export interface ResourceLimits {
   /**
    * Maximum memory, as a number of MiB or a string such as `'512MB'` or `'2GiB'`. The prefork pool limits the resident
-   * memory of the process, which is about 70 MiB when idle. The threads pool limits the thread's heap.
+   * memory of the process, which is about 70 MiB when idle. The threads pool limits the thread's heap and Buffers.
    */
   readonly memory?: number | string;
 }

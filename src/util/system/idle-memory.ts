@@ -42,14 +42,21 @@ export function collectWhenIdle(collect: () => unknown = collectGarbage): () => 
 /**
  * Forces a garbage collection through an in-process inspector session, which needs no V8 flag and opens no port. Never
  * rejects.
+ *
+ * @param collected - called right after the collection, before other code can allocate.
  */
-export async function collectGarbage(maxHeapBytes = MAX_HEAP_BYTES): Promise<void> {
+export async function collectGarbage(maxHeapBytes = MAX_HEAP_BYTES, collected?: () => void): Promise<void> {
   if (getHeapStatistics().used_heap_size > maxHeapBytes) return;
   try {
-    const { Session } = await import('node:inspector/promises');
+    const { Session } = await import('node:inspector');
     const session = new Session();
     session.connect();
-    await session.post('HeapProfiler.collectGarbage');
+    await new Promise<void>((resolve) => {
+      session.post('HeapProfiler.collectGarbage', () => {
+        collected?.();
+        resolve();
+      });
+    });
     // The `await` above resumes while V8 is still inside the callback that delivers the reply, and the session must not
     // be disconnected from there. Wait for the next event loop iteration.
     await new Promise(setImmediate);

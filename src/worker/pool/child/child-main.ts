@@ -8,6 +8,7 @@
  * current task continues. A child with a single slot is replaced afterwards.
  */
 import { deserialize } from 'node:v8';
+import { workerData } from 'node:worker_threads';
 import { configureFrom, loadTaskModules, type AppSource } from '../../../client/app-source.ts';
 import type { CoreApp } from '../../../client/app.ts';
 import { flushCustomLogger } from '../../../log/flush.ts';
@@ -24,7 +25,7 @@ import { Calls, childRuntime } from './child-runtime.ts';
 import { memoryCheck } from './memory-check.ts';
 import { ChildRunner } from './child-runner.ts';
 import { CHILD_OUTPUT_FD, FRAME, CHILD_INPUT_FD, type Frame } from '../wire/frames.ts';
-import type { ChildInit } from '../wire/messages.ts';
+import type { ChildInit, ThreadData } from '../wire/messages.ts';
 import { collectWhenIdle } from '../../../util/system/idle-memory.ts';
 import { STOP_SIGNALS } from '../../../util/system/process-signals.ts';
 import {
@@ -35,6 +36,7 @@ import {
 } from '../../../util/system/signal-handlers.ts';
 import { withTimeout } from '../../../util/async/with-timeout.ts';
 import type { Feature } from '../../../client/feature.ts';
+import { threadBytes, watchThreadMemory } from './thread-memory.ts';
 
 /** Maximum time to wait for outgoing frames to be flushed before the child exits. */
 const FLUSH_TIMEOUT_MS = 1000;
@@ -140,6 +142,7 @@ async function start(given: ChildInit, { openApp, features }: Composition): Prom
     });
     send({ kind: FRAME.ready, seq: slots, head: '', body: '' });
     retireIfSignalled();
+    if (port.isThread) enforceMemoryLimit(workerData as ThreadData);
   } catch (error) {
     fail(error);
   }
@@ -158,6 +161,11 @@ async function findCustomLogger(
   const loglevel = lowest === 'warn' ? 'warning' : lowest;
   const payload = { sender: null, loglevel, logfile: null, format: config.workerLogFormat, colorize: false } as const;
   return (await signals.setupLogging.send(payload, log)).find(isCustomLogger);
+}
+
+function enforceMemoryLimit({ memoryMebibytes }: ThreadData): void {
+  if (memoryMebibytes === null) return;
+  watchThreadMemory(memoryMebibytes, (used) => send({ kind: FRAME.outOfMemory, seq: 0, head: '', body: String(used) }));
 }
 
 /** Asks the pool to replace this child once its running tasks have finished. */
@@ -216,9 +224,9 @@ async function flushAndExit(code: number, signal?: NodeJS.Signals): Promise<void
 }
 
 /**
- * Returns a function that measures this child's memory usage in bytes: the RSS of a process, or the used heap of a
- * thread, which has no RSS of its own.
+ * Returns a function that measures this child's memory usage in bytes: the RSS of a process, or the heap and
+ * Buffers of a thread, which has no RSS of its own.
  */
 function memoryReader(): () => number {
-  return port.isThread ? () => process.memoryUsage().heapUsed : () => process.memoryUsage.rss();
+  return port.isThread ? threadBytes : () => process.memoryUsage.rss();
 }

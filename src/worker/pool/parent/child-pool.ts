@@ -331,6 +331,12 @@ export class ChildPool implements Pool {
         case FRAME.log:
           this.#calls.log(child, frame);
           break;
+        case FRAME.outOfMemory:
+          for (const seq of child.runs) {
+            const run = this.#runs.get(seq);
+            if (run?.isOver === false) this.#limits.memoryExceeded(run, Number(frame.body));
+          }
+          break;
         case FRAME.retire:
           if (child.state === 'dying') break;
           this.#options.logger.info(`Process '${child.name}' pid:${child.pid} is replaced: ${frame.body}`);
@@ -371,9 +377,11 @@ export class ChildPool implements Pool {
         continue;
       }
       if (run.forcedOutcome !== undefined) this.#complete(run, run.forcedOutcome);
-      else if (child.role === 'dedicated' && exit.isOutOfHeap === true)
-        this.#complete(run, outOfMemory(run.request, 'its heap is full'));
-      else if (child.role !== 'dedicated' && !run.isSent) run.child = undefined;
+      else if (child.role === 'dedicated') {
+        // The run is never moved, because a regular thread would not enforce its limit.
+        const isFull = exit.isOutOfHeap === true;
+        this.#complete(run, isFull ? outOfMemory(run.request, 'its heap is full') : lost(child, exit, suspects));
+      } else if (!run.isSent) run.child = undefined;
       else if (run.moves < MAX_MOVES && !run.hasBegun && exit.isReadToEnd === true) this.#slots.move(run);
       else this.#complete(run, lost(child, exit, suspects));
     }

@@ -1,4 +1,4 @@
-/** Enforces time limits for tasks in child processes and threads, and memory limits for tasks in child processes. */
+/** Enforces time limits and memory limits for tasks in child processes and threads. */
 import { SoftTimeLimitExceeded, TimeLimitExceeded } from '../../../errors.ts';
 import { sentences, type Logger } from '../../../log.ts';
 import type { Outcome } from '../../../tasks/outcome/outcome.ts';
@@ -12,7 +12,7 @@ import { LimitTimers, timeLimitsOf, type LimitHandlers } from '../base/time-limi
 export interface RunLimitsOptions {
   readonly clock: Clock;
   readonly logger: Logger;
-  /** True if the pool can monitor a child's memory usage, which is possible for processes but not for threads. */
+  /** True for processes. A thread can only measure itself (child/thread-memory.ts). */
   readonly canWatchMemory: boolean;
   readonly abort: (run: Run, error: Error) => void;
   /** Forcibly stops the run by killing its child. */
@@ -20,7 +20,7 @@ export interface RunLimitsOptions {
 }
 
 const NO_MEMORY_LIMIT =
-  'resourceLimits.memory has no effect: pool prefork can watch memory on Linux only. Pool threads limits the heap on every system';
+  'resourceLimits.memory has no effect: pool prefork can watch memory on Linux only. Pool threads limits memory on every system';
 
 export class RunLimits {
   readonly #options: RunLimitsOptions;
@@ -46,13 +46,17 @@ export class RunLimits {
     run.endMemoryWatch = this.#memory.add({
       pid: child.pid,
       mebibytes: memoryMebibytes,
-      exceeded: (used) => {
-        run.forcedOutcome = outOfMemory(run.request, `${Math.ceil(used)} MiB`);
-        // The child process is over this task's memory limit. Kill it at once, even if it is also running other tasks:
-        // while they finished, it could use up the machine's memory.
-        child.kill('SIGKILL');
-      },
+      exceeded: (used) => this.memoryExceeded(run, used),
     });
+  }
+
+  /**
+   * Fails a run with MemoryError. Its child is killed at once, even if it is also running other tasks: while they
+   * finished, it could use up the machine's memory.
+   */
+  memoryExceeded(run: Run, mebibytes: number): void {
+    run.forcedOutcome = outOfMemory(run.request, `${Math.ceil(mebibytes)} MiB`);
+    run.child?.kill('SIGKILL');
   }
 
   /**

@@ -17,6 +17,7 @@ import {
 } from '../wire/link.ts';
 import { setTimeout } from '../../../util/async/timers.ts';
 import { errorMessage } from '../../../util/values/error-message.ts';
+import type { ThreadData } from '../wire/messages.ts';
 
 /** How long a killed thread may continue loading modules before it is terminated. */
 const LOADING_MS = 60_000;
@@ -32,6 +33,7 @@ export const launchThread: Launch = (options, handlers) => {
 function start({ name, heapMebibytes }: LaunchOptions): Worker {
   return new Worker(siblingModule('../child/child-main', import.meta.url), {
     name,
+    workerData: { memoryMebibytes: heapMebibytes } satisfies ThreadData,
     resourceLimits: {
       maxYoungGenerationSizeMb: YOUNG_MEBIBYTES,
       ...(heapMebibytes === null ? {} : { maxOldGenerationSizeMb: heapMebibytes }),

@@ -62,6 +62,8 @@ export const FRAME = {
   pong: 23,
   /** Reports that a run's handler is about to start. `seq` identifies the run. Counterpart: billiard's ACK. */
   begun: 24,
+  /** Reports that a thread is over its task's memory limit. The body is its size in MiB. */
+  outOfMemory: 25,
 } as const;
 
 export interface Frame {

@@ -28,6 +28,12 @@ export interface ChildInit {
   readonly maxMemoryKibibytes: number | null;
 }
 
+/** The `workerData` of a pool thread. */
+export interface ThreadData {
+  /** The `resourceLimits.memory` of the task that the thread was started for, or null for a regular thread. */
+  readonly memoryMebibytes: number | null;
+}
+
 export interface RunHead {
   /** The queue that the message came from. */
   readonly queue: string;
