@@ -23,7 +23,7 @@ const ofKind = <T>(kind: string): T[] => rows.filter((row) => row.kind === kind)
 describe('a topic binding', () => {
   const cases = ofKind<TopicCase>('topic-pattern');
 
-  test('has recorded cases', () => expect(cases.length).toBeGreaterThan(5));
+  test('is covered by cases recorded from kombu', () => expect(cases.length).toBeGreaterThan(5));
 
   test.each(cases)('of key $binding_key is stored as kombu stores it', ({ binding_key, stored_pattern }) => {
     // Recorded of kombu 5.6. Since 5.7 `*` is one whole word.
@@ -49,7 +49,7 @@ describe('a priority', () => {
     Object.entries(mapping).map(([priority, step]) => ({ steps, priority: Number(priority), step })),
   );
 
-  test('has recorded cases', () => expect(cases.length).toBeGreaterThan(20));
+  test('is covered by cases recorded from kombu', () => expect(cases.length).toBeGreaterThan(20));
 
   test.each(cases)('of $priority is mapped to step $step of the priority_steps $steps', ({ steps, priority, step }) => {
     // The recording has only the lookup. The transport clamps the priority first.

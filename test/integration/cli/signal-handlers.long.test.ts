@@ -153,7 +153,7 @@ test.each([
   expect(worker.output()).toContain(`gated[${result.id}] is still running as the worker exits; it is not delivered`);
 });
 
-test('startWorker installs no signal handlers, and logs the tasks that are interrupted when the program exits', async () => {
+test('startWorker leaves SIGTERM to the host program, and logs the tasks that are interrupted when the program exits', async () => {
   const program = `
     import { startWorker } from ${JSON.stringify(join(root, 'dist', 'index.js'))};
     import { app } from ${JSON.stringify(command[2])};

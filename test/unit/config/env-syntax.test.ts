@@ -32,7 +32,7 @@ test.each([
   ['A="b\n  \n # c\nD=e"', 'b\n  \n # c\nD=e'],
   ['A="C:\\dir\\"', 'C:\\dir\\'],
   ['A="{\\"b\\": 1}"', '{"b": 1}'],
-])('the env file text %j sets the variables %j', (line, A) => {
+])('the env file text %j sets its variable to %j', (line, A) => {
   expect(parse(line)).toEqual([{ A }]);
 });
 

@@ -15,7 +15,7 @@ test.each([
   ['an enum of numbers', reduce('__main__.Level', 'K\x02'), 2],
   ['an HTTP status', reduce('http.HTTPStatus', 'K\xc8'), 200],
   ['an enum as a key', `}${reduce('shop.Status', text('paid'))}K\x01s`, { paid: 1 }],
-])('a pickled %s is decoded as plain data in a result, but not in a task message', (_what, opcodes, value) => {
+])('%s is unpickled as plain data in a result, but not in a task message', (_what, opcodes, value) => {
   expect(loadStoredPickle(pickle(opcodes), 'SUCCESS')).toEqual(value);
   expect(() => loadPickle(pickle(opcodes))).toThrow(/not plain data: send its fields/u);
 });
