@@ -200,29 +200,32 @@ withHistory('a current worker that died before it validated its batch', () => {
     deployment = new Deployment();
   });
 
-  test.each(RELEASES)('a worker of %s recovers the batch, and dead-letters its malformed message', async (commit) => {
-    const { redis, app } = deployment;
-    await redis.command('LPUSH', 'celery', '{}, "", "other"]');
-    const sent = await Promise.all([1, 2].map((value) => app.sendTask('echo', { args: [value] })));
-    await redis.command('SCRIPT', 'LOAD', TAKE.lua);
-    const proxy = await Proxy.start(deployment.url);
-    const taken = proxy.hold('reply', calls(TAKE));
-    const victim = await startWorker({ broker: proxy.url }, { app: APP, args: ['-c', '5'], awaitReady: false });
-    await taken;
-    await victim.kill();
-    await proxy.close();
-    expect(await redis.command('HLEN', 'unacked')).toBe(3);
-    const [instance] = (await redis.command('ZRANGE', 'celeriac:members', 0, -1)) as [string];
-    await redis.command('ZADD', 'celeriac:members', 1, instance);
-    const settings = { celeriac_lease_seconds: 3, celeriac_recovery_interval: 0.5 };
-    const old = await startWorker({ broker: deployment.url }, { ...versions.get(commit), settings });
-    expect(await Promise.all(sent.map((one) => one.get({ timeout: 120 })))).toEqual([1, 2]);
-    await until('nothing is held', async () => (await redis.command('EXISTS', 'unacked', 'unacked_index')) === 0);
-    expect([await redis.command('XLEN', 'celeriac:quarantine'), await redis.command('EXISTS', 'other')]).toEqual([
-      1, 0,
-    ]);
-    expect(await old.stop()).toBe(0);
-  });
+  test.each(RELEASES)(
+    'a worker of %s runs the fetched messages, and dead-letters the malformed one',
+    async (commit) => {
+      const { redis, app } = deployment;
+      await redis.command('LPUSH', 'celery', '{}, "", "other"]');
+      const sent = await Promise.all([1, 2].map((value) => app.sendTask('echo', { args: [value] })));
+      await redis.command('SCRIPT', 'LOAD', TAKE.lua);
+      const proxy = await Proxy.start(deployment.url);
+      const taken = proxy.hold('reply', calls(TAKE));
+      const victim = await startWorker({ broker: proxy.url }, { app: APP, args: ['-c', '5'], awaitReady: false });
+      await taken;
+      await victim.kill();
+      await proxy.close();
+      expect(await redis.command('HLEN', 'unacked')).toBe(3);
+      const [instance] = (await redis.command('ZRANGE', 'celeriac:members', 0, -1)) as [string];
+      await redis.command('ZADD', 'celeriac:members', 1, instance);
+      const settings = { celeriac_lease_seconds: 3, celeriac_recovery_interval: 0.5 };
+      const old = await startWorker({ broker: deployment.url }, { ...versions.get(commit), settings });
+      expect(await Promise.all(sent.map((one) => one.get({ timeout: 120 })))).toEqual([1, 2]);
+      await until('nothing is held', async () => (await redis.command('EXISTS', 'unacked', 'unacked_index')) === 0);
+      expect([await redis.command('XLEN', 'celeriac:quarantine'), await redis.command('EXISTS', 'other')]).toEqual([
+        1, 0,
+      ]);
+      expect(await old.stop()).toBe(0);
+    },
+  );
 });
 
 withHistory('the wait lists of limits, shared with an older release', () => {
@@ -261,7 +264,7 @@ withHistory('the wait lists of limits, shared with an older release', () => {
     },
   );
 
-  test('a current worker runs the messages that 04f51eb left in a wait list for rate_limit', async () => {
+  test('a current worker runs the rate-limited messages that release 04f51eb left waiting', async () => {
     const rated = (rate: string) => ({ CELERY_TASK_ANNOTATIONS: JSON.stringify({ echo: { rate_limit: rate } }) });
     const old = await start('04f51eb', rated('1/h'));
     const values = Array.from({ length: 20 }, (_, i) => i);

@@ -33,7 +33,7 @@ async function leave({ channel, deliveries }: TestChannel): Promise<void> {
   await channel.leave();
 }
 
-test('recovery requeues first the task that ran alone when its worker crashed, and records the crash in its message', async () => {
+test('the task that ran alone when its worker crashed is requeued first, with the crash recorded in its message', async () => {
   const dying = await holding('a', 'b', 'c');
   const { instance } = dying.channel;
   await redis.command('CONFIG', 'SET', 'maxmemory', 1);

@@ -154,7 +154,7 @@ describe.each(instants)('when a disconnect loses a %s', (instant) => {
     await expectNothingLeft();
   });
 
-  test('claiming a message from a blocking pop delivers it once', async () => {
+  test('a popped message that is being moved to unacked is delivered once', async () => {
     const { channel, deliveries, log } = open();
     await channel.start();
     await blocked();
@@ -170,7 +170,7 @@ describe.each(instants)('when a disconnect loses a %s', (instant) => {
     await expectNothingLeft();
   });
 
-  test('an ack that is made while the message is still being claimed returns true', async () => {
+  test('an ack that is made while the message is still being moved to unacked returns true', async () => {
     const answers: Promise<boolean>[] = [];
     const { channel } = open({ deliver: (batch) => answers.push(...batch.map((delivery) => delivery.ack())) });
     await channel.start();
@@ -481,7 +481,7 @@ test('a worker fetches again if a slot becomes free while it requeues a message 
   await until('delivered', () => test.deliveries.length === 1);
 });
 
-test('a worker cannot claim or acknowledge a popped message that another worker has already recovered', async () => {
+test('a worker cannot take or acknowledge a popped message that another worker has already recovered', async () => {
   const answers: Promise<boolean>[] = [];
   const { channel } = open({ deliver: (batch) => answers.push(...batch.map((delivery) => delivery.ack())) });
   await channel.start();

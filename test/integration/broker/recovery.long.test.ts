@@ -44,7 +44,7 @@ function recovery(redis: RedisPort, steps: number, handedBack: string[]): Recove
   });
 }
 
-test('a second worker completes a recovery that crashed at any step', async () => {
+test("if a worker crashes at any step of requeueing a dead worker's messages, a second worker finishes requeueing them", async () => {
   for (let steps = 0, isDone = false; !isDone; steps += 1) {
     const redis = testPort(server.freshDb());
     await join(redis, 'dead', 'gone@h', 0);

@@ -10,7 +10,7 @@ import { Redis } from 'ioredis';
 
 const server = useRedis();
 
-test('the last result of a canvas is published again if it reached no subscriber, and no other result is', async () => {
+test("a canvas's final result is published a second time if no subscriber received it, but intermediate results are not", async () => {
   const url = server.freshDb();
   const app = autoClose(new Celeriac('shop', { brokerUrl: url, resultBackend: url }));
   const step = app.task('step', () => 1);

@@ -240,7 +240,7 @@ describe('cleanup of reply queues', () => {
     expect(await all()).toEqual([]);
   });
 
-  test('a sweep deletes the reply queue of a dead client, and keeps those of live and Python clients', async () => {
+  test('the periodic cleanup deletes the reply queue of a dead client, and keeps those of live and Python clients', async () => {
     const open = (): ReplyQueue => new ReplyQueue({ exchange, keys, redis: admin, blocking: admin });
     const [dead, living] = [open(), open()];
     await dead.open();

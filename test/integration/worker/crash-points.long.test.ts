@@ -191,7 +191,7 @@ describe.each(instants)('tasks are recovered after a worker is killed with a Red
     await expectAllRan(await survive());
   });
 
-  test('while it is claiming a message from a blocking pop', async () => {
+  test('while it is moving a popped message to unacked', async () => {
     const victim = await startIdleVictim();
     const held = proxy.hold(instant, calls(CLAIM));
     await sendToWaiting(held, 'tasks.mark_late');

@@ -68,7 +68,7 @@ async function fill(): Promise<void> {
 }
 
 describe.each(['volatile-lru', 'volatile-lfu', 'volatile-random', 'volatile-ttl'])('a full Redis with %s', (policy) => {
-  test('evicts results but no worker state, so no task runs twice', async () => {
+  test("evicts task results but none of the workers' own keys, so no task runs twice", async () => {
     await admin.command('CONFIG', 'SET', 'maxmemory-policy', policy);
     await admin.command('CONFIG', 'SET', 'maxmemory', '1gb');
     let end: () => void = () => undefined;

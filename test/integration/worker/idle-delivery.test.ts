@@ -112,7 +112,7 @@ test('messages that reach an idle worker at all priorities simultaneously each r
   expect([...runs].sort()).toEqual(ids);
 });
 
-test('cancelConsumer lets a message that is being claimed run, and stops further deliveries', async () => {
+test('cancelConsumer lets a message that is already being fetched run, and stops further deliveries', async () => {
   const claim = proxy.hold('reply', calls(CLAIM));
   const result = await app.sendTask('tasks.late');
   const answer = await claim;

@@ -86,7 +86,7 @@ test.each(['the same worker', 'a worker that starts later'])(
   },
 );
 
-test('revokes by id and by stamp apply to queued tasks, even if they expire before any worker starts', async () => {
+test('revokes by id and by stamp keep queued tasks from running, even if the revokes expire before any worker starts', async () => {
   await send('by id', 'a');
   await send('by stamp', 'b', 'celery', { batch: 'seven' });
   await send('other stamp', 'c', 'celery', { batch: 'eight' });
@@ -99,7 +99,7 @@ test('revokes by id and by stamp apply to queued tasks, even if they expire befo
   expect(await drained()).toEqual(['other stamp', 'sent after the expiry']);
 });
 
-test('an expired revoke still applies to a task in a queue that the worker starts consuming later', async () => {
+test('a task that was revoked while queued does not run, even if the revoke expires before a worker consumes its queue', async () => {
   await start();
   await send('revoked', 'a', 'extra');
   await revoke('a');

@@ -217,7 +217,7 @@ describe('cleanup after dead workers and clients', () => {
     expect(await members()).toEqual(['back@h.celery.pidbox']);
   }, 300_000);
 
-  test('a sweep unbinds the reply queue of a dead client, and keeps that of an active one', async () => {
+  test('the periodic cleanup unbinds the reply queue of a dead client, and keeps that of an active one', async () => {
     const admin = testPort(redis.freshDb());
     const askers = new Requesters(admin, new BrokerKeys());
     const exchange = 'reply.celery.pidbox';

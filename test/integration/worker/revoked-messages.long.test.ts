@@ -145,7 +145,7 @@ test('a task that was revoked while running is not retried, even if the revoke h
   expect([await redis.command('HLEN', 'unacked'), await redis.command('LLEN', 'celery')]).toEqual([0, 0]);
 });
 
-test('a revoke by a 64-bit integer stamp applies exactly on a worker that starts later', async () => {
+test('a revoke by a 64-bit integer stamp matches without loss of precision on a worker that starts later', async () => {
   const order = 2n ** 63n - 1n;
   const send = (value: bigint) =>
     client

@@ -47,7 +47,7 @@ test.each([
   ['terminate', (id: string) => app.control.terminate(id)],
   ['revokeByStampedHeaders', () => app.control.revokeByStampedHeaders({ customer: 'gone' })],
   ['the command line', () => app.control.broadcast('revoke_by_stamped_headers', { headers: ['customer=gone'] })],
-])('a revoke that is sent while no worker runs applies to workers that start later (%s)', async (_, revokeNow) => {
+])('a revoke that is sent while no worker runs is honored by workers that start later (%s)', async (_, revokeNow) => {
   app.task('tasks.add', (x: number, y: number) => x + y);
   const results = [];
   for (const customer of ['gone', 'here']) {

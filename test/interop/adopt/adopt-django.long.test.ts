@@ -41,7 +41,7 @@ async function type(project: Project, line: string): Promise<string> {
 const versions = (['today', '5.6'] as const).filter((version) => findPython(version) !== undefined);
 
 test.each<CeleryVersion>(versions)(
-  'the Django guide works from adopt to the first migrated task, with Celery %s',
+  'following the Django guide leads from `celeriac adopt` to a running migrated task, with Celery %s',
   async (version) => {
     const project = activeProject(findPython(version) as string);
     const addSettings = (text: string): void =>

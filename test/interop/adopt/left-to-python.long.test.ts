@@ -118,7 +118,7 @@ test('a worker dispatches the chunks of a Python-only task if Python does not sh
   expect([(await queued()).length, leaveToOthers.mock.calls]).toEqual([1, []]);
 });
 
-test('a map with a circular argument is left for Python', async () => {
+test('a celery.map call with a circular argument stays queued for a Python worker', async () => {
   const setup = 'tree = []\ntree.append(tree)';
   await send('[add.starmap([(tree, [])]).delay()]', PICKLE, setup);
   await startNode();
@@ -142,13 +142,13 @@ test('app.why warns that revoking a call that waits for Python depends on mingle
   expect((await app.why(id)).advice).toContain('--without-mingle');
 });
 
-test('a map of a task that no worker has fails as in Celery', async () => {
+test('a celery.map call for a task that no worker has registered fails as in Celery', async () => {
   await startNode();
   const map = await xmap(app.signature('nobody.knows'), [1]).applyAsync();
   await expect(map.get({ timeout: 60 })).rejects.toThrow(/NotRegistered.*nobody\.knows/u);
 });
 
-test('a map left for Python does not block later tasks of an ordered queue', async () => {
+test('a celery.map call that waits for a Python worker does not block later tasks of an ordered queue', async () => {
   await startNode({ ...ADOPTED, celeriacQueueLimits: { celery: { concurrency: 1, keepOrder: true } } });
   const ids = await send('add.chunks([(1, 2), (3, 4)], 1).apply_async()');
   await expectLeft(2);

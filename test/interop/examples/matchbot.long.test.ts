@@ -75,7 +75,7 @@ test('matchbot reads a PDF order and skips its total row', () => {
   expect(printed).toContain('left out, page 1: Total | 33 (a total)');
 });
 
-test('each report is attached to a mail', () => {
+test('matchbot sends each report as an email attachment', () => {
   const mails = filesIn('mail').map((path) => readFileSync(path, 'utf8'));
   expect(mails).toHaveLength(4);
   for (const mail of mails) expect(mail).toMatch(/^To: sales@example\.com\r$/m);

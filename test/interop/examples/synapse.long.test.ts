@@ -25,7 +25,7 @@ test('a job resumes from its checkpoint after a pause from Python and after one 
   expect(Number(second)).toBeGreaterThan(Number(first));
 });
 
-test('no attribute is processed twice, despite pauses and a model outage', () => {
+test('in the synapse example, no attribute is processed twice, despite pauses and a model outage', () => {
   const log = logOf('data-worker');
   expect(log).toContain("InternalServerError('503 The model is overloaded')");
   const done = [...log.matchAll(/\d rules for (\w+)/g)].map(([, attribute]) => attribute);
@@ -34,7 +34,7 @@ test('no attribute is processed twice, despite pauses and a model outage', () =>
   );
 });
 
-test('the report counts the rows that violate each data rule', () => {
+test("the synapse example's report counts the rows that violate each data rule", () => {
   expect(printed).toMatch(/customer_id +unique +100 rows/);
   expect(printed).toMatch(/name +filled +67 rows/);
   expect(printed).toMatch(/country +one_of +112 rows/);
@@ -50,6 +50,6 @@ test('each task runs in the queue of its route', () => {
   expect(logOf('llm-worker')).not.toContain('app.tasks.data_profiling.execute_rules[');
 });
 
-test('the periodic health check finds both workers', () => {
+test("the synapse example's periodic health check finds its two workers", () => {
   expect(printed).toMatch(/healthy: (data|llm)@\S+, (data|llm)@/);
 });

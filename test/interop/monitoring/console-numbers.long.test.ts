@@ -290,7 +290,7 @@ async function listedIn(page: Page): Promise<number> {
     expect(posts).toEqual([]);
   });
 
-  test('a task that replaced itself is found under both names', async () => {
+  test('a task that replaced itself is found under its own name and that of its replacement', async () => {
     for (const name of ['reports.plan', 'reports.part']) {
       await operator.open(`tasks?name=${name}`);
       await loaded(operator.page);

@@ -241,7 +241,7 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     await until('their end', async () => (await rendering('REVOKED')) === 4);
   });
 
-  test('rows stay in place while the pointer rests on one, and while some are selected', async () => {
+  test('table rows do not move during updates while the pointer rests on one, and while some are selected', async () => {
     const mail = async (to: string): Promise<void> => {
       await (await app.sendTask('mails.send', { args: [`${to}@steady.example`] })).get({ timeout: 60 });
     };

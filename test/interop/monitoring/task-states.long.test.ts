@@ -377,7 +377,7 @@ print('null')`,
     expect(await app.history.rerun('charge', { dryRun: true })).toMatchObject({ taskName: 'tasks.fail' });
   }, 180_000);
 
-  test('the history reconciles the state of a task that finishes while no manager is running', async () => {
+  test('the history shows the final state of a task that finishes while no manager is running', async () => {
     const gate = closedGate();
     await listed(await send('tasks.echo', 'main@node', [0]), 'SUCCESS');
     const stored = await send('tasks.gated', 'main@node', [gate.path]);

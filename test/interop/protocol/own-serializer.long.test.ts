@@ -29,7 +29,7 @@ print(json.dumps({
     'stored': app.backend.get(app.backend.get_key_for_task(stored.id)).decode()[:5],
 }))`;
 
-test("a prefork worker handles Python's tasks and commands in a custom serialization format", async () => {
+test("a prefork worker runs Python's tasks and answers its commands in a custom serialization format", async () => {
   const url = server.freshDb();
   autoClose(await startWorker({ broker: url }, { app, settings, args: ['-P', 'prefork', '-c', '2'] }));
   expect(await python({ broker: url }, PRODUCER, settings)).toEqual({

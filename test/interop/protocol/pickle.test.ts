@@ -57,7 +57,7 @@ print(json.dumps({
 }))`;
 
 test.each(['async', 'prefork'])(
-  'a worker with pool %s handles pickled tasks and commands from Python',
+  'a worker with pool %s runs pickled tasks and answers pickled commands from Python',
   async (pool) => {
     const url = server.freshDb();
     const running = autoClose(await startWorker({ broker: url }, { app, settings, args: ['-P', pool, '-c', '1'] }));

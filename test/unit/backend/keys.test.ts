@@ -26,11 +26,11 @@ describe('the keys of the result backend', () => {
     expect(keys.taskOf(key)).toBe('1');
   });
 
-  test("distinguish a task's channel from a group's", () => {
+  test('tell the pub/sub channel of a task result from that of a group result', () => {
     expect(new ResultKeys().taskOf('celery-taskset-meta-1')).toBeNull();
   });
 
-  test.each([[''], [null], [7], [undefined], [{}]])('refuse the id %j', (id) => {
+  test.each([[''], [null], [7], [undefined], [{}]])('cannot be built from the invalid id %j', (id) => {
     expect(() => new ResultKeys().task(id as string)).toThrow(BackendError);
     expect(() => new ResultKeys().group(id as string)).toThrow(BackendError);
   });

@@ -115,7 +115,7 @@ describe('while Redis is unavailable', () => {
     expect(redis.published.map((text) => /FAILURE|REVOKED/.exec(text)?.[0])).toEqual(['FAILURE', 'REVOKED']);
   });
 
-  test('the writer detects the outage even if the connection holds the pending call for resending', async () => {
+  test('the writer detects the outage even if the connection keeps the pending call to resend it', async () => {
     let open = (): void => {};
     redis.gate = new Promise((resolve) => (open = resolve));
     const results = writer();

@@ -14,7 +14,7 @@ describe("the result backend's retry policy", () => {
     expect(retryPolicy(withTransportRetries(3)).maxRetries).toBe(3);
   });
 
-  test('a worker never gives up, unless result_backend_always_retry comes with a limit', () => {
+  test('a worker retries forever, unless result_backend_always_retry is set together with a retry limit', () => {
     expect(retryPolicy(configWith(), true).maxRetries).toBe(Infinity);
     expect(retryPolicy(configWith({ resultBackendMaxRetries: 5 }), true).maxRetries).toBe(Infinity);
     expect(

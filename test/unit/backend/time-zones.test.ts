@@ -8,10 +8,13 @@ test.each([
   ['UTC', '2026-07-01 12:00:00.123000', '+00:00'],
   ['America/St_Johns', '2026-07-01 09:30:00.123000', '-02:30'],
   ['Asia/Kathmandu', '2026-07-01 17:45:00.123000', '+05:45'],
-])('a time in %s is written without its offset, and read with it', (zone, stored, offset) => {
-  expect(timeToStore(Date.parse('2026-07-01T12:00:00.123Z'), zones(zone)).wallClock).toBe(stored);
-  expect(readStoredTime(stored, zones(zone))).toBe(stored.replace(' ', 'T') + offset);
-});
+])(
+  'a time in the zone %s is stored without a UTC offset, and gets the offset back when it is read',
+  (zone, stored, offset) => {
+    expect(timeToStore(Date.parse('2026-07-01T12:00:00.123Z'), zones(zone)).wallClock).toBe(stored);
+    expect(readStoredTime(stored, zones(zone))).toBe(stored.replace(' ', 'T') + offset);
+  },
+);
 
 test.each([null, '0000-00-00 00:00:00', 'infinity', '01.07.2026 12:00:00', 1_700_000_000])(
   'readStoredTime returns null for %s',

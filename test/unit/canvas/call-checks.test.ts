@@ -75,6 +75,6 @@ test('signature() applies its options to the copy of a signature', () => {
     });
 });
 
-test("an undefined option keeps a remote task's default", async () => {
+test("an option that is passed as undefined does not override a remote task's default", async () => {
   expect(await call(app.remote('t', queue), 'signature', { queue: undefined })).toHaveProperty('options', queue);
 });

@@ -6,7 +6,7 @@ afterEach(() => {
   jest.useRealTimers();
 });
 
-test('progress is shown only for a search that has read many messages', () => {
+test('`celeriac why` shows progress only if its queue search has read many messages', () => {
   jest.useFakeTimers();
   const write = jest.spyOn(process.stderr, 'write').mockReturnValue(true);
   const show = showProgress();

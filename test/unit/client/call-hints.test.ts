@@ -19,7 +19,7 @@ test('a handler with a task parameter but no bind option throws an error that su
   await expect(send.applyAsync({ args: ['a'] })).rejects.toThrow('only with the option bind: true is "task"');
 });
 
-test('other TypeErrors get no hint', async () => {
+test('a TypeError that is unrelated to missing arguments or the bind option gets no hint', async () => {
   const fails = app.task('mails.fail', (to: string) => {
     throw new TypeError(to);
   });

@@ -100,7 +100,7 @@ describe('setting names', () => {
     expect(resolveConfig({ module: many }).warnings).toEqual([expect.stringMatching(/"OF_DJANGO_9" and 5 more$/u)]);
   });
 
-  test('leftovers and constants of an application in a shared file get one warning', () => {
+  test("an application's own names in a shared settings file cause a single warning", () => {
     const module = { upload_folder: 'all', acks_late: true, site: { timezone: 'UTC', name: 'shop', port: 1 } };
     expect(resolveConfig({ module }).warnings).toEqual([
       'the settings module: ignoring names that are not Celery settings: "upload_folder", "acks_late" (did you mean "task_acks_late"?), "site"',

@@ -155,7 +155,7 @@ describe('the settings loader', () => {
   });
 });
 
-test('a duplicate key gives a warning in JSON that needs the lenient parser', () => {
+test('a duplicate key causes a warning even in a settings file that is not strict JSON', () => {
   expect(sourceOf(loadSettings('./twice-lenient.json', { cwd }))?.warnings).toEqual([
     'line 2: "timezone" is a duplicate key; this value is used',
   ]);

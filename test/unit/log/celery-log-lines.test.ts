@@ -24,7 +24,7 @@ test.each([
   [sentences.cannotConnect('redis://h', 'why', 'next'), 'consumer: Cannot connect to redis://h: why.\nnext\n'],
 ])('the log line "%s" matches Celery\'s', (sentence, expected) => expect(sentence).toBe(expected));
 
-test('a traceback follows on its own lines', () => {
+test('a traceback is logged on separate lines after the log message', () => {
   expect(sentences.taskFailed('a', 'i', 'E()', 'Traceback ...')).toBe(
     'Task a[i] raised unexpected: E()\nTraceback ...',
   );

@@ -34,7 +34,7 @@ describe("the conformance suite's shards", () => {
 describe('the conformance verdict', () => {
   const baseline = [result('a'), result('b'), result('c', 'xfailed'), result('d', 'xpassed')];
 
-  test('counts a failure only if the test passes with a Python worker', () => {
+  test('counts a failed test against celeriac only if it passes with a Python worker', () => {
     const results = [result('a', 'timeout'), result('b', 'xpassed'), result('c', 'failed'), result('d')];
     expect(judge(results, baseline)).toEqual({
       tally: { passed: 2, failed: 1, skipped: 1 },

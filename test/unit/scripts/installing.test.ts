@@ -93,7 +93,7 @@ describe('a package index', () => {
 });
 
 describe('a lock', () => {
-  test('admits one holder at a time', async () => {
+  test('is held by only one caller at a time', async () => {
     const path = join(folder, 'one.lock');
     let inside = 0;
     const most: number[] = [];
@@ -125,7 +125,7 @@ describe('running a command', () => {
   test('rejects with the last line of stderr on failure', async () => {
     await expect(run('sh', ['-c', 'echo first >&2; echo last >&2; exit 2'])).rejects.toThrow(/^last$/);
   });
-  test('kills it and its children at the time limit', async () => {
+  test('kills the command and its child processes at the time limit', async () => {
     await expect(run('sh', ['-c', 'sleep 30 & wait'], { limitMs: 100 })).rejects.toThrow('took longer than');
   });
   test('says which program is missing', async () => {

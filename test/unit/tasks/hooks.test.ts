@@ -123,7 +123,7 @@ describe('task hooks', () => {
     });
   });
 
-  test('hasEndHooks is false for a task with no hooks, or with only beforeStart', () => {
+  test('hasEndHooks returns false for a task with no hooks, or with only beforeStart', () => {
     const { definition } = bench(() => 1);
     expect(definition.hasEndHooks).toBe(false);
     expect(definition.hooks.beforeStart).toBeUndefined();

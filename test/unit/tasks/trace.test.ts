@@ -179,7 +179,7 @@ describe('invalid arguments', () => {
 });
 
 describe('control flow', () => {
-  test('retry() produces a retry outcome with its plan and cause', async () => {
+  test('retry() produces a retry outcome with the options of the next attempt and the causing error', async () => {
     const handler = async (task: TaskContext) => {
       throw task.retry({ countdown: 5, exc: new TypeError('x') });
     };

@@ -41,7 +41,7 @@ async function wait(count: number): Promise<void> {
   for (const key of [keys.unackedIndex, keys.waiting('celery')]) await redis.command('ZADD', key, ...fields);
 }
 
-test("the backlog list's length follows the number of tasks that wait for a limit", async () => {
+test('the length of the backlog list in Redis equals the number of tasks that wait for a limit', async () => {
   const lines = autoClose(openLines(url, redis, { shownQueues: ['celery'] }));
   for (const key of ['a', 'a', 'a', 'b']) await stand(lines, redis, `${key}${Math.random()}`, `turns:${key}`);
   await lines.idle();

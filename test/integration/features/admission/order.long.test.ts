@@ -237,7 +237,7 @@ describe('a keepOrder task with an ETA is ordered by its due time', () => {
     expect(starts).toEqual(['1', '2', '3', '4']);
   });
 
-  test('while the worker that has taken it has not parked it yet', async () => {
+  test('while the worker that fetched it has not yet stored it as delayed', async () => {
     await start(proxy.url);
     const parking = proxy.hold('command', calls(PARK));
     const eta = await sendDelayed('1');

@@ -92,7 +92,7 @@ test('a call holds its unique key while it is queued behind 1,500 other messages
   for (const write of [2, 3]) expect(await outcome(await send('fast', write))).toBeNull();
 });
 
-test('a sweep deletes the unique keys of purged messages', async () => {
+test('the periodic cleanup deletes the unique keys of purged messages', async () => {
   await group(Array.from({ length: 600 }, (_, i) => client.signature('skip.done', { args: [i, i] }))).applyAsync();
   await send('slow', 1, 'stays');
   await redis.command('DEL', 'celery');

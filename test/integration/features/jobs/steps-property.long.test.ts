@@ -41,7 +41,7 @@ function resultOf({ kind, parts }: Part, path = 'r'): unknown {
   return kind === 'cursor' ? parts.length : parts.map((part, i) => resultOf(part, `${path}.${i}`));
 }
 
-test(`each item runs at least once, and no stored step runs again (seed ${seed})`, async () => {
+test(`each item of a job runs at least once, and no stored step runs again (seed ${seed})`, async () => {
   const url = server.freshDb();
   const port = testPort(url);
   const manager = autoClose(new JobManager(autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }))));

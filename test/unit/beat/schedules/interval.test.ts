@@ -15,12 +15,15 @@ describe('an interval', () => {
     [3600, '2026-10-25T00:20:00Z', '2026-10-25T01:00:00Z', 3600],
     [60, '2026-10-25T01:10:20Z', '2026-10-25T01:11:00Z', 60],
     [1.5, '2026-10-25T01:10:20.700Z', '2026-10-25T01:10:22Z', 1],
-  ])('of %d s that is relative is due at a whole unit after %s: %s', (seconds, last, at, next) => {
-    const relative = schedule(seconds, { relative: true });
-    const [from, until] = [Date.parse(last), Date.parse(at)];
-    expect(relative.isDue(from, until - 1, PARIS)).toEqual({ isDue: false, nextSeconds: 0.001 });
-    expect(relative.isDue(from, until, PARIS)).toEqual({ isDue: true, nextSeconds: next });
-  });
+  ])(
+    'of %d s with relative: true that last ran at %s is next due at the rounded time %s',
+    (seconds, last, at, next) => {
+      const relative = schedule(seconds, { relative: true });
+      const [from, until] = [Date.parse(last), Date.parse(at)];
+      expect(relative.isDue(from, until - 1, PARIS)).toEqual({ isDue: false, nextSeconds: 0.001 });
+      expect(relative.isDue(from, until, PARIS)).toEqual({ isDue: true, nextSeconds: next });
+    },
+  );
 
   test('that is relative is due at whole hours where clocks change by half an hour', () => {
     const relative = schedule(3600, { relative: true });
@@ -30,7 +33,7 @@ describe('an interval', () => {
     expect(relative.isDue(last, next, context)).toEqual({ isDue: true, nextSeconds: 3600 });
   });
 
-  test('that is relative and was sent late is due again at the next whole unit', () => {
+  test('with relative: true is next due at a rounded time, even if its last run was late', () => {
     const late = Date.parse('2026-07-01T10:00:45Z');
     expect(schedule(60, { relative: true }).isDue(late - 100_000, late, PARIS)).toEqual({
       isDue: true,

@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { serializeManifest, projectFiles, withScripts } from '../../../../src/cli/base/new-project.ts';
 
-test('a project in JavaScript has no types and needs no compiler', () => {
+test('a generated JavaScript project has no types and needs no compiler', () => {
   const files = projectFiles({ name: "Ada's shop", isTypeScript: false });
   expect([...files.keys()]).toEqual([
     'tasks.mjs',
@@ -34,7 +34,7 @@ test('a package.json that has only dependencies gets "type": "module"', () => {
   expect(withScripts({ name: 'shop', dependencies: {} }, facts).manifest['type']).toBeUndefined();
 });
 
-test('a package.json keeps its indentation and its line ends', () => {
+test('an existing package.json keeps its indentation and line endings when project setup edits it', () => {
   expect(serializeManifest({ name: 'shop' }, '\uFEFF{\r\n\t"name": "x"\r\n}')).toBe('{\r\n\t"name": "shop"\r\n}\r\n');
   expect(serializeManifest({ name: 'shop' })).toBe('{\n  "name": "shop"\n}\n');
 });

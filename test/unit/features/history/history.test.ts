@@ -144,22 +144,25 @@ test("filtering the history by a state such as FAILURE matches each attempt that
   expect(() => steps({ step: 'DONE' })).toThrow('the step "DONE" must be one of');
 });
 
-test.each(['first', 'last'])('a replaced task is found under both names when its sent event arrives %s', (when) => {
-  const sent: Change = ['t', 'PENDING', 0, 'sender', { name: 'report.plan' }];
-  const runs: Change[] = [
-    ['t', 'RECEIVED', 1, 'w', { name: 'report.plan' }],
-    ['t', 'STARTED', 2, 'w'],
-    ['t', 'PENDING', 3, 'w', { name: 'report.print' }],
-    ['t', 'RECEIVED', 4, 'w', { name: 'report.print' }],
-    ['t', 'STARTED', 5, 'w'],
-    ['t', 'SUCCESS', 6, 'w'],
-  ];
-  const task = fold(when === 'first' ? [sent, ...runs] : [...runs, sent]);
-  expect(task.name).toBe('report.print');
-  for (const filter of [{ name: 'report.plan' }, { name: '*.print' }, { search: 'PLAN' }])
-    expect(matcherOf(filter)(task)).toBe(true);
-  expect(['report.plan', 'report.print'].map((name) => matcherOf({ name, step: 'SUCCESS' })(task))).toEqual([
-    false,
-    true,
-  ]);
-});
+test.each(['first', 'last'])(
+  "a replaced task is found under its own name and its replacement's when its sent event arrives %s",
+  (when) => {
+    const sent: Change = ['t', 'PENDING', 0, 'sender', { name: 'report.plan' }];
+    const runs: Change[] = [
+      ['t', 'RECEIVED', 1, 'w', { name: 'report.plan' }],
+      ['t', 'STARTED', 2, 'w'],
+      ['t', 'PENDING', 3, 'w', { name: 'report.print' }],
+      ['t', 'RECEIVED', 4, 'w', { name: 'report.print' }],
+      ['t', 'STARTED', 5, 'w'],
+      ['t', 'SUCCESS', 6, 'w'],
+    ];
+    const task = fold(when === 'first' ? [sent, ...runs] : [...runs, sent]);
+    expect(task.name).toBe('report.print');
+    for (const filter of [{ name: 'report.plan' }, { name: '*.print' }, { search: 'PLAN' }])
+      expect(matcherOf(filter)(task)).toBe(true);
+    expect(['report.plan', 'report.print'].map((name) => matcherOf({ name, step: 'SUCCESS' })(task))).toEqual([
+      false,
+      true,
+    ]);
+  },
+);

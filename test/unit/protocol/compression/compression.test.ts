@@ -43,7 +43,7 @@ describe('decompress', () => {
     }
   });
 
-  test.each(bombs)('stops a $name bomb of $size bytes at the limit', async (bomb) => {
+  test.each(bombs)('stops decompressing a $name decompression bomb of $size bytes at the size limit', async (bomb) => {
     const data = bytesOf(bomb);
     await expect(async () => decompress(data, bomb.name, bomb.size - 1)).rejects.toThrow(/more than 3999999 bytes/);
     expect((await decompress(data, bomb.name, bomb.size)).length).toBe(bomb.size);
@@ -59,7 +59,7 @@ describe('decompress', () => {
     expect(results.map(({ status }) => status)).toEqual(['rejected', 'fulfilled', 'rejected', 'rejected', 'fulfilled']);
   });
 
-  test('a zstd frame that lies about its size is refused', async () => {
+  test('a zstd frame that declares a wrong content size is rejected', async () => {
     const frame = bytesOf(rows.find(({ label }) => label === 'zstd') ?? { data: '' });
     const liar = Buffer.from(frame);
     liar[5] = (liar[5] ?? 0) ^ 1;

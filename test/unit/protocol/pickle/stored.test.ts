@@ -39,7 +39,7 @@ test('an enum pickled by name is rejected with a hint to return its value', () =
   expect(() => loadStoredPickle(byName, 'SUCCESS')).toThrow(/only the name "shop.Status.PAID".*return its value/u);
 });
 
-test("the data of Django REST framework's serializers is a dict or a list", () => {
+test("pickled data of Django REST framework's serializers is decoded as a plain object or array", () => {
   const rows = reduce('builtins.list', `]${reduce('builtins.dict', `}${text('id')}K\x01s`)}a`);
   expect(loadStoredPickle(pickle(rows), 'SUCCESS')).toEqual([{ id: 1 }]);
   expect(() => loadPickle(pickle(reduce('builtins.dict', 'K\x01')))).toThrow(/other arguments/u);

@@ -116,7 +116,7 @@ describe('dumps', () => {
     expect(() => dumps([value])).toThrow(expect.objectContaining({ code: 'CELERIAC_ENCODE', cause }));
   });
 
-  test('treats objects of another realm like its own', () => {
+  test('serializes objects from another vm context like ordinary objects', () => {
     const foreign: unknown = runInContext(
       '({ when: new Date(0), map: new Map([[1, [2]]]), bytes: new Uint8Array([97]), plain: { a: null } })',
       createContext({}),

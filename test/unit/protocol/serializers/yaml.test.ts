@@ -42,7 +42,7 @@ describe('loadYaml reads what PyYAML safe_load reads', () => {
     expect(() => loadYaml(merges.join('\n'))).toThrow(DecodeError);
   });
 
-  test('aliases share one value', () => {
+  test('YAML aliases of one anchor are loaded as the same object', () => {
     const { a, b } = loadYaml('a: &x [1]\nb: *x\n') as { a: unknown; b: unknown };
     expect(a).toBe(b);
   });

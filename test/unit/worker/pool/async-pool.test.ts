@@ -184,7 +184,7 @@ test.each([
   expect(await settled(run)).toEqual({ kind: 'timeout', limitSeconds: seconds });
 });
 
-test("a task runs in the async context in which the pool was started, not in the caller's", async () => {
+test("a task's handler runs in the async context in which the pool was started, not in the caller's", async () => {
   const { pool: subject } = pool();
   const tenant = new AsyncLocalStorage<string>();
   await tenant.run('start', () => subject.start(() => undefined));

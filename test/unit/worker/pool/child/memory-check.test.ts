@@ -14,14 +14,14 @@ function processWith(limit: number) {
   };
 }
 
-test('a memory limit above the idle usage is applied unchanged', () => {
+test("a memory limit above a child's idle memory usage is enforced as configured", () => {
   const { note, at } = processWith(200_000);
   expect(note).toBeNull();
   expect(at(200_000)).toBeNull();
   expect(at(200_001)).toBe('it uses 200001 KiB, more than 200000 KiB');
 });
 
-test('a memory limit below the idle usage is treated as allowed growth, with a warning', () => {
+test("if the memory limit is below a child's idle usage, the child may grow by that amount, and a warning is logged", () => {
   const { note, at } = processWith(60_000);
   expect(note).toContain('replaced above 140000 KiB');
   expect(at(90_000)).toBeNull();
