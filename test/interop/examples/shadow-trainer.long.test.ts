@@ -24,7 +24,7 @@ const missing = await programFolders(['ffmpeg'], keptLog()).then(
 (missing === '' ? describe : describe.skip)(`shadow-trainer${missing}`, () => {
   const server = useRedis();
 
-  test("the Python and the celeriac job manager produce the same video, and each job's record shows its outcome", async () => {
+  test("the example's old and new job managers produce the same video, and each job's record shows its outcome", async () => {
     const words = ['scripts/example/main.mjs', 'shadow-trainer', '--once', '--no-build'];
     const env = { ...process.env, NODE_OPTIONS: '', CELERIAC_REDIS_URL: server.url };
     const { stdout } = await promisify(execFile)(process.execPath, words, { cwd: root, env });
