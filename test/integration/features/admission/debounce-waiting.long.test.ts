@@ -136,8 +136,8 @@ test.each([
 
 test.each<[string, Instant, number]>([
   ['the reply to its lookup', 'reply', 6],
-  ['its write', 'command', 8],
-  ['the reply to its write', 'reply', 8],
+  ['its write', 'command', 9],
+  ['the reply to its write', 'reply', 9],
 ])('a call that is resent after %s was lost does not replace a newer one', async (_what, instant, keyCount) => {
   const proxy = await Proxy.start(url);
   const slow = autoClose(new Celeriac('slow', { brokerUrl: proxy.url, resultBackend: url }));
