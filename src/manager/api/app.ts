@@ -15,6 +15,7 @@ import { jsonBody } from './body.ts';
 import { setPrincipal, type ApiContext } from './context.ts';
 import { cors } from './cors.ts';
 import { EventSenders } from './event-senders.ts';
+import { describeAudience } from './exit.ts';
 import { createRateLimiters } from './limits.ts';
 import { isLocalRequest } from './loopback.ts';
 import { ApiMetrics } from './metrics.ts';
@@ -27,7 +28,6 @@ import { pageRoutes } from './page.ts';
 import { taskRule } from './principal.ts';
 import { problem, problemHandler, sendProblem } from './problem.ts';
 import { RedisHealth } from './redis-health.ts';
-import { jsonReplacer } from './schemas.ts';
 import { JobStreams } from './stream.ts';
 import { System } from './system.ts';
 import { isUpgrade } from './upgrade.ts';
@@ -87,7 +87,6 @@ export async function createApi(
   };
   const app = express();
   app.disable('x-powered-by');
-  app.set('json replacer', jsonReplacer);
   app.set('query parser', 'simple');
   trustProxies(app, config.celeriacManagerTrustedProxies);
   app.use(measure(context.metrics), closeOnUnreadBody);
@@ -133,7 +132,11 @@ export async function createApi(
   const authenticate = async (request: Request, response: Response, next: NextFunction): Promise<void> => {
     try {
       const headers = isUpgrade(request) ? withSubProtocol(request.headers) : request.headers;
-      setPrincipal(request, await authenticator.authenticate(headers));
+      const principal = await authenticator.authenticate(headers);
+      setPrincipal(request, principal);
+      // Until a job is read, the answer to a change can only quote the caller's own input.
+      const owner = request.method === 'POST' ? principal.user : null;
+      describeAudience(request, { principal, owner, secretNames: config.celeriacSecretNames });
     } catch (error) {
       if (!(error instanceof UnauthenticatedError)) throw error;
       // Authentication failed, so count the request against its IP address, which slows down guessing of keys. Requests

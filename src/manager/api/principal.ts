@@ -18,6 +18,11 @@ export function seesAll({ role }: Principal): boolean {
   return role !== 'user';
 }
 
+/** True for admins, and for the owner of the job in question. Everything else is masked (exit.ts). */
+export function seesSecretsOf(principal: Principal | null, owner: string | null): boolean {
+  return principal !== null && (principal.role === 'admin' || principal.user === owner);
+}
+
 /** @throws ForbiddenError unless the caller is an admin or a viewer. */
 export function mustSeeAll(principal: Principal, what: string): void {
   if (!seesAll(principal)) throw new ForbiddenError(`${what} is for admins and viewers`);

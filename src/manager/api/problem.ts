@@ -16,6 +16,8 @@ import {
 import type { Logger } from '../../log.ts';
 import { withoutCommands } from '../../util/values/command-advice.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
+import { ProblemDocument } from './documents.ts';
+import { outgoingText } from './exit.ts';
 
 export interface Problem {
   readonly type: string;
@@ -64,7 +66,10 @@ export function httpError(status: number, message: string): Error {
 export function sendProblem(response: Response, document: Problem): void {
   if (document.status === 401) response.setHeader('WWW-Authenticate', 'Bearer');
   if (document.status === 503) response.setHeader('Retry-After', '5');
-  response.status(document.status).type('application/problem+json').send(JSON.stringify(document));
+  response
+    .status(document.status)
+    .type('application/problem+json')
+    .send(outgoingText(response.req, document, ProblemDocument));
 }
 
 export interface ProblemOptions {

@@ -7,7 +7,9 @@ import { FINAL_STATUSES } from '../../features/jobs/store/status.ts';
 import { setInterval, setTimeout } from '../../util/async/timers.ts';
 import type { Job } from '../job.ts';
 import type { JobManager } from '../manager.ts';
-import { jsonReplacer, toJson } from './schemas.ts';
+import { JobDocument } from './documents.ts';
+import { outgoingText } from './exit.ts';
+import { toJson } from './schemas.ts';
 
 /** Interval of the keep-alive comments that stop proxies from closing an idle stream. */
 const KEEP_ALIVE_MS = 15_000;
@@ -69,7 +71,7 @@ export class JobStreams {
       if (closed.aborted) return;
       number += 1;
       const eventId = `${number}${FINAL_STATUSES.has(job.status) ? FINAL_SUFFIX : ''}`;
-      const data = JSON.stringify(toJson(job), jsonReplacer);
+      const data = outgoingText(response.req, toJson(job), JobDocument);
       if (!response.write(`id: ${eventId}\nevent: job\ndata: ${data}\n\n`)) await waitForDrain(response, closed);
     }
   }

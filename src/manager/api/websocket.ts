@@ -6,7 +6,9 @@ import type { IncomingHttpHeaders } from 'node:http';
 import type { Request } from 'express';
 import { WebSocketServer, type WebSocket } from 'ws';
 import type { JobManager } from '../manager.ts';
-import { jsonReplacer, toJson } from './schemas.ts';
+import { JobDocument } from './documents.ts';
+import { outgoingText } from './exit.ts';
+import { toJson } from './schemas.ts';
 import type { Upgrade } from './upgrade.ts';
 import { setInterval, setTimeout } from '../../util/async/timers.ts';
 
@@ -41,7 +43,7 @@ export class JobSockets {
   }
 
   accept(id: string, request: Request, { socket, head }: Upgrade): void {
-    this.#server.handleUpgrade(request, socket, head, (client) => void this.#streamEvents(id, client));
+    this.#server.handleUpgrade(request, socket, head, (client) => void this.#streamEvents(id, request, client));
   }
 
   /** Closes all WebSockets with the code "going away", so that clients do not assume that their job has finished. */
@@ -53,14 +55,14 @@ export class JobSockets {
     this.#server.close();
   }
 
-  async #streamEvents(id: string, client: WebSocket): Promise<void> {
+  async #streamEvents(id: string, request: Request, client: WebSocket): Promise<void> {
     const closed = new AbortController();
     client.on('close', () => closed.abort());
     client.on('error', () => client.terminate());
     const pings = startPings(client);
     try {
       for await (const job of this.#manager.events(id, { signal: closed.signal })) {
-        await sendMessage(client, JSON.stringify(toJson(job), jsonReplacer));
+        await sendMessage(client, outgoingText(request, toJson(job), JobDocument));
       }
       client.close(1000);
     } catch {

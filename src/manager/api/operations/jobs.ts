@@ -1,5 +1,4 @@
 /** The `/jobs` routes. Each calls one `JobManager` method and formats the result. The business rules are in the manager. */
-import { createHash } from 'node:crypto';
 import { z } from 'zod';
 import { ForbiddenError } from '../../../errors.ts';
 import { locationOf, principalOf } from '../context.ts';
@@ -7,7 +6,7 @@ import { CheckpointDocument, JobDocument, JobListDocument, LogDocument } from '.
 import { findClaim, storeKey, REPLAYED } from '../idempotency.ts';
 import { read } from '../input.ts';
 import { seesAll } from '../principal.ts';
-import { CreateJob, DeleteQuery, IdempotencyHeader, jsonReplacer, ListQuery, LogQuery, toJson } from '../schemas.ts';
+import { CreateJob, DeleteQuery, IdempotencyHeader, ListQuery, LogQuery, toJson } from '../schemas.ts';
 import { takeOver } from '../upgrade.ts';
 import { create } from './create-job.ts';
 import { operation, type Call, type JobCall } from './operation.ts';
@@ -58,7 +57,7 @@ export const JOB_OPERATIONS = [
       access: 'owner',
       output: JobDocument,
       docs: { responses: { 200: 'The job', 304: 'The job has not changed' } },
-      handle: show,
+      handle: async ({ job }) => new Reply(toJson(job), { isConditional: true }),
     }),
   ),
   ...(['pause', 'resume', 'restart', 'cancel'] as const).map((verb) =>
@@ -145,19 +144,6 @@ export const JOB_OPERATIONS = [
     },
   }),
 ];
-
-async function show({ request, job }: JobCall) {
-  const text = JSON.stringify(toJson(job), jsonReplacer);
-  const tag = `"${createHash('sha256').update(text).digest('base64url').slice(0, 27)}"`;
-  const headers = { ETag: tag };
-  // Compare the ETag here instead of relying on Express. Express skips the comparison if the request has
-  // `Cache-Control: no-cache`, which Node's `fetch` adds to conditional requests, so such clients would never get a
-  // 304.
-  const ifNoneMatch = request.get('if-none-match') ?? '';
-  const isNotModified =
-    ifNoneMatch === '*' || ifNoneMatch.split(',').some((item) => item.trim().replace(/^W\//u, '') === tag);
-  return new Reply<never>(isNotModified ? undefined : text, { status: isNotModified ? 304 : 200, headers });
-}
 
 async function list({ manager, request, input }: Call<z.output<typeof ListQuery>>) {
   const principal = principalOf(request);

@@ -4,6 +4,7 @@
  */
 import { Router, type Request, type RequestHandler } from 'express';
 import { pathId, principalOf, type ApiContext } from '../context.ts';
+import { describeAudience } from '../exit.ts';
 import { read } from '../input.ts';
 import { assertJobAccess, mustBeAdmin, mustSeeAll } from '../principal.ts';
 import { httpError } from '../problem.ts';
@@ -40,7 +41,7 @@ function middlewareOf(context: ApiContext, operation: Operation): RequestHandler
   };
   return async (request, response) => {
     const { reply } = await handle(request);
-    if (reply instanceof Reply) reply.send(response, status);
+    if (reply instanceof Reply) reply.send(response, operation.output, status);
     else await reply(response);
   };
 }
@@ -54,7 +55,10 @@ async function perform(context: ApiContext, operation: Operation, request: Reque
   const input = inputOf(operation, request);
   const id = pathId(request);
   const job = access === 'owner' ? await manager.getJob(id) : undefined;
-  if (job !== undefined) assertJobAccess(principalOf(request), job);
+  if (job !== undefined) {
+    describeAudience(request, { owner: job.userId });
+    assertJobAccess(principalOf(request), job);
+  }
   const maySend = (taskName: string): void => mayRun(principalOf(request), taskName);
   const result = await operation.handle({
     ...context,
