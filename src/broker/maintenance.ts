@@ -11,7 +11,7 @@ import type { Places } from './places/places.ts';
 import type { Membership } from './leases/membership.ts';
 import { Leases } from './leases/leases.ts';
 import { Recovery } from './leases/recovery.ts';
-import { EXPIRE, CHECK_MAINTENANCE } from './leases/scripts.ts';
+import { CHECK_MAINTENANCE, deleteExpired } from './leases/scripts.ts';
 import { VisibilitySweep } from './leases/visibility-sweep.ts';
 import type { Bindings } from './routing/bindings.ts';
 
@@ -120,6 +120,6 @@ export class Maintenance {
   }
 
   async #expire(): Promise<void> {
-    while (await EXPIRE.run(this.#parts.redis, this.#options.keys));
+    await deleteExpired(this.#parts.redis, this.#options.keys);
   }
 }

@@ -97,7 +97,7 @@ export const REQUEUE = defineScript({
   file: 'broker/holding/lua/requeue.lua',
   call: (id: CallId, keys: BrokerKeys, { owner, to, deadInstance = '', messages }: RequeueRequest) =>
     once(id, {
-      keys: [keys.unacked, keys.unackedIndex, owner, keys.members],
+      keys: [keys.unacked, keys.unackedIndex, owner, keys.members, ...new Set(messages.map(({ list }) => list))],
       args: [
         to === 'front' ? 'RPUSH' : 'LPUSH',
         deadInstance,

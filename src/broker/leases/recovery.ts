@@ -98,7 +98,8 @@ export class Recovery {
     // Remove the dead worker's registration only now that its messages are requeued. The registration is how workers
     // find dead peers, so if this process had died halfway, another worker could have finished the recovery.
     const dead = { bindings: parsePairs(record.bindings) };
-    if (await LEAVE.run(redis, keys, { instance: member, queues, lists: allLists, dead })) {
+    const peers = (await redis.command('ZRANGE', keys.members, 0, -1)) as string[];
+    if (await LEAVE.run(redis, keys, { instance: member, queues, lists: allLists, dead, peers })) {
       logger.warn(
         `Recovered ${returned} message(s) of ${record.node || member} (pid ${record.pid || 'unknown'}), whose lease ran out`,
       );

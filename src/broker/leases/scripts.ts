@@ -2,7 +2,7 @@
  * Typed wrappers for the Lua scripts that register workers, renew their leases and recover from crashes. Each `.lua`
  * file documents its script.
  */
-import type { RedisArgument } from '../../redis/base/port.ts';
+import type { RedisArgument, RedisPort } from '../../redis/base/port.ts';
 import * as reply from '../../redis/scripting/reply.ts';
 import { defineScript } from '../../redis/scripting/script.ts';
 import type { BrokerKeys } from '../base/keys.ts';
@@ -78,6 +78,8 @@ export interface LeaveRequest extends Member {
   readonly lists: readonly string[];
   /** Set when deregistering another worker. The script then verifies that it is dead, and removes these bindings. */
   readonly dead?: { readonly bindings: readonly MemberBinding[] };
+  /** The other instances, whose records the script reads to find one that shares the bindings. */
+  readonly peers?: readonly string[];
 }
 
 /**
@@ -86,7 +88,7 @@ export interface LeaveRequest extends Member {
  */
 export const LEAVE = defineScript({
   file: 'broker/leases/lua/leave.lua',
-  call: (keys: BrokerKeys, { instance, queues, lists, dead }: LeaveRequest) => {
+  call: (keys: BrokerKeys, { instance, queues, lists, dead, peers = [] }: LeaveRequest) => {
     const bindings = dead?.bindings ?? [];
     return {
       keys: [
@@ -101,8 +103,16 @@ export const LEAVE = defineScript({
         ...lists.map((list) => keys.inbox(instance, list)),
         ...queues.map((queue) => keys.consumers(queue)),
         ...bindings.map(([key]) => key),
+        ...peers.map((peer) => keys.member(peer)),
       ],
-      args: [instance, dead === undefined ? '' : '1', queues.length, keys.own, ...bindings.map(([, member]) => member)],
+      args: [
+        instance,
+        dead === undefined ? '' : '1',
+        queues.length,
+        keys.own,
+        peers.length,
+        ...bindings.map(([, member]) => member),
+      ],
     };
   },
   reply: reply.flag,
@@ -159,7 +169,7 @@ interface Listed {
 export const RESTORE_LISTED = defineScript({
   file: 'broker/leases/lua/restore-listed.lua',
   call: (keys: BrokerKeys, entries: readonly (Listed & { message: Buffer | ''; lists: readonly string[] })[]) => ({
-    keys: [keys.unacked, keys.unackedIndex],
+    keys: [keys.unacked, keys.unackedIndex, ...new Set(entries.flatMap(({ lists }) => lists))],
     args: entries.flatMap(({ field, score, message, lists }) => [field, score, message, lists.length, ...lists]),
   }),
   reply: reply.integer,
@@ -178,9 +188,15 @@ export const DEAD_LETTER_LISTED = defineScript({
   reply: reply.flag,
 });
 
-/** Deletes a batch of expired keys. @returns true if more keys may be due */
-export const EXPIRE = defineScript({
+const EXPIRE = defineScript({
   file: 'broker/leases/lua/expire.lua',
-  call: (keys: BrokerKeys) => ({ keys: [keys.expiry] }),
-  reply: reply.flag,
+  call: (keys: BrokerKeys, due: readonly string[]) => ({ keys: [keys.expiry, ...due] }),
+  reply: reply.list(reply.text),
 });
+
+/** Deletes the keys whose time in the `expiry` set has passed. */
+export async function deleteExpired(redis: RedisPort, keys: BrokerKeys): Promise<void> {
+  let due: readonly string[] = [];
+  do due = await EXPIRE.run(redis, keys, due);
+  while (due.length > 0);
+}

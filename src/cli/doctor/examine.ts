@@ -21,6 +21,7 @@ import type { RedisTarget } from '../../redis/address/url.ts';
 import { settingsWarnings } from '../../worker/settings-warnings.ts';
 import { awaitedTaskFindings } from './awaited-tasks.ts';
 import { nameOf, hashSlotFor } from '../../redis/dialing/cluster.ts';
+import { missingCommandFindings, patternFindings, undeclaredKeyFindings } from './capabilities.ts';
 import { deadLetterFindings } from './dead-letters.ts';
 import { loses, type Finding, delays, surprises } from './finding.ts';
 import { machineFacts, machineFindings } from './machine.ts';
@@ -68,7 +69,9 @@ export async function examine(app: Celeriac, replyTimeoutSeconds: number): Promi
           if (facts.info.role === 'replica') return serverIssues;
           const prefix = config.resultBackendTransportOptions['global_keyprefix'];
           const keys = new ResultKeys(typeof prefix === 'string' ? prefix : '');
-          return [...serverIssues, ...(await resultPermissionFindings(redis, keys))];
+          const permissionIssues = await resultPermissionFindings(redis, keys);
+          if (isSameServer || permissionIssues.length > 0) return [...serverIssues, ...permissionIssues];
+          return [...serverIssues, ...(await undeclaredKeyFindings(redis, keys.task('doctor')))];
         });
   const reported = new Set(brokerFindings.map(({ text }) => text));
   return [
@@ -100,6 +103,13 @@ async function writableBrokerFindings(
   const commands = fanout.channel(`${app.config.controlExchange}.pidbox`);
   const subscribeIssues = await subscribeFindings(subscriber, commands, redis.displayUrl, keys);
   if (subscribeIssues.length > 0) return subscribeIssues;
+  const missingCommands = await missingCommandFindings(redis);
+  const lacks = [
+    ...missingCommands,
+    ...(await undeclaredKeyFindings(redis, keys.member('doctor'))),
+    ...(await patternFindings(openSubscriber(target, CONNECTION), commands, redis.displayUrl)),
+  ];
+  if (missingCommands.length > 0) return lacks;
   try {
     const ask = (method: string, args = {}): Promise<NodeReply[]> =>
       app.control.broadcast(method, args, { reply: true, timeout: replyTimeoutSeconds });
@@ -117,6 +127,7 @@ async function writableBrokerFindings(
     const registered = async (): Promise<Map<string, unknown>> =>
       mergeReplies(await ask('registered', { builtins: true }));
     return [
+      ...lacks,
       ...queueFindings({ waiting, served, paused }),
       ...(await awaitedTaskFindings(
         { config: app.config, redis, settings, places, registered },
@@ -128,7 +139,7 @@ async function writableBrokerFindings(
       ...nodeNameFindings(stats),
     ];
   } catch (error) {
-    if (error instanceof RedisReplyError) return [loses(`${redis.displayUrl}: ${explainError(error, keys)}`)];
+    if (error instanceof RedisReplyError) return [...lacks, loses(`${redis.displayUrl}: ${explainError(error, keys)}`)];
     throw error;
   }
 }

@@ -6,7 +6,7 @@ import { beforeEach, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { PeerRegistry } from '../../../src/broker/control/neighbour-memory.ts';
 import { ACK } from '../../../src/broker/holding/scripts.ts';
-import { EXPIRE, LEAVE } from '../../../src/broker/leases/scripts.ts';
+import { deleteExpired, LEAVE } from '../../../src/broker/leases/scripts.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { envelope, testChannel, testPort, type TestChannel } from '../../support/channel.ts';
 import { useRedis } from '../../support/fixture.ts';
@@ -59,10 +59,10 @@ test("a worker's cached script replies have no TTL, and are deleted a day after 
   expect(goesAt - Number(now)).toBeLessThanOrEqual(DAY + 60);
 
   await bury(channel.instance);
-  await EXPIRE.run(redis, keys);
+  await deleteExpired(redis, keys);
   expect(await redis.command('EXISTS', answers)).toBe(1);
   await redis.command('ZADD', keys.expiry, now, answers);
-  await EXPIRE.run(redis, keys);
+  await deleteExpired(redis, keys);
   expect(await redis.command('EXISTS', answers, keys.expiry)).toBe(0);
 });
 
@@ -104,7 +104,7 @@ test('key cleanup keeps a key whose TTL a worker of release 0.1.0 has extended',
   await redis.command('ZADD', keys.revoked, Number(now) + 50, 'id');
   await redis.command('EXPIRE', keys.revoked, 50);
   await redis.command('ZADD', keys.expiry, now, keys.revoked);
-  await EXPIRE.run(redis, keys);
+  await deleteExpired(redis, keys);
   expect(await redis.command('EXISTS', keys.revoked)).toBe(1);
 });
 

@@ -2,7 +2,7 @@
 -- parked messages to a queue. The caller supplies each message already marked as redelivered, because re-encoding JSON
 -- in Lua would lose data.
 --
--- KEYS  1 answers, 2 unacked, 3 unacked_index, 4 the owner set (held, parked or waiting), 5 members
+-- KEYS  1 answers, 2 unacked, 3 unacked_index, 4 the owner set (held, parked or waiting), 5 members, 6... the lists
 -- ARGV  1 and 2 for `once`, 3 'LPUSH' (back of the queue) or 'RPUSH' (front), 4 an instance that must be dead, or '',
 --       5... for each message: field, full key of its list, the message
 -- Returns { number requeued, 1 if the instance in ARGV[4] is alive }. A field that the owner has lost is only removed

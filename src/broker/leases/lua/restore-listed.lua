@@ -1,7 +1,7 @@
 -- Requeues `unacked` entries that exceeded the visibility timeout, regardless of their owner. Skips an entry if its
 -- score has changed since the sweep read it. Counterpart: kombu 5.6, transport/redis.py QoS.restore_visible.
 --
--- KEYS  1 unacked, 2 unacked_index
+-- KEYS  1 unacked, 2 unacked_index, 3... the lists
 -- ARGV  for each entry: field, the score that the sweep read, the message, number of lists, full key of each list
 -- Returns the number of entries removed from `unacked`.
 
