@@ -1,6 +1,6 @@
 /** Plants a secret wherever a task or an operator can put one, and reads every GET operation as a viewer. */
 import { beforeAll, expect, test } from '@jest/globals';
-import type { Request } from 'express';
+import express from 'express';
 import { once } from 'node:events';
 import { WebSocket } from 'ws';
 import { JobDocument, LimitList } from '../../../src/manager/api/documents.ts';
@@ -89,7 +89,7 @@ test('the audit log has no arguments', async () => {
 });
 
 test("unknown fields are masked, and the API's own names and identifiers are kept", () => {
-  const request = {} as Request;
+  const { request } = express;
   const job = { later: [{ error: { message: URL }, token: SECRET }], result: Buffer.from(SECRET) };
   expect(outgoingText(request, job, JobDocument)).not.toMatch(/hunter2|Buffer/u);
   const limits = { limits: [{ name: 'auth:login', keys: [{ key: 'tenant-7' }] }] };
