@@ -37,7 +37,7 @@ const upward = layers.slice(0, -1).map((from, depth) => ({
 const rooms = {
   util: ['values', 'async', 'system'],
   protocol: ['values', 'pickle', 'serializers', 'compression'],
-  redis: ['base', 'address', 'dialing', 'connection', 'scripting'],
+  redis: ['base', 'address', 'dialing', 'connection', 'scripting', 'memory'],
   broker: ['base', 'routing', 'holding', 'leases', 'places', 'fetching', 'control', 'admin'],
   tasks: ['arguments', 'outcome', 'context', 'options', 'tracing'],
   // prettier-ignore

@@ -37,6 +37,7 @@ const PARTS = [
   ...[
     'worker/acl',
     'worker/eviction',
+    'worker/full-redis',
     'worker/parking',
     'integration/features/admission',
     'manager/cross-user-resume',

@@ -10,13 +10,16 @@ import type { RedisPort } from '../redis/base/port.ts';
 import { NoGroups, type Groups } from './groups.ts';
 import { NoKeyValue, type KeyValue } from './key-value.ts';
 import type { WaitOptions } from './awaited-results.ts';
+import type { Credit } from '../redis/memory/credit.ts';
 
 export interface OpenOptions {
   /** Retries writes forever, however long the backend is unreachable. Workers set this. @defaultValue false */
   readonly retryForever?: boolean;
+  /** Lets the Redis backend write to a full server, if that is also the broker. Workers set this. */
+  readonly credit?: Credit;
   /**
    * Returns the app's broker connection. The SQL and Django cache backends keep checkpoints and locks there; the Redis
-   * backend never calls this.
+   * backend calls this only when it is out of memory.
    */
   readonly broker: () => RedisPort;
 }

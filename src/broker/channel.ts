@@ -191,6 +191,7 @@ export class Channel {
   /** Looks after an unsorted message that holds up a queue: it may be parked and due, or no longer exist. */
   checkUnsorted(queue: string): void {
     this.wakeAt(0);
+    this.#fetcher?.backpressure.stalled(queue);
     // Errors can be ignored, because the maintenance does the same and reports them.
     this.#numbering?.prune(queue).catch(() => undefined);
   }

@@ -17,6 +17,8 @@ import { waitingForReplicas } from '../redis/connection/replicas.ts';
 import type { LamportClock } from '../util/values/lamport-clock.ts';
 import { MARK_SECONDS, SendMarks } from '../broker/routing/send-marks.ts';
 import type { RedisOptions } from '../redis/base/options.ts';
+import { Credit, type WriteKind } from '../redis/memory/credit.ts';
+import { withOverdraft } from '../redis/memory/overdraft.ts';
 
 export interface ConnectionOptions {
   readonly config: Config;
@@ -48,12 +50,15 @@ export class Connection {
     this.settings = brokerSettings(config, 'write');
     const { target, connection, keys, fanout, prioritySteps, deadletterQueue } = this.settings;
     const retryOptions: RedisOptions = retriesForever ? {} : { ...publishRetry(config), holdsProcess: false };
-    const redis = openRedis(target, { ...connection, ...retryOptions });
+    const port = openRedis(target, { ...connection, ...retryOptions });
+    const portFor = (kind: WriteKind): RedisPort =>
+      retriesForever ? withOverdraft(port, { credit: Credit.of(config), kind }) : port;
+    const redis = portFor('state');
     this.redis = redis;
     // Watch for outages from the start, so that the first question about a worker takes them into account.
     Leases.of(redis, config.celeriacLeaseSeconds);
     this.bindings = new Bindings(redis, keys, queues().exchangeTypes, () => queues().all);
-    this.sends = waitingForReplicas(redis, {
+    this.sends = waitingForReplicas(portFor('message'), {
       replicas: config.celeriacWaitForReplicas,
       timeoutMs: config.celeriacWaitForReplicasTimeout * 1000,
       keepsWaiting: retriesForever,

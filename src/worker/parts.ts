@@ -54,6 +54,8 @@ import { Features, type WorkerFeature } from './settling/features.ts';
 import { sendRetry } from './settling/retry-message.ts';
 import { Settlement } from './settling/settle.ts';
 import { UnfinishedTasks } from './unfinished-tasks.ts';
+import { Credit } from '../redis/memory/credit.ts';
+import { FreedMemory } from './settling/freed-memory.ts';
 
 /** The features of a worker, their remote control commands, and the order of all gates. */
 export interface Composition extends GateOrder {
@@ -88,6 +90,7 @@ export class Parts {
   readonly maxBodyBytes: number;
   readonly state: WorkerState;
   readonly broker: BrokerSettings;
+  readonly credit: Credit;
   readonly background = new Background((what, error) =>
     this.logger.critical(`Unexpected failure of ${what}`, { error }),
   );
@@ -138,6 +141,7 @@ export class Parts {
     this.maxBodyBytes = config.celeriacMaxMessageBytes;
     this.state = new WorkerState(config);
     this.broker = brokerSettings(config, 'read');
+    this.credit = Credit.of(config);
     this.#runtime = workerRuntime({ app, features, backend: () => this.backend, events: () => this.events });
     this.pool = createPool({
       ...options,
@@ -178,7 +182,7 @@ export class Parts {
     this.followUps = followUps({ app, backend, runtime: this.#runtime, logger });
     app.watchFollowUps();
     const composition = compose(this);
-    this.features = new Features([this.revoked, ...composition.features]);
+    this.features = new Features([this.revoked, new FreedMemory(this), ...composition.features]);
     this.gates = new Gates(this, composition);
     this.settlement = this.#createSettlement();
     this.receiver = createReceiver(this);

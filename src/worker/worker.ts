@@ -214,7 +214,12 @@ export abstract class CoreWorker {
   }
 
   async #openOwnBackend(): Promise<Backend> {
-    const opening = openBackend(this.#config, this.#logger, { retryForever: true, broker: () => this.#app.broker });
+    const { credit } = this.#parts;
+    const opening = openBackend(this.#config, this.#logger, {
+      retryForever: true,
+      credit,
+      broker: () => this.#app.broker,
+    });
     this.#releasers.add(() =>
       opening.then(
         (backend) => backend.close(),
@@ -268,6 +273,8 @@ export abstract class CoreWorker {
     if (end !== 'done') this.#abandon();
     await emitLifecycle('workerShutdown', this, this.#logger);
     await this.#releasers.release();
+    // Closing the app waits for its sends, so they must stop waiting for memory in Redis.
+    this.#parts.credit.close();
     await this.#app.close();
   }
 

@@ -18,6 +18,8 @@ import type { BackendChoice } from '../choice.ts';
 import { ResultKeys } from './keys.ts';
 import { MetaCodec } from '../meta-codec.ts';
 import { RedisBackend } from './redis-backend.ts';
+import { withOverdraft } from '../../redis/memory/overdraft.ts';
+import { sharedServerCheck } from '../../redis/memory/shared-server.ts';
 
 /**
  * Opens the Redis result backend. A client connects on first use. A worker connects immediately, so that a
@@ -37,7 +39,7 @@ export async function openRedisBackend(
   const transportOptions = config.resultBackendTransportOptions;
   for (const warning of target.warnings)
     logger.warn(`${choice.kind === 'redis' ? 'result_backend' : choice.setting}: ${warning}`);
-  const { retryForever = false } = options;
+  const { retryForever = false, credit, broker } = options;
   // `retryForever` is true in a worker. If Redis refuses the connection (a wrong password, for example), a worker keeps
   // reconnecting until an operator fixes it, as it does for the broker. A process that only sends tasks fails
   // immediately.
@@ -47,7 +49,10 @@ export async function openRedisBackend(
     holdsProcess: retryForever,
   };
   const codec = codecOf(config, await compressorOf(config.resultCompression, target, logger));
-  const redis = openRedis(target, connection);
+  const port = openRedis(target, connection);
+  const redis = credit
+    ? withOverdraft(port, { credit, kind: 'state', isBroker: sharedServerCheck(port, broker) })
+    : port;
   const backend = new RedisBackend({
     redis,
     resultWrites: waitingForReplicas(redis, {

@@ -95,6 +95,7 @@ export class RedisBackend implements Backend {
       keys,
       codec,
       retryContext,
+      writeRetry,
       expiresSeconds: this.#expiresSeconds,
       headerExpiresSeconds,
     });

@@ -13,6 +13,8 @@ export interface RedisGroupsOptions {
   readonly keys: ResultKeys;
   readonly codec: MetaCodec;
   readonly retryContext: RetryContext;
+  /** The retry policy of `save`. A worker must not give up, because that would fail the canvas that it continues. */
+  readonly writeRetry: RetryContext['retry'];
   /** TTL of saved groups. 0 means no expiry. */
   readonly expiresSeconds: number;
   /** TTL of saved chord headers. 0 means no expiry. */
@@ -27,14 +29,14 @@ export class RedisGroups implements Groups {
   }
 
   async save(groupId: string, tuple: ResultTuple, { isHeader = false } = {}): Promise<void> {
-    const { redis, keys, codec, retryContext } = this.#options;
+    const { redis, keys, codec, retryContext, writeRetry } = this.#options;
     const expiresSeconds = isHeader ? this.#options.headerExpiresSeconds : this.#options.expiresSeconds;
     const key = keys.group(groupId);
     const value = codec.encodeValue({ result: tuple });
     const store: RedisCommand = expiresSeconds === 0 ? ['SET', key, value] : ['SETEX', key, expiresSeconds, value];
     // Celery's Redis backend also publishes a saved group on the channel named after its key, as it does for a result.
     // Do the same for compatibility.
-    await withRetries(`group ${groupId} not stored`, retryContext, () =>
+    await withRetries(`group ${groupId} not stored`, { ...retryContext, retry: writeRetry }, () =>
       redis.transaction([store, ['PUBLISH', key, value]]),
     );
   }

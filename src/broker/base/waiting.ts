@@ -46,6 +46,8 @@ export interface WaitListSource {
   idle(): Promise<void>;
   /** Releases the permit of a message that has not run, and does not retain it under `keepOrder`. */
   giveUpPermit(holder: { permit: string | null }): Promise<void>;
+  /** Searches these queues' lists for the messages that have a permit reserved, so that waiting ones cannot start. */
+  findAwaited?(queues: readonly string[]): Promise<readonly AwaitedMessage[]>;
   /** Performs periodic maintenance of the limits. Called after each check for dead workers. */
   maintain(): Promise<void>;
 }
@@ -60,4 +62,12 @@ export interface StartedEntry {
    * message got no share, because it has expired or no worker runs its task.
    */
   readonly permit: string | null;
+}
+
+export interface AwaitedMessage {
+  readonly queue: string;
+  /** The full key of the list that contains the message. */
+  readonly list: string;
+  readonly task: string;
+  readonly raw: string;
 }

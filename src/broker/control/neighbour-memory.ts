@@ -6,6 +6,7 @@ import type { RedisPort } from '../../redis/base/port.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { readMembers } from '../places/members.ts';
 import { LIST_REMEMBERED, REMEMBER, FILTER_REMEMBERED } from './scripts.ts';
+import { commandEvenIfFull } from '../../redis/memory/forced-writes.ts';
 
 /** Maximum number of names per script call. */
 const CHUNK = 1000;
@@ -51,7 +52,7 @@ export class PeerRegistry {
     const key = this.#keys.pythonQueues;
     const now = Math.floor(Date.now() / 1000);
     for (let i = 0; i < queues.length; i += CHUNK)
-      await this.#redis.command('ZADD', key, ...queues.slice(i, i + CHUNK).flatMap((queue) => [now, queue]));
+      await commandEvenIfFull(this.#redis, 'ZADD', key, ...queues.slice(i, i + CHUNK).flatMap((queue) => [now, queue]));
     if (queues.length > 0) await this.#redis.command('ZREMRANGEBYRANK', key, 0, -MAX_PYTHON_QUEUES - 1);
   }
 
@@ -86,7 +87,9 @@ export class PeerRegistry {
    */
   async shouldDiscover(trigger: 'joined' | 'regular' | 'awaited', everySeconds: number): Promise<boolean> {
     const ms = Math.max(1, Math.round(everySeconds * 1000));
-    return (await this.#redis.command('SET', this.#keys.discoveryThrottle(trigger), '1', 'NX', 'PX', ms)) === 'OK';
+    return (
+      (await commandEvenIfFull(this.#redis, 'SET', this.#keys.discoveryThrottle(trigger), '1', 'NX', 'PX', ms)) === 'OK'
+    );
   }
 
   async #add(key: string, seconds: number, tasks: readonly string[]): Promise<void> {

@@ -13,6 +13,7 @@ import { explainWithKey, errorKind, RETRY_BACKOFF } from '../base/error-hints.ts
 import type { WaitListSource } from '../base/waiting.ts';
 import type { Unacked } from '../holding/unacked.ts';
 import { Arrivals } from './arrivals.ts';
+import { Backpressure } from './backpressure.ts';
 import { BlockingWaits } from './blocking-waits.ts';
 import { MAX_BATCH, type Demand } from './demand.ts';
 import { FromWaitLists } from './from-wait-lists.ts';
@@ -35,6 +36,7 @@ export interface FetcherOptions extends FromListsOptions {
 }
 
 export class Fetcher {
+  readonly backpressure: Backpressure;
   readonly #options: FetcherOptions;
   readonly #wakeup = new Wakeup();
   readonly #stop = new AbortController();
@@ -48,6 +50,7 @@ export class Fetcher {
   readonly #waitLists: FromWaitLists;
   #isParkedNext = true;
   #isRefillNext = true;
+  #areFrontsNext = false;
   /**
    * True if a blocking pop on every queue has just timed out. The queues are then known to be empty, so the next
    * iteration skips the script call that fetches a batch.
@@ -62,6 +65,7 @@ export class Fetcher {
   constructor(options: FetcherOptions, unacked: Unacked) {
     const { redis, keys, sources, logger } = options;
     this.#options = options;
+    this.backpressure = new Backpressure(options);
     this.#intake = new Intake(options, unacked);
     this.#waits = new BlockingWaits({
       logger,
@@ -92,7 +96,9 @@ export class Fetcher {
       intake: this.#intake,
       mayStartAtOnce: ({ headers: { task } }, queue) => this.#mayStartAtOnce(task, queue),
     });
-    this.#lists = new FromLists(options, this.#intake, this.#inboxes, (batch) =>
+    // Near the memory limit, limited messages count against the demand, so that they move in small batches.
+    const waiting: FetcherOptions['waiting'] = () => (this.backpressure.isNearLimit ? undefined : options.waiting());
+    this.#lists = new FromLists({ ...options, waiting }, this.#intake, this.#inboxes, (batch) =>
       this.#mustReconcile ? this.#intake.reconcile(this.#isTurnLost, batch) : undefined,
     );
     this.#parked = new FromParked(options, this.#intake);
@@ -168,7 +174,7 @@ export class Fetcher {
    * Stops tracking a delivery, after Redis has confirmed that the worker process `instance` no longer owns the message.
    */
   forget(field: string, instance: string): void {
-    this.#intake.inFlight.forget(field, instance);
+    if (this.#intake.inFlight.forget(field, instance)) this.backpressure.entered();
   }
 
   /**
@@ -229,12 +235,15 @@ export class Fetcher {
   }
 
   async #iterate(): Promise<void> {
+    const { backpressure } = this;
     const areListsEmpty = this.#areListsEmpty;
     this.#areListsEmpty = false;
+    if (backpressure.needsCheck) await backpressure.check();
     const waiting = this.#options.waiting();
     const sorted = waiting === undefined ? 0 : await this.#drainFairQueues(waiting);
+    if (waiting !== undefined && backpressure.left(await this.#takeWaiting(waiting, this.#options.demand())) > 0)
+      return;
     const demand = this.#options.demand();
-    if (waiting !== undefined && (await this.#takeWaiting(waiting, demand)) > 0) return;
     if (demand.free <= 0 && this.#waits.filled.size > 0) return this.#inboxes.requeue();
     if (demand.free <= 0 && demand.room <= 0) return sorted > 0 ? undefined : this.#waitForDemand(demand);
 
@@ -247,13 +256,11 @@ export class Fetcher {
       if (await this.#arrivals.claiming) return;
     } else {
       const limit = demand.free > 0 ? demand.free : demand.room;
-      if (this.#isParkedNext && this.#parked.dueInMs <= 0 && (await this.#parked.take(limit)) > 0) {
+      if (this.#isParkedNext && this.#parked.dueInMs <= 0 && backpressure.left(await this.#parked.take(limit)) > 0) {
         this.#isParkedNext = false;
         return;
       }
-      const hasFairQueues = waiting !== undefined && waiting.fairQueues.size > 0;
-      if (!areListsEmpty)
-        taken = await this.#lists.take(demand, hasFairQueues ? (queue) => !waiting.fairQueues.has(queue) : undefined);
+      if (!areListsEmpty) taken = await this.#takeFromLists(demand, waiting?.fairQueues);
       // Decide whether the next iteration takes due ETA messages first. With a free slot, it does. With all slots busy,
       // it does only if this iteration prefetched from the queues, which happens only when they have a backlog. Without
       // a backlog, another worker is probably idle and can start those messages sooner.
@@ -266,6 +273,33 @@ export class Fetcher {
     // All slots are busy and nothing was prefetched (the fetch script leaves short queues to other workers). Fetching
     // again would give the same result, so wait until a task finishes.
     else if (taken === 0) await this.#waitForDemand(demand);
+  }
+
+  /** Takes from the queues without fair scheduling, and from the fronts of those that are held back. */
+  #takeFromLists(demand: Demand, fairQueues?: ReadonlySet<string>): Promise<number> {
+    const { backpressure } = this;
+    const isRegular = (queue: string): boolean => fairQueues?.has(queue) !== true && !backpressure.holdsBack(queue);
+    if (backpressure.isActive) return this.#takeUnderBackpressure(isRegular);
+    return this.#lists.take(demand, (fairQueues?.size ?? 0) > 0 ? isRegular : undefined);
+  }
+
+  async #takeUnderBackpressure(isRegular: (queue: string) => boolean): Promise<number> {
+    const { demand, sources } = this.#options;
+    const { backpressure } = this;
+    // A blocking pop can outlast the moment at which its queue is held back.
+    await this.#inboxes.requeue(
+      this.#inboxes.filled().filter(([, list]) => backpressure.holdsBack(sources.queueOf(list))),
+    );
+    const takeRegular = (): Promise<number> => this.#lists.take(demand(), isRegular);
+    const takeFronts = (): Promise<number> =>
+      backpressure.takeFronts((queue, count) => {
+        const now = demand();
+        const free = Math.min(count, now.free || now.room);
+        return this.#lists.take({ ...now, free, room: 0 }, (other) => other === queue);
+      });
+    this.#areFrontsNext = !this.#areFrontsNext;
+    const [first, second] = this.#areFrontsNext ? [takeFronts, takeRegular] : [takeRegular, takeFronts];
+    return (await first()) + (await second());
   }
 
   /** A call that is resent after a reconnect does not fail, so `#mustReconcile` shows that its reply was lost. */
@@ -282,14 +316,19 @@ export class Fetcher {
    */
   async #drainFairQueues({ fairQueues, fairPending }: WaitListSource): Promise<number> {
     if (fairQueues.size === 0 || fairPending >= MAX_BATCH) return 0;
-    return this.#lists.take({ free: MAX_BATCH / 2, room: 0, ahead: 0 }, (queue) => fairQueues.has(queue));
+    const { backpressure } = this;
+    const free = MAX_BATCH / (backpressure.isNearLimit ? 20 : 2);
+    return this.#lists.take(
+      { free, room: 0, ahead: 0 },
+      (queue) => fairQueues.has(queue) && !backpressure.holdsBack(queue),
+    );
   }
 
   async #waitForMessages(free: number): Promise<void> {
     // `free` was computed before this iteration's messages were delivered, so check again. With no free slot, a
     // blocking pop would take a message that this worker cannot start.
     if (this.#options.demand().free <= 0) return;
-    const { blocked, polled, takeInMs } = this.#lists.idlePlan();
+    const { blocked, polled, takeInMs } = this.backpressure.restrict(this.#lists.idlePlan());
     const wait = this.#waits.wait(blocked, Math.min(this.#parked.dueInMs, this.#waitLists.dueInMs, takeInMs), free);
     const wasQuiet = await (polled.length === 0 ? wait : this.#poller.during(wait, polled));
     this.#areListsEmpty = wasQuiet && takeInMs === Infinity;

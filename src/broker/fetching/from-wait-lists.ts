@@ -19,10 +19,10 @@ export class FromWaitLists {
   readonly #options: FromWaitListsOptions;
   readonly #intake: Intake;
   /**
-   * Alternates on each `take` call. While the worker has a free slot, only every second call takes messages that waited
-   * for a limit, so that they cannot starve the queues.
+   * True after a call that has polled the wait lists. While the worker has a free slot, the next call then leaves the
+   * turn to the queues, so that neither starves the other.
    */
-  #isNext = false;
+  #hadTurn = false;
   #round = 0;
 
   constructor(options: FromWaitListsOptions, intake: Intake) {
@@ -40,9 +40,15 @@ export class FromWaitLists {
 
   /** Takes and delivers the waiting messages that may start now. @returns the number taken */
   async take(waiting: WaitListSource, demand: Demand): Promise<number> {
-    this.#isNext = !this.#isNext || demand.free <= 0;
-    const { capacity, dueAt } = waiting;
-    if (!this.#isNext || capacity <= 0 || Date.now() < dueAt) return 0;
+    const yields = this.#hadTurn && demand.free > 0;
+    this.#hadTurn = false;
+    if (yields || Date.now() < waiting.dueAt) return 0;
+    // Each message whose limit is being checked may need a slot. While a backlog moves into the wait lists, there are
+    // always such messages, so the slots that they leave are known only between two batches.
+    if (waiting.capacity <= 0 && waiting.capacity + waiting.admitting > 0) await waiting.idle();
+    const { capacity } = waiting;
+    if (capacity <= 0) return 0;
+    this.#hadTurn = true;
     const { unacked } = this.#intake;
     const queues = this.#options.sources.rotated((this.#round += 1));
     const started = await this.#intake.taking(() =>

@@ -141,3 +141,15 @@ export const DEAD_LETTER_BROADCAST = defineScript({
   }),
   reply: reply.ignored,
 });
+
+export const PEEK_FRONT = defineScript({
+  file: 'broker/fetching/lua/peek-front.lua',
+  call: (lists: readonly string[], maxCount: number, maxBytes: number) => ({ keys: lists, args: [maxCount, maxBytes] }),
+  reply: reply.rows({ task: reply.text, hasFutureEta: reply.flag, hasPosition: reply.flag }),
+});
+
+export const MOVE_TO_FRONT = defineScript({
+  file: 'broker/fetching/lua/move-to-front.lua',
+  call: (list: string, firstList: string, message: string) => ({ keys: [list, firstList], args: [message] }),
+  reply: reply.flag,
+});

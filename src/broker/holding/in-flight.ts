@@ -19,13 +19,16 @@ export class InFlight {
 
   /**
    * Stops tracking a delivery, after Redis has confirmed that the worker process `instance` no longer owns the message.
+   * Returns true if the message stays in Redis.
    */
-  forget(field: string, instance: string): void {
+  forget(field: string, instance: string): boolean {
     const delivery = this.#deliveries.get(field);
     // Delete the tracked delivery only if it has been acknowledged or requeued (`isSettled`). If not, the message was
     // requeued and fetched again before Redis's confirmation arrived. The map then has the new delivery under the same
     // field, and that one must stay tracked.
-    if (delivery?.instance === instance && delivery.isSettled) this.#deliveries.delete(field);
+    if (delivery?.instance !== instance || !delivery.isSettled) return false;
+    this.#deliveries.delete(field);
+    return !delivery.isGone;
   }
 
   /**

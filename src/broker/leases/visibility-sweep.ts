@@ -13,6 +13,7 @@ import type { EntryReader, EntryReport } from '../holding/entries.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { Leases } from './leases.ts';
 import { DEAD_LETTER_LISTED, RESTORE_LISTED } from './scripts.ts';
+import { commandEvenIfFull } from '../../redis/memory/forced-writes.ts';
 
 export interface VisibilitySweepOptions {
   readonly redis: RedisPort;
@@ -39,7 +40,8 @@ export class VisibilitySweep {
   async run(): Promise<number> {
     const { redis, keys, mutexExpireSeconds } = this.#options;
     const token = randomUUID();
-    const locked = await redis.command(
+    const locked = await commandEvenIfFull(
+      redis,
       'SET',
       keys.unackedMutex,
       token,

@@ -51,3 +51,8 @@ export function isRetryable(error: unknown): boolean {
 export function isOutage(error: unknown): boolean {
   return error instanceof BrokerConnectionError || (error instanceof RedisReplyError && isTransientReply(error.reply));
 }
+
+/** Returns true if Redis has refused a write because it is at `maxmemory`. */
+export function isOutOfMemory(error: unknown): boolean {
+  return error instanceof RedisReplyError && error.reply === 'OOM';
+}

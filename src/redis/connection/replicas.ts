@@ -7,6 +7,7 @@ import { RedisReplyError } from '../../errors.ts';
 import { Batcher } from '../../util/async/batcher.ts';
 import { type RedisPort } from '../base/port.ts';
 import { reportBackgroundError } from '../base/background-errors.ts';
+import { wrapPort } from '../base/wrap-port.ts';
 
 export interface ReplicaWait {
   readonly replicas: number;
@@ -72,14 +73,7 @@ export function waitingForReplicas(
     }
   };
 
-  return {
-    displayUrl: redis.displayUrl,
-    get isReady() {
-      return redis.isReady;
-    },
-    get clusterPrefix() {
-      return redis.clusterPrefix;
-    },
+  return wrapPort(redis, {
     run: (...call) => confirmed(() => redis.run(...call)),
     runBuffers: (...call) => confirmed(() => redis.runBuffers(...call)),
     transaction: (commands) => confirmed(() => redis.transaction(commands)),
@@ -90,11 +84,5 @@ export function waitingForReplicas(
         ? redis.pipeline(commands)
         : confirmed(() => redis.pipeline(commands)),
     command: (...command) => redis.command(...command),
-    commandBuffers: (...command) => redis.commandBuffers(...command),
-    connect: () => redis.connect(),
-    on: (event, listener) => redis.on(event, listener),
-    off: (event, listener) => redis.off(event, listener),
-    close: () => redis.close(),
-    destroy: () => redis.destroy(),
-  };
+  });
 }

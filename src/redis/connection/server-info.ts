@@ -27,9 +27,9 @@ export async function serverInfo(port: RedisPort): Promise<ServerInfo> {
 }
 
 /** Returns the output of INFO, or '' if the command is not permitted. */
-export async function infoText(port: RedisPort): Promise<string> {
+export async function infoText(port: RedisPort, ...section: [] | [string]): Promise<string> {
   try {
-    const text = await port.command('INFO');
+    const text = await port.command('INFO', ...section);
     return typeof text === 'string' ? text : '';
   } catch (error) {
     if (error instanceof RedisReplyError && isCommandUnavailable(error.message)) return '';

@@ -15,7 +15,7 @@
 --       { 'unsure', bytes }       not written; the caller must decode the stored value
 --       { 'refused', error }      not written
 --       { 'unpublished', error }  stored but not published
--- On a read-only replica, the whole call fails with the READONLY error.
+-- On a read-only replica or a full server, the whole call fails with that error.
 --
 -- Only the first bytes of a stored value are inspected, since it may be megabytes long. JSON and msgpack metas from
 -- both celeriac and Python begin with the status. Other values (YAML, which sorts its keys, or compressed data) are
@@ -62,6 +62,8 @@ for i = 1, count do
       -- READONLY means that this server has become a replica after a failover. Return the error for the whole script,
       -- not just for this result: the client reconnects to find the new master when a command fails with READONLY.
       if string.find(set.err, 'READONLY', 1, true) then return redis.error_reply(set.err) end
+      -- Redis refuses only a script's first write for lack of memory, so the caller can repeat the whole call.
+      if string.find(set.err, 'OOM ', 1, true) then return redis.error_reply(set.err) end
       reply = { 'refused', set.err }
     else
       local published = redis.pcall('PUBLISH', key, value)

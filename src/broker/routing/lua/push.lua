@@ -13,6 +13,8 @@ return send_once(function()
     if type(pushed) == 'table' then
       -- The client looks for the new primary only if the whole call fails.
       if string.find(pushed.err, 'READONLY', 1, true) then return pushed, false end
+      -- A full Redis refuses only the first write, so a worker can repeat the whole call (redis/memory/overdraft.ts).
+      if string.find(pushed.err, 'OOM ', 1, true) then return pushed, false end
       errors[#errors + 1] = i - 1
       errors[#errors + 1] = pushed.err
     end

@@ -2,12 +2,17 @@
  * With `keepOrder`, a task retains its permit (its share of a concurrency limit) between attempts; see
  * lua/retained-permits.lua. This module finds retained permits whose task will never come back: the message was purged,
  * was run by a Python worker, or was lost with a worker that had acknowledged it early, or the paused job was canceled.
+ * It also finds the queued messages of those that will.
  */
 import { DEBOUNCE_PROPERTY } from '../debounce/debounced.ts';
 import type { Found, PlaceSettings } from '../../../broker/places/place.ts';
 import { Places } from '../../../broker/places/places.ts';
 import type { RedisPort } from '../../../redis/base/port.ts';
-import { CHECK_RETAINED } from './scripts.ts';
+import { CHECK_RETAINED, READ_AWAITED } from './scripts.ts';
+import type { AwaitedMessage } from '../../../broker/base/waiting.ts';
+
+/** A retry is usually among this many newest messages of a list, so they are searched first. */
+const RECENT_MESSAGES = 1000;
 
 export interface RetainedPermit {
   readonly id: string;
@@ -64,4 +69,28 @@ export async function abandonedPermits(
     missing = sought.filter(({ messageId }) => !messages.has(messageId));
   }
   return missing;
+}
+
+/** Returns the messages in the lists of `queues` for which a permit is retained. */
+export async function awaitedMessages(
+  redis: RedisPort,
+  settings: PlaceSettings,
+  queues: readonly string[],
+  currentJob: JobLookup,
+): Promise<AwaitedMessage[]> {
+  const sought: string[] = [];
+  let cursor = '0';
+  do {
+    const page = await READ_AWAITED.run(redis, settings.keys, cursor);
+    const jobs = await Promise.all(page.ids.map((id) => currentJob(id)));
+    sought.push(...page.ids.flatMap((id, i) => (jobs[i]?.isPaused === true ? [] : [jobs[i]?.id ?? id])));
+    cursor = page.cursor;
+  } while (cursor !== '0');
+  if (sought.length === 0) return [];
+  const places = new Places(redis, settings);
+  const recent = await places.find(sought, { queues, places: ['queued'], maxCount: RECENT_MESSAGES });
+  const { found } = recent.found.length > 0 ? recent : await places.find(sought, { queues, places: ['queued'] });
+  return found.flatMap((message) =>
+    message.place === 'queued' ? [{ ...message, task: String(message.envelope.headers['task']) }] : [],
+  );
 }

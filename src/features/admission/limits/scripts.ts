@@ -240,6 +240,12 @@ export const READ_RETAINED = defineScript({
   reply: reply.record({ cursor: reply.text, permits: reply.rows({ limitKey: reply.text, taskId: reply.text }) }),
 });
 
+export const READ_AWAITED = defineScript({
+  file: 'features/admission/limits/lua/read-awaited.lua',
+  call: (keys: BrokerKeys, cursor: string) => ({ keys: [admissionKeys.retained(keys), keys.unacked], args: [cursor] }),
+  reply: reply.record({ cursor: reply.text, ids: reply.list(reply.text) }),
+});
+
 export const DECLARE_LIMITS = defineScript({
   file: 'features/admission/limits/lua/declare-limits.lua',
   call: (keys: BrokerKeys, limits: readonly { name: string; given: string; stored: string }[]) => ({

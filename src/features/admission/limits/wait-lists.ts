@@ -7,7 +7,7 @@
  */
 import { priorityStep } from '../../../broker/base/priorities.ts';
 import type { Channel } from '../../../broker/channel.ts';
-import type { StartedEntry, WaitListSource } from '../../../broker/base/waiting.ts';
+import type { AwaitedMessage, StartedEntry, WaitListSource } from '../../../broker/base/waiting.ts';
 import { IdempotentCalls } from '../../../broker/holding/idempotent-calls.ts';
 import type { Delivery } from '../../../broker/holding/delivery.ts';
 import { pythonConsumers } from '../../../broker/places/python-consumers.ts';
@@ -27,6 +27,7 @@ import {
 import { permitId, permitName, Permits, type PermitsOptions } from './permits.ts';
 import { refundUnused, type TokenSource } from './tokens.ts';
 import { admissionKeys } from '../keys.ts';
+import { awaitedMessages } from './retained-permits.ts';
 
 export interface WaitListsOptions extends Omit<PermitsOptions, 'calls' | 'opened'> {
   readonly subscriber: SubscriberPort;
@@ -235,6 +236,11 @@ export class WaitLists implements WaitListSource {
       entry,
       permit: permit === null ? null : permitId(instance, permit),
     }));
+  }
+
+  findAwaited(queues: readonly string[]): Promise<AwaitedMessage[]> {
+    const { redis, settings, currentJob } = this.#options;
+    return awaitedMessages(redis, settings, queues, currentJob);
   }
 
   /** Schedules an immediate poll of the wait lists, because a waiting message may now be able to start. */

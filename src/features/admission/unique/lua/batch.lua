@@ -7,7 +7,7 @@
 -- a microsecond for each call, so that the times show which call came first.
 --
 -- Returns a JSON object for each call: the table that `handle` returned, or { error }. An error in one call does not
--- affect the others.
+-- affect the others. The exception is a full Redis: it refuses only the first write, and the whole script fails.
 local function each_call(handle)
   local names, replies = {}, {}
   for name in string.gmatch(ARGV[2], '%S+') do names[#names + 1] = name end
@@ -18,6 +18,8 @@ local function each_call(handle)
     end
     local is_done, reply = pcall(handle, call)
     replies[#replies + 1] = is_done and reply or { error = type(reply) == 'table' and reply.err or reply }
+    local failure = replies[#replies].error
+    if failure and string.find(failure, 'OOM command', 1, true) then return redis.error_reply(failure) end
   end
   for i, reply in ipairs(replies) do replies[i] = cjson.encode(reply) end
   return replies

@@ -1,0 +1,59 @@
+/** Accounts for the bytes that a worker's tasks may write to a full Redis: as many as their messages free. */
+
+/** `state` is a result, a chord part, a job's record or a checkpoint. `message` is a task that the worker sends. */
+export type WriteKind = 'state' | 'message';
+
+/**
+ * Maximum credit that finished tasks leave to later ones. It evens out differences between tasks. It is capped because
+ * senders use up the memory that was freed long ago.
+ */
+const MAX_SAVED_BYTES = 262_144;
+
+const credits = new WeakMap<object, Credit>();
+
+export class Credit {
+  /**
+   * The balances are negative while unfinished tasks have spent in advance. A state is charged to both, and a message
+   * only to its own. So a task that sends many messages cannot use up the credit for other tasks' results.
+   */
+  readonly #saved: Record<WriteKind, number> = { state: MAX_SAVED_BYTES, message: MAX_SAVED_BYTES };
+  #unfinishedBytes: (() => number) | undefined;
+
+  /** Returns the credit that all connections opened with this configuration object share. */
+  static of(config: object): Credit {
+    const credit = credits.get(config) ?? new Credit();
+    credits.set(config, credit);
+    return credit;
+  }
+
+  /** True while a worker runs in this thread. There is no credit otherwise. */
+  get isOpen(): boolean {
+    return this.#unfinishedBytes !== undefined;
+  }
+
+  /** @param unfinishedBytes - returns the size of the messages whose tasks are running or storing their outcomes */
+  open(unfinishedBytes: () => number): void {
+    this.#unfinishedBytes = unfinishedBytes;
+  }
+
+  close(): void {
+    this.#unfinishedBytes = undefined;
+  }
+
+  /** Records that a task has finished, and that its message of this size is deleted. */
+  earn(bytes: number): void {
+    const saved = this.#saved;
+    saved.state = Math.min(MAX_SAVED_BYTES, saved.state + bytes);
+    saved.message = Math.min(MAX_SAVED_BYTES, saved.message + bytes);
+  }
+
+  /** Charges a write and returns true, if the credit covers it. */
+  spend(kind: WriteKind, bytes: number): boolean {
+    const saved = this.#saved;
+    if (this.#unfinishedBytes === undefined) return false;
+    if (bytes > saved[kind] && bytes > saved[kind] + this.#unfinishedBytes()) return false;
+    if (kind === 'state') saved.state -= bytes;
+    saved.message -= bytes;
+    return true;
+  }
+}

@@ -1,0 +1,56 @@
+/** Measures how full a Redis server is, and defines the levels at which workers change their behavior (README.md). */
+import { RedisReplyError } from '../../errors.ts';
+import { isOutOfMemory } from '../base/classify-error.ts';
+import type { RedisPort } from '../base/port.ts';
+import { infoFields, infoText } from '../connection/server-info.ts';
+
+/** From this fraction of `maxmemory` on, the steps that only make Redis grow are paused. */
+const NEAR_LIMIT = 0.85;
+/** Up to this fraction of `maxmemory`, running tasks may store more than their messages free. */
+const CEILING = 1.05;
+
+export interface MemoryUsage {
+  /** The bytes that count against the limit. */
+  readonly used: number;
+  readonly limit: number;
+  /** True if the server deletes keys at its limit, in which case being full may be its normal state. */
+  readonly evicts: boolean;
+}
+
+/** Returns null if the server has no limit, or does not report it. */
+export async function readUsage(redis: RedisPort): Promise<MemoryUsage | null> {
+  const fields = infoFields(await infoText(redis, 'memory'));
+  const limit = Number(fields.get('maxmemory'));
+  const used = Number(fields.get('used_memory')) - Number(fields.get('mem_not_counted_for_evict') ?? 0);
+  const evicts = (fields.get('maxmemory_policy') ?? 'noeviction') !== 'noeviction';
+  return limit > 0 && used > 0 ? { used, limit, evicts } : null;
+}
+
+/**
+ * Checks whether the server is near its limit or, if that is unknown, refuses writes.
+ *
+ * @param absentKey - a key that the user may write, and that never exists
+ */
+export async function checkMemory(
+  redis: RedisPort,
+  absentKey: string,
+): Promise<{ readonly isNearLimit: boolean; readonly usage: MemoryUsage | null }> {
+  const [usage, isRefusing] = await Promise.all([readUsage(redis), refusesWrites(redis, absentKey)]);
+  return { usage, isNearLimit: isRefusing || (usage !== null && usage.used >= usage.limit * NEAR_LIMIT) };
+}
+
+/** Returns how many bytes the server may use at most, given its usage when it first refused a write. */
+export function ceilingOf({ used, limit }: MemoryUsage): number {
+  return Math.max(used, limit * CEILING);
+}
+
+/** Sends a write that changes nothing, but that a full server refuses. */
+async function refusesWrites(redis: RedisPort, absentKey: string): Promise<boolean> {
+  try {
+    await redis.command('SET', absentKey, '', 'XX');
+    return false;
+  } catch (error) {
+    if (error instanceof RedisReplyError) return isOutOfMemory(error);
+    throw error;
+  }
+}
