@@ -98,7 +98,7 @@ describe.each(['known', 'unknown'])('a Redis that stays above its %s limit', (li
     const job = app.task('job', { job: true }, () => 1);
     const flaky = app.task('flaky', { unique: { by: 'key' } }, (key: string) => {
       const task = currentTask();
-      if (task?.request.retries === 0) throw task.retry({ countdown: 0 });
+      if (task.request.retries === 0) throw task.retry({ countdown: 0 });
       return key;
     });
     await chain(echo.s(1), chord([echo.s(), echo.s()], echo.s())).applyAsync();
@@ -196,7 +196,7 @@ test('ordered tasks keep their order, and a retry is fetched from behind the bac
   let queuedAtRetry = 0;
   const task = app.task('work', ORDERED, async (n: number) => {
     const context = currentTask();
-    if (n === 3 && context?.request.retries === 0) throw context.retry({ countdown: 0.01 });
+    if (n === 3 && context.request.retries === 0) throw context.retry({ countdown: 0.01 });
     if (n === 3) queuedAtRetry = await size('LLEN', 'celery');
     record(n);
   });
