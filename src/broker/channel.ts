@@ -234,6 +234,11 @@ export class Channel {
     return this.#holds.undoAcks(acknowledging.filter(({ delivery }) => !this.isBroadcast(delivery)));
   }
 
+  /** Undoes the fetch of deliveries. Unlike after `requeueUnmarked`, later ordered tasks keep waiting for them. */
+  async undoFetch(deliveries: readonly Delivery[]): Promise<void> {
+    await this.#holds.requeue(deliveries, (unacked, fields) => unacked.requeueFront(fields, unmarked));
+  }
+
   /** Requeues deliveries in order, without marking them as redelivered. */
   requeueUnmarked(deliveries: readonly Delivery[], end: 'front' | 'back' = 'front'): Promise<void> {
     return this.#requeueUnwanted(deliveries, (unacked, fields) =>

@@ -26,6 +26,7 @@ import { Acceptance } from './consumer/acceptance.ts';
 import { createReceiver } from './consumer/consumer.ts';
 import { Dispatcher } from './consumer/dispatcher.ts';
 import { Gates, type GateOrder } from './consumer/gates.ts';
+import { budgetBytes, MemoryBudget } from './consumer/memory-budget.ts';
 import { prefetchBytes } from './consumer/prefetch-bytes.ts';
 import type { Receiver } from './consumer/receiver.ts';
 import { RevokedMessages } from './consumer/revoked-messages.ts';
@@ -95,6 +96,7 @@ export class Parts {
     this.logger.critical(`Unexpected failure of ${what}`, { error }),
   );
   readonly pool: Pool;
+  readonly memory: MemoryBudget;
   readonly rateLimits: RateLimits;
   readonly channel: Channel;
   readonly events: EventDispatcher;
@@ -151,6 +153,7 @@ export class Parts {
       runtime: this.#runtime,
       running: () => this.state.active,
     });
+    this.memory = this.#createMemoryBudget();
     this.rateLimits = this.#createRateLimits();
     this.#fallbackResponder = this.#createFallbackResponder();
     this.channel = this.#createChannel();
@@ -182,15 +185,27 @@ export class Parts {
     this.followUps = followUps({ app, backend, runtime: this.#runtime, logger });
     app.watchFollowUps();
     const composition = compose(this);
-    this.features = new Features([this.revoked, new FreedMemory(this), ...composition.features]);
+    this.features = new Features([this.revoked, new FreedMemory(this), ...composition.features, this.memory]);
     this.gates = new Gates(this, composition);
     this.settlement = this.#createSettlement();
     this.receiver = createReceiver(this);
     if (this.#options.isIsolated !== true) this.peers = this.#createPeers(composition.commands);
   }
 
+  #createMemoryBudget(): MemoryBudget {
+    return new MemoryBudget({
+      maxBytes: budgetBytes(this.pool.name),
+      logger: this.logger,
+      background: this.background,
+      isBroadcast: (delivery) => this.channel.isBroadcast(delivery),
+      requeue: (requests) => this.unfinished.undoFetch(requests),
+      changed: () => this.channel.demandChanged(),
+    });
+  }
+
   #createRateLimits(): RateLimits {
     return new RateLimits({
+      isShortOfMemory: () => this.memory.isHalfFull,
       clock,
       isDisabled: this.config.workerDisableRateLimits,
       throttled: () => this.channel.throttled,
@@ -273,10 +288,13 @@ export class Parts {
       crashIsolation: this.#createCrashIsolation(),
       prefetchMultiplier: this.#options.prefetchMultiplier,
       prefetchBytes: prefetchBytes(),
+      memory: this.memory,
       ...(autoscaler && { maxSlots: () => (autoscaler.max * pool.concurrency) / pool.size }),
       isAlone: () => this.peers?.isAlone === true,
       limited: () => this.rateLimits.excess,
       started: (request) => {
+        // A resumed job has loaded its arguments since it arrived.
+        if (request.isAdopted) this.memory.count(request);
         this.taskEvents.started(request);
         observer?.started(request);
       },

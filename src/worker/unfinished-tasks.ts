@@ -87,6 +87,13 @@ export class UnfinishedTasks {
     if (leaving.length > 0) await this.#requeueUnmarked(leaving);
   }
 
+  /** Returns requests that have passed no gate to the front of their lists. */
+  async undoFetch(requests: readonly Request[]): Promise<void> {
+    const { channel, features } = this.#options;
+    await channel.undoFetch(requests.map(({ delivery }) => delivery));
+    for (const request of requests) features.left(request);
+  }
+
   /** Removes and returns the matching requests that are waiting for a slot or a `rate_limit` token. */
   removeWaiting(matches: (request: Request) => boolean): Request[] {
     const { rateLimits, state } = this.#options;

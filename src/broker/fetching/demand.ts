@@ -7,6 +7,8 @@ export interface Demand {
   readonly room: number;
   /** Number of messages that are currently prefetched. */
   readonly ahead: number;
+  /** How many more messages fit into memory, including those that only pass through to a wait list. @defaultValue any */
+  readonly max?: number;
 }
 
 export const NO_DEMAND: Demand = { free: 0, room: 0, ahead: 0 };

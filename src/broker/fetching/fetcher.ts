@@ -317,9 +317,11 @@ export class Fetcher {
   async #drainFairQueues({ fairQueues, fairPending }: WaitListSource): Promise<number> {
     if (fairQueues.size === 0 || fairPending >= MAX_BATCH) return 0;
     const { backpressure } = this;
-    const free = MAX_BATCH / (backpressure.isNearLimit ? 20 : 2);
+    const { max = Infinity } = this.#options.demand();
+    if (max === 0) return 0;
+    const free = Math.min(Math.ceil(max / 2), MAX_BATCH / (backpressure.isNearLimit ? 20 : 2));
     return this.#lists.take(
-      { free, room: 0, ahead: 0 },
+      { free, room: 0, ahead: 0, max },
       (queue) => fairQueues.has(queue) && !backpressure.holdsBack(queue),
     );
   }

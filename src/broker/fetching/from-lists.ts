@@ -108,7 +108,7 @@ export class FromLists {
     const filters = {
       skipped: text,
       marks: text === '' ? '' : marks.request(lists.keys, refill === undefined),
-      limited: refill === undefined ? (waiting()?.limited ?? '') : '',
+      limited: refill === undefined && (demand.max ?? Infinity) >= MAX_BATCH ? (waiting()?.limited ?? '') : '',
       numbering: numbering?.requestFor(unacked.instance) ?? '',
     };
     const reply = await this.#inboxes.emptying(inboxes, () =>

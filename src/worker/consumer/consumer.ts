@@ -1,8 +1,8 @@
 /**
  * Creates the entry of the message flow. ARCHITECTURE.md describes each stage and where the message is acknowledged.
  *
- *   Receiver.receive -> strategy -> Gates.admit -> Dispatcher.reserve -> Acceptance.accept -> Gates.mayStart
- *     -> Pool.run -> Settlement.settle -> Delivery.ack
+ *   Receiver.receive -> strategy -> MemoryBudget.load -> Gates.admit -> Dispatcher.reserve -> Acceptance.accept
+ *     -> Gates.mayStart -> Pool.run -> Settlement.settle -> Delivery.ack
  */
 import type { Channel } from '../../broker/channel.ts';
 import type { Delivery } from '../../broker/holding/delivery.ts';
@@ -22,6 +22,7 @@ interface ConsumerPorts extends Pick<ReceiverOptions, 'logger' | 'background' | 
   readonly channel: Channel;
   readonly types: ReadonlyMap<string, TaskType>;
   readonly gates: Gates;
+  readonly memory: StrategyPorts['memory'];
   readonly settlement: Settlement;
   readonly peers: { readonly otherTasks: Pick<StrategyPorts, 'leave'> } | undefined;
 }
@@ -48,6 +49,7 @@ export function createReceiver(ports: ConsumerPorts): Receiver {
   });
   const strategyPorts: StrategyPorts = {
     gates: ports.gates,
+    memory: ports.memory,
     hostname: ports.nodename,
     timezone: zoneOf(config),
     readBody: (envelope) => receiver.readBody(envelope),

@@ -17,6 +17,7 @@ import type { Settlement } from '../settling/settle.ts';
 import type { TaskObserver } from '../reporting/task-observer.ts';
 import type { Acceptance } from './acceptance.ts';
 import type { Gates } from './gates.ts';
+import type { MemoryBudget } from './memory-budget.ts';
 
 export interface DispatcherOptions {
   readonly state: WorkerState;
@@ -25,6 +26,8 @@ export interface DispatcherOptions {
   readonly prefetchMultiplier: number;
   /** Prefetching stops while the messages waiting for a slot total this many bytes. @defaultValue no limit */
   readonly prefetchBytes?: number;
+  /** Caps the demand for messages from every source. @defaultValue no limit */
+  readonly memory?: Pick<MemoryBudget, 'room' | 'prefetchRoom' | 'warnIfFull'>;
   /** Returns the maximum slot count of an autoscaling pool. The prefetch count is based on it. */
   readonly maxSlots?: () => number;
   /** Returns true if no other worker consumes this worker's queues. @defaultValue false */
@@ -113,7 +116,13 @@ export class Dispatcher {
   get spareSlots(): number {
     if (this.#stopped || this.#options.crashIsolation.isBlocking) return 0;
     const free = Math.max(0, this.#options.pool.capacity - this.#running);
-    return Math.max(free - this.#options.state.reserved.length, this.#isWaitListTurn ? Math.min(free, 1) : 0);
+    const spare = Math.max(free - this.#options.state.reserved.length, this.#isWaitListTurn ? Math.min(free, 1) : 0);
+    // The requests whose limits are being checked need slots too, but already count against the memory.
+    return Math.min(spare, this.#memoryRoom + (this.#options.channel.waiting?.admitting ?? 0));
+  }
+
+  get #memoryRoom(): number {
+    return this.#options.memory?.room ?? Infinity;
   }
 
   /** The number of additional requests that may be reserved once all free slots are filled. */
@@ -140,15 +149,28 @@ export class Dispatcher {
     this.#fill();
   }
 
+  /** Returns how many messages the worker wants now, and can hold. */
+  demand(): Demand {
+    const { memory, pool, state } = this.#options;
+    const wanted = this.#wanted();
+    const max = this.#memoryRoom;
+    if (memory === undefined || max === Infinity) return wanted;
+    const freeSlots = pool.capacity - this.#running - state.reserved.length;
+    if (freeSlots > 0) memory.warnIfFull();
+    const { prefetchRoom } = memory;
+    const free = Math.min(wanted.free, max, Math.max(freeSlots, prefetchRoom));
+    return { ...wanted, free, room: Math.min(wanted.room, Math.max(0, prefetchRoom - free)), max };
+  }
+
   /**
-   * Returns how many messages the worker wants now. It prefetches only once half of its prefetch buffer is empty, so
+   * Returns the demand by slots and prefetch. The worker prefetches only once half of its prefetch buffer is empty, so
    * that fetches are fewer and larger.
    *
    * The only worker on its queues fills its whole buffer, as in Celery, so that monitors can list and revoke waiting
    * tasks. With other workers present, it reports its spare buffer as `room`, which the fetcher uses only while the
    * queue is long.
    */
-  demand(): Demand {
+  #wanted(): Demand {
     const { pool, state, crashIsolation, channel, stages } = this.#options;
     if (this.#stopped || this.#unsettled >= MAX_UNSETTLED || crashIsolation.isBlocking)
       return { free: 0, room: 0, ahead: 0 };
@@ -230,10 +252,10 @@ export class Dispatcher {
     this.#abandoned = true;
   }
 
-  /** True if a message that waits in Redis for a limit may be ready to start. */
+  /** True if a message that waits in Redis for a limit may be ready to start, and may be fetched. */
   get #hasDueWaiters(): boolean {
     const { waiting } = this.#options.channel;
-    return waiting !== undefined && waiting.dueAt <= Date.now();
+    return waiting !== undefined && waiting.dueAt <= Date.now() && this.#memoryRoom > 0;
   }
 
   #fill(): void {

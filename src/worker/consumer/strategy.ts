@@ -5,13 +5,14 @@
 import type { Delivery } from '../../broker/holding/delivery.ts';
 import { InvalidTaskError } from '../../errors.ts';
 import { decodeEnvelope, type Envelope } from '../../protocol/envelope.ts';
-import { readHeaders, type TaskBody, type TaskHeaders } from '../../protocol/task-message.ts';
+import { readHeaders, readTaskBody, type TaskBody, type TaskHeaders } from '../../protocol/task-message.ts';
 import { parseIso8601 } from '../../protocol/values/iso8601.ts';
 import { instantOf } from '../../protocol/values/wall-clock.ts';
 import { Request } from '../request/request.ts';
 import type { TaskType } from '../request/task-type.ts';
 import type { Gates } from './gates.ts';
 import { SERVICES } from './served-tasks.ts';
+import type { MemoryBudget } from './memory-budget.ts';
 
 /** A message with parsed headers. `body` is already set for protocol 1, which stores the headers in the body. */
 export interface TaskMessage {
@@ -31,6 +32,7 @@ export type Strategy = (delivery: Delivery, message: TaskMessage) => Promise<voi
 
 export interface StrategyPorts {
   readonly gates: Pick<Gates, 'admit'>;
+  readonly memory: Pick<MemoryBudget, 'load' | 'left'>;
   readonly hostname: string;
   /** The `timezone` setting. It applies to timestamps without an offset in non-UTC protocol 1 messages. */
   readonly timezone: string;
@@ -40,23 +42,37 @@ export interface StrategyPorts {
   readonly leave: (delivery: Delivery, task: string, onlyToPython: boolean) => Promise<boolean>;
 }
 
+/** The body of a request until its own is decoded. */
+const NO_BODY = readTaskBody([[], {}, null]);
+
 export function createStrategy(type: TaskType, ports: StrategyPorts): Strategy {
-  const { gates, hostname, timezone, readBody, isRegistered, leave } = ports;
+  const { gates, memory, hostname, timezone, readBody, isRegistered, leave } = ports;
   const service = SERVICES.get(type.definition.name);
+  const admit = (request: Request): Promise<void> | undefined => {
+    try {
+      const foreign = service?.tasksOf(request.body).find((task) => !isRegistered(task));
+      if (service === undefined || foreign === undefined) return gates.admit(request);
+      // If no other worker is to run it, it runs here. A map then fails as in Celery.
+      return leave(request.delivery, foreign, service.onlySends)
+        .then((isLeft) => (isLeft ? memory.left(request) : gates.admit(request)))
+        .catch((error: unknown) => fail(request, error));
+    } catch (error) {
+      return fail(request, error);
+    }
+  };
+  const fail = (request: Request, error: unknown): never => {
+    memory.left(request);
+    throw error;
+  };
   return (delivery, message) => {
     const { envelope, headers } = message;
     const zone = message.utc === false ? timezone : null;
     const expiresAtMs = parseTimeHeader('expires', headers.expires, zone);
     const etaMs = parseTimeHeader('eta', headers.eta, zone);
-    const admit = (body: TaskBody): Promise<void> | undefined => {
-      const request = new Request({ type, delivery, envelope, headers, body, etaMs, expiresAtMs, hostname });
-      const foreign = service?.tasksOf(body).find((task) => !isRegistered(task));
-      if (service === undefined || foreign === undefined) return gates.admit(request);
-      // If no other worker is to run it, it runs here. A map then fails as in Celery.
-      return leave(delivery, foreign, service.onlySends).then((isLeft) => (isLeft ? undefined : gates.admit(request)));
-    };
-    const body = message.body ?? readBody(envelope);
-    return body instanceof Promise ? body.then(admit) : admit(body);
+    const request = new Request({ type, delivery, envelope, headers, body: NO_BODY, etaMs, expiresAtMs, hostname });
+    const loaded = memory.load(request, () => message.body ?? readBody(envelope));
+    if (loaded instanceof Promise) return loaded.then((fits) => (fits ? admit(request) : undefined));
+    return loaded ? admit(request) : undefined;
   };
 }
 

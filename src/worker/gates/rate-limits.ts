@@ -19,6 +19,8 @@ export interface RateLimitsOptions {
   readonly clock: Clock;
   /** The `worker_disable_rate_limits` setting. */
   readonly isDisabled: boolean;
+  /** Returns true if a buffer of large requests must not grow, because other tasks need the rest of the memory. */
+  readonly isShortOfMemory?: () => boolean;
   readonly throttled: () => Pick<ThrottledTasks, 'has' | 'throttle'>;
   /** Returns true if the request is revoked or expired. Such a request proceeds without using a token. */
   readonly isRevokedOrExpired: (request: Request) => boolean;
@@ -152,7 +154,9 @@ class RateLimit {
 
   /** Free space in the buffer. Negative if the buffer is over capacity. */
   get room(): number {
-    return this.#capacity - this.waiting.length;
+    const room = this.#capacity - this.waiting.length;
+    const isFull = this.#options.isShortOfMemory?.() === true && this.waiting.some(({ heldBytes }) => heldBytes > 0);
+    return isFull ? Math.min(room, 0) : room;
   }
 
   /** The number of messages to fetch. It is zero until the buffer is half empty, so that refills are few and large. */

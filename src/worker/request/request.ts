@@ -31,6 +31,8 @@ export class Request {
    * continues from this index.
    */
   gatesPassed = 0;
+  /** The bytes with which the request counts against the `MemoryBudget`. 0 for a small message. */
+  heldBytes = 0;
   /**
    * True if the task was revoked while in this worker, or is a cancelled job. The flag stays set even after the ID
    * drops out of the worker's revoked set.

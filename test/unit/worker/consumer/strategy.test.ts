@@ -13,6 +13,7 @@ test.each([
   const gates = { admit: (request: Request) => void admitted.push(request) };
   const strategy = createStrategy(type, {
     gates,
+    memory: { load: () => true, left: () => undefined },
     hostname: 'node@h',
     timezone: 'Europe/Paris',
     readBody: () => body,
