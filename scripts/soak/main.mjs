@@ -6,6 +6,7 @@
  *        npm run soak -- --probes
  *        npm run soak -- --limits 1000000
  *        npm run soak -- --api
+ *        npm run soak -- --backlog
  *        npm run soak -- --model 300 [--seed 7]
  *        npm run soak -- --why 10000
  *        npm run soak -- --rows 1000000
@@ -27,6 +28,7 @@ const { values } = parseArgs({
     calls: { type: 'string', default: '10000' },
     cluster: { type: 'string' },
     probes: { type: 'boolean' },
+    backlog: { type: 'boolean' },
     api: { type: 'boolean' },
     limits: { type: 'string' },
     model: { type: 'string' },
@@ -67,6 +69,10 @@ async function run() {
   if (values.probes) {
     const { measureProbes } = await import('./probes.mjs');
     return measureProbes({ server, log });
+  }
+  if (values.backlog) {
+    const { soakBacklogs } = await import('./backlog/main.mjs');
+    return soakBacklogs({ server, log });
   }
   if (values.api) {
     const { measureApi } = await import('./api.mjs');
