@@ -25,14 +25,20 @@ export const processVideo = app.task(
     onFailure: (task) => rm((task.request.args[0] as VideoJob).output_path, { force: true }),
   },
   async (task, { input_path, output_path }: VideoJob) => {
-    const frames = await cutFrames(input_path, task.signal);
-    const { results: track } = await task.processWithCheckpoints(frames, findAthlete, {
-      collect: true,
-      message: (_frame, index, total) => `Analysing frame ${index + 1} of ${total}`,
+    const track = await task.step('analyse', async () => {
+      // The frames are too large to store, so a resumed step cuts them again.
+      const frames = await cutFrames(input_path, task.signal);
+      const { results } = await task.processWithCheckpoints(frames, findAthlete, {
+        collect: true,
+        message: (_frame, index, total) => `Analysing frame ${index + 1} of ${total}`,
+      });
+      return results;
     });
-    for await (const frame of render(input_path, track, output_path, task.signal)) {
-      await task.progress(frame, frames.length, `Rendering frame ${frame} of ${frames.length}`);
-    }
-    return { output_path, frames: frames.length, distance: distanceOf(track) };
+    await task.step('render', async () => {
+      for await (const frame of render(input_path, track, output_path, task.signal)) {
+        await task.progress(frame, track.length, `Rendering frame ${frame} of ${track.length}`);
+      }
+    });
+    return { output_path, frames: track.length, distance: distanceOf(track) };
   },
 );

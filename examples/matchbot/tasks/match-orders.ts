@@ -17,19 +17,18 @@ export const matchOrders = app.task(
     const names = articles.rows.map(({ item }) => item ?? '');
     const model = byMeaning(names, task.signal);
     const fallback = bySpelling(names);
+    const match = async (batch: Order[]): Promise<Match[]> => {
+      const texts = batch.map(({ item }) => item ?? '');
+      const found = await model(texts).catch((error: unknown) => {
+        task.throwIfAborted();
+        task.log.warn('the model is away, so spelling decides', error);
+        return fallback(texts);
+      });
+      return batch.map((order, index) => ({ ...order, article: found[index] as Found }));
+    };
     // Checkpoints avoid paying for finished batches again after a crash or a pause.
-    const { results } = await task.processWithCheckpoints(
-      inBatches(orders.rows, 4),
-      async (batch) => {
-        const texts = batch.map(({ item }) => item ?? '');
-        const found = await model(texts).catch((error: unknown) => {
-          task.throwIfAborted();
-          task.log.warn('the model is away, so spelling decides', error);
-          return fallback(texts);
-        });
-        return batch.map((order, index) => ({ ...order, article: found[index] as Found }));
-      },
-      { collect: true, every: 1 },
+    const { results } = await task.step('match', () =>
+      task.processWithCheckpoints(inBatches(orders.rows, 4), match, { collect: true, every: 1 }),
     );
     return { rows: results.flat(), leftOut: orders.leftOut };
   },

@@ -20,8 +20,12 @@ export const generateRules = app.task(
     task.processWithCheckpoints(
       attributes,
       async (attribute) => {
-        await task.throttle('language-model', '4/s'); // shared by all workers
-        const rules = await suggestRules(await profileOf(attribute), task.signal);
+        // A retry does not scan the table again, or pay for an answer that it already has.
+        const profile = await task.step(`profile ${attribute}`, () => profileOf(attribute));
+        const rules = await task.step(`suggest ${attribute}`, async () => {
+          await task.throttle('language-model', '4/s'); // shared by all workers
+          return suggestRules(profile, task.signal);
+        });
         await saveRules(versionId, attribute, rules);
         task.log.info(`${rules.length} rules for ${attribute}`);
       },
