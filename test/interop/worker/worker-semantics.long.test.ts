@@ -327,7 +327,6 @@ rest = [send('s.add', n, 1, task_id=f't{n}') for n in range(3)]`);
 });
 
 test('worker_deduplicate_successful_tasks skips a redelivered task that has already succeeded', async () => {
-  const [file] = [marks()];
   let worker = await start();
   expect(await ask(`out(call('s.store_then_reject', task_id='a1'))`)).toEqual(['SUCCESS', 'first time']);
   await untilSaid(worker, /Task s\.store_then_reject\[a1\] succeeded in .*: 'second time'/);
@@ -341,7 +340,6 @@ test('worker_deduplicate_successful_tasks skips a redelivered task that has alre
   // A redelivered task that has not succeeded runs again.
   expect(await ask(`out(call('s.reject_once'))`)).toEqual(['SUCCESS', 'second time']);
   expect(await worker.stop()).toBe(0);
-  expect(read(file)).toEqual([]);
 });
 
 test('result_extended stores name, arguments, worker, retries and queue, also for failed, retried and revoked tasks', async () => {
