@@ -165,6 +165,14 @@ interface Modules {
   'conformance/suite': {
     baselineOf: (version: string) => { excluded: string; baseline: ConformanceResult[] };
   };
+  'soak/backlog/drain': {
+    drain: (options: {
+      server: { brokerUrl: string; backendUrl: string };
+      kind: string;
+      size: number;
+      maxMemory: number;
+    }) => Promise<{ succeeded: number }>;
+  };
   'soak/leftovers': {
     findLeftovers: (options: {
       send: (...words: (string | number)[]) => Promise<unknown>;
