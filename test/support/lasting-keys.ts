@@ -39,6 +39,8 @@ const LASTING_KEYS = {
   'revokes by stamp': { 'celeriac:revoked-stamps': 'listed' },
   'revokes just before the stop': { 'celeriac:revoke-search:*': 'ttl' },
   'killed workers': { 'celeriac:answers:*': 'listed', unacked_mutex: 'ttl' },
+  'killed requesters': { 'celeriac:asker:*': 'ttl' },
+  'Python workers': { 'celeriac:python-queues': 'bounded' },
   chords: { 'celeriac:chord:*': 'ttl' },
   'dead letters': { 'celeriac:quarantine': 'bounded', 'celeriac:quarantine-trimmed': 'bounded' },
   debounce: { 'celeriac:debounce:*': 'listed', 'celeriac:debounced': 'listed' },
@@ -68,7 +70,7 @@ export async function leakedKeys(
   const rows = ['always' as const, ...activities].flatMap((name) => Object.entries<Lifetime>(LASTING_KEYS[name]));
   const leaked: string[] = [];
   for (const key of (await redis.command('KEYS', '*')) as string[]) {
-    const lifetime = rows.find(([pattern]) => matches(pattern, key))?.[1];
+    const lifetime = rows.findLast(([pattern]) => matches(pattern, key))?.[1];
     const needsTtl = lifetime === 'ttl' || (lifetime === 'listed' && workers === 'stopped');
     if (lifetime === undefined || (lifetime === 'worker' && workers === 'stopped')) leaked.push(key);
     else if (needsTtl && (await redis.command('TTL', key)) === -1) leaked.push(`${key} (no TTL)`);

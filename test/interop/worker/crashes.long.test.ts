@@ -11,6 +11,7 @@ import { testPort } from '../../support/channel.ts';
 import { autoClose, tempFolder, useRedis } from '../../support/fixture.ts';
 import { findPython, startPythonWorker, startWorker, type RunningWorker } from '../../support/processes.ts';
 import { until } from '../../support/until.ts';
+import { leakedKeys } from '../../support/lasting-keys.ts';
 
 const KILLS = Number(process.env['CELERIAC_TEST_KILLS'] ?? 100);
 const settings = { celeriac_lease_seconds: 3, celeriac_recovery_interval: 0.5 };
@@ -108,15 +109,8 @@ test(`no task is lost after ${KILLS} SIGKILLs at random times under load, becaus
   await until('the dead are buried', async () => (await members()) === 2);
   expect(await Promise.all([survivor.stop(), helper.stop()])).toEqual([0, 0]);
   await client.close();
-  const own = (await redis.command('KEYS', 'celeriac:*')) as string[];
-  // Stored answers are kept for a day, because a worker declared dead may only be disconnected. A requester that died
-  // is kept for half a minute, and the workers' task lists for minutes. Send marks expire within a day.
-  expect(
-    own.filter(
-      (key) =>
-        !/^celeriac:(answers:|asker:|expiry$|failed|python-queues$|python-tasks:|sent:|tasks|workers:)/.test(key),
-    ),
-  ).toEqual([]);
+  const leaked = await leakedKeys(redis, ['failures', 'killed workers', 'killed requesters', 'Python workers']);
+  expect(leaked.filter((key) => key.startsWith('celeriac:'))).toEqual([]);
 }, 900_000);
 
 test('a Python worker recovers all tasks of the last celeriac worker after the visibility timeout', async () => {
