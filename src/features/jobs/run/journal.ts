@@ -2,7 +2,15 @@
 import type { KeyValue } from '../../../backend/key-value.ts';
 import { dumps, loads } from '../../../protocol/serializers/json.ts';
 import { writeCheckpoint } from '../store/checkpoint.ts';
-import { LOOP_PREFIX, parseStep, RESULT_PREFIX, STEP_COUNT, STEP_PREFIX, type JobStep } from '../store/journal.ts';
+import {
+  LOOP_PREFIX,
+  OWNER_PREFIX,
+  parseStep,
+  RESULT_PREFIX,
+  STEP_COUNT,
+  STEP_PREFIX,
+  type JobStep,
+} from '../store/journal.ts';
 import type { JobKeys } from '../store/keys.ts';
 import type { LoopStore } from './item-loop.ts';
 
@@ -18,6 +26,7 @@ export class Journal {
   readonly #ports: JournalPorts;
   readonly #steps = new Map<string, { readonly field: string; readonly attempts: number }>();
   readonly #results = new Map<string, string>();
+  readonly #owners = new Map<string, string>();
   /** The fields of each list and cursor, by its path. */
   readonly #loops = new Map<string, Map<string, string>>();
   #stepCount = 0;
@@ -43,11 +52,24 @@ export class Journal {
   /** Forgets what was read, after the stored journal was deleted. */
   reset(): void {
     this.#results.clear();
+    this.#owners.clear();
     this.#loops.clear();
   }
 
   attemptsOf(name: string): number {
     return this.#steps.get(name)?.attempts ?? 0;
+  }
+
+  /** Reserves a step's name for the scope at `path`, unless it is already reserved. */
+  async reserveName(name: string, path: string): Promise<void> {
+    await this.load();
+    if (this.#owners.has(name)) return;
+    this.#owners.set(name, path);
+    await this.#write({ [OWNER_PREFIX + name]: path }, []);
+  }
+
+  allowsName(name: string, path: string): boolean {
+    return (this.#owners.get(name) ?? path) === path;
   }
 
   /** Records a step. Its result atomically replaces the progress of its lists and cursors, which `loops` names. */
@@ -94,6 +116,7 @@ export class Journal {
     for (const [field, text] of Object.entries(await (await values()).getFields(keys.results(taskId)))) {
       if (field === STEP_COUNT) this.#stepCount = Number(text);
       else if (field.startsWith(RESULT_PREFIX)) this.#results.set(field.slice(RESULT_PREFIX.length), text);
+      else if (field.startsWith(OWNER_PREFIX)) this.#owners.set(field.slice(OWNER_PREFIX.length), text);
       else if (field.startsWith(LOOP_PREFIX)) {
         const [path = ''] = field.slice(LOOP_PREFIX.length).split('\n', 1);
         this.#fieldsOf(path).set(field, text);

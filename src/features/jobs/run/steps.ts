@@ -32,6 +32,8 @@ interface Scope {
   readonly isInItem: boolean;
   /** The paths of the lists and cursors that have started in this scope. */
   readonly loops: Record<'list' | 'cursor', string[]>;
+  /** The pause or abort that kept work in this scope from running. The scope is unfinished even if its code catches it. */
+  interruption?: unknown;
 }
 
 const scopes = new AsyncLocalStorage<Scope>();
@@ -39,7 +41,8 @@ const scopes = new AsyncLocalStorage<Scope>();
 export class Steps {
   readonly #ports: StepPorts;
   readonly #root = this.#newScope('', false);
-  readonly #names = new Set<string>();
+  /** The path of the scope in which this run has used each name. */
+  readonly #names = new Map<string, string>();
   readonly #running = new Map<Promise<unknown>, 'step' | 'loop'>();
   #hasThrown = false;
 
@@ -55,10 +58,10 @@ export class Steps {
   async step<Result>(name: string, work: () => Result | PromiseLike<Result>): Promise<Result> {
     if (typeof name !== 'string' || name === '') throw new TypeError('a step needs a name: task.step(name, () => ...)');
     if (typeof work !== 'function') throw new TypeError(`step "${name}" needs a function: task.step(name, () => ...)`);
-    if (this.#names.has(name))
-      throw new IllegalStateError(`step "${name}" is used twice in one run. In a loop, add the item's id to the name`);
+    const firstPath = this.#names.get(name);
+    if (firstPath !== undefined) return this.#track('step', this.#refuseDuplicate(name, firstPath));
     if (this.#hasEnded(this.#scope)) throw new IllegalStateError(`step "${name}" cannot start: its run has ended`);
-    this.#names.add(name);
+    this.#names.set(name, this.#scope.path);
     return decodeResult(await this.#track('step', this.#resultOf(name, work))) as Result;
   }
 
@@ -76,7 +79,7 @@ export class Steps {
       dropLoops: (paths) => journal.dropLoops(paths),
       inItem: async (key, work) => {
         const inner = this.#newScope(`${path}/${JSON.stringify(key)}`, true);
-        await scopes.run(inner, work);
+        await runInScope(inner, work);
         return loopsOf(inner);
       },
     };
@@ -94,12 +97,23 @@ export class Steps {
       if (kind === 'step' || isPause(thrown)) await running.catch(() => undefined);
   }
 
+  /** The next run may skip the step or item that used the name first. The second use must not get its result then. */
+  async #refuseDuplicate(name: string, firstPath: string): Promise<never> {
+    if (firstPath !== this.#scope.path) await this.#ports.journal.reserveName(name, firstPath);
+    throw duplicateError(name);
+  }
+
   async #resultOf(name: string, work: () => unknown): Promise<string> {
     const { journal, pausePoint } = this.#ports;
+    const parent = this.#scope;
     await journal.load();
+    if (!journal.allowsName(name, parent.path)) throw duplicateError(name);
     const stored = journal.results.get(name);
     if (stored !== undefined) return stored;
-    await pausePoint();
+    await pausePoint().catch((error: unknown) => {
+      parent.interruption ??= error;
+      throw error;
+    });
     const step: JobStep = {
       name,
       state: 'running',
@@ -108,16 +122,17 @@ export class Steps {
       error: null,
     };
     await journal.saveStep(step);
-    const scope = this.#newScope(JSON.stringify(name), this.#scope.isInItem);
+    const scope = this.#newScope(JSON.stringify(name), parent.isInItem);
     const startedAt = performance.now();
     const ended = (state: JobStep['state'], error: string | null = null): JobStep => {
       return { ...step, state, error, duration: Math.round(performance.now() - startedAt) / 1000 };
     };
     try {
-      const result = encodeResult(name, await scopes.run(scope, work));
+      const result = encodeResult(name, await runInScope(scope, work));
       await journal.saveStep(ended('completed'), result, loopsOf(scope));
       return result;
     } catch (error) {
+      parent.interruption ??= scope.interruption;
       const text = cutText(describeReason(isRetry(error) ? (error.exc ?? error) : error), MAX_ERROR_CHARACTERS);
       // The step's own error matters more than a failure to record it.
       await journal.saveStep(isPause(error) ? ended('paused') : ended('failed', text)).catch(() => undefined);
@@ -125,9 +140,16 @@ export class Steps {
     }
   }
 
-  #track<Result>(kind: 'step' | 'loop', running: Promise<Result>): Promise<Result> {
+  async #track<Result>(kind: 'step' | 'loop', running: Promise<Result>): Promise<Result> {
     this.#running.set(running, kind);
-    return running.finally(() => this.#running.delete(running));
+    try {
+      return await running;
+    } catch (error) {
+      if (isPause(error)) this.#scope.interruption ??= error;
+      throw error;
+    } finally {
+      this.#running.delete(running);
+    }
   }
 
   #hasEnded(scope: Scope): boolean {
@@ -146,6 +168,16 @@ export class Steps {
   }
 }
 
+async function runInScope(scope: Scope, work: () => unknown): Promise<unknown> {
+  const result = await scopes.run(scope, work);
+  if (scope.interruption !== undefined) throw scope.interruption as unknown;
+  return result;
+}
+
+function duplicateError(name: string): IllegalStateError {
+  return new IllegalStateError(`step "${name}" is used twice in one run. In a loop, add the item's id to the name`);
+}
+
 function loopsOf({ loops }: Scope): string[] {
   return [...loops.list, ...loops.cursor];
 }
@@ -155,6 +187,8 @@ export function encodeResult(name: string, value: unknown): string {
   let text: string;
   try {
     text = value === undefined ? '' : dumps(value);
+    // A stored result that cannot be read would fail every later run.
+    decodeResult(text);
   } catch (cause) {
     throw new EncodeError(`the result of step "${name}" cannot be stored: ${errorMessage(cause)}`, { cause });
   }

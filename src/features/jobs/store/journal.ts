@@ -6,6 +6,7 @@
  *   celeriac:steps               the number of steps. Present in every journal
  *   celeriac:step:<n>            a JobStep as JSON. Numbered, so that the manager can read them without the results
  *   celeriac:result:<name>       the result of a finished step. Empty for `undefined`
+ *   celeriac:owner:<name>        for a name that was used twice, the path of the step or item that used it first
  *   celeriac:loop:<path>         the progress of a list or cursor
  *   celeriac:loop:<path>\n<id>   the collected result of an item
  */
@@ -19,6 +20,7 @@ import type { JobStore } from './store.ts';
 export const STEP_COUNT = 'celeriac:steps';
 export const STEP_PREFIX = 'celeriac:step:';
 export const RESULT_PREFIX = 'celeriac:result:';
+export const OWNER_PREFIX = 'celeriac:owner:';
 export const LOOP_PREFIX = 'celeriac:loop:';
 
 const MAX_SHOWN_STEPS = 1000;

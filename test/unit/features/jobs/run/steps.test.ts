@@ -1,7 +1,7 @@
 /** Steps, lists and cursors over several runs of one task. */
 import { describe, expect, test } from '@jest/globals';
 import { setImmediate } from 'node:timers/promises';
-import { Celeriac, inBatches, type TaskContext } from '../../../../../src/index.ts';
+import { Celeriac, inBatches, Pause, type TaskContext } from '../../../../../src/index.ts';
 import { STANDARD_KEYS as keys } from '../../../../../src/features/jobs/store/keys.ts';
 import { createContext } from '../../../../../src/tasks/context/context.ts';
 import { lastThrown } from '../../../../../src/tasks/hooks.ts';
@@ -64,6 +64,60 @@ describe('task.step() in a job', () => {
     ['use processWithCursor', (task) => task.processWithCheckpoints(upTo(1).read(0) as never, fail)],
   ])('incorrect use fails with the error: %s', async (message, handler) => {
     await expect(newJob()(handler)).rejects.toThrow(message);
+  });
+
+  test('a result that cannot be read back fails its step, and is not stored', async () => {
+    const run = newJob();
+    const first = run((task) => task.step('a', () => ({ __type__: 'unknown', __value__: 1 })));
+    await expect(first).rejects.toThrow('step "a" cannot be stored');
+    expect(await run((task) => task.step('a', () => 1))).toBe(1);
+  });
+
+  describe.each<[string, (task: TaskContext, each: (n: number) => Promise<unknown>) => Promise<unknown>]>([
+    ['other steps', (task, each) => task.step('1', () => each(1)).then(() => task.step('2', () => each(2)))],
+    ['the items of a list', (task, each) => task.processWithCheckpoints([1, 2], each)],
+    ['the items of a cursor', (task, each) => task.processWithCursor(upTo(2), each)],
+  ])('inside %s', (_, forBoth) => {
+    test('a name that is used twice fails every run until it is corrected', async () => {
+      const run = newJob();
+      const seen: number[] = [];
+      const named = (name: (n: number) => string) =>
+        run((task) => forBoth(task, (n) => task.step(name(n), () => seen.push(n))));
+      await expect(named(() => 'send')).rejects.toThrow('used twice');
+      await expect(named(() => 'send')).rejects.toThrow('used twice');
+      await named((n) => `send ${n}`);
+      expect(seen).toEqual([1, 2]);
+    });
+
+    test.each(['step', 'list'])('a %s whose pause is caught runs after the resume', async (kind) => {
+      const run = newJob();
+      const seen: number[] = [];
+      const pausingAt = (at: number) => async (task: TaskContext) => {
+        const values = await task.values();
+        await values.delete(keys.pause('id'));
+        await forBoth(task, async (n) => {
+          if (n === at) await values.set(keys.pause('id'), '1', 60);
+          const send = () => seen.push(n);
+          await Promise.allSettled([
+            kind === 'step' ? task.step(`send ${n}`, send) : task.processWithCheckpoints([n], send),
+          ]);
+        });
+      };
+      await expect(run(pausingAt(2))).rejects.toBeInstanceOf(Pause);
+      await run(pausingAt(0));
+      expect(seen).toEqual([1, 2]);
+    });
+  });
+
+  test('an item that catches the abort at the start of its step stays unfinished', async () => {
+    const controller = new AbortController();
+    const job = new Celeriac('shop').task('t', { bind: true }, (task) =>
+      task.processWithCheckpoints([1, 2], async () => {
+        controller.abort(new Error('stopped'));
+        await Promise.allSettled([task.step('send', fail)]);
+      }),
+    );
+    expect((await runTask(job, { controller })).checkpoint).toMatchObject({ processed_ids: [] });
   });
 
   test('a failed run waits for its started steps, and starts no others', async () => {
