@@ -11,6 +11,7 @@ import { calls, named, popsFrom, Proxy } from '../../support/proxy.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { until } from '../../support/until.ts';
 import { testWorker } from '../../support/worker.ts';
+import { CLOSE_DEBOUNCED } from '../../../src/features/admission/debounce/debounced.ts';
 
 const server = useRedis();
 let url: string;
@@ -136,4 +137,19 @@ test('tasks still run if the key celeriac:revoke-log has the wrong Redis type', 
   await start();
   await (await send('other')).get({ timeout: 60 });
   expect(ran).toEqual(['other']);
+});
+
+test('a revoke by stamp stops a debounced call that replaces one in the worker', async () => {
+  const debounce = { key: 'k', wait: 0.001, maxWait: 0.001 };
+  const call = (order: string): Promise<AsyncResult> =>
+    client.sendTask('note', { args: [order], debounce, stampedHeaders: ['order'], stamps: { order } });
+  await start();
+  const closing = proxy.hold('command', calls(CLOSE_DEBOUNCED));
+  await call('first');
+  const close = await closing;
+  await client.control.revokeByStampedHeaders({ order: 'doomed' });
+  const result = await call('doomed');
+  close.pass();
+  await expectRevoked(result);
+  expect(ran).toEqual([]);
 });

@@ -99,7 +99,10 @@ export class DebounceGate {
     if (await delivery.whenHeld()) {
       await channel.runWithRetry('Closing a debounced call', async () => {
         const name = String(debounceNameOf(envelope));
-        closed = await CLOSE_DEBOUNCED.run(channel.redis, broker.keys, name, delivery.field, version, onNewer);
+        // The reply may have the message of a later call, whose stamps may be revoked.
+        closed = await channel.revokes.taking(() =>
+          CLOSE_DEBOUNCED.run(channel.redis, broker.keys, name, delivery.field, version, onNewer),
+        );
       });
     }
     // A shutdown can requeue the message during each await.
