@@ -21,6 +21,7 @@ import { argumentMaskOf } from '../base/secret-arguments.ts';
 import { keyMaskOf } from '../base/secret-keys.ts';
 import { WAITING_STATES } from '../base/task-places.ts';
 import { describeWaiting, isEarly, type WaitingState, type WaitingTask } from './waiting-task.ts';
+import { hasExpired } from '../base/expiry.ts';
 
 export interface WaitingQuery {
   /** @defaultValue all queues */
@@ -136,7 +137,7 @@ export async function listWaiting(ports: OperationsPorts, query: WaitingQuery = 
   const store = revokedStore(config, redis, settings.keys);
   const tasks = page.map(async ({ task, message }) => {
     const isRevoked = task.isRevoked || (await store?.hasMessage(message)) === true;
-    return { ...task, isRevoked, canStart: task.canStart && !isRevoked };
+    return { ...task, isRevoked, isExpired: await hasExpired(ports, message), canStart: task.canStart && !isRevoked };
   });
   return {
     tasks: await Promise.all(tasks),

@@ -7,7 +7,6 @@ import { MAX_TEXT_LENGTH } from '../../features/history/changes.ts';
 import { maskedText } from '../../features/history/masking.ts';
 import { parseIso8601 } from '../../protocol/values/iso8601.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
-import { timeIn } from '../base/message-times.ts';
 import type { ArgumentMask } from '../base/secret-arguments.ts';
 import type { WAITING_STATES } from '../base/task-places.ts';
 
@@ -42,7 +41,7 @@ export interface WaitingTask {
   readonly isWorkerLost: boolean;
   /** A revoked task is listed until a worker discards it. */
   readonly isRevoked: boolean;
-  /** True if the task's `expires` has passed. It is listed until a worker discards it. */
+  /** True if the task's `expires` has passed, unless it is a job that has started. It is listed until a worker discards it. */
   readonly isExpired: boolean;
   /** True if the task waits for its ETA in Redis, so that `startWaiting` can start it now. */
   readonly canStart: boolean;
@@ -58,6 +57,7 @@ function etaMsOf({ envelope }: Browsed['message']): number | null {
 /** True if the message's ETA has not come yet. */
 export const isEarly = (message: Browsed['message']): boolean => (etaMsOf(message) ?? 0) > Date.now();
 
+/** Describes what the message itself shows. `listWaiting` adds its worker, stored revokes and expiry. */
 export function describeWaiting(message: Browsed['message'], config: Config, mask: ArgumentMask): WaitingTask {
   const { headers, properties } = message.envelope;
   const reprs = config.celeriacHideArguments ? [] : [headers['argsrepr'], headers['kwargsrepr']].map(textOrNull);
@@ -90,7 +90,7 @@ export function describeWaiting(message: Browsed['message'], config: Config, mas
     worker: null,
     isWorkerLost: false,
     isRevoked: headers['expires'] === LONG_EXPIRED,
-    isExpired: headers['expires'] !== LONG_EXPIRED && (timeIn(message, 'expires')?.getTime() ?? Infinity) < Date.now(),
+    isExpired: false,
     canStart,
   };
 }

@@ -25,6 +25,7 @@ import type { StoredState } from '../state/stored-state.ts';
 import { deriveState, type Verdict } from '../state/derive.ts';
 import type { Facts, WaitsFor, Whereabouts, WhyOptions } from '../state/task-location.ts';
 import { slotOrToken, waitReason, type Waiting } from './wait-reason.ts';
+import { hasExpired } from '../base/expiry.ts';
 
 type Located = Pick<Facts, 'place'> & Partial<Facts>;
 
@@ -99,7 +100,7 @@ class TaskLocator {
     const [{ message, stored, gaveUp }, verdict] = [evidence, deriveState(evidence)];
     const located = isWaiting(message)
       ? await this.#waiting(message, stored)
-      : (fromReport(evidence, verdict) ??
+      : ((await fromReport(evidence, verdict, this.#ports)) ??
         ended(evidence, verdict, this.#ports) ??
         (isTaken(message)
           ? await this.#taken(message, evidence, isLast)
@@ -117,7 +118,7 @@ class TaskLocator {
     // This is a job (a pausable task) that was paused and then resumed under a new id. The message just found is a
     // leftover that workers will drop, so report the old id as ended.
     if (stored.resumedAs !== null) return { place: 'ended' };
-    const willBeDiscarded = discardReason(message, stored.state === REVOKED || isInRevoked);
+    const willBeDiscarded = await discardReason(this.#ports, message, stored.state === REVOKED || isInRevoked);
     return { ...(await this.#waitReason(message, consumers)), consumers, willBeDiscarded };
   }
 
@@ -184,7 +185,11 @@ class TaskLocator {
 }
 
 /** Locates a task from a worker's reply. Returns null if no worker lists it, or if the stored state is more recent. */
-function fromReport({ report, message, stored }: Evidence, verdict: Verdict | null): Located | null {
+async function fromReport(
+  { report, message, stored }: Evidence,
+  verdict: Verdict | null,
+  ports: OperationsPorts,
+): Promise<Located | null> {
   if (report === undefined || verdict?.state === 'PAUSED') return null;
   const { place, node } = report;
   if (place === 'running' && verdict?.state !== 'STARTED') return null;
@@ -192,7 +197,7 @@ function fromReport({ report, message, stored }: Evidence, verdict: Verdict | nu
   let waitsFor: WaitsFor | null = null;
   if (place === 'reserved') waitsFor = slotOrToken(report.taskName, [report.obstacle]);
   else if (place === 'scheduled' && until !== null) waitsFor = { kind: 'time', until };
-  const willBeDiscarded = place === 'running' ? null : discardReason(message, stored.state === REVOKED);
+  const willBeDiscarded = place === 'running' ? null : await discardReason(ports, message, stored.state === REVOKED);
   return { place, waitsFor, willBeDiscarded, worker: { name: node, isAlive: true } };
 }
 
@@ -233,8 +238,11 @@ function factsIn(evidence: Evidence, verdict: Verdict | null): Omit<Facts, 'plac
 }
 
 /** Returns why a task that has not started will be discarded, or null if it can still run. */
-function discardReason(message: Found | undefined, isRevoked: boolean): Facts['willBeDiscarded'] {
+async function discardReason(
+  ports: OperationsPorts,
+  message: Found | undefined,
+  isRevoked: boolean,
+): Promise<Facts['willBeDiscarded']> {
   if (isRevoked || message?.envelope.headers['expires'] === LONG_EXPIRED) return 'revoked';
-  const expires = message === undefined ? null : timeIn(message, 'expires');
-  return expires !== null && expires.getTime() < Date.now() ? 'expired' : null;
+  return message !== undefined && (await hasExpired(ports, message)) ? 'expired' : null;
 }

@@ -68,6 +68,8 @@ export interface EnteringCall extends UniqueCall {
 export interface BeginningCall extends UniqueCall {
   /** True if the message is about to be acknowledged, before the task runs. */
   readonly isAcknowledged: boolean;
+  /** True if the expiry in the message has ceased to apply. */
+  readonly isExpiryLifted?: boolean;
   readonly storesOutcome: boolean;
 }
 
@@ -203,7 +205,12 @@ export const PARKED_UNIQUE = defineBatch<UniqueMessage, { readonly isWoken: bool
 
 export const BEGIN_UNIQUE = defineBatch<BeginningCall, Released & { readonly mayStart: boolean }>(
   'features/admission/unique/lua/unique-begin.lua',
-  (call) => ({ ...callFields(call), is_acknowledged: call.isAcknowledged, stored: call.storesOutcome }),
+  (call) => ({
+    ...callFields(call),
+    is_acknowledged: call.isAcknowledged,
+    is_expiry_lifted: call.isExpiryLifted,
+    stored: call.storesOutcome,
+  }),
 );
 
 export const RELEASE_UNIQUE = defineBatch<ReleasingCall, Released>(

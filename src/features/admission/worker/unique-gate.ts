@@ -101,8 +101,8 @@ export class UniqueGate {
     const call = this.#holders.get(request);
     // Other workers treat a unique key as taken while its task's message is in `unacked`. A late-ack message stays
     // there during the run, so nothing has to be written to Redis, unless the key is to be released at the start
-    // (`until: 'started'`).
-    if (call === undefined || (request.acksLate && !call.isUntilStarted)) return true;
+    // (`until: 'started'`), or must outlast the message's expiry.
+    if (call === undefined || (request.acksLate && !call.isUntilStarted && !isExpiryLifted(request))) return true;
     return this.#begin(request, call, !request.acksLate).then(async (mayStart) => {
       if (!mayStart) await request.delivery.requeue();
       return mayStart;
@@ -218,7 +218,12 @@ export class UniqueGate {
   }
 
   async #begin(request: Request, call: UniqueCall, isAcknowledged: boolean): Promise<boolean> {
-    const beginning = { ...call, isAcknowledged, storesOutcome: this.#stores(request) };
+    const beginning = {
+      ...call,
+      isAcknowledged,
+      isExpiryLifted: isExpiryLifted(request),
+      storesOutcome: this.#stores(request),
+    };
     const { mayStart, isAwaited } = await this.#calls.retry('begin a unique task', () =>
       this.#uniques.begin(beginning),
     );
@@ -299,6 +304,11 @@ export class UniqueGate {
   #log({ name, id, logFields }: Request, why: string): void {
     this.#parts.logger.info(`Task ${name}[${id}] does not run: ${why}`, logFields);
   }
+}
+
+/** Returns true if the message has an expiry that has ceased to apply, as it does when a job starts. */
+function isExpiryLifted({ headers, expiresAtMs }: Request): boolean {
+  return headers.expires !== null && expiresAtMs === null;
 }
 
 function failsWithoutKey({ type }: Request): boolean {

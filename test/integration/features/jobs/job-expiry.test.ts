@@ -55,6 +55,11 @@ async function outcome(id = 'id'): Promise<string> {
   return client.asyncResult(id).state();
 }
 
+async function expectPrediction(reason: string | null, id = 'id'): Promise<void> {
+  expect((await client.why(id, { timeout: 0.1 })).willBeDiscarded).toBe(reason);
+  expect((await client.control.listWaiting()).tasks).toMatchObject([{ id, isExpired: reason === 'expired' }]);
+}
+
 test.each([
   [{ job: true }, PAST, 'SUCCESS'],
   [{ job: true, unique: {} }, PAST, 'SUCCESS'],
@@ -62,6 +67,7 @@ test.each([
   [{ acksLate: true }, PAST, 'REVOKED'],
 ])('an interrupted task with %j and the expiry %s ends as %s', async (options, expires, state) => {
   await redis.command('LPUSH', 'celery', setHeader(await interrupted(options), 'expires', expires));
+  await expectPrediction(state === 'SUCCESS' ? null : expires === PAST ? 'expired' : 'revoked');
   await start(options);
   expect(await outcome()).toBe(state);
 });
@@ -81,6 +87,7 @@ test('a job that has already started does not expire when it is resumed under a 
   await interrupted({ job: true });
   await redis.command('HSET', jobKeys(client.config).record('id'), 'resumed_as', 'next');
   await client.sendTask('work', { taskId: 'next', expires: PAST, headers: { [RESUMES_HEADER]: ['id'] } });
+  await expectPrediction(null, 'next');
   await start({ job: true });
   expect(await outcome('next')).toBe('SUCCESS');
 });
@@ -96,4 +103,20 @@ test('a job that has never started expires when its expiry time passes', async (
   await client.sendTask('work', { taskId: 'id', expires: PAST });
   await start({ job: true });
   expect(await outcome()).toBe('REVOKED');
+});
+
+test('the retry of a plain task is reported as expired', async () => {
+  await client.sendTask('work', { taskId: 'id', retries: 1, expires: PAST });
+  await expectPrediction('expired');
+});
+
+test.each([
+  [{ job: true }, false],
+  [{ acksLate: true }, true],
+])('the unique key of an interrupted task with %j has an expiry: %s', async (options, hasExpiry) => {
+  await interrupted({ ...options, unique: {} });
+  const read = "return cjson.encode(cmsgpack.unpack(redis.call('HVALS', KEYS[1])[1]))";
+  const holder = JSON.parse(String(await redis.command('EVAL', read, 1, 'celeriac:uniques'))) as object;
+  expect(holder).toHaveProperty('id', 'id');
+  expect('expires' in holder).toBe(hasExpiry);
 });

@@ -24,6 +24,7 @@ local function begin(call)
   local name, holder = held_by(call)
   if not holder then return { mayStart = call.until_started ~= nil, isAwaited = false } end
   holder.early = call.is_acknowledged and true
+  if call.is_expiry_lifted then holder.expires = nil end
   if name ~= call.key or not call.until_started then
     save_holder(name, holder)
     return { mayStart = true, isAwaited = false }

@@ -1,0 +1,23 @@
+/** Predicts whether a worker will discard a message because of its `expires`. */
+import type { Found } from '../../broker/places/place.ts';
+import { LONG_EXPIRED } from '../../broker/places/reschedule.ts';
+import { continuedJobs, ownerOf } from '../../features/jobs/store/continuation.ts';
+import { canExpire } from '../../features/jobs/store/expiry.ts';
+import { jobKeysAt } from '../../features/jobs/store/keys.ts';
+import { JobStore } from '../../features/jobs/store/store.ts';
+import { timeIn } from './message-times.ts';
+import type { OperationsPorts } from './ports.ts';
+
+/** Returns false for an expiry that stands for a revoke, and for a job that has started. */
+export async function hasExpired(ports: OperationsPorts, message: Found): Promise<boolean> {
+  const { headers } = message.envelope;
+  const expiresAtMs = timeIn(message, 'expires')?.getTime() ?? Infinity;
+  if (headers['expires'] === LONG_EXPIRED || expiresAtMs >= Date.now()) return false;
+  const backend = await ports.backend();
+  if (!backend.isEnabled || backend.redis === null || message.taskId === null) return true;
+  const store = new JobStore(backend.redis, await jobKeysAt(backend.redis, ports.config));
+  const stored = await store.readOne(message.taskId);
+  const continues = await continuedJobs(store, stored.id, headers, ownerOf(stored, headers));
+  const isJob = stored.record !== null || stored.meta !== null || continues.length > 0;
+  return !isJob || canExpire(store, stored, Number(headers['retries'] ?? 0), continues);
+}
