@@ -50,7 +50,9 @@ export abstract class TaskHandler<App = unknown> {
 
   /** `throw this.retry({ countdown: 5 })`; see {@link TaskContext.retry}. */
   retry(options?: RetryOptions): Retry {
-    return this.task.retry(options);
+    // oxlint-disable-next-line prefer-rest-params -- a rest parameter would make the compiler accept surplus arguments
+    const given: unknown[] = [options, arguments[1]];
+    return this.task.retry(...(given as [RetryOptions?]));
   }
 
   /** Stores a custom state, which clients see until the next state is stored. */

@@ -12,7 +12,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { type KeyValue } from '../../backend/key-value.ts';
 import { IllegalStateError } from '../../errors.ts';
 import { type ResultTuple } from '../../protocol/result-meta.ts';
-import { requestRetry, type RetryOptions } from './request-retry.ts';
+import { readRetryOptions, requestRetry, type RetryOptions } from './request-retry.ts';
 import { type Ignore, type Retry } from '../outcome/predicates.ts';
 import { type TaskRequest } from '../outcome/request.ts';
 import { RunResources, type Resource } from './resources.ts';
@@ -271,8 +271,10 @@ export class TaskContext<App = unknown> {
    * handler was called directly, it throws `exc`, or else Retry.
    */
   retry(options: RetryOptions = {}): Retry {
-    this.#maxRetriesOfCall = options.maxRetries ?? this.#maxRetriesOfCall;
-    return requestRetry(this.name, this.#task.options, this.request, options);
+    // oxlint-disable-next-line prefer-rest-params -- a rest parameter would make the compiler accept surplus arguments
+    const read = readRetryOptions([options, arguments[1]], (message) => this.logger.warn(message));
+    this.#maxRetriesOfCall = read.maxRetries ?? this.#maxRetriesOfCall;
+    return requestRetry(this.name, this.#task.options, this.request, read);
   }
 
   /**

@@ -2,10 +2,13 @@
  * Implements `task.retry()`. retry.ts builds the resulting message. Counterpart: Task.retry of celery/app/task.py,
  * 5.6.3.
  */
+import { types } from 'node:util';
 import { MaxRetriesExceededError } from '../../errors.ts';
 import { pyRepr, Tuple } from '../../protocol/values/python-repr.ts';
 import { Retry, type RetryMessageOptions } from '../outcome/predicates.ts';
 import { type TaskRequest } from '../outcome/request.ts';
+import { nearestOption } from '../../util/values/nearest.ts';
+import { isObjectNotArray } from '../../util/values/objects.ts';
 
 /** Options of `task.retry()`: when the next attempt runs, and with which arguments. */
 export interface RetryOptions extends RetryMessageOptions {
@@ -26,6 +29,50 @@ export interface RetryOptions extends RetryMessageOptions {
   readonly kwargs?: Readonly<Record<string, unknown>>;
   /** If false, `retry()` returns the Retry error instead of throwing it. @defaultValue true */
   readonly throw?: boolean;
+}
+
+const NAMES = Object.keys({
+  exc: true,
+  countdown: true,
+  eta: true,
+  maxRetries: true,
+  args: true,
+  kwargs: true,
+  throw: true,
+  queue: true,
+  routingKey: true,
+  priority: true,
+  expires: true,
+  timeLimit: true,
+  softTimeLimit: true,
+  serializer: true,
+  compression: true,
+  headers: true,
+  ignoreResult: true,
+} satisfies Record<keyof RetryOptions, true>);
+
+/**
+ * Reads the arguments of `task.retry()`. An error in place of the options is their `exc`. An unusable value causes only
+ * a warning, because throwing would fail a task that has asked for a retry.
+ */
+export function readRetryOptions(
+  [given, ...surplus]: readonly unknown[],
+  warn: (message: string) => void,
+): RetryOptions {
+  if (surplus.some(Boolean) || (Boolean(given) && !isObjectNotArray(given)))
+    warn('retry() ignores an argument: it takes one object, such as { exc: error, countdown: 10 }');
+  if (given instanceof Error || types.isNativeError(given)) {
+    // An error may say when to retry. Its other properties, such as an HTTP error's `headers`, are not options.
+    const { countdown = null, eta = null, maxRetries = null } = given as RetryOptions;
+    return { exc: given, countdown, eta, maxRetries };
+  }
+  if (!isObjectNotArray(given)) return {};
+  for (const [name, value] of Object.entries(given)) {
+    if (NAMES.includes(name) || value === undefined || value === null) continue;
+    const nearest = nearestOption(name, NAMES);
+    warn(`retry() ignores the unknown option "${name}"${nearest === null ? '' : ` (did you mean "${nearest}"?)`}`);
+  }
+  return given;
 }
 
 /** Creates and throws (or returns) the Retry error for `TaskContext.retry`, which documents the behavior. */

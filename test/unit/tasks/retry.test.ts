@@ -1,4 +1,4 @@
-import { describe, expect, test } from '@jest/globals';
+import { describe, expect, jest, test } from '@jest/globals';
 import { z } from 'zod';
 import { CircuitOpenError } from '../../../src/errors.ts';
 import { PythonError } from '../../../src/protocol/exceptions.ts';
@@ -45,6 +45,27 @@ describe('a retry with unserializable arguments fails the task', () => {
       traceback: expect.stringMatching(/Caused by: Retry.*retry\.test/s) as unknown,
     });
   });
+});
+
+test('retry(error) uses the error as the cause, and its headers are not an option', async () => {
+  const error = Object.assign(new Flaky('x'), { countdown: 5, headers: { a: 1 } });
+  const handler = (task: TaskContext): unknown => task.retry(error);
+  const outcome = await run(handler, { bind: true });
+  expect(outcome).toMatchObject({ kind: 'retry', message: "Retry in 5s: Flaky('x')" });
+  expect(outcome).toHaveProperty('plan.options', {});
+  expect(await run(handler, { bind: true }, 3)).toMatchObject({ kind: 'failure', exception: { excType: 'Flaky' } });
+});
+
+test.each<[unknown[], string[]]>([
+  [[{ max_retries: 9 }], ['"max_retries" (did you mean "maxRetries"?)']],
+  [[60], ['takes one object']],
+  [[new Flaky('x'), { countdown: 1 }], ['takes one object']],
+  [[{ queue: 'q', other: undefined }], []],
+])('retry() with %j retries, and warns of what it ignores', async (args, warnings) => {
+  const { definition, context } = bench((task: TaskContext) => task.retry(...(args as [])), { bind: true });
+  const warn = jest.spyOn(context.logger, 'warn');
+  expect(await runTask(definition, context, [], {})).toMatchObject({ kind: 'retry' });
+  expect(warn.mock.calls).toEqual(warnings.map((text) => [expect.stringContaining(text)]));
 });
 
 describe('autoretryFor', () => {
