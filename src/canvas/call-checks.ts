@@ -4,6 +4,7 @@
  *
  * Methods pass their `arguments`, because a rest parameter would make the compiler accept such calls.
  */
+import { types } from 'node:util';
 import { isPlainObject } from '../util/values/objects.ts';
 
 const ONE_OBJECT = 'arguments and options are one object, such as { args: [2, 2], countdown: 10 }';
@@ -13,16 +14,23 @@ export const FREEZE_OPTIONS = ['taskId', 'groupId', 'groupIndex', 'chord', 'root
 
 /** @throws TypeError with `advice` if a value follows the first `count` arguments. */
 export function rejectSurplus(given: ArrayLike<unknown>, count: number, advice: string): void {
-  if (given.length <= count) return;
-  const all = Array.from(given);
-  // `map` and `forEach` add the index and the array.
-  const [item, index, list] = all.slice(-3);
-  if (Array.isArray(list) && typeof index === 'number' && index in list && list[index] === item) return;
-  if (!all.slice(count).every(isEmpty)) throw new TypeError(advice);
+  if (given.length <= count || isIteration(given, count)) return;
+  if (!Array.from(given).slice(count).every(isEmpty)) throw new TypeError(advice);
+}
+
+/** Returns true if all that follows the first `count` arguments was added by a function such as `map` or `forEach`. */
+export function isIteration(given: ArrayLike<unknown>, count: number): boolean {
+  if (count === 0 || given.length <= count || given.length > count + 2) return false;
+  const [item, key, all] = Array.from(given).slice(count - 1);
+  if (Array.isArray(all)) return typeof key === 'number' && key in all && all[key] === item;
+  if (types.isSet(all) || types.isMap(all)) return all.has(key);
+  // `Array.from` and iterators add only the index.
+  return all === undefined && typeof item === 'object' && Number.isInteger(key);
 }
 
 /** @throws TypeError unless the argument at position `at` is the last one, and an object of options. */
 export function checkOptions(given: ArrayLike<unknown>, at = 0, advice = ONE_OBJECT): void {
+  if (isIteration(given, at)) return;
   if (!hasNamedValues(given[at])) throw new TypeError(advice);
   rejectSurplus(given, at + 1, advice);
 }
@@ -30,7 +38,7 @@ export function checkOptions(given: ArrayLike<unknown>, at = 0, advice = ONE_OBJ
 /** @throws TypeError unless the last argument, at position `at`, has no other options than `names`. */
 export function checkNames(method: string, given: ArrayLike<unknown>, names: readonly string[], at = 0): void {
   const options = given[at];
-  if (options === undefined && given.length <= at + 1) return;
+  if ((options === undefined && given.length <= at + 1) || isIteration(given, at)) return;
   const advice = `the options of ${method}() are one object with ${names.join(', ')}`;
   checkOptions(given, at, advice);
   for (const [name, value] of Object.entries(options ?? {}))
@@ -39,7 +47,8 @@ export function checkNames(method: string, given: ArrayLike<unknown>, names: rea
 
 /** @throws TypeError if merging these into a signature would lose them. */
 export function checkArguments(args: unknown, kwargs: unknown): void {
-  if (!Array.isArray(args) && !isEmpty(args)) throw new TypeError('task args must be a list or tuple');
+  if (!Array.isArray(args) && !types.isArgumentsObject(args) && !isEmpty(args))
+    throw new TypeError('task args must be a list or tuple');
   if (!hasNamedValues(kwargs)) throw new TypeError('task keyword arguments must be a mapping');
 }
 
@@ -49,12 +58,14 @@ export function withoutUndefined<Options extends object>(options: Options): Opti
 
 /** Returns false for values that have other content than properties, such as a number, list, Date, Map or promise. */
 function hasNamedValues(value: unknown): boolean {
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) return isEmpty(value);
+  // `queue && { queue }` can give any falsy value.
+  if (!value) return true;
+  if (typeof value !== 'object' || Array.isArray(value)) return isEmpty(value);
   return !(Symbol.iterator in value || value instanceof Date || value instanceof Promise);
 }
 
 /** `false` counts as empty, because `isUrgent && { priority: 0 }` gives it. */
-function isEmpty(value: unknown): boolean {
+export function isEmpty(value: unknown): boolean {
   if (value === undefined || value === null || value === false) return true;
   if (Array.isArray(value)) return value.length === 0;
   return isPlainObject(value) && Object.values(value).every((each) => each === undefined);

@@ -6,7 +6,7 @@
 // oxlint-disable prefer-rest-params -- see canvas/call-checks.ts
 import { InvalidSignatureError } from '../errors.ts';
 import { toWireOptions, type SendOptions } from '../tasks/options/send-options.ts';
-import { checkArguments, checkOptions, rejectSurplus, USE_SET } from './call-checks.ts';
+import { checkArguments, checkOptions, isEmpty, isIteration, rejectSurplus, USE_SET } from './call-checks.ts';
 import { isCanvasApp, type CanvasApp } from './canvas-app.ts';
 import { Chain } from './chain.ts';
 import { Chord } from './chord.ts';
@@ -69,6 +69,7 @@ export function signature<Accepts extends readonly unknown[] = readonly unknown[
 ): TaskSignature<Accepts, Result>;
 export function signature(task: string | SignatureLike, options?: SignatureOptions, app?: CanvasApp): Signature;
 export function signature(task: string | SignatureLike, options: SignatureOptions = {}, app?: CanvasApp): Signature {
+  if (isIteration(arguments, 1)) return signature(task);
   // In Python, the third argument has the keyword arguments.
   checkOptions(isCanvasApp(app) ? [task, options] : arguments, 1);
   const { args = [], kwargs = {}, immutable, ...rest } = { ...options };
@@ -76,7 +77,8 @@ export function signature(task: string | SignatureLike, options: SignatureOption
   if (typeof task !== 'string') {
     const copy = task instanceof Signature ? (task as unknown as Signature).clone() : readSignature(task, app);
     if (app !== undefined) copy.bind(app);
-    const merged = args.length + Object.keys(kwargs).length > 0 ? copy.clone(args, kwargs) : copy;
+    const [moreArgs, moreKwargs] = [isEmpty(args) ? [] : args, { ...kwargs }];
+    const merged = moreArgs.length + Object.keys(moreKwargs).length > 0 ? copy.clone(moreArgs, moreKwargs) : copy;
     return merged.set(immutable === undefined ? rest : { ...rest, immutable });
   }
   if (task === '') throw new InvalidSignatureError('a signature needs the name of a task');

@@ -5,14 +5,22 @@
 // oxlint-disable prefer-rest-params -- see canvas/call-checks.ts
 import { BackendError } from '../errors.ts';
 import type { ResultBase } from '../results/result-base.ts';
-import type { WireOptions } from '../tasks/options/send-options.ts';
-import { checkNames, FREEZE_OPTIONS } from './call-checks.ts';
+import type { SendOptions, WireOptions } from '../tasks/options/send-options.ts';
+import { checkNames, checkOptions, FREEZE_OPTIONS } from './call-checks.ts';
 import type { CanvasApp } from './canvas-app.ts';
 import { Chord, earliestResult } from './chord.ts';
 import { withCallbacks } from './chord-options.ts';
-import { Group, isEmptyGroup, unrollSingle } from './group.ts';
+import { freezeLast, Group, isEmptyGroup, unrollSingle } from './group.ts';
 import { nested } from './nesting.ts';
-import { appOf, Signature, storesArguments, type FreezeOptions, type StampingVisitor } from './signature.ts';
+import {
+  appOf,
+  Signature,
+  storesArguments,
+  wouldUse,
+  type FreezeOptions,
+  type Remaining,
+  type StampingVisitor,
+} from './signature.ts';
 import type { Stamps } from './stamps.ts';
 import { textOrNull } from '../util/values/text-or-null.ts';
 import { listOf } from '../util/values/objects.ts';
@@ -68,6 +76,17 @@ export class Chain<in Accepts extends Args = Args, out Result = unknown> extends
     return super.bind(app);
   }
 
+  override async delay(...args: Remaining<Accepts>): Promise<ResultBase<Result>> {
+    this.#rejectLostArguments(args, {});
+    return super.delay(...args);
+  }
+
+  override async applyAsync(options: SendOptions = {}): Promise<ResultBase<Result>> {
+    checkOptions(arguments);
+    this.#rejectLostArguments(options.args, options.kwargs);
+    return super.applyAsync(options);
+  }
+
   /** @internal */
   override async dispatch(args: Args, kwargs: Kwargs, given: WireOptions): Promise<ResultBase> {
     if (this.isEager()) return this.runEagerly(args, kwargs, given);
@@ -119,9 +138,10 @@ export class Chain<in Accepts extends Args = Args, out Result = unknown> extends
     const options = { ...this.options, ...given };
     let last: ResultBase | null = null;
     for (const task of this.tasks) {
-      const first = last === null;
-      const copy: Signature = first && storesArguments(task) ? task.clone(args, kwargs) : task.clone();
-      const result: ResultBase = await copy.runEagerly(last === null ? [] : [await last.get()], {}, options);
+      const copy = task.clone();
+      const result: ResultBase = await (last === null
+        ? copy.runEagerly(args, kwargs, options)
+        : copy.runEagerly([await last.get()], {}, options));
       result.parent = last;
       last = result;
     }
@@ -211,6 +231,16 @@ export class Chain<in Accepts extends Args = Args, out Result = unknown> extends
   }
 
   /**
+   * Differs from Celery, which drops the arguments of a leading group. `dispatch` does not check, because a worker must
+   * still send such a chain as a follow-up task.
+   */
+  #rejectLostArguments(args: unknown, kwargs: unknown): void {
+    const [first] = normalizeLeadingSteps(this.tasks, false);
+    if (first instanceof Group && !this.immutable && !this.isEager() && wouldUse(first, args, kwargs))
+      throw new TypeError('a chain passes no arguments to a leading group: send the group itself, or use a chord');
+  }
+
+  /**
    * Throws if there is no result backend, which chords need. Checked now because a chord later in the chain is sent by
    * a worker, where the caller would not see the error. Celery: ensure_chords_allowed.
    */
@@ -258,7 +288,9 @@ export class Chain<in Accepts extends Args = Args, out Result = unknown> extends
           task = new Chord(task, next.task, { ...own, root_id: ids.rootId ?? null }, this.app);
           next = nextAfter(tasks.at(-1), results.at(-1), bodyResult, next.result);
         }
-        const result: ResultBase = task.freeze(isLast ? { ...ids, parentId: null } : { rootId: ids.rootId });
+        const result: ResultBase = isLast
+          ? freezeLast(task, { ...ids, parentId: null })
+          : task.freeze({ rootId: ids.rootId });
         if (next !== null && next.result.parent === null) next.result.parent = result;
         for (const errback of listOf(linkError)) {
           task.linkError(errback as Signature<never>);

@@ -6,11 +6,11 @@
 import { randomUUID } from 'node:crypto';
 import { InvalidSignatureError } from '../errors.ts';
 import type { ResultBase } from '../results/result-base.ts';
-import type { WireOptions } from '../tasks/options/send-options.ts';
-import { checkNames, FREEZE_OPTIONS, ONE_SIGNATURE, rejectSurplus } from './call-checks.ts';
+import type { SendOptions, WireOptions } from '../tasks/options/send-options.ts';
+import { checkNames, checkOptions, FREEZE_OPTIONS, isEmpty, ONE_SIGNATURE, rejectSurplus } from './call-checks.ts';
 import { isCanvasApp, type CanvasApp } from './canvas-app.ts';
 import { bodyOptions, splitOptions, withCallbacks } from './chord-options.ts';
-import { Group, isEmptyGroup } from './group.ts';
+import { freezeLast, Group, isEmptyGroup } from './group.ts';
 import { nested } from './nesting.ts';
 import {
   appOf,
@@ -30,6 +30,9 @@ type Kwargs = Readonly<Record<string, unknown>>;
 
 /** Parameters that Celery's `chord.run` consumes instead of passing them to the header. */
 const RUN_PARAMETERS: ReadonlySet<string> = new Set(['app', 'interval', 'max_retries', 'eager', 'task_id']);
+
+/** Options that change an eager run of a task. Those for its delivery, such as `queue`, have no effect to lose. */
+const EAGER_OPTIONS = ['taskId', 'link', 'linkError', 'headers', 'stamps', 'retries'] as const;
 
 /** The arguments and options for sending a chord. */
 interface RunOptions {
@@ -91,6 +94,15 @@ export class Chord<in Accepts extends Args = Args, out Result = unknown> extends
     return super.bind(app);
   }
 
+  override async apply(options: SendOptions = {}): Promise<ResultBase<Result>> {
+    checkOptions(arguments);
+    // Differs from Celery, which ignores the options.
+    const lost = EAGER_OPTIONS.find((name) => Boolean(options[name]) && !isEmpty(options[name]));
+    if (lost !== undefined)
+      throw new TypeError(`a chord's apply() cannot use "${lost}": set it on the body or on the header's tasks`);
+    return super.apply(options);
+  }
+
   /** @internal */
   override async dispatch(args: Args, kwargs: Kwargs, given: WireOptions): Promise<ResultBase> {
     const { task_id: givenId = null, ...rest } = given;
@@ -137,7 +149,7 @@ export class Chord<in Accepts extends Args = Args, out Result = unknown> extends
       const headerResult = group.freeze({ parentId, rootId, chord: chordOption(body) });
       this.options['task_id'] = group.id;
       if (body === null) return headerResult;
-      const bodyResult = body.freeze({ taskId, rootId, chord, groupId, groupIndex });
+      const bodyResult = freezeLast(body, { taskId, rootId, chord, groupId, groupIndex });
       earliestResult(bodyResult).parent = headerResult;
       return bodyResult;
     });
@@ -233,7 +245,7 @@ export class Chord<in Accepts extends Args = Args, out Result = unknown> extends
     const { link: _, link_error: __, ...headerOptions } = options;
     Object.assign(body.options, bodyOptions(headerOptions));
     body.splitBodies();
-    const bodyResult = body.freeze({ taskId: taskId ?? randomUUID(), groupId, rootId });
+    const bodyResult = freezeLast(body, { taskId: taskId ?? randomUUID(), groupId, rootId });
     body.slim();
     // Remove two options that belong to the body only. `chain` lists the steps to run after this chord, and every
     // header task would otherwise start them. `chord` names the body of an enclosing chord, whereas the header tasks

@@ -112,6 +112,9 @@ export class Group<in Accepts extends Args = Args, out Results extends Args = Ar
 
   override freeze(options: FreezeOptions = {}): GroupResult {
     checkNames('freeze', arguments, FREEZE_OPTIONS);
+    // Differs from Celery, which ignores the id.
+    if (options.taskId && this.id === null)
+      throw new TypeError('freeze() gives no id to a group: use .set({ taskId }).freeze()');
     return nested(() => {
       const { groupId, groupIndex, chord, rootId, parentId } = options;
       const own = this.options;
@@ -304,6 +307,11 @@ function unrolled(tasks: readonly Signature[]): Signature[] {
     else if (!isEmptyChain(task)) flat.push(task);
   }
   return flat;
+}
+
+/** Freezes the last part of a canvas. As in Celery, a group does not take over the canvas's task id. */
+export function freezeLast(signature: Signature, options: FreezeOptions): ResultBase {
+  return signature.freeze(signature instanceof Group ? { ...options, taskId: null } : options);
 }
 
 /** Returns the only task of a one-task group, or else the signature unchanged. Celery: maybe_unroll_group. */

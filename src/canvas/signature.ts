@@ -18,12 +18,14 @@ import { noPorts } from '../results/no-ports.ts';
 import type { ResultBase, ResultOrigin, ResultPorts } from '../results/result-base.ts';
 import { findCurrentTask } from '../tasks/context/context.ts';
 import { REPLY_TO } from '../tasks/outcome/reply-to.ts';
-import { toWireOptions, type SendOptions, type WireOptions } from '../tasks/options/send-options.ts';
+import { toWireOptions, withWireNames, type SendOptions, type WireOptions } from '../tasks/options/send-options.ts';
 import {
   checkArguments,
   checkNames,
   checkOptions,
   FREEZE_OPTIONS,
+  isEmpty,
+  isIteration,
   ONE_SIGNATURE,
   rejectSurplus,
 } from './call-checks.ts';
@@ -233,11 +235,13 @@ export class Signature<in Accepts extends Args = Args, out Result = unknown> {
 
   /** Returns a copy with `args` prepended and with `kwargs` and `options` merged in. Celery: clone, partial. */
   clone(args: Args = [], kwargs: Kwargs = {}, options: WireOptions = {}): this {
+    if (isIteration(arguments, 1)) return this.clone(args);
     checkArguments(args, kwargs);
-    if (!storesArguments(this))
-      rejectSurplus([args, kwargs], 0, 'a chain or group stores no arguments: pass them to delay() or applyAsync()');
+    // The keyword `tasks` is not lost: it replaces the members.
+    if (!storesArguments(this) && wouldUse(this, args, { ...kwargs, tasks: undefined }))
+      throw new TypeError('a chain or group stores no arguments: pass them to delay() or applyAsync()');
     return nested(() => {
-      const [ownArgs, ownKwargs, ownOptions] = this.merged(args, kwargs, options);
+      const [ownArgs, ownKwargs, ownOptions] = this.merged(args, kwargs, withWireNames(options));
       return this.rebuilt(ownArgs, ownKwargs, copyOptions(ownOptions)) as unknown as this;
     });
   }
@@ -525,6 +529,16 @@ export function storesArguments({ subtaskType }: Pick<Signature, 'subtaskType'>)
   return subtaskType !== 'chain' && subtaskType !== 'group';
 }
 
+/** Returns true if there are arguments, and one of the tasks that the signature starts with is not immutable. */
+export function wouldUse(signature: AnySignature, args: unknown, kwargs: unknown): boolean {
+  if (signature.immutable || (isEmpty(args) && isEmpty(kwargs))) return false;
+  const { subtaskType, kwargs: parts } = signature;
+  if (subtaskType !== 'chord' && storesArguments(signature)) return true;
+  const members = listOf(parts[subtaskType === 'chord' ? 'header' : 'tasks']) as Signature[];
+  const first = subtaskType === 'chain' ? members.slice(0, 1) : members;
+  return nested(() => first.some((task) => wouldUse(task, args, kwargs)));
+}
+
 /** Returns the app of the first signature that has one. */
 export function appOf(signatures: readonly (Signature | null)[]): CanvasApp | undefined {
   return nested(() => {
@@ -534,7 +548,7 @@ export function appOf(signatures: readonly (Signature | null)[]): CanvasApp | un
 }
 
 /** The arguments that can still be passed. Allows any arguments if the type is unknown. */
-type Remaining<Accepts extends Args> = [Accepts] extends [never] ? Args : Accepts;
+export type Remaining<Accepts extends Args> = [Accepts] extends [never] ? Args : Accepts;
 
 /** A signature that produces the result of a single task, as opposed to a group result. */
 export interface TaskSignature<in Accepts extends Args = Args, out Result = unknown> extends Signature<

@@ -302,7 +302,7 @@ export abstract class CoreApp {
   signature(task: SignatureLike): Signature;
   signature(task: string | SignatureLike, options: SignatureOptions = {}): Signature {
     checkOptions(arguments, 1);
-    return signature(task, options, this);
+    return signature(task, { ...options }, this);
   }
 
   /**

@@ -7,6 +7,7 @@ import { setOwn } from '../../protocol/values/own-property.ts';
 import { nearestOption } from '../../util/values/nearest.ts';
 import { snakeCase } from '../../util/values/snake-case.ts';
 import { bullmqHint } from './bullmq-names.ts';
+import { isPlainObject, listOf } from '../../util/values/objects.ts';
 
 /** Options for sending a task. An omitted option falls back to the task's options and then to the app's settings. */
 export interface SendOptions {
@@ -179,6 +180,20 @@ export function toWireOptions(options: Omit<SendOptions, 'args' | 'kwargs'>): Wi
   const stampNames = stampedHeaders ?? Object.keys(stamps);
   if (stampedHeaders !== undefined || stampNames.length > 0) wire['stamped_headers'] = [...stampNames];
   return wire;
+}
+
+/** Like `toWireOptions`, for options that may already have their wire form. Stamps and unknown keys keep their names. */
+export function withWireNames(options: WireOptions): WireOptions {
+  const isSendName = (name: string): boolean =>
+    (name === 'stamps' || name === 'properties'
+      ? isPlainObject(options[name])
+      : wireNames.has(name) && !names.has(name)) && !listOf(options['stamped_headers']).includes(name);
+  if (!Object.keys(options).some(isSendName)) return options;
+  const entries = Object.entries(options);
+  return {
+    ...toWireOptions(Object.fromEntries(entries.filter(([name]) => isSendName(name)))),
+    ...Object.fromEntries(entries.filter(([name]) => !isSendName(name))),
+  };
 }
 
 /** @throws TypeError for an unknown option, which would otherwise be silently ignored. */

@@ -78,3 +78,58 @@ test('signature() applies its options to the copy of a signature', () => {
 test("an option that is passed as undefined does not override a remote task's default", async () => {
   expect(await call(app.remote('t', queue), 'signature', { queue: undefined })).toHaveProperty('options', queue);
 });
+
+test('methods work as callbacks of functions that add an index or a key', async () => {
+  const links = [task.s(1), task.s(2)];
+  for (const all of [links, new Set(links), new Map(links.map((each) => [String(each), each]))]) {
+    const target = task.s();
+    await call(all, 'forEach', target.link.bind(target));
+    expect(target.options['link']).toHaveLength(2);
+  }
+  const dicts = links.map((each) => each.toJSON());
+  for (const read of [signature, app.signature.bind(app)]) {
+    expect(String(await call(dicts, 'map', read))).toBe('t(1),t(2)');
+    expect(String(await call(Array, 'from', dicts, read))).toBe('t(1),t(2)');
+  }
+  const base = task.s();
+  expect(String(await call([[1], [2]], 'map', base.clone.bind(base)))).toBe('t(1),t(2)');
+  await call([{ a: 1 }, { b: 2 }], 'forEach', base.stamp.bind(base));
+  expect(base.options).toMatchObject({ a: 1, b: 2 });
+});
+
+test('calls that lose nothing are accepted', async () => {
+  for (const options of ['', 0]) await expect(call(task, 'applyAsync', options)).resolves.toBeDefined();
+  expect(String(await call(app, 'signature', task.s(1), { args: null, kwargs: null }))).toBe('t(1)');
+  expect(String(group(task.si(1)).clone([2]))).toBe('group([t(1)])');
+  expect(String(group(task.s(1)).clone([], { tasks: [task.s(2)] }))).toBe('group([t(2)])');
+});
+
+test('clone() converts options in camelCase, but not stamps or properties', () => {
+  const wire = { time_limit: 1, appId: 'a', groupId: 'stamp', stamped_headers: ['groupId'] };
+  expect(task.s().clone([], {}, { taskId: 'id', ...wire }).options).toEqual({ task_id: 'id', ...wire });
+  expect(task.s().clone([], {}, { stamps: { a: 1 } }).options).toEqual({ a: 1, stamped_headers: ['a'] });
+});
+
+test('freeze() rejects a task id for a group, but not for a canvas that ends in one', () => {
+  const pair = group(task.s(), task.s());
+  expect(() => pair.freeze({ taskId: 'id' })).toThrow('.set({ taskId })');
+  for (const canvas of [chain(task.s(), pair.clone()), chord([task.s()], pair.clone())])
+    expect(() => canvas.freeze({ taskId: 'id' })).not.toThrow();
+  expect(pair.set({ taskId: 'id' }).freeze({ taskId: 'id' }).id).toBe('id');
+});
+
+test("a chord's apply() rejects the options that it would lose", async () => {
+  for (const options of [{ taskId: 'id' }, { link: task.s() }, { headers: { a: 1 } }])
+    await expect(chord([task.s()], task.s()).apply(options)).rejects.toThrow('set it on the body');
+});
+
+test('an eager chain passes its arguments to a leading group or chord', async () => {
+  expect(await (await chain(group(task.s(), task.s(2))).apply({ args: [1] })).get()).toEqual([[1], [1, 2]]);
+  expect(await (await chain(chord([task.s()], task.s())).apply({ args: [1] })).get()).toEqual([[[1]]]);
+});
+
+test('sending a chain rejects arguments for a leading group', async () => {
+  const canvas = chain(group(signature('t'), signature('t')));
+  await expect(call(canvas, 'delay', 1)).rejects.toThrow('leading group');
+  await expect(canvas.applyAsync({ kwargs: { a: 1 } })).rejects.toThrow('leading group');
+});
