@@ -19,11 +19,9 @@ import type { Middleware } from '../tasks/context/middleware.ts';
 import { optionTable } from '../tasks/options/table.ts';
 import type { DefineTask } from '../tasks/options/typing.ts';
 import { defineTask } from '../tasks/task.ts';
+import './context.ts';
 import { Control } from './control.ts';
 import { ReleasedKeys } from '../operations/base/released-keys.ts';
-
-// Brings the job members of `TaskContext` into the declarations of every entry that names the app.
-export type { JobContext } from '../features/jobs/run/context.ts';
 
 /**
  * The features that take part in sending and in the runs of tasks. A worker uses this list and not its app's, because

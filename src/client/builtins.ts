@@ -9,7 +9,7 @@ import { Chord } from '../canvas/chord.ts';
 import { Chunks } from '../canvas/maps.ts';
 import { asSignature, type SignatureLike } from '../canvas/signature.ts';
 import { PythonError } from '../protocol/exceptions.ts';
-import { createContext, type TaskContext, type TaskRuntime } from '../tasks/context/context.ts';
+import { TaskContext, type TaskRuntime } from '../tasks/context/context.ts';
 import { progressOf, withProgress } from '../tasks/map-steps.ts';
 import { createRequest } from '../tasks/outcome/request.ts';
 import { defineTask } from '../tasks/task.ts';
@@ -132,7 +132,9 @@ async function callEach(
   const results = [...done];
   for (const args of calls.slice(done.length, step === null ? undefined : Math.max(step.end, done.length + 1))) {
     const request = createRequest({ id: randomUUID(), task: definition.name, args, headers, calledDirectly: true });
-    results.push((await callDirectly(definition, createContext(definition, request, runtime), args, {}, true)) ?? null);
+    results.push(
+      (await callDirectly(definition, new TaskContext(definition, request, runtime), args, {}, true)) ?? null,
+    );
   }
   if (step === null || results.length >= calls.length) return results;
   const { deliveryInfo, ignoreResult } = map.request;

@@ -13,7 +13,7 @@ import type { TaskSignature } from '../canvas/signature.ts';
 import type { Config } from '../config/config.ts';
 import { createRequest } from '../tasks/outcome/request.ts';
 import { rejectUnknownOptions } from '../tasks/options/send-options.ts';
-import { createContext, type TaskRuntime } from '../tasks/context/context.ts';
+import { TaskContext, type TaskRuntime } from '../tasks/context/context.ts';
 import type { TaskDefinition } from '../tasks/task.ts';
 import { callDirectly } from '../tasks/trace.ts';
 import type { Accepts, AnyKwargs, KindArgs, KindKwargs, PartialArgs, TaskKind } from '../tasks/options/typing.ts';
@@ -190,7 +190,7 @@ export class Task<
   async run(...args: Args): Promise<Result> {
     const { definition } = this;
     const request = createRequest({ id: randomUUID(), task: definition.name, args: [...args], calledDirectly: true });
-    const context = createContext(definition, request, this.#ports.runtime);
+    const context = new TaskContext(definition, request, this.#ports.runtime);
     return withCallHints(definition, { args }, (list) =>
       callDirectly(definition, context, [...list]),
     ) as Promise<Result>;

@@ -9,19 +9,13 @@ import { EncodeError } from '../errors.ts';
 import { encodePayload } from '../protocol/serializers/serializers.ts';
 import { Checkpoint } from '../features/jobs/run/checkpoint.ts';
 import { readFields, readMessage } from '../log/normalize-args.ts';
-import {
-  createContext,
-  type TaskContext,
-  type SentTask,
-  type TaskLogger,
-  type TaskRuntime,
-} from '../tasks/context/context.ts';
+import { TaskContext, type SentTask, type TaskLogger, type TaskRuntime } from '../tasks/context/context.ts';
 import { describeError, tracebackOf } from '../tasks/outcome/failure.ts';
 import { keepThrown, lastThrown, runEndHooks, type Ending, type HookFailure } from '../tasks/hooks.ts';
 import type { RunOutcome } from '../tasks/outcome/outcome.ts';
 import { createRequest, type TaskRequest } from '../tasks/outcome/request.ts';
 import { runTask as run } from '../tasks/trace.ts';
-import { JobContext } from '../features/jobs/run/context.ts';
+import '../app/context.ts';
 import { Journal } from '../features/jobs/run/journal.ts';
 import { decodeResult, encodeResult } from '../features/jobs/run/steps.ts';
 import { STANDARD_KEYS } from '../features/jobs/store/keys.ts';
@@ -115,7 +109,7 @@ export async function runTask<Args extends readonly unknown[], Result>(
   const { args = [], kwargs = {}, request: fields = {}, controller } = options;
   const id = fields.id ?? randomUUID();
   const request = createRequest({ hostname: 'celery@test', ...fields, id, task: definition.name, args, kwargs });
-  const context = createContext(definition, request, recorded.runtime, controller);
+  const context = new TaskContext(definition, request, recorded.runtime, controller);
   const checkpoint = new Checkpoint(id, definition.name, () => recorded.values);
   if (options.checkpoint !== undefined) await checkpoint.save(options.checkpoint);
   const journal = new Journal({
@@ -183,7 +177,6 @@ class Recording {
   constructor(app: unknown, serializer: string) {
     this.runtime = {
       app,
-      Context: JobContext,
       loggerWith: (fields) => this.#logger(fields),
       // Serialize `meta` and discard the output, so that data that a real worker could not store throws in the test
       // too.

@@ -8,7 +8,7 @@ import { randomUUID } from 'node:crypto';
 import { Group } from '../group.ts';
 import { asSignature, type Signature } from '../signature.ts';
 import { exceptionRepr, toWireException } from '../../protocol/exceptions.ts';
-import { createContext } from '../../tasks/context/context.ts';
+import { TaskContext } from '../../tasks/context/context.ts';
 import { createRequest, type TaskRequest } from '../../tasks/outcome/request.ts';
 import type { TaskDefinition } from '../../tasks/task.ts';
 import { callDirectly } from '../../tasks/trace.ts';
@@ -93,7 +93,7 @@ async function callLocally(
     calledDirectly: true,
   });
   try {
-    await callDirectly(definition, createContext(definition, request, runtime), args, kwargs, true);
+    await callDirectly(definition, new TaskContext(definition, request, runtime), args, kwargs, true);
   } catch (thrown) {
     logger.error(
       `Errback ${definition.name} of task ${failedRequest.task}[${failedRequest.id}] raised ${exceptionRepr(toWireException(thrown))}`,

@@ -2,7 +2,6 @@
 import type { Feature } from '../../client/feature.ts';
 import { METADATA_HEADER, resumedIds, RESUMES_HEADER } from '../../protocol/job-message.ts';
 import { cleanupCompletedJobs, healthCheck } from './maintenance.ts';
-import { JobContext } from './run/context.ts';
 import { jobKeys } from './store/keys.ts';
 import { JOB_OPTIONS } from './options.ts';
 
@@ -18,7 +17,7 @@ export const jobs: Feature = {
     { name: 'celery.health_check', params: [], run: () => healthCheck(app) },
   ],
 
-  runtime: (config) => ({ Context: JobContext, ...(config && { jobKeys: jobKeys(config) }) }),
+  runtime: (config) => (config === undefined ? {} : { jobKeys: jobKeys(config) }),
 
   // A resumed job also stores its outcome under the ids of the jobs that it resumed, because callers wait for those. The
   // task that takes over its id must do the same, so it becomes a job too.

@@ -6,7 +6,7 @@
  * One context is created per run on the hot path, so the constructor only assigns fields and everything else is created
  * lazily.
  *
- * features/jobs/run/context.ts adds the members for jobs, such as `checkpoint`. The core must not use them.
+ * app/context.ts adds the members for jobs, such as `checkpoint`. The core must not use them.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { type KeyValue } from '../../backend/key-value.ts';
@@ -35,8 +35,6 @@ export interface TaskRuntime<App = unknown> {
   updateState(request: TaskRequest, taskId: string, state: string, meta: unknown): Promise<void>;
   /** Returns the result backend's key-value store, which contains checkpoints and other job data. */
   values(): KeyValue | Promise<KeyValue>;
-  /** The class of the runs' contexts, if a feature adds members to them. */
-  readonly Context?: typeof TaskContext;
   /** Throws EncodeError when a value cannot be stored as the request's result. */
   assertStorable(request: TaskRequest, value: unknown): void;
   /** Sends a monitoring event. `fields` includes the task's `uuid`. */
@@ -79,6 +77,9 @@ export interface TaskIdentity {
   };
 }
 
+/** Returns what a context was created from, for the members that features add to it. */
+export let partsOf: (context: TaskContext) => { readonly task: TaskIdentity; readonly runtime: TaskRuntime };
+
 /**
  * The running task: its request, its logger, and methods to retry, replace or report progress. A handler receives it as
  * its first argument with `bind: true`.
@@ -110,6 +111,10 @@ export class TaskContext<App = unknown> {
   #onEnd: ((reason: Error) => void) | undefined;
   #lastProgress: unknown = null;
   #checkSoftLimit: (() => void) | undefined;
+
+  static {
+    partsOf = (context) => ({ task: context.#task, runtime: context.#runtime });
+  }
 
   /** @param controller - aborted by the worker to stop the run. The abort reason is the error that explains why. */
   constructor(task: TaskIdentity, request: TaskRequest, runtime: TaskRuntime<App>, controller = new AbortController()) {
@@ -366,16 +371,6 @@ export class TaskContext<App = unknown> {
   async sendEvent(type: string, fields: Readonly<Record<string, unknown>> = {}): Promise<void> {
     await this.#runtime.sendEvent(type, { uuid: this.request.id, ...fields });
   }
-}
-
-/** Creates the context of a run, with the members that the runtime's features add. */
-export function createContext(
-  task: TaskIdentity,
-  request: TaskRequest,
-  runtime: TaskRuntime,
-  controller?: AbortController,
-): TaskContext {
-  return new (runtime.Context ?? TaskContext)(task, request, runtime, controller);
 }
 
 const running = globalSingleton('currentTask', () => new AsyncLocalStorage<TaskContext>());

@@ -16,7 +16,7 @@ const src = join(import.meta.dirname, '..', '..', '..', 'src');
 /** The files whose messages never reach the console. */
 const NOT_SHOWN = [
   /^cli\/(?!doctor\/)/u,
-  /^client\/operations\/why-advice\.ts$/u,
+  /^operations\/state\/advice\.ts$/u,
   // Errors that keep a program from starting.
   /^(?:backend\/choice|beat\/runs-file|broker\/routing\/queues|config\/load|manager\/api\/auth|tasks\/loader)\.ts$/u,
   /^(?:util\/system\/package-version|worker\/pool\/base\/descriptors|worker\/pool\/wire\/link)\.ts$/u,

@@ -1,11 +1,11 @@
 /** A fake runtime for testing task contexts. It records the task's calls. */
 import { MemoryKeyValue } from '../../../src/backend/key-value.ts';
 import { dumps } from '../../../src/protocol/serializers/json.ts';
-import { createContext, type TaskContext, type TaskRuntime } from '../../../src/tasks/context/context.ts';
+import { TaskContext, type TaskRuntime } from '../../../src/tasks/context/context.ts';
 import { createRequest, type TaskRequest } from '../../../src/tasks/outcome/request.ts';
 import type { TaskDefinition } from '../../../src/tasks/task.ts';
 import { defineTask } from '../../support/define-task.ts';
-import { JobContext } from '../../../src/features/jobs/run/context.ts';
+import '../../../src/app/context.ts';
 
 export interface Recorded {
   readonly states: unknown[];
@@ -20,7 +20,6 @@ export function recordingRuntime(): TaskRuntime & Recorded {
   const values = new MemoryKeyValue();
   return {
     app: 'the app',
-    Context: JobContext,
     states,
     events,
     lines,
@@ -52,7 +51,7 @@ export function bench(
   const definition = defineTask('tasks.t', options, handler);
   const runtime = recordingRuntime();
   const controller = new AbortController();
-  const context = createContext(
+  const context = new TaskContext(
     definition,
     createRequest({ id: 'id-1', task: 'tasks.t', ...request }),
     runtime,

@@ -1,10 +1,9 @@
 /**
- * Adds steps, checkpoints, pausing and the job log to a task's context. `JobContext` implements them. They are declared on
- * `TaskContext` itself, because the core's types of handlers, hooks, middleware and signals name that class.
+ * Adds steps, checkpoints, pausing and the job log to a task's context. They go onto `TaskContext` itself and not
+ * into a subclass, because programs and the core's types of handlers, hooks, middleware and signals name that class.
  */
 import { isJobMessage } from '../../../protocol/job-message.ts';
-import { TaskContext, type TaskIdentity, type TaskLogger, type TaskRuntime } from '../../../tasks/context/context.ts';
-import type { TaskRequest } from '../../../tasks/outcome/request.ts';
+import { partsOf, TaskContext, type TaskLogger } from '../../../tasks/context/context.ts';
 import { STANDARD_KEYS, type JobKeys } from '../store/keys.ts';
 import type { Checkpoint } from './checkpoint.ts';
 import { JobRun } from './job-run.ts';
@@ -102,109 +101,122 @@ declare module '../../../tasks/context/context.ts' {
   }
 }
 
-/** The context of every run, because any task may use checkpoints. Its members are created on first use. */
-export class JobContext<App = unknown> extends TaskContext<App> implements RunHooks {
-  beforeOutcome: RunHooks['beforeOutcome'];
-  readonly #options: TaskIdentity['options'];
-  readonly #keys: JobKeys;
-  #resumableRun: ResumableRun | undefined;
-  #jobRun: JobRun | undefined;
+type JobMembers = Pick<
+  TaskContext,
+  | 'checkpoint'
+  | 'job'
+  | 'jobRun'
+  | 'log'
+  | 'pausePoint'
+  | 'processWithCheckpoints'
+  | 'processWithCursor'
+  | 'step'
+  | 'replace'
+  | 'progress'
+>;
 
-  constructor(task: TaskIdentity, request: TaskRequest, runtime: TaskRuntime<App>, controller?: AbortController) {
-    super(task, request, runtime, controller);
-    this.#options = task.options;
-    this.#keys = runtime.jobKeys ?? STANDARD_KEYS;
-  }
+// oxlint-disable-next-line typescript/unbound-method -- the members that extend these call them with their context
+const { progress: storeProgress, replace: sendReplacement } = TaskContext.prototype;
 
-  get #resumable(): ResumableRun {
-    if (this.#resumableRun !== undefined) return this.#resumableRun;
-    const run = (this.#resumableRun = new ResumableRun(this, this.#keys));
-    // The job's log must be written before the outcome is reported. A success can make the checkpoint obsolete.
-    this.beforeOutcome = async () => {
-      await this.#jobRun?.logWritten;
-      return run.clearsOnSuccess ? { clearsCheckpoint: true } : {};
-    };
-    return run;
-  }
+/** Any task may use checkpoints, but only the runs that do get an entry here. */
+const resumableRuns = new WeakMap<TaskContext, ResumableRun>();
+const jobRuns = new WeakMap<TaskContext, JobRun>();
 
-  afterThrow(thrown: unknown): Promise<void> | undefined {
-    return this.#resumableRun?.steps.drain(thrown);
-  }
+/** src/app/context.ts installs these members. */
+export const JOB_MEMBERS: JobMembers & ThisType<TaskContext> = {
+  get checkpoint() {
+    return resumableOf(this).checkpoint;
+  },
 
-  override get checkpoint(): Checkpoint {
-    return this.#resumable.checkpoint;
-  }
+  get job() {
+    return jobRuns.get(this) ?? createJobRun(this);
+  },
 
-  override get job(): JobRun {
-    this.#jobRun ??= new JobRun({
-      request: this.request,
-      keys: this.#keys,
-      values: () => this.values(),
-      checkpoint: this.checkpoint,
-      logger: this.logger,
-      isJobTask: this.#options.job === true,
-      throwIfAborted: () => this.throwIfAborted(),
-      saveProgress: (data) => this.#resumable.saveProgress(data),
-    });
-    return this.#jobRun;
-  }
+  get jobRun() {
+    return jobRuns.get(this);
+  },
 
-  override get jobRun(): JobRun | undefined {
-    return this.#jobRun;
-  }
-
-  override get log(): TaskLogger {
+  get log() {
     return this.job.log;
-  }
+  },
 
-  override pausePoint(data?: unknown): Promise<void> {
+  pausePoint(data) {
     return this.job.pausePoint(data);
-  }
+  },
 
-  override processWithCheckpoints<Item, Result, State>(
+  processWithCheckpoints<Item, Result, State>(
     items: Iterable<Item>,
     each: StatefulEach<Item, Result, State>,
     options?: StatefulOptions<Item, State>,
-  ): Promise<CollectedResult<Result, State>> {
-    const done = this.#resumable.steps.loop('list', (place) =>
-      processItems(this.#portsAt(place), items, each, options),
+  ) {
+    const done = resumableOf(this).steps.loop('list', (place) =>
+      processItems(loopPorts(this, place), items, each, options),
     );
     // The overloads above say which options produce which fields of the result.
     return done as Promise<CollectedResult<Result, State>>;
-  }
+  },
 
-  override processWithCursor<Item, Cursor, State = undefined>(
-    source: CursorSource<Item, Cursor>,
-    each: StatefulEach<Item, unknown, State>,
-    options?: CursorOptions<Item, State>,
-  ): Promise<CursorResult<State>> {
-    return this.#resumable.steps.loop('cursor', (place) => processCursor(this.#portsAt(place), source, each, options));
-  }
+  processWithCursor(source, each, options) {
+    return resumableOf(this).steps.loop('cursor', (place) =>
+      processCursor(loopPorts(this, place), source, each, options),
+    );
+  },
 
-  #portsAt(place: LoopPlace): LoopPorts {
-    const { job, signal } = this;
-    return { ...place, signal, progress: super.progress.bind(this), isPauseAsked: () => job.isPauseAsked() };
-  }
+  step(name, work) {
+    return resumableOf(this).steps.step(name, work);
+  },
 
-  override step<Result>(name: string, work: () => Result | PromiseLike<Result>): Promise<Result> {
-    return this.#resumable.steps.step(name, work);
-  }
+  replace(signature) {
+    return resumableOf(this).replace(() => sendReplacement.call(this, signature));
+  },
 
-  override replace(signature: object): Promise<never> {
-    return this.#resumable.replace(() => super.replace(signature));
-  }
-
-  override async progress(
-    current: number,
-    total: number,
-    message = '',
-    extra: Readonly<Record<string, unknown>> = {},
-  ): Promise<void> {
-    await super.progress(current, total, message, extra);
+  async progress(current, total, message = '', extra = {}) {
+    await storeProgress.call(this, current, total, message, extra);
     const { headers, kwargs } = this.request;
+    const { options } = partsOf(this).task;
     // Avoids `this.job`, which would allocate a JobRun for ordinary tasks too.
-    if (!(this.#jobRun?.isJob ?? (this.#options.job === true || isJobMessage(headers, kwargs)))) return;
-    if (this.#options.pauseOnProgress === true) await this.job.pauseAtProgress(current, total, extra);
+    if (!(this.jobRun?.isJob ?? (options.job === true || isJobMessage(headers, kwargs)))) return;
+    if (options.pauseOnProgress === true) await this.job.pauseAtProgress(current, total, extra);
     await this.job.keepProgress(current, total, extra);
-  }
+  },
+};
+
+function resumableOf(context: TaskContext): ResumableRun {
+  const existing = resumableRuns.get(context);
+  if (existing !== undefined) return existing;
+  const run = new ResumableRun(context, keysOf(context));
+  resumableRuns.set(context, run);
+  Object.assign(context, {
+    afterThrow: (thrown) => run.steps.drain(thrown),
+    // The job's log must be written before the outcome is reported. A success can make the checkpoint obsolete.
+    beforeOutcome: async () => {
+      await context.jobRun?.logWritten;
+      return run.clearsOnSuccess ? { clearsCheckpoint: true } : {};
+    },
+  } satisfies RunHooks);
+  return run;
+}
+
+function createJobRun(context: TaskContext): JobRun {
+  const run = new JobRun({
+    request: context.request,
+    keys: keysOf(context),
+    values: () => context.values(),
+    checkpoint: context.checkpoint,
+    logger: context.logger,
+    isJobTask: partsOf(context).task.options.job === true,
+    throwIfAborted: () => context.throwIfAborted(),
+    saveProgress: (data) => resumableOf(context).saveProgress(data),
+  });
+  jobRuns.set(context, run);
+  return run;
+}
+
+function keysOf(context: TaskContext): JobKeys {
+  return partsOf(context).runtime.jobKeys ?? STANDARD_KEYS;
+}
+
+function loopPorts(context: TaskContext, place: LoopPlace): LoopPorts {
+  const { job, signal } = context;
+  return { ...place, signal, progress: storeProgress.bind(context), isPauseAsked: () => job.isPauseAsked() };
 }

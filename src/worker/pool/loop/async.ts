@@ -12,7 +12,7 @@ import { IllegalStateError, SoftTimeLimitExceeded, TaskRevokedError, TimeLimitEx
 import { sentences, type Logger } from '../../../log.ts';
 import { signals } from '../../../signals/signals.ts';
 import { abortRun } from '../../../tasks/context/abort-run.ts';
-import { createContext, type TaskContext, type TaskRuntime } from '../../../tasks/context/context.ts';
+import { TaskContext, type TaskRuntime } from '../../../tasks/context/context.ts';
 import { needsEndCallbacks, runEndHooks, type Ending, type HookFailure } from '../../../tasks/hooks.ts';
 import type { Outcome, RunOutcome } from '../../../tasks/outcome/outcome.ts';
 import { runTask } from '../../../tasks/trace.ts';
@@ -102,7 +102,7 @@ export class AsyncPool implements Pool {
   run(request: Request): Promise<Outcome> {
     const { type, args, kwargs, controller } = request;
     const { definition } = type;
-    const context = createContext(definition, request.toTaskRequest(), this.#runtime, controller);
+    const context = new TaskContext(definition, request.toTaskRequest(), this.#runtime, controller);
     const scope = this.#scopes.open();
     if (needsEndCallbacks(definition)) this.#hooked.set(request, { context, scope });
     const limits = timeLimitsOf(request);

@@ -10,7 +10,7 @@ import {
   ResumableTask,
 } from '../../../../src/index.ts';
 import { MemoryKeyValue } from '../../../../src/backend/key-value.ts';
-import { createContext } from '../../../../src/tasks/context/context.ts';
+import { TaskContext } from '../../../../src/tasks/context/context.ts';
 import { createRequest } from '../../../../src/tasks/outcome/request.ts';
 import { defineTask } from '../../../support/define-task.ts';
 import { parseThrottleRate, waitForPermit } from '../../../../src/tasks/context/throttle.ts';
@@ -57,7 +57,7 @@ test.each<[what: string, key: string, options: object, handler: (...args: never[
   const definition = defineTask('t', { ...options, cache: { key } }, handler);
   const runtime = recordingRuntime();
   const run = (args: readonly unknown[]): Promise<unknown> =>
-    callDirectly(definition, createContext(definition, createRequest({ id: 'i', task: 't' }), runtime), args);
+    callDirectly(definition, new TaskContext(definition, createRequest({ id: 'i', task: 't' }), runtime), args);
   const first = [];
   for (const args of calls) first.push(await run(args));
   expect(new Set(first.map((result) => JSON.stringify(result))).size).toBe(calls.length);

@@ -1,7 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
 import { ConfigError } from '../../../../src/errors.ts';
 import { TaskHandler } from '../../../../src/app/task-handler.ts';
-import { createContext, type TaskContext } from '../../../../src/tasks/context/context.ts';
+import { TaskContext } from '../../../../src/tasks/context/context.ts';
 import { runEndHooks } from '../../../../src/tasks/hooks.ts';
 import { createRequest } from '../../../../src/tasks/outcome/request.ts';
 import { defineTask } from '../../../support/define-task.ts';
@@ -11,7 +11,7 @@ import { recordingRuntime } from '../runtime.ts';
 function runOf(handler: unknown, args: unknown[] = [], options: object = {}) {
   const definition = defineTask('tasks.t', options, handler);
   const runtime = recordingRuntime();
-  const contextOf = (id: string) => createContext(definition, createRequest({ id, task: 'tasks.t' }), runtime);
+  const contextOf = (id: string) => new TaskContext(definition, createRequest({ id, task: 'tasks.t' }), runtime);
   const context = contextOf('id-1');
   return { definition, context, contextOf, runtime, outcome: runTask(definition, context, args, {}) };
 }

@@ -1,9 +1,9 @@
 /** Steps, lists and cursors over several runs of one task. */
 import { describe, expect, test } from '@jest/globals';
 import { setImmediate } from 'node:timers/promises';
-import { Celeriac, inBatches, Pause, type TaskContext } from '../../../../../src/index.ts';
+import { Celeriac, inBatches, Pause } from '../../../../../src/index.ts';
 import { STANDARD_KEYS as keys } from '../../../../../src/features/jobs/store/keys.ts';
-import { createContext } from '../../../../../src/tasks/context/context.ts';
+import { TaskContext } from '../../../../../src/tasks/context/context.ts';
 import { lastThrown } from '../../../../../src/tasks/hooks.ts';
 import { createRequest } from '../../../../../src/tasks/outcome/request.ts';
 import { runTask as trace } from '../../../../../src/tasks/trace.ts';
@@ -17,7 +17,7 @@ function newJob(): <Result>(handler: (task: TaskContext) => Promise<Result>) => 
   const runtime = recordingRuntime();
   return async (handler) => {
     const definition = defineTask('t', { bind: true, job: true }, handler);
-    const context = createContext(definition, createRequest({ id: 'id', task: 't' }), runtime);
+    const context = new TaskContext(definition, createRequest({ id: 'id', task: 't' }), runtime);
     const outcome = await trace(definition, context, [], {});
     if (outcome.kind !== 'success') throw lastThrown(context);
     return outcome.value as never;
