@@ -288,8 +288,10 @@ export class TaskContext<App = unknown> {
    * the task.
    *
    * @throws Ignore on success, ImproperlyConfigured if the signature cannot replace a task, or the send error.
+   * @throws IllegalStateError if the run has ended, because the replacement would overwrite its outcome.
    */
   async replace(signature: object): Promise<never> {
+    if (isLate(this)) throw new IllegalStateError(`task "${this.name}" cannot be replaced: its run has ended`);
     throw await this.#canvas('replace').replace(this, signature);
   }
 

@@ -22,6 +22,7 @@ test.each<[string, (task: TaskContext) => unknown]>([
     await late.updateState({ state: 'SEEN', taskId: 'other' });
     await expect(late.updateState({ state: '' })).rejects.toThrow(TypeError);
     await expect(late.updateState({ state: 'BAD', meta: () => 1 })).rejects.toThrow(EncodeError);
+    await expect(late.replace(job.s())).rejects.toThrow('its run has ended');
     expect(outcome.kind).toBe(kind);
     expect(states).toEqual([{ taskId: 'other', state: 'SEEN', meta: null }]);
     expect(await late.checkpoint.load()).toBe('kept');
