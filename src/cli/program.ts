@@ -30,7 +30,11 @@ export async function createProgram(args: readonly string[] = []): Promise<Comma
     .option('-b, --broker <url>', 'URL of the broker (redis://, rediss://, redis+socket://, sentinel://)')
     .option('--result-backend <url>', 'URL of the result backend')
     .option('--config <module>', 'settings: a path (JSON, YAML, JavaScript) or a package')
-    .option('--env-file <path>', 'read environment variables from this file; existing variables take precedence')
+    .option(
+      '--env-file <path>',
+      'read environment variables from this file; existing variables take precedence',
+      lastEnvFile,
+    )
     .option('--workdir <dir>', 'first change to this directory')
     .option('-q, --quiet', 'print less')
     .option('-C, --no-color', 'disable colors')
@@ -105,4 +109,11 @@ function useCeleryExitCodes(command: Command, args: readonly string[]): void {
     process.exit(isDone ? EX_OK : EX_USAGE);
   });
   for (const child of command.commands) useCeleryExitCodes(child, args);
+}
+
+/** Node.js and Docker read every `--env-file`, so a user may expect that here too. */
+function lastEnvFile(file: string, earlier: string | undefined): string {
+  if (earlier && earlier !== file)
+    process.stderr.write(`Warning: ${earlier} is ignored: only the last --env-file is read\n`);
+  return file;
 }

@@ -30,3 +30,11 @@ test('report warns about a .env file that was not read, and names its settings',
   expect(printed).toMatch(/\.env sets CELERY_\w+, CELERY_\w+, but was not read/u);
   expect(printed).not.toMatch(/task_time_limit: 77/u);
 });
+
+test('a repeated --env-file warns of the file that is ignored', async () => {
+  writeFileSync(join(folder, 'first.env'), 'SECRET=y\n');
+  const args = [main, '--env-file', 'first.env', '--env-file', '.env', 'report'];
+  const { stdout, stderr } = await promisify(execFile)(process.execPath, args, { cwd: folder });
+  expect(stderr).toContain('first.env is ignored');
+  expect(stdout).toMatch(/task_time_limit: 77$/mu);
+});
