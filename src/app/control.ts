@@ -1,4 +1,6 @@
 /** Adds the operations on queues and waiting tasks to the remote control. Each loads its code on first use. */
+// oxlint-disable prefer-rest-params -- see canvas/call-checks.ts
+import { checkNames } from '../canvas/call-checks.ts';
 import { CoreControl, type ControlPorts } from '../client/control/control.ts';
 import type { PauseOptions, PauseReport } from '../operations/queues/pausing.ts';
 import type { OperationsPorts } from '../operations/base/ports.ts';
@@ -37,6 +39,7 @@ export class Control extends CoreControl {
    * @returns the number of deleted messages.
    */
   async purge(options: { readonly queues?: readonly string[] } = {}): Promise<number> {
+    checkNames('purge', arguments, ['queues']);
     const { purge } = await import('../operations/queues/purge.ts');
     const ports = this.#operations();
     return purge(ports, options.queues ?? ports.queueNames);

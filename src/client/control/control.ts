@@ -3,6 +3,8 @@
  * Workers reply only if you set `reply`.
  * Counterpart: celery/app/control.py Control, 5.6.3.
  */
+// oxlint-disable prefer-rest-params -- see canvas/call-checks.ts
+import { checkNames, checkOptions } from '../../canvas/call-checks.ts';
 import { Inspect, type InspectOptions } from './inspect.ts';
 import { Mailbox, type BroadcastOptions, type MailboxPorts, type NodeReply } from './mailbox.ts';
 import type { Revoked } from './revoked.ts';
@@ -41,6 +43,10 @@ export interface ControlPorts extends MailboxPorts {
 
 type Replies = Promise<NodeReply[]>;
 
+const BROADCAST_OPTIONS = ['destination', 'pattern', 'matcher', 'reply', 'timeout', 'limit', 'mailboxes', 'callback'];
+const USE_DESTINATION = "the options are one object, such as { destination: ['celery@host'] }";
+const REVOKE_USAGE = 'several ids are one array, and the options are one object, such as { terminate: true }';
+
 /** The commands that are broadcast to workers. `Control` in src/app adds the operations on queues. */
 export class CoreControl {
   readonly #ports: ControlPorts;
@@ -53,6 +59,7 @@ export class CoreControl {
 
   /** Returns an object for querying workers, such as `app.control.inspect().active()`. */
   inspect(options: InspectOptions = {}): Inspect {
+    checkOptions(arguments, 0, USE_DESTINATION);
     const { logger } = this.#ports;
     return new Inspect(
       { broadcast: (method, args, broadcastOptions) => this.broadcast(method, args, broadcastOptions), logger },
@@ -66,12 +73,14 @@ export class CoreControl {
     args: Readonly<Record<string, unknown>> = {},
     options: BroadcastOptions = {},
   ): Replies {
+    checkOptions(arguments, 2, USE_DESTINATION);
     if (!options.destination && !options.pattern) await this.#ports.revoked.keep(method, args);
     return this.#mailbox.broadcast(method, args, options);
   }
 
   /** Returns one reply from each worker that responds within the timeout. */
-  ping(options: Omit<BroadcastOptions, 'reply'> = {}): Replies {
+  async ping(options: Omit<BroadcastOptions, 'reply'> = {}): Replies {
+    checkOptions(arguments, 0, USE_DESTINATION);
     return this.broadcast('ping', {}, { ...options, reply: true });
   }
 
@@ -79,7 +88,8 @@ export class CoreControl {
    * Revokes one or more tasks so that they do not run. A task that is already running continues unless `terminate` is
    * set.
    */
-  revoke(taskId: string | readonly string[], options: RemoteRevokeOptions = {}): Replies {
+  async revoke(taskId: string | readonly string[], options: RemoteRevokeOptions = {}): Replies {
+    checkOptions(arguments, 1, REVOKE_USAGE);
     const { terminate = false, signal = 'SIGTERM', ...broadcastOptions } = options;
     return this.broadcast('revoke', { task_id: taskId, terminate, signal }, broadcastOptions);
   }
@@ -94,7 +104,8 @@ export class CoreControl {
   }
 
   /** Shorthand for `revoke` with `terminate: true`. */
-  terminate(taskId: string | readonly string[], options: Omit<RemoteRevokeOptions, 'terminate'> = {}): Replies {
+  async terminate(taskId: string | readonly string[], options: Omit<RemoteRevokeOptions, 'terminate'> = {}): Replies {
+    checkOptions(arguments, 1, REVOKE_USAGE);
     return this.revoke(taskId, { ...options, terminate: true });
   }
 
@@ -157,7 +168,8 @@ export class CoreControl {
   }
 
   /** Starts a warm shutdown of the workers. Workers do not reply to this command. */
-  shutdown(options: BroadcastOptions = {}): Replies {
+  async shutdown(options: BroadcastOptions = {}): Replies {
+    checkNames('shutdown', arguments, BROADCAST_OPTIONS);
     return this.broadcast('shutdown', {}, options);
   }
 

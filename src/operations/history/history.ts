@@ -2,6 +2,8 @@
  * The task history (`app.history`). It combines two sources in Redis: the failures that celeriac workers store, and the
  * task events of all workers, which the manager (celeriac's HTTP server) records.
  */
+// oxlint-disable prefer-rest-params -- see canvas/call-checks.ts
+import { checkNames, checkOptions } from '../../canvas/call-checks.ts';
 import { InputError } from '../../errors.ts';
 import { announceSend } from '../../features/history/announced-sends.ts';
 import { readCounters, type MinuteCounts } from '../../features/history/counters.ts';
@@ -95,6 +97,23 @@ const SAME_FAILURE_MS = 5000;
 const DRY_RUNS_AT_ONCE = 10;
 /** An excerpt transfers all events again, so a process that needs more than this is better off with a whole copy. */
 const EXCERPTS_PER_MINUTE = 10;
+const RERUN_OPTIONS = ['args', 'kwargs', 'check', 'dryRun'];
+const FILTER_FIELDS = Object.keys({
+  state: true,
+  step: true,
+  name: true,
+  queue: true,
+  worker: true,
+  since: true,
+  until: true,
+  search: true,
+  error: true,
+  group: true,
+  minRuntime: true,
+  retried: true,
+  ids: true,
+  lacks: true,
+} satisfies Record<keyof TaskFilter, true>);
 
 /**
  * Lists past tasks and reruns failed ones, as `app.history`.
@@ -282,12 +301,15 @@ export class TaskHistory {
    * @throws InputError with the reason if the task cannot be rerun
    */
   async rerun(taskId: string, options: RerunOptions = {}): Promise<Rerun> {
+    checkNames('rerun', arguments, RERUN_OPTIONS, 1);
     await this.#refresh();
     return this.#rerun(taskId, options, new SourceQueues(this.#ports()));
   }
 
   /** Reruns the tasks with the given ids, or all failed tasks that match a filter (oldest first). */
   async rerunAll(choice: readonly string[] | TaskFilter, options: RerunOptions = {}): Promise<RerunReport> {
+    checkNames('rerunAll', arguments, RERUN_OPTIONS, 1);
+    if (!Array.isArray(choice)) checkFilter(choice);
     const ids = Array.isArray(choice) ? (choice as string[]) : await this.#failedIds(choice as TaskFilter);
     await this.#refresh();
     const sent: Rerun[] = [];
@@ -451,6 +473,15 @@ export class TaskHistory {
     const states = new TaskStates(this.#ports, readers);
     return (this.#opened = { ...readers, states, statistics: new TaskStatisticsReader(redis, keys) });
   }
+}
+
+/** @throws TypeError if a part of the filter would be ignored, so that more tasks run again than the caller has chosen. */
+function checkFilter(filter: object | undefined): void {
+  const advice = `rerunAll() takes an array of ids or a filter with ${FILTER_FIELDS.join(', ')}, and then its options`;
+  checkOptions([filter], 0, advice);
+  for (const [name, value] of Object.entries(filter ?? {}))
+    if (!FILTER_FIELDS.includes(name) && value !== undefined && value !== null)
+      throw new TypeError(`unknown filter "${name}": ${advice}`);
 }
 
 function withoutArguments({ args: _args, kwargs: _kwargs, result: _result, ...task }: TaskRecord): TaskRecord {
