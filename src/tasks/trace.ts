@@ -27,6 +27,8 @@ import { closeWrites } from './context/write-guard.ts';
 
 /** What a feature's subclass of the context can add to a run. */
 export interface RunHooks {
+  /** Called after the handler has returned. Throws if the run has not succeeded after all. */
+  afterReturn?(): void;
   /** Awaited after the handler has thrown, while the run can still write and use its resources. Never rejects. */
   afterThrow?(thrown: unknown): Promise<void> | undefined;
   /** Awaited after the handler has ended. Its result is added to the outcome of a successful run. */
@@ -66,6 +68,7 @@ async function run(
     const returned = withMiddlewareStack(definition, context, () => bindAndRun(definition, context, args, kwargs));
     // Await only promises, so that a synchronous task avoids a trip through the microtask queue.
     const value = isThenable(returned) ? await returned : returned;
+    context.afterReturn?.();
     if (context.resources !== undefined) await commit(context, value);
     const writing = closeWrites(context);
     if (writing !== undefined) await writing;

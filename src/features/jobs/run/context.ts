@@ -187,6 +187,7 @@ function resumableOf(context: TaskContext): ResumableRun {
   const run = new ResumableRun(context, keysOf(context));
   resumableRuns.set(context, run);
   Object.assign(context, {
+    afterReturn: () => run.steps.throwIfPaused(),
     afterThrow: (thrown) => run.steps.drain(thrown),
     // The job's log must be written before the outcome is reported. A success can make the checkpoint obsolete.
     beforeOutcome: async () => {

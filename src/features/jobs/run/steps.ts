@@ -87,6 +87,15 @@ export class Steps {
   }
 
   /**
+   * Throws the pause of a step or cursor that the handler has caught, so that skipped work is not reported as a success.
+   * A handler with only lists may catch its pause, as released programs do.
+   */
+  throwIfPaused(): void {
+    const { interruption, loops } = this.#root;
+    if (isPause(interruption) && (this.#names.size > 0 || loops.cursor.length > 0)) throw interruption;
+  }
+
+  /**
    * Waits for the started steps after the handler has thrown, so that they do not overlap the next run. A pause also
    * waits for lists outside steps. A failure does not, because it may be the handler's own timeout for an item that hangs.
    */

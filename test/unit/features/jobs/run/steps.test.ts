@@ -109,6 +109,14 @@ describe('task.step() in a job', () => {
     });
   });
 
+  test('a handler that catches the pause of a step pauses instead of succeeding', async () => {
+    const paused = newJob()(async (task) => {
+      await (await task.values()).set(keys.pause('id'), '1', 60);
+      await Promise.allSettled([task.step('skipped', fail)]);
+    });
+    await expect(paused).rejects.toBeInstanceOf(Pause);
+  });
+
   test('an item that catches the abort at the start of its step stays unfinished', async () => {
     const controller = new AbortController();
     const job = new Celeriac('shop').task('t', { bind: true }, (task) =>
