@@ -8,6 +8,8 @@ export type WriteKind = 'state' | 'message';
  * senders use up the memory that was freed long ago.
  */
 const MAX_SAVED_BYTES = 262_144;
+/** How long the credit counts as needed after Redis has refused a write. */
+const NEEDED_MS = 10_000;
 
 const credits = new WeakMap<object, Credit>();
 
@@ -18,6 +20,7 @@ export class Credit {
    */
   readonly #saved: Record<WriteKind, number> = { state: MAX_SAVED_BYTES, message: MAX_SAVED_BYTES };
   #unfinishedBytes: (() => number) | undefined;
+  #neededUntilMs = 0;
 
   /** Returns the credit that all connections opened with this configuration object share. */
   static of(config: object): Credit {
@@ -29,6 +32,11 @@ export class Credit {
   /** True while a worker runs in this thread. There is no credit otherwise. */
   get isOpen(): boolean {
     return this.#unfinishedBytes !== undefined;
+  }
+
+  /** True if Redis has recently refused a write. Writes that can be put off should then leave the credit to running tasks. */
+  get isNeeded(): boolean {
+    return performance.now() < this.#neededUntilMs;
   }
 
   /** @param unfinishedBytes - returns the size of the messages whose tasks are running or storing their outcomes */
@@ -51,6 +59,7 @@ export class Credit {
   spend(kind: WriteKind, bytes: number): boolean {
     const saved = this.#saved;
     if (this.#unfinishedBytes === undefined) return false;
+    this.#neededUntilMs = performance.now() + NEEDED_MS;
     if (bytes > saved[kind] && bytes > saved[kind] + this.#unfinishedBytes()) return false;
     if (kind === 'state') saved.state -= bytes;
     saved.message -= bytes;

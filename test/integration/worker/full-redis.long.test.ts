@@ -1,5 +1,6 @@
 /** Backlogs in a Redis that is near or above `maxmemory` (src/redis/memory/README.md). */
 import { beforeEach, describe, expect, test } from '@jest/globals';
+import { randomBytes } from 'node:crypto';
 import type { Worker } from '../../../src/app/worker.ts';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import type { Settings } from '../../../src/config/config.ts';
@@ -180,6 +181,21 @@ test('a backlog of ETA tasks drains as they become due', async () => {
   await fillTo(2);
   await start(app);
   await expectSuccesses(COUNT);
+});
+
+test('the records of prefetched jobs do not keep a backlog of jobs from draining', async () => {
+  await hideLimit();
+  const app = appOf();
+  app.task('work', { job: true }, (value: string) => value.length);
+  // A record keeps the random part, which cannot be compressed. That is less than half of the message.
+  const text = randomBytes(5000).toString('hex');
+  const sender = appOf();
+  await Promise.all(range(500).map(() => sender.sendTask('work', { args: [text] })));
+  await fillTo(2);
+  await testWorker(app, { concurrency: 100 }).start();
+  await expectSuccesses(500);
+  expect(await size('ZCARD', 'celeriac:jobs:status:completed')).toBe(500);
+  expect(lines.filter((line) => line.includes('is delayed')).length).toBeLessThan(3);
 });
 
 test('a queue with fair scheduling drains', async () => {

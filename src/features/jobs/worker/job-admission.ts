@@ -42,6 +42,8 @@ export interface JobAdmissionPorts {
   readonly park: (delivery: Delivery, etaSeconds: number) => Promise<void>;
   /** Requeues a message because the worker is stopping. */
   readonly requeue: (request: Request) => Promise<void>;
+  /** True while writes pass `maxmemory` only as far as running tasks free memory. */
+  readonly isRedisFull: () => boolean;
   readonly logger: Logger;
   /** Aborted when the worker stops, which cancels pending waits. */
   readonly signal: AbortSignal;
@@ -62,6 +64,8 @@ type Verdict = 'passes' | 'away' | 'over';
 
 /** Delay before retrying after a job's state could not be read or written. */
 const RETRY_MS = 1000;
+/** Minimum time between warnings of such delays, which usually affect all prefetched jobs at once. */
+const WARNING_INTERVAL_MS = 60_000;
 /**
  * A job that resumes another must wait until that one has stopped. The delay between its checks is a quarter of the
  * time waited so far, within these bounds.
@@ -72,6 +76,7 @@ export class JobAdmission {
   readonly #ports: JobAdmissionPorts;
   /** The result of `complete` for the most recently received job. The next job's result waits for it. */
   #lastResult: Promise<unknown> = Promise.resolve();
+  #nextWarningMs = 0;
 
   constructor(ports: JobAdmissionPorts) {
     this.#ports = ports;
@@ -97,8 +102,7 @@ export class JobAdmission {
    * may proceed.
    */
   async #decide(request: Request, step: () => Promise<Verdict>): Promise<boolean> {
-    const { logger, signal, requeue, forget } = this.#ports;
-    const { id, name } = request;
+    const { signal, requeue, forget } = this.#ports;
     for (;;) {
       try {
         const verdict = await step();
@@ -107,7 +111,7 @@ export class JobAdmission {
       } catch (error) {
         if (!signal.aborted) {
           if (!isRetryable(error)) throw error;
-          logger.warn(`Job ${name}[${id}] is delayed: its state cannot be read or written`, { error });
+          this.#warnOfDelay(request, error);
           await sleep(RETRY_MS, signal);
         }
         if (!signal.aborted) continue;
@@ -118,6 +122,16 @@ export class JobAdmission {
     }
     await request.delivery.ack();
     return false;
+  }
+
+  #warnOfDelay({ id, name }: Request, error: unknown): void {
+    const now = performance.now();
+    if (now < this.#nextWarningMs) return;
+    this.#nextWarningMs = now + WARNING_INTERVAL_MS;
+    this.#ports.logger.warn(
+      `Job ${name}[${id}] is delayed: its state cannot be read or written. Other jobs may wait too`,
+      { error },
+    );
   }
 
   async #complete(request: Request): Promise<Verdict> {
@@ -178,6 +192,8 @@ export class JobAdmission {
     if (record?.startedAt != null) return;
     const message = recordOf(headers, body, deliveryInfo);
     const eta = request.hasFutureEta && headers.retries === 0 ? etaMs : null;
+    // The records of prefetched jobs would use up the memory that jobs need to start and finish. A start writes them too.
+    if (eta === null && headers.custom[RESUMES_HEADER] === undefined && isComplete && this.#ports.isRedisFull()) return;
     const status = eta === null ? (readStatus(meta?.status) ?? 'pending') : 'scheduled';
     try {
       const isNew = record === null || (eta !== null && record.etaMs === null);

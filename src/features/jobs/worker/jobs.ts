@@ -139,6 +139,7 @@ function openJobGate(parts: Parts): JobGate | undefined {
     nodename,
     signal,
     park,
+    isRedisFull: () => parts.credit.isNeeded,
     successful: parts.state.successful,
     instance: () => parts.channel.instance,
     recall: (id, atMs) => void parts.revoked.endAt(id, atMs),

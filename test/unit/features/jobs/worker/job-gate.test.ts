@@ -23,6 +23,7 @@ function gateOn(store: object, instance = (): string => 'i'): JobGate {
     store: { ...empty, ...store },
     succession,
     instance,
+    isRedisFull: () => false,
     nodename: 'node@h',
     logger: keepingLogger(),
     signal,
