@@ -1,6 +1,7 @@
 /** Backlogs in a Redis that is near or above `maxmemory` (src/redis/memory/README.md). */
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import { randomBytes } from 'node:crypto';
+import { join } from 'node:path';
 import type { Worker } from '../../../src/app/worker.ts';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import type { Settings } from '../../../src/config/config.ts';
@@ -10,6 +11,7 @@ import { infoFields, infoText } from '../../../src/redis/connection/server-info.
 import { deferred } from '../../../src/util/async/deferred.ts';
 import { testPort } from '../../support/channel.ts';
 import { autoClose, onCleanup } from '../../support/fixture.ts';
+import { startWorker } from '../../support/processes.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { startServer } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
@@ -265,3 +267,17 @@ test('limited tasks start while the rest of their backlog moves into the wait li
   await until('the backlog has moved', () => ran.includes(0));
   expect(ran.indexOf(0)).toBeGreaterThan(20);
 });
+
+test.each(['prefork', 'threads'])(
+  "a handler's sends wait for memory in pool %s, and its task succeeds",
+  async (pool) => {
+    const result = await appOf().sendTask('flood', { args: [40] });
+    await fillTo(2);
+    const app = join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'flood.mjs');
+    const worker = await startWorker({ broker: url }, { app, args: ['-P', pool, '-c', '1'] });
+    await until('the sends wait', () => worker.output().includes('more than their messages free'));
+    await redis.command('CONFIG', 'SET', 'maxmemory', 0);
+    expect(await result.get({ timeout: 60 })).toBe('sent');
+    expect(await size('LLEN', 'elsewhere')).toBe(40);
+  },
+);

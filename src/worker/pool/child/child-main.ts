@@ -37,6 +37,7 @@ import {
 import { withTimeout } from '../../../util/async/with-timeout.ts';
 import type { Feature } from '../../../client/feature.ts';
 import { threadBytes, watchThreadMemory } from './thread-memory.ts';
+import { Credit } from '../../../redis/memory/credit.ts';
 
 /** Maximum time to wait for outgoing frames to be flushed before the child exits. */
 const FLUSH_TIMEOUT_MS = 1000;
@@ -208,6 +209,8 @@ function handleUncaught(what: string, error: unknown): void {
 async function shutDown(signal: NodeJS.Signals | undefined): Promise<void> {
   if (logger !== undefined)
     await signals.workerProcessShutdown.send({ sender: null, pid: process.pid, exitcode: 0 }, logger);
+  // Sends that wait for memory would keep the app from closing.
+  if (app !== undefined) Credit.of(app.config).close();
   await app?.close().catch(() => undefined);
   await flushAndExit(0, signal);
 }

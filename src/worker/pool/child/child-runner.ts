@@ -41,6 +41,7 @@ import { FRAME, type Frame } from '../wire/frames.ts';
 import type { AbortReason, Adopted, RunHead, WireEnding } from '../wire/messages.ts';
 import { encodeOutcome } from '../wire/outcome-codec.ts';
 import { RunScopes } from '../base/run-scopes.ts';
+import { Credit } from '../../../redis/memory/credit.ts';
 
 interface ChildRun {
   readonly definition: TaskDefinition;
@@ -78,10 +79,14 @@ export class ChildRunner {
   readonly #definitions = new Map<string, TaskDefinition>();
   readonly #runs = new Map<number, ChildRun>();
   readonly #scopes = new RunScopes();
+  /** Lets the handlers' sends pass a full Redis, or wait for memory (src/redis/memory/README.md). */
+  readonly #credit: Credit;
 
   constructor(options: ChildRunnerOptions) {
     const { config } = options.app;
     this.#options = options;
+    this.#credit = Credit.of(config);
+    this.#credit.open(() => 0);
     this.#runtime = options.runtime((request) => this.#runOf(request));
     this.#readOptions = { accept: acceptSet(config.acceptContent), maxBytes: config.celeriacMaxMessageBytes };
     for (const registered of options.app.registry) {
@@ -121,6 +126,8 @@ export class ChildRunner {
   /** Runs the task in a `run` frame and sends its outcome. Never rejects. */
   async #run({ seq, head, body: raw }: Frame): Promise<void> {
     const scope = this.#scopes.open();
+    // The other half is for the result, which the worker stores.
+    this.#credit.earn(raw.length / 2);
     const { queue, soft, hooks, adopted } = loads(head) as RunHead;
     let outcome: RunOutcome;
     let run: ChildRun | undefined;
