@@ -293,6 +293,11 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     await operator.sees('9007199254740997');
   });
 
+  test("a job's page lists its steps with their states", async () => {
+    await operator.open(`jobs/${ids.job}`);
+    expect(await page.getByRole('row').filter({ hasText: 'download' }).innerText()).toMatch(/completed/iu);
+  });
+
   test('an admin pauses, resumes, cancels and restarts a job', async () => {
     await operator.open(`jobs/${ids.job}`);
     await operator.act('Pause', 'next pause point');
