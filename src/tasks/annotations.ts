@@ -19,12 +19,13 @@ type Annotations = readonly Readonly<Record<string, unknown>>[];
 /**
  * Applies `task_annotations` to a task definition. Returns the same object if no annotation matches.
  *
+ * @param appTable - used if the definition has no table, because an earlier release of the package has made it
  * @throws ConfigError if the setting is malformed or its options are invalid for the task.
  */
-export function annotated(definition: TaskDefinition, setting: unknown): TaskDefinition {
+export function annotated(definition: TaskDefinition, setting: unknown, appTable?: OptionTable): TaskDefinition {
   if (setting === null || setting === undefined) return definition;
   const entries = readEntries(setting);
-  const table = definition.optionTable ?? optionTable();
+  const table = definition.optionTable ?? appTable ?? optionTable();
   const overrides = {
     ...pick(entries, definition.name, table),
     ...wildcardOptions(entries, definition.name, table),

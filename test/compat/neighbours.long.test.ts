@@ -275,3 +275,24 @@ withHistory('the wait lists of limits, shared with an older release', () => {
     expect(await Promise.all(sent.map((one) => one.get({ timeout: 120 })))).toEqual(values);
   });
 });
+
+withHistory('the current command with an app that imports the previous release', () => {
+  test.each(['async', 'prefork'])('runs a task that task_annotations gives a limit, in pool %s', async (pool) => {
+    const { url, app: client } = new Deployment();
+    const app = join(await releasedCheckout('cd553b5'), 'annotated.mjs');
+    const settings = {
+      broker_url: url,
+      result_backend: url,
+      task_annotations: { add: { limits: { concurrency: 1 } } },
+      celeriac_python_tasks: { other: { queue: 'python' } },
+    };
+    writeFileSync(
+      app,
+      `import { Celeriac } from 'celeriac';
+export const app = new Celeriac('shop', ${JSON.stringify(settings)});
+app.task('add', (x, y) => x + y);`,
+    );
+    await startWorker({ broker: url }, { app, args: ['-P', pool, '-c', '1'] });
+    expect(await (await client.sendTask('add', { args: [2, 3] })).get({ timeout: 60 })).toBe(5);
+  });
+});

@@ -11,6 +11,8 @@ import { acceptSet, contentTypeOf, isAccepted } from '../../protocol/serializers
 import { annotated, misspelledAnnotations } from '../../tasks/annotations.ts';
 import { parseMemory } from '../../tasks/options/resource-limits.ts';
 import type { TaskDefinition } from '../../tasks/task.ts';
+import type { TaskRegistry } from '../../tasks/registry.ts';
+import type { OptionTable } from '../../tasks/options/table.ts';
 
 export interface TaskType {
   readonly definition: TaskDefinition;
@@ -52,19 +54,21 @@ export interface TaskType {
  * celery/worker/consumer/consumer.py, 5.6.3. @throws ConfigError
  */
 export function compileTaskTypes(
-  definitions: Iterable<TaskDefinition>,
+  registry: TaskRegistry,
   config: Config,
   logger: Logger,
 ): ReadonlyMap<string, TaskType> {
-  const types = new Map(Array.from(definitions, (each) => [each.name, compileTaskType(each, config)]));
+  const types = new Map(
+    Array.from(registry, (each) => [each.name, compileTaskType(each, config, registry.optionTable)]),
+  );
   for (const { name, nearest } of misspelledAnnotations(config.taskAnnotations, [...types.keys()]))
     logger.warn(`task_annotations names "${name}", which is not a task of this worker. Did you mean "${nearest}"?`);
   return types;
 }
 
 /** @throws ConfigError if `task_annotations` sets invalid options for the task. */
-export function compileTaskType(registered: TaskDefinition, config: Config): TaskType {
-  const definition = annotated(registered, config.taskAnnotations);
+export function compileTaskType(registered: TaskDefinition, config: Config, table?: OptionTable): TaskType {
+  const definition = annotated(registered, config.taskAnnotations, table);
   const { options } = definition;
   const acksLate = options.acksLate ?? (options.job === true || config.taskAcksLate);
   const { taskAcksOnFailureOrTimeout: acksDefault } = config;

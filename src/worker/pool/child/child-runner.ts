@@ -90,7 +90,10 @@ export class ChildRunner {
     this.#runtime = options.runtime((request) => this.#runOf(request));
     this.#readOptions = { accept: acceptSet(config.acceptContent), maxBytes: config.celeriacMaxMessageBytes };
     for (const registered of options.app.registry) {
-      this.#definitions.set(registered.name, annotated(registered, config.taskAnnotations));
+      this.#definitions.set(
+        registered.name,
+        annotated(registered, config.taskAnnotations, options.app.registry.optionTable),
+      );
     }
   }
 
