@@ -83,6 +83,7 @@ export class Channel {
     this.revokes = new RevokeFeed(redis, keys, logger);
     logConnection(redis, logger, connection.maxRetries ?? null);
     this.#leases = Leases.of(redis, options.leaseSeconds);
+    redis.on('retrying', () => this.#leases.disconnected());
     const background = (this.#background = new BackgroundRunner({
       redis,
       keys,

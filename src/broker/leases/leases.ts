@@ -23,7 +23,7 @@ export interface Lease {
 export interface LeaseReading {
   /** The registered processes. A dead one stays registered until its messages have been recovered. */
   readonly leases: readonly Lease[];
-  /** Also judges a process that is not registered. */
+  /** Also judges a process that is not registered. Just after a restart, it calls no lease from before it dead. */
   readonly livenessOf: (instance: string) => Liveness;
 }
 
@@ -51,8 +51,8 @@ export class Leases {
   private constructor(redis: RedisPort) {
     this.#redis = redis;
     this.#traces = new OutageTraces(redis);
-    redis.on('retrying', () => (this.#isDisconnected = true));
-    redis.on('lost', () => (this.#isDisconnected = true));
+    // There is no listener for `retrying`, because one tells the connection that its failures are being logged.
+    redis.on('lost', () => this.disconnected());
     redis.on('ready', () => {
       if (this.#isDisconnected) this.#outageEnded();
       this.#isDisconnected = false;
@@ -90,12 +90,14 @@ export class Leases {
     const undecided = leases.filter(({ liveness }) => liveness === 'unknown');
     this.#undecidedUntil = readAt + Math.max(...undecided.map(({ secondsLeft }) => secondsLeft * 1000));
     const registered = new Map(leases.map(({ instance, liveness }) => [instance, liveness]));
-    const mayBeForgotten = (instance: string): boolean =>
-      calmSeconds < this.#leaseSeconds || this.#traces.hasRestartedUnder(instance, now - this.#leaseSeconds);
-    return {
-      leases,
-      livenessOf: (instance) => registered.get(instance) ?? (mayBeForgotten(instance) ? 'unknown' : 'dead'),
+    const livenessOf = (instance: string): Liveness => {
+      const liveness = registered.get(instance) ?? (calmSeconds < this.#leaseSeconds ? 'unknown' : 'dead');
+      const since = now - (lengths?.get(instance) ?? this.#leaseSeconds);
+      return liveness === 'dead' && this.#traces.hasRestartedUnder(instance, since, ends.get(instance))
+        ? 'unknown'
+        : liveness;
     };
+    return { leases, livenessOf };
   }
 
   /**
@@ -107,6 +109,11 @@ export class Leases {
   areTrusted(count = 1): boolean {
     const at = performance.now();
     return at >= this.#undecidedUntil && this.#calmSeconds(at) >= count * this.#leaseSeconds;
+  }
+
+  /** Called when the connection is lost, or cannot be opened. */
+  disconnected(): void {
+    this.#isDisconnected = true;
   }
 
   /** Called when this process's renewals start failing, and when they succeed again. */

@@ -89,8 +89,8 @@ export class OutageTraces {
   }
 
   /** Returns true if the server started after `since` and after the instance, whose registration it may have lost. */
-  hasRestartedUnder(instance: string, since: number): boolean {
-    return this.#server !== null && this.#server.loadedAt > since && createdAt(instance) < this.#server.startedAt - 1;
+  hasRestartedUnder(instance: string, since: number, aliveAt = createdAt(instance)): boolean {
+    return this.#server !== null && this.#server.loadedAt > since && aliveAt < this.#server.startedAt - 1;
   }
 
   #noteServer(info: string, now: number): void {

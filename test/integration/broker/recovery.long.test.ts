@@ -28,6 +28,7 @@ function recovery(redis: RedisPort, steps: number, handedBack: string[]): Recove
   const step = <T>(take: () => Promise<T>): Promise<T> =>
     (left -= 1) < 0 ? Promise.reject(new Error('dead')) : take();
   const mortal = {
+    on: redis.on.bind(redis),
     run: (...args: Parameters<RedisPort['run']>) => step(() => redis.run(...args)),
     command: (...args: Parameters<RedisPort['command']>) => step(() => redis.command(...args)),
     pipeline: (...args: Parameters<RedisPort['pipeline']>) => step(() => redis.pipeline(...args)),
