@@ -1,5 +1,6 @@
 /** A broadcast message runs on every worker, both celeriac and Python. */
 import { afterAll, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { randomUUID } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { SEPARATOR } from '../../../src/broker/base/keys.ts';
@@ -53,8 +54,9 @@ afterAll(async () => {
   // As in kombu, a broadcast queue and its binding are deleted when the worker stops.
   expect(await redis.command('EXISTS', '_kombu.binding.news')).toBe(0);
 });
+const folder = tempFolder();
 beforeEach(() => {
-  file = join(tempFolder(), 'ran');
+  file = join(folder, randomUUID());
 });
 
 const runs = (marks = file): number => (existsSync(marks) ? readFileSync(marks, 'utf8').trim().split('\n').length : 0);
