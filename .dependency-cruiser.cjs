@@ -38,7 +38,7 @@ const rooms = {
   util: ['values', 'async', 'system'],
   protocol: ['values', 'pickle', 'serializers', 'compression'],
   redis: ['base', 'address', 'dialing', 'connection', 'scripting', 'memory'],
-  broker: ['base', 'routing', 'holding', 'leases', 'places', 'fetching', 'control', 'admin'],
+  broker: ['base', 'routing', 'holding', 'leases', 'places', 'control', 'fetching', 'admin'],
   tasks: ['arguments', 'outcome', 'context', 'options', 'tracing'],
   // prettier-ignore
   worker: [

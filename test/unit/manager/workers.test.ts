@@ -11,7 +11,7 @@ test('the manager lists the queues of a Python worker', async () => {
   const inspect = () => ({ registered: () => answer(['py.add']), activeQueues: () => answer([{ name: 'heavy' }]) });
   const control = { inspect, ping: async () => [{ 'py@host': { ok: 'pong' } }] };
   // No celeriac worker has a lease.
-  const broker = { pipeline: async (commands: unknown[]) => (commands.length === 2 ? [['1', '0'], []] : []) };
+  const broker = { on: () => undefined, command: async () => [], pipeline: async () => [] };
   const workers = new Workers({ config, control } as unknown as Celeriac, broker as unknown as RedisPort);
   expect([...(await workers.cachedQueues())]).toEqual(['heavy']);
 });
@@ -28,7 +28,12 @@ test('queues are listed even if the Redis user may not run SCAN', async () => {
   };
   // Every key is empty.
   const run = async (_script: unknown, keys: string[]): Promise<number[]> => keys.map(() => 0);
-  const broker = { command, run, pipeline: async (commands: unknown[]) => commands.map(() => null) };
+  const broker = {
+    on: () => undefined,
+    command,
+    run,
+    pipeline: async (commands: unknown[]) => commands.map(() => null),
+  };
   const system = new System({ config, queues, control } as unknown as Celeriac, broker as unknown as RedisPort);
   expect(await system.queues()).toEqual([{ name: 'celery', scheduled: 0, waiting: 0 }]);
 });

@@ -50,6 +50,7 @@ test("task discovery does not record a worker's internal backlog list as a consu
     memory: {
       remember: async (queue: string) => void remembered.push(queue),
       rememberPythonQueues: async (queues: string[]) => void remembered.push(...queues),
+      rememberPythonTasks: async (queue: string) => void remembered.push(queue),
       forget: async () => undefined,
       celeriacWorkers: async () => ['me', 'peer'],
     } as unknown as PeerRegistry,
