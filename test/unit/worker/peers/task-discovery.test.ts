@@ -50,7 +50,7 @@ test("task discovery does not record a worker's internal backlog list as a consu
     memory: {
       remember: async (queue: string) => void remembered.push(queue),
       rememberPythonQueues: async (queues: string[]) => void remembered.push(...queues),
-      rememberPythonTasks: async (queue: string) => void remembered.push(queue),
+      rememberPythonTasks: async (_queue: string, tasks: string[]) => void remembered.push(...tasks),
       forget: async () => undefined,
       celeriacWorkers: async () => ['me', 'peer'],
     } as unknown as PeerRegistry,
