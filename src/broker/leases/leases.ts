@@ -75,11 +75,12 @@ export class Leases {
     const { now, ends } = await this.#readEnds(keys);
     const readAt = performance.now();
     let lengths: ReadonlyMap<string, number> | undefined;
+    let withServerId: ReadonlySet<string> | undefined;
     if (!this.#hasReadTraces || [...ends.values()].some((end) => end <= now)) {
       const traces = await this.#traces.read(keys, ends, now, this.#leaseSeconds);
       this.#hasReadTraces = true;
       this.#outageEnded(readAt + (traces.outageEnd - now) * 1000);
-      lengths = traces.leaseLengths;
+      ({ leaseLengths: lengths, withServerId } = traces);
     }
     const calmSeconds = this.#calmSeconds(readAt);
     const leases = [...ends].map(([instance, end]): Lease => {
@@ -92,10 +93,9 @@ export class Leases {
     const registered = new Map(leases.map(({ instance, liveness }) => [instance, liveness]));
     const livenessOf = (instance: string): Liveness => {
       const liveness = registered.get(instance) ?? (calmSeconds < this.#leaseSeconds ? 'unknown' : 'dead');
+      if (liveness !== 'dead' || withServerId?.has(instance) === true) return liveness;
       const since = now - (lengths?.get(instance) ?? this.#leaseSeconds);
-      return liveness === 'dead' && this.#traces.hasRestartedUnder(instance, since, ends.get(instance))
-        ? 'unknown'
-        : liveness;
+      return this.#traces.hasRestartedUnder(instance, since, ends.get(instance)) ? 'unknown' : 'dead';
     };
     return { leases, livenessOf };
   }

@@ -58,7 +58,7 @@ export class OutageTraces {
     ends: ReadonlyMap<string, number>,
     now: number,
     defaultLeaseSeconds: number,
-  ): Promise<{ outageEnd: number; leaseLengths: Map<string, number> }> {
+  ): Promise<{ outageEnd: number; leaseLengths: Map<string, number>; withServerId: Set<string> }> {
     const [server, memory, ...records] = await this.#redis.pipeline([
       ['INFO', 'server'],
       ['INFO', 'memory'],
@@ -84,6 +84,7 @@ export class OutageTraces {
     const changes = await Promise.all(renewals.map((renewal) => this.#serverChange(keys, renewal)));
     return {
       outageEnd: Math.max(...changes, ...returns),
+      withServerId: new Set(renewals.filter(({ serverId }) => serverId !== '').map(({ instance }) => instance)),
       leaseLengths: new Map(renewals.map(({ instance, leaseSeconds }) => [instance, leaseSeconds])),
     };
   }
