@@ -25,7 +25,7 @@ import { type TaskDefinition } from './task.ts';
 import { instrumentRun, isInstrumented } from './tracing/instruments.ts';
 import { closeWrites } from './context/write-guard.ts';
 
-/** What a feature's subclass of the context can add to a run. */
+/** Hooks that a feature can set on a run's context. */
 export interface RunHooks {
   /** Called after the handler has returned. Throws if the run has not succeeded after all. */
   afterReturn?(): void;

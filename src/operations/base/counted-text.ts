@@ -7,7 +7,7 @@ export const COUNTED_KINDS = [
 
 /** A number in a sentence, and what it counts. */
 export interface CountedPhrase {
-  /** What is counted, such as the messages `ahead` of a task, a limit's `running` tasks, or a chord's `parts`. */
+  /** The subject, such as the messages `ahead` of a task, a limit's `running` tasks, or a chord's `parts`. */
   readonly kind: (typeof COUNTED_KINDS)[number];
   /** The number with the words that belong to it. */
   readonly text: string;

@@ -33,7 +33,7 @@ interface Inquiry {
   /** The tasks to search for. */
   readonly ids: readonly string[];
   readonly search: SearchOptions;
-  /** What the caller has read already. Each task in `stored` gets evidence, even if it is not searched for. */
+  /** Data that the caller has read. Each task in `stored` gets evidence, even if it is not searched for. */
   readonly known?: { readonly stored: ReadonlyMap<string, StoredState>; readonly reports: readonly WorkerReport[] };
   /** For a single task: also asks celeriac workers what it waits for. */
   readonly isDetailed?: boolean;

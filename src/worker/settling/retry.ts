@@ -39,7 +39,7 @@ export async function sendNext(
     children: [...(outcome.children ?? []), resultTuple(request.id)],
   };
   const storing = storeState(request, state, ports);
-  // What a feature records at the end of this attempt must not erase what it records at the start of the next. The
+  // A feature's record of the end of this attempt must not erase its record of the start of the next. The
   // retry is sent even if the write fails.
   if (request.isTracked) await Promise.allSettled([storing]);
   // Send the retry while RETRY is still being stored. That write was started first, so it cannot overwrite the next

@@ -57,7 +57,7 @@ let runner: ChildRunner | undefined;
 let deferredSignal: NodeJS.Signals | undefined;
 const calls = new Calls(send);
 
-/** What the child's entry point, src/app/pool-child.ts, provides. */
+/** The parts that the child's entry point, src/app/pool-child.ts, provides. */
 interface Composition {
   readonly openApp: (source: AppSource) => Promise<{ readonly app: CoreApp }>;
   readonly features: readonly Feature[];
