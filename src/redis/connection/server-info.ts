@@ -15,7 +15,7 @@ export interface ServerInfo {
    * available.
    */
   readonly runId: string | null;
-  /** The `maxmemory_policy` if the server has a memory limit and evicts keys when it is reached, otherwise null. */
+  /** The `maxmemory_policy` if the server is known to evict keys when its memory is full, otherwise null. */
   readonly evictionPolicy: string | null;
 }
 
@@ -59,13 +59,21 @@ export function readInfo(text: string): ServerInfo {
     clusterEnabled: mode === 'cluster' || fields.get('cluster_enabled') === '1',
     role: role === 'master' ? 'master' : role === 'slave' || role === 'replica' ? 'replica' : 'unknown',
     runId: fields.get('run_id') ?? null,
-    evictionPolicy: evictionPolicy(fields),
+    evictionPolicy: evictionOf(fields).evictionPolicy,
   };
 }
 
-function evictionPolicy(fields: ReadonlyMap<string, string>): string | null {
-  const policy = fields.get('maxmemory_policy') ?? 'noeviction';
-  return policy === 'noeviction' || Number(fields.get('maxmemory') ?? 0) === 0 ? null : policy;
+/** Whether a server deletes keys when its memory is full. It is `unknown` if the server does not report its policy. */
+export type Eviction = 'safe' | 'evicts' | 'unknown';
+
+/** Judges the fields of INFO. A missing `maxmemory` does not mean unlimited: Redis Cloud has a limit, and omits it. */
+export function evictionOf(fields: ReadonlyMap<string, string>): {
+  readonly eviction: Eviction;
+  readonly evictionPolicy: string | null;
+} {
+  const policy = fields.get('maxmemory_policy');
+  if (policy === 'noeviction' || fields.get('maxmemory') === '0') return { eviction: 'safe', evictionPolicy: null };
+  return { eviction: policy === undefined ? 'unknown' : 'evicts', evictionPolicy: policy ?? null };
 }
 
 /**
@@ -73,7 +81,7 @@ function evictionPolicy(fields: ReadonlyMap<string, string>): string | null {
  * does not evict keys.
  */
 export function evictionWarning(
-  { evictionPolicy: policy }: ServerInfo,
+  { evictionPolicy: policy }: Pick<ServerInfo, 'evictionPolicy'>,
   holds: 'tasks' | 'results' = 'tasks',
 ): string | undefined {
   if (policy === null) return undefined;

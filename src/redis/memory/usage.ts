@@ -2,7 +2,7 @@
 import { RedisReplyError } from '../../errors.ts';
 import { isOutOfMemory } from '../base/classify-error.ts';
 import type { RedisPort } from '../base/port.ts';
-import { infoFields, infoText } from '../connection/server-info.ts';
+import { evictionOf, infoFields, infoText, type Eviction } from '../connection/server-info.ts';
 
 /** From this fraction of `maxmemory` on, the steps that only make Redis grow are paused. */
 const NEAR_LIMIT = 0.85;
@@ -17,13 +17,28 @@ export interface MemoryUsage {
   readonly evicts: boolean;
 }
 
-/** Returns null if the server has no limit, or does not report it. */
-export async function readUsage(redis: RedisPort): Promise<MemoryUsage | null> {
+export interface ServerMemory {
+  readonly eviction: Eviction;
+  /** The `maxmemory-policy` if the server evicts keys, otherwise null. */
+  readonly evictionPolicy: string | null;
+  /** The bytes that count against the limit, or null if the server does not report them. */
+  readonly used: number | null;
+  /** Null if the server has no limit, or does not report it. */
+  readonly limit: number | null;
+}
+
+/** Reads the memory and the eviction policy of a broker or a result server, with one command. */
+export async function readMemory(redis: RedisPort): Promise<ServerMemory> {
   const fields = infoFields(await infoText(redis, 'memory'));
   const limit = Number(fields.get('maxmemory'));
   const used = Number(fields.get('used_memory')) - Number(fields.get('mem_not_counted_for_evict') ?? 0);
-  const evicts = (fields.get('maxmemory_policy') ?? 'noeviction') !== 'noeviction';
-  return limit > 0 && used > 0 ? { used, limit, evicts } : null;
+  return { ...evictionOf(fields), used: used > 0 ? used : null, limit: limit > 0 ? limit : null };
+}
+
+/** Returns null if the server has no limit, or does not report it. */
+export async function readUsage(redis: RedisPort): Promise<MemoryUsage | null> {
+  const { used, limit, eviction } = await readMemory(redis);
+  return used === null || limit === null ? null : { used, limit, evicts: eviction === 'evicts' };
 }
 
 /**
@@ -45,7 +60,7 @@ export function ceilingOf({ used, limit }: MemoryUsage): number {
 }
 
 /** Sends a write that changes nothing, but that a full server refuses. */
-async function refusesWrites(redis: RedisPort, absentKey: string): Promise<boolean> {
+export async function refusesWrites(redis: RedisPort, absentKey: string): Promise<boolean> {
   try {
     await redis.command('SET', absentKey, '', 'XX');
     return false;

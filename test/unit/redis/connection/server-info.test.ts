@@ -1,5 +1,11 @@
 import { expect, test } from '@jest/globals';
-import { checkServer, evictionWarning, readInfo } from '../../../../src/redis/connection/server-info.ts';
+import {
+  checkServer,
+  evictionOf,
+  evictionWarning,
+  infoFields,
+  readInfo,
+} from '../../../../src/redis/connection/server-info.ts';
 
 const info = (version: string, mode = 'standalone', cluster = 0): string =>
   `# Server\r\nredis_version:${version}\r\nredis_mode:${mode}\r\n# Replication\r\nrole:master\r\n# Cluster\r\ncluster_enabled:${cluster}\r\n`;
@@ -37,6 +43,17 @@ test.each([
     else expect(warning).toMatch(expected);
   },
 );
+
+test.each([
+  ['maxmemory:9\nmaxmemory_policy:volatile-lru', 'evicts', 'volatile-lru'],
+  ['maxmemory_policy:volatile-lru', 'evicts', 'volatile-lru'],
+  ['maxmemory:0\nmaxmemory_policy:volatile-lru', 'safe', null],
+  ['maxmemory_policy:noeviction', 'safe', null],
+  ['maxmemory:9', 'unknown', null],
+  ['', 'unknown', null],
+])('a field that INFO omits is not taken as safe: %j', (text, eviction, evictionPolicy) => {
+  expect(evictionOf(infoFields(text))).toEqual({ eviction, evictionPolicy });
+});
 
 test.each(['6.2.0', '6.2', '6.10.1', '7.0.15', '8.2.1', '255.255.255'])(
   'the server check accepts Redis version %s',
