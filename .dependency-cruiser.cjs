@@ -47,7 +47,7 @@ const rooms = {
   features: ['jobs', 'admission', 'history'],
   'features/jobs': ['store', 'run', 'worker'],
   'worker/pool': ['base', 'loop', 'wire', 'child', 'parent'],
-  operations: ['base', 'state', 'workflow', 'why', 'waiting', 'queues', 'rerun', 'history'],
+  operations: ['base', 'state', 'workflow', 'why', 'waiting', 'queues', 'rerun', 'history', 'health'],
   cli: ['base', 'process', 'worker', 'events', 'doctor', 'adopt', 'commands'],
 };
 

@@ -6,6 +6,7 @@ import { z } from 'zod';
 import { PLACES } from '../../broker/places/place-names.ts';
 import { COUNTED_KINDS } from '../../operations/base/counted-text.ts';
 import { TASK_PLACES, WAITING_STATES } from '../../operations/base/task-places.ts';
+import { CONDITION_KINDS, SEVERITIES } from '../../operations/health/kinds.ts';
 import { HISTORY_STATES } from '../../features/history/record.ts';
 import { PERIODS, QUEUE_PERIODS } from '../../features/history/statistics/periods.ts';
 import { JOB_STATUSES } from '../../features/jobs/store/status.ts';
@@ -589,31 +590,34 @@ export const Counted = z.object({
   ids: z.array(z.string()).optional().describe('Instead of a filter: the ids of the tasks'),
 });
 
-export const WarningList = z.object({
-  warnings: z.array(
-    z.object({
-      cost: z.enum(['loses', 'delays', 'surprises']),
-      kind: z.enum([
-        'no-workers',
-        'unconsumed-queue',
-        'abandoned-tasks',
-        'visibility-timeout',
-        'lost-worker',
-        'hung-chord',
-        'no-events',
-        'no-beat',
-        'overdue-schedule',
-        'dead-letters',
-        'other',
-      ]),
-      subject: nullableString.describe(
-        "The name of the queue, worker or schedule that the kind refers to, or the id of a chord's lost part",
-      ),
-      summary: z.string().describe('The problem, without advice for the command line'),
-      text: z.string().describe('The problem and how to fix it'),
-      counts: z.array(Counted).optional().describe('The numbers in `summary`, in their order'),
-    }),
+const Warning = z.object({
+  cost: z.enum(['loses', 'delays', 'surprises']),
+  kind: z.enum(CONDITION_KINDS),
+  severity: z
+    .enum(SEVERITIES)
+    .describe('critical: work has stopped or is being lost. warning: it is late or at risk. info: not an incident'),
+  subject: nullableString.describe(
+    "The name of the queue, task, worker, schedule, Redis or check that the kind refers to, or the id of a chord's lost part. Null if the warning covers several",
   ),
+  since: nullableString.describe('When it began at the latest; null if that is unknown'),
+  affected: z.int().nullable().describe('The number of tasks affected; null if that is unknown'),
+  summary: z.string().describe('The problem, without advice for the command line'),
+  next: nullableString.describe('The next step, as a sentence without commands. Null if `summary` includes it'),
+  text: z.string().describe('The problem and how to fix it'),
+  counts: z.array(Counted).optional().describe('The numbers in `summary`, in their order'),
+});
+
+export const WarningList = z.object({
+  warnings: z.array(Warning).describe('Ranked by impact, the worst first'),
+  redis: z
+    .array(
+      z.object({
+        name: z.enum(['broker', 'results']),
+        used_bytes: z.number().nullable().describe('Null if the server does not report it'),
+        max_bytes: z.number().nullable().describe('0 if there is no limit; null if the server does not report it'),
+      }),
+    )
+    .describe('The memory of the broker, and of the result backend if that is another Redis server'),
 });
 
 /** The content of the console's file settings.json. */

@@ -48,9 +48,10 @@ export const WARNING_OPERATIONS = [
         orFailure('the events of workers', eventWarnings(app, eventSenders)),
       ]);
       const general = findings.map((finding): Warning => {
-        return { kind: 'other', subject: null, summary: withoutCommands(finding.text), ...finding };
+        const general = warning(finding.cost, finding.kind ?? 'other', null, withoutCommands(finding.text), '');
+        return { ...general, next: null, ...finding };
       });
-      return { warnings: [...general, ...others.flat()] };
+      return { warnings: [...general, ...others.flat()], redis: [] };
     },
   }),
 ];
@@ -63,7 +64,19 @@ function warning(
   fix: string,
   ...counts: Counted[]
 ): Warning {
-  return { cost, kind, subject, summary, text: `${summary}: ${fix}`, ...(counts.length > 0 && { counts }) };
+  const severity = kind === 'other' || cost === 'surprises' ? 'info' : 'warning';
+  return {
+    cost,
+    kind,
+    severity,
+    since: null,
+    affected: null,
+    next: fix,
+    subject,
+    summary,
+    text: `${summary}: ${fix}`,
+    ...(counts.length > 0 && { counts }),
+  };
 }
 
 const countedTasks = (text: string, ids: string[]): Counted => ({ text, count: ids.length, list: 'tasks', ids });
