@@ -9,7 +9,7 @@ type Headers = Readonly<Record<string, unknown>>;
  * nothing to add.
  */
 export function withPassedHeaders<Given extends Headers | undefined>(config: Config, given: Given): Given | Headers {
-  const names = config.celeriacPassedHeaders;
+  const names = [...config.celeriacPassedHeaders, ...config.celeriacScopeHeaders];
   const received = names.length === 0 ? undefined : findCurrentTask()?.request.headers;
   if (received === undefined) return given;
   const passed = names.filter((name) => Object.hasOwn(received, name) && given?.[name] === undefined);

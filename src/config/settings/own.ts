@@ -46,7 +46,12 @@ export const OWN = {
   celeriac_passed_headers: row(
     strings,
     [],
-    'Names of headers that a task passes on to all tasks that it sends, including callbacks and the rest of its chain: `["_schema_name"]` (start/from-python.md).',
+    'Names of headers that a task passes on to all tasks that it sends, including callbacks and the rest of its chain: `["Correlation-ID"]` (start/from-python.md).',
+  ),
+  celeriac_scope_headers: row(
+    strings,
+    [],
+    'Names of the headers that identify the tenant of a task: `["_schema_name"]`. They are passed on like `celeriac_passed_headers`, and calls that differ in them share no cached result, unique key, debounce or batch (write/tenants.md).',
   ),
   celeriac_task_log_level: row(
     nullable(name),
