@@ -10,6 +10,7 @@ import { scheduleContext } from './context.ts';
 import { readEntries, readEntry } from './entries.ts';
 import type { EntryRuns } from './entry.ts';
 import { hasOwnEntries, namesRedBeat, runsRedBeat, usesRedBeat, withRedBeat } from './manage.ts';
+import { kindOf } from './redbeat/record.ts';
 import type { CoreRedBeat } from './redbeat/redbeat.ts';
 import { readReports, type BeatReport } from './reports.ts';
 import { peekRuns } from './runs-file.ts';
@@ -81,6 +82,7 @@ function merge(sources: readonly [ScheduleOverview, ScheduleOverview]): Schedule
 }
 
 async function fromRedBeat(app: CoreApp, redbeat: CoreRedBeat): Promise<ScheduleOverview> {
+  const lateExtended: string[] = [];
   const overviews = (await redbeat.dueTimes(MAX_ENTRIES)).map(async ({ name, dueAt }): Promise<EntryOverview[]> => {
     const entry = await redbeat.load(name).catch(() => undefined);
     if (entry === null) return [];
@@ -88,10 +90,16 @@ async function fromRedBeat(app: CoreApp, redbeat: CoreRedBeat): Promise<Schedule
     const lastRunAt = entry === undefined || entry.totalRunCount === 0 ? null : entry.lastRunAt;
     const times = timesOf({ lastRunAt, dueAt: enabled ? (dueAt?.getTime() ?? null) : null });
     const canRun = entry !== undefined;
+    const isLate = enabled && dueAt !== null && Date.now() - dueAt.getTime() > GRACE_MS;
+    if (isLate && canRun && kindOf(entry) === 'extended') lateExtended.push(name);
     return [{ name, task, schedule: schedule.toString(), source: 'redbeat', isEnabled: enabled, canRun, ...times }];
   });
   const entries = (await Promise.all(overviews)).flat().sort((a, b) => a.name.localeCompare(b.name));
-  return { entries, beat: statusOfLock(app, await redbeat.isLocked(), entries) };
+  const beat = statusOfLock(app, await redbeat.isLocked(), entries);
+  const [late] = lateExtended;
+  if (late === undefined || beat.state === 'stopped') return { entries, beat };
+  const hint = `The entry ${late} is late: only an up-to-date celeriac beat sends a crontab with a time zone or "L".`;
+  return { entries, beat: unknown(`${beat.detail} ${hint}`) };
 }
 
 function statusOfLock(app: CoreApp, isLocked: boolean | null, entries: readonly EntryOverview[]): BeatStatus {

@@ -52,7 +52,8 @@ export class Monitors {
     const { name } = entry;
     const schedule = this.#isMonitored(name) ? scheduleOf(entry) : undefined;
     if (schedule === undefined) return send({});
-    const config = { schedule, timezone: entry.timezone };
+    const { timezone } = entry.schedule;
+    const config = { schedule, timezone: typeof timezone === 'string' ? timezone : entry.timezone };
     const id = this.#unsent.get(name) ?? this.#sdk.captureCheckIn({ monitorSlug: name, status: 'in_progress' }, config);
     this.#unsent.set(name, id);
     const sent = await send({ [SLUG]: name, [CONFIG]: config, [CHECK_IN]: id, [STARTED]: String(Date.now() / 1000) });

@@ -5,6 +5,25 @@
 import { inHashSlotOf } from '../../redis/base/hash-tag.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 
+/**
+ * Every beat can read a `standard` entry. An `extended` entry is a crontab with a time zone or the last day of the month,
+ * which Python's redbeat and earlier releases cannot read.
+ *
+ * Each kind has its own schedule, statics and lock, so that other beats neither load nor delete extended entries, and
+ * do not hold them up by owning the lock. Both kinds use the same hash, so a name is unique and keeps its last run.
+ */
+export const ENTRY_KINDS = ['standard', 'extended'] as const;
+export type EntryKind = (typeof ENTRY_KINDS)[number];
+
+/**
+ * The hash field with an entry's definition. A beat that loads an extended entry by name, or just as it changes its
+ * kind, therefore finds none instead of crashing. If both fields exist, such a beat has replaced the entry, and the
+ * standard field counts.
+ */
+export const DEFINITION_FIELDS = { standard: 'definition', extended: 'celeriac_definition' } as const;
+
+const SUFFIXES = { standard: '', extended: ':celeriac' } as const;
+
 export class RedBeatKeys {
   readonly #prefix: string;
   readonly #lock: string | null;
@@ -29,24 +48,24 @@ export class RedBeatKeys {
    * Key of the sorted set of entry keys, scored by due time in Unix seconds. A negative score means that the entry is
    * never due.
    */
-  get schedule(): string {
-    return this.#key(':schedule');
+  schedule(kind: EntryKind): string {
+    return this.#key(':schedule') + SUFFIXES[kind];
   }
 
   /** Key of the set with the names of the entries that come from `beat_schedule`. */
-  get statics(): string {
-    return this.#key(':statics');
+  statics(kind: EntryKind): string {
+    return this.#key(':statics') + SUFFIXES[kind];
   }
 
   /**
    * Key of the leader lock, whose value is the token of the active beat. Null if locking is disabled, in which case
    * every beat sends.
    */
-  get lock(): string | null {
-    return this.#lock === null ? null : this.#key(this.#lock.slice(this.#prefix.length));
+  lock(kind: EntryKind): string | null {
+    return this.#lock === null ? null : this.#key(this.#lock.slice(this.#prefix.length)) + SUFFIXES[kind];
   }
 
-  /** Returns the key of an entry: a hash with the fields `definition` and `meta`. */
+  /** Returns the key of an entry: a hash with its definition and the field `meta`. */
   entry(name: string): string {
     return this.#key(name);
   }

@@ -9,7 +9,7 @@ import type { Logger } from '../../log.ts';
 import { RELEASE_LOCK } from '../../redis/scripting/lock.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import { errorMessage } from '../../util/values/error-message.ts';
-import type { RedBeatKeys } from './keys.ts';
+import type { EntryKind, RedBeatKeys } from './keys.ts';
 import { READ_DUE, type Lock } from './scripts.ts';
 import type { RawEntry } from './store.ts';
 
@@ -33,7 +33,9 @@ export type PollResult =
   | { readonly isLeader: true; readonly found: readonly PolledEntry[]; readonly isScheduleLost: boolean }
   | { readonly isLeader: false; readonly lockEndsInSeconds: number };
 
+/** The lock for one kind of entries. */
 export class LeaderLock {
+  readonly kind: EntryKind;
   readonly #token = randomUUID().replaceAll('-', '');
   readonly #lockMs: number;
   readonly #redis: RedisPort;
@@ -41,8 +43,10 @@ export class LeaderLock {
   readonly #logger: Logger;
   /** True if this beat owns the lock. Null until the first poll. */
   #isLeader: boolean | null = null;
+  #hasSeenExtended = false;
 
-  constructor(redis: RedisPort, keys: RedBeatKeys, lockSeconds: number, logger: Logger) {
+  constructor(redis: RedisPort, keys: RedBeatKeys, kind: EntryKind, lockSeconds: number, logger: Logger) {
+    this.kind = kind;
     this.#redis = redis;
     this.#keys = keys;
     this.#logger = logger;
@@ -51,8 +55,13 @@ export class LeaderLock {
 
   /** The lock's key, token and timeout. Null if locking is disabled, in which case every beat sends. */
   get lock(): Lock | null {
-    const { lock: key } = this.#keys;
+    const key = this.#keys.lock(this.kind);
     return key === null ? null : { key, token: this.#token, milliseconds: this.#lockMs };
+  }
+
+  /** True once a poll has found that extended entries exist. */
+  get hasSeenExtended(): boolean {
+    return this.#hasSeenExtended;
   }
 
   get isLost(): boolean {
@@ -64,13 +73,15 @@ export class LeaderLock {
    */
   async poll(now: number, aheadSeconds: number): Promise<PollResult> {
     const seconds = Math.floor(now / 1000);
-    const { entries, isScheduleLost, otherLockMs } = await READ_DUE.run(
+    const { entries, isScheduleLost, hasExtended, otherLockMs } = await READ_DUE.run(
       this.#redis,
       this.#keys,
+      this.kind,
       this.lock,
       seconds,
       Math.ceil(aheadSeconds),
     );
+    this.#hasSeenExtended ||= hasExtended;
     this.#setLeader(otherLockMs === null);
     // Another beat owns the lock, and `otherLockMs` is its PTTL. A negative PTTL means no expiry. Redbeat always sets
     // one, but if the key lacks it, keep waiting instead of taking over the lock.
@@ -79,7 +90,7 @@ export class LeaderLock {
     const found = entries.map(({ key, score, isHash, definition, meta }): PolledEntry => ({
       key,
       dueAt: score * 1000,
-      texts: isHash ? definition && { definition, meta } : 'no-hash',
+      texts: isHash ? definition && { kind: this.kind, definition, meta } : 'no-hash',
     }));
     return { isLeader: true, found, isScheduleLost };
   }

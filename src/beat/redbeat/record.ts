@@ -4,13 +4,18 @@
  */
 import { types } from 'node:util';
 import { ConfigError, DecodeError } from '../../errors.ts';
+import type { Logger } from '../../log.ts';
 import { dumps, EncodedJson, loads } from '../../protocol/serializers/json.ts';
 import { floatRepr } from '../../protocol/values/python-number.ts';
 import { fromWireOptions, toWireOptions } from '../../tasks/options/send-options.ts';
 import type { EntryDefinition } from '../entry.ts';
+import { hasLastDay } from '../schedules/crontab-fields.ts';
+import { Crontab } from '../schedules/crontab.ts';
+import { Interval } from '../schedules/interval.ts';
 import { readSchedule } from '../schedules/read-schedule.ts';
 import type { Due, Schedule, ScheduleContext } from '../schedules/schedule.ts';
 import { isDatetime, readDatetime, writeDatetime } from './datetime.ts';
+import type { EntryKind } from './keys.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 
 /** The user-defined part of a redbeat entry. */
@@ -25,8 +30,8 @@ export interface RedBeatRuns {
   /** Number of times that beat has sent the task. */
   readonly totalRunCount: number;
   /**
-   * Time zone of the last run. A crontab is evaluated in this zone until the next run. If null, the configured time
-   * zone is used.
+   * Time zone of the last run. A crontab without its own zone is evaluated in this one until the next run. If null, the
+   * configured time zone is used.
    */
   readonly zone: string | null;
 }
@@ -141,13 +146,29 @@ export function scoreOf(
   return Number.isFinite(nextSeconds) ? Math.ceil(now / 1000 + nextSeconds) - 1 : -1;
 }
 
+export function kindOf({ schedule }: EntryDefinition): EntryKind {
+  const { __type__: type, timezone, day_of_month: days } = schedule.toJSON();
+  return type === 'crontab' && (typeof timezone === 'string' || hasLastDay(String(days))) ? 'extended' : 'standard';
+}
+
+/** Warns if an entry has a user-defined schedule, whose code cannot be stored in Redis. */
+export function warnIfFlattened({ name, schedule }: EntryDefinition, logger: Logger): void {
+  if (schedule instanceof Crontab || schedule instanceof Interval) return;
+  logger.warn(
+    `beat: the entry "${name}" has a custom schedule, but redbeat never calls its isDue() and follows only its toJSON(): ` +
+      `${JSON.stringify(schedule.toJSON())}. Use crontab(), which accepts a timezone, or the default scheduler`,
+  );
+}
+
 /** The fields of a serialized crontab, in the order in which redbeat writes them. */
 const CRONTAB_FIELDS = ['__type__', 'minute', 'hour', 'day_of_week', 'day_of_month', 'month_of_year'];
 
 function writeSchedule(schedule: Schedule, name: string): Readonly<Record<string, unknown>> {
   const fields = schedule.toJSON();
-  if (fields['__type__'] === 'crontab')
-    return Object.fromEntries(CRONTAB_FIELDS.map((field) => [field, fields[field]]));
+  if (fields['__type__'] === 'crontab') {
+    const names = typeof fields['timezone'] === 'string' ? [...CRONTAB_FIELDS, 'timezone'] : CRONTAB_FIELDS;
+    return Object.fromEntries(names.map((field) => [field, fields[field]]));
+  }
   if (fields['__type__'] === 'interval')
     return { ...fields, every: new EncodedJson(floatRepr(Number(fields['every']))) };
   // Python's redbeat cannot decode other schedule types, such as solar. It may share this schedule in Redis and take

@@ -5,13 +5,15 @@
 import { publishRetry } from '../../broker/routing/publish-retry.ts';
 import type { CoreApp } from '../../client/app.ts';
 import type { SendOptions } from '../../client/send.ts';
+import { ConfigError, DecodeError } from '../../errors.ts';
+import type { Logger } from '../../log.ts';
 import { expectEnd, lastMember, scanMembers } from '../../protocol/serializers/json-scan.ts';
 import { openRedis } from '../../redis/connection/connection.ts';
 import { clusterPrefixOf } from '../../redis/base/port.ts';
 import { scheduleContext } from '../context.ts';
 import { readEntry as readFields } from '../entries.ts';
 import type { Schedule } from '../schedules/schedule.ts';
-import type { RedBeatEntry } from './record.ts';
+import { warnIfFlattened, type RedBeatEntry } from './record.ts';
 import { redbeatSettings } from './settings.ts';
 import { readEntry, RedBeatStore } from './store.ts';
 
@@ -33,14 +35,19 @@ export interface RedBeatEntryOptions {
   readonly enabled?: boolean;
 }
 
+/** How many entries `list` requests at a time. */
+const LIST_BATCH = 500;
+
 /** The periodic tasks in Redis. The package exports it as `RedBeat`, from src/app. */
 export class CoreRedBeat {
   readonly #store: RedBeatStore;
+  readonly #logger: Logger;
 
   constructor(app: CoreApp) {
     const { config } = app;
     const { target, connection, keys } = redbeatSettings(config);
     const redis = openRedis(target, { ...connection, ...publishRetry(config), holdsProcess: false });
+    this.#logger = app.logger;
     this.#store = new RedBeatStore(redis, keys.at(redis), scheduleContext(config));
   }
 
@@ -54,6 +61,7 @@ export class CoreRedBeat {
   async save({ name, enabled = true, ...fields }: RedBeatEntryOptions): Promise<void> {
     const definition = { ...readFields(name, fields, 'redbeat'), enabled };
     await this.#withStore((store) => store.save([definition], Date.now()));
+    warnIfFlattened(definition, this.#logger);
   }
 
   /**
@@ -67,19 +75,26 @@ export class CoreRedBeat {
   }
 
   /**
+   * Returns all entries, including disabled ones, sorted by name. Omits those that only Python can read, which
+   * `dueTimes` still names.
+   */
+  async list(): Promise<RedBeatEntry[]> {
+    const names = (await this.#withStore((store) => store.scores(0))).map(([name]) => name).sort();
+    const entries: (RedBeatEntry | null)[] = [];
+    for (let at = 0; at < names.length; at += LIST_BATCH) {
+      const batch = names.slice(at, at + LIST_BATCH).map((name) => this.load(name).catch(ignoreUnreadable));
+      entries.push(...(await Promise.all(batch)));
+    }
+    return entries.filter((entry) => entry !== null);
+  }
+
+  /**
    * Returns the names and due times of up to `limit` entries, earliest first. `dueAt` is null for an entry that is
    * never due.
    */
-  dueTimes(limit = 1000): Promise<{ name: string; dueAt: Date | null }[]> {
-    return this.#withStore(async ({ redis, keys }) => {
-      const flat = (await redis.command('ZRANGE', keys.schedule, 0, limit - 1, 'WITHSCORES')) as string[];
-      return flat.flatMap((key, at) => {
-        const seconds = Number(flat[at + 1]);
-        return at % 2 === 1
-          ? []
-          : { name: key.slice(keys.entry('').length), dueAt: seconds < 0 ? null : new Date(seconds * 1000) };
-      });
-    });
+  async dueTimes(limit = 1000): Promise<{ name: string; dueAt: Date | null }[]> {
+    const scores = await this.#withStore((store) => store.scores(limit));
+    return scores.map(([name, seconds]) => ({ name, dueAt: seconds < 0 ? null : new Date(seconds * 1000) }));
   }
 
   /**
@@ -87,9 +102,10 @@ export class CoreRedBeat {
    * @internal
    */
   isLocked(): Promise<boolean | null> {
-    return this.#withStore(async ({ redis, keys: { lock } }) =>
-      lock === null ? null : (await redis.command('EXISTS', lock)) === 1,
-    );
+    return this.#withStore(async ({ redis, keys }) => {
+      const lock = keys.lock('standard');
+      return lock === null ? null : (await redis.command('EXISTS', lock)) === 1;
+    });
   }
 
   /** Deletes an entry. Returns false if it did not exist. */
@@ -147,6 +163,11 @@ export class CoreRedBeat {
     if (redis.clusterPrefix === null) await clusterPrefixOf(redis);
     return use(this.#store);
   }
+}
+
+function ignoreUnreadable(error: unknown): null {
+  if (error instanceof DecodeError || error instanceof ConfigError) return null;
+  throw error;
 }
 
 /**

@@ -22,7 +22,16 @@ import { readEntries } from '../entries.ts';
 import type { Scheduler } from '../scheduler.ts';
 import type { Due, ScheduleContext } from '../schedules/schedule.ts';
 import { EntrySender, RETRY_SECONDS } from '../send.ts';
-import { isEntryDue, NEVER_RAN, writeDefinition, type RedBeatDefinition, type RedBeatEntry } from './record.ts';
+import type { EntryKind } from './keys.ts';
+import {
+  isEntryDue,
+  kindOf,
+  NEVER_RAN,
+  warnIfFlattened,
+  writeDefinition,
+  type RedBeatDefinition,
+  type RedBeatEntry,
+} from './record.ts';
 import { redbeatSettings } from './settings.ts';
 import { readEntry, RedBeatStore, type RawEntry, type CreatedEntries } from './store.ts';
 import { LeaderLock, type PolledEntry } from './leader-lock.ts';
@@ -52,7 +61,7 @@ export class RedBeatScheduler implements Scheduler {
   readonly #steps: ClockSteps;
   readonly #context: ScheduleContext;
   readonly #store: RedBeatStore;
-  readonly #leaderLock: LeaderLock;
+  readonly #locks: Readonly<Record<EntryKind, LeaderLock>>;
   readonly #sender: EntrySender;
   readonly #outageLog: OutageLog;
   /** The entries defined in `beat_schedule`. */
@@ -71,7 +80,7 @@ export class RedBeatScheduler implements Scheduler {
    * checks for last runs that lie in the future. Infinity forces that check, at startup and while another beat, with
    * another clock, owns the lock.
    */
-  #polledAt = Infinity;
+  readonly #polledAt = { standard: Infinity, extended: Infinity };
   /**
    * Runs that are marked as done in Redis, but whose message could not be sent because the broker was unavailable. They
    * are retried on the next tick.
@@ -93,17 +102,19 @@ export class RedBeatScheduler implements Scheduler {
     this.#context = scheduleContext(config);
     const maxSleep = config.beatMaxLoopInterval === 0 ? MAX_INTERVAL_SECONDS : config.beatMaxLoopInterval;
     const seconds = lockSeconds ?? maxSleep * LOCK_TIMEOUT_FACTOR;
+    const lockKey = keys.lock('standard');
     // Sleep for at most half the lock timeout, so that the lock is renewed before it expires.
-    this.maxIntervalSeconds = keys.lock === null ? maxSleep : Math.min(maxSleep, seconds / 2);
+    this.maxIntervalSeconds = lockKey === null ? maxSleep : Math.min(maxSleep, seconds / 2);
     const redis = openRedis(target, withUnlimitedRetries(connection));
     this.#store = new RedBeatStore(redis, keys.at(redis), this.#context);
-    this.#leaderLock = new LeaderLock(redis, this.#store.keys, seconds, logger);
+    const lockOf = (kind: EntryKind): LeaderLock => new LeaderLock(redis, this.#store.keys, kind, seconds, logger);
+    this.#locks = { standard: lockOf('standard'), extended: lockOf('extended') };
     this.#sender = new EntrySender(app);
     this.#outageLog = new OutageLog(logger);
     redis.on('retrying', (_delayMs, _attempt, error) => this.#logOutage(error ?? 'the server closed the connection'));
     this.info = [
       `redis -> ${target.displayUrl}`,
-      ...(keys.lock === null ? [] : [`lock -> ${keys.lock} ${humanDuration(seconds)} (${seconds}s)`]),
+      ...(lockKey === null ? [] : [`lock -> ${lockKey} ${humanDuration(seconds)} (${seconds}s)`]),
     ].join('\n');
   }
 
@@ -112,7 +123,10 @@ export class RedBeatScheduler implements Scheduler {
     this.#statics = readEntries(this.#app).map((entry) => ({ ...entry, enabled: true }));
     // Serialize the entries and discard the output, only so that an invalid one fails at startup. They are written to
     // Redis in the first tick, because a tick is retried if Redis is unreachable and `open()` is not.
-    for (const entry of this.#statics) writeDefinition(entry);
+    for (const entry of this.#statics) {
+      writeDefinition(entry);
+      warnIfFlattened(entry, this.#app.logger);
+    }
     return Promise.resolve();
   }
 
@@ -145,21 +159,34 @@ export class RedBeatScheduler implements Scheduler {
     else if (this.#clockStep !== 0)
       this.#created = await this.#store.adjustForClockStep(this.#created, this.#clockStep, this.#now());
     this.#clockStep = 0;
-    const poll = await this.#leaderLock.poll(this.#now(), this.maxIntervalSeconds);
+    const { standard, extended } = this.#locks;
+    const wakeAt = await this.#sendDue(standard);
+    if (this.#isInterrupted || !(standard.hasSeenExtended || this.#hasStatics('extended'))) return wakeAt;
+    return Math.min(wakeAt, await this.#sendDue(extended));
+  }
+
+  #hasStatics(kind: EntryKind): boolean {
+    return this.#statics.some((entry) => kindOf(entry) === kind);
+  }
+
+  /** Sends the due entries of one kind, if this beat gets their lock. @returns when to check them again. */
+  async #sendDue(lock: LeaderLock): Promise<number> {
+    const { kind } = lock;
+    const poll = await lock.poll(this.#now(), this.maxIntervalSeconds);
     if (!poll.isLeader) {
-      this.#polledAt = Infinity;
+      this.#polledAt[kind] = Infinity;
       // Another beat owns the lock. Do not simply sleep until the lock expires: its owner deletes it on shutdown, and
       // this beat should then take over within a few seconds.
       return this.#timeAfter(Math.min(poll.lockEndsInSeconds, this.maxIntervalSeconds, MAX_INTERVAL_SECONDS));
     }
-    if (poll.isScheduleLost && this.#statics.length > 0) {
+    if (poll.isScheduleLost && this.#hasStatics(kind)) {
       this.#app.logger.warn('beat: Redis has lost the entries of beat_schedule; storing them again');
       await this.#install();
       return this.#now();
     }
     const now = this.#now();
-    const isSetBack = now < this.#polledAt && (await this.#store.rescoreFutureRuns(now));
-    this.#polledAt = now;
+    const isSetBack = now < this.#polledAt[kind] && (await this.#store.rescoreFutureRuns(kind, now));
+    this.#polledAt[kind] = now;
     if (isSetBack) return now;
     // A run is marked as done in Redis before its message is sent, so it is lost if the broker is down and this process
     // then dies. To risk only one run, send the first entry alone. If that works, send the others concurrently, because
@@ -167,7 +194,8 @@ export class RedBeatScheduler implements Scheduler {
     const [first, ...others] = poll.found;
     const wakeAts = [this.#timeAfter(this.maxIntervalSeconds)];
     if (first !== undefined) wakeAts.push(await this.#sendIfDue(first));
-    if (!this.#isInterrupted) wakeAts.push(...(await Promise.all(others.map((found) => this.#sendIfDue(found)))));
+    if (!this.#isInterrupted && !lock.isLost)
+      wakeAts.push(...(await Promise.all(others.map((found) => this.#sendIfDue(found)))));
     return Math.min(...wakeAts);
   }
 
@@ -179,12 +207,9 @@ export class RedBeatScheduler implements Scheduler {
     this.#created = await this.#store.install(this.#statics, this.#now());
   }
 
-  /**
-   * True if no more entries may be sent in this tick: the scheduler is closing, a send has failed, or the lock was
-   * lost.
-   */
+  /** True if no more entries may be sent in this tick: the scheduler is closing, or a send has failed. */
   get #isInterrupted(): boolean {
-    return this.#closing !== undefined || this.#unsent.length > 0 || this.#leaderLock.isLost;
+    return this.#closing !== undefined || this.#unsent.length > 0;
   }
 
   /** Sends an entry's task if it is due. @returns when to check the entry again. */
@@ -201,8 +226,9 @@ export class RedBeatScheduler implements Scheduler {
 
   async #run(key: string, entry: RedBeatEntry, before: RawEntry, now: number, nextSeconds: number): Promise<number> {
     const change = this.#store.runUpdate(entry, now, entry.totalRunCount + 1, now);
-    const outcome = await this.#store.write(key, before, change, this.#leaderLock.lock);
-    if (outcome === 'lock-lost') this.#leaderLock.markLost();
+    const leader = this.#locks[before.kind];
+    const outcome = await this.#store.write(key, before, change, leader.lock);
+    if (outcome === 'lock-lost') leader.markLost();
     // The run could not be recorded, because another process edited the entry or this beat lost the leader lock. Do not
     // send the task; tick again immediately to read the current state.
     if (outcome !== 'changed') return now;
@@ -273,7 +299,10 @@ export class RedBeatScheduler implements Scheduler {
     }
     // Undo the "done" mark of runs that were never sent, and release the lock. Do not await these commands yet, because
     // they would hang if Redis is unreachable. `redis.close()` waits for their replies only if Redis is reachable.
-    const last = [...this.#unsent.map((run) => this.#rollBack(run)), this.#leaderLock.release()];
+    const last = [
+      ...this.#unsent.map((run) => this.#rollBack(run)),
+      ...Object.values(this.#locks).map((lock) => lock.release()),
+    ];
     await this.#store.redis.close();
     await Promise.all(last);
   }
@@ -288,7 +317,7 @@ export class RedBeatScheduler implements Scheduler {
       text: before.meta?.toString() ?? NEVER_RAN,
       score: Math.floor(this.#now() / 1000),
     } as const;
-    const written = { definition: before.definition, meta: Buffer.from(meta) };
+    const written = { ...before, meta: Buffer.from(meta) };
     const outcome = await this.#store.write(key, written, change).catch(errorMessage);
     if (outcome === 'changed') return;
     this.#app.logger.error(`beat: a run of ${entry.name} was due and is not sent: ${outcome}`);

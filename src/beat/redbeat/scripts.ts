@@ -1,7 +1,7 @@
 /** Typed wrappers for redbeat's Lua scripts. Each script is documented in its `.lua` file. */
 import * as reply from '../../redis/scripting/reply.ts';
 import { defineScript, type ScriptCall } from '../../redis/scripting/script.ts';
-import type { RedBeatKeys } from './keys.ts';
+import { DEFINITION_FIELDS, type EntryKind, type RedBeatKeys } from './keys.ts';
 
 export interface Lock {
   readonly key: string;
@@ -15,8 +15,14 @@ function withLock({ keys, args = [] }: ScriptCall, lock: Lock | null): ScriptCal
 
 export const READ_DUE = defineScript({
   file: 'beat/redbeat/lua/redbeat-read-due.lua',
-  call: (keys: RedBeatKeys, lock: Lock | null, nowSeconds: number, aheadSeconds: number) =>
-    withLock({ keys: [keys.schedule, keys.statics], args: [nowSeconds, nowSeconds + aheadSeconds] }, lock),
+  call: (keys: RedBeatKeys, kind: EntryKind, lock: Lock | null, nowSeconds: number, aheadSeconds: number) =>
+    withLock(
+      {
+        keys: [keys.schedule(kind), keys.statics(kind), keys.schedule('extended')],
+        args: [DEFINITION_FIELDS[kind], nowSeconds, nowSeconds + aheadSeconds],
+      },
+      lock,
+    ),
   binary: true,
   reply: reply.record({
     entries: reply.list(
@@ -33,6 +39,7 @@ export const READ_DUE = defineScript({
      * stored. With locking disabled, true if there are no entries at all.
      */
     isScheduleLost: reply.flag,
+    hasExtended: reply.flag,
     /** Remaining time of the lock, set only if another beat owns it. Negative if that lock never expires. */
     otherLockMs: reply.optional(reply.integer),
   }),
@@ -40,17 +47,21 @@ export const READ_DUE = defineScript({
 
 interface FieldChange {
   readonly key: string;
+  readonly kind: EntryKind;
   /** SHA-1 of the entry's definition and meta as they were read. */
   readonly digest: string;
-  readonly field: string;
+  readonly field: 'definition' | 'meta';
   readonly text: string | Buffer;
   readonly score?: number | undefined;
 }
 
 export const CHANGE = defineScript({
   file: 'beat/redbeat/lua/redbeat-change.lua',
-  call: (keys: RedBeatKeys, lock: Lock | null, { key, digest, field, text, score }: FieldChange) =>
-    withLock({ keys: [key, keys.schedule], args: [digest, field, text, score ?? ''] }, lock),
+  call: (keys: RedBeatKeys, lock: Lock | null, { key, kind, digest, field, text, score }: FieldChange) =>
+    withLock(
+      { keys: [key, keys.schedule(kind)], args: [DEFINITION_FIELDS[kind], digest, field, text, score ?? ''] },
+      lock,
+    ),
   reply: (response) => {
     const code = reply.integer(response);
     return code === 1 ? 'changed' : code === 0 ? 'outdated' : 'lock-lost';

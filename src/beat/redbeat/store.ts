@@ -7,8 +7,9 @@ import { IllegalStateError } from '../../errors.ts';
 import type { RedisCommand, RedisPort } from '../../redis/base/port.ts';
 import type { ScheduleContext } from '../schedules/schedule.ts';
 import { scheduleBaseTime } from '../clock-steps.ts';
-import type { RedBeatKeys } from './keys.ts';
+import { DEFINITION_FIELDS, ENTRY_KINDS, type EntryKind, type RedBeatKeys } from './keys.ts';
 import {
+  kindOf,
   readDefinition,
   readMeta,
   scoreOf,
@@ -25,6 +26,7 @@ import { CHANGE, type Lock } from './scripts.ts';
  * one computed in Redis, so they are kept as the exact bytes.
  */
 export interface RawEntry {
+  readonly kind: EntryKind;
   readonly definition: Buffer;
   readonly meta: Buffer | null;
 }
@@ -52,6 +54,8 @@ export interface CreatedEntries {
  * different problem.
  */
 const MAX_CHANGE_ATTEMPTS = 20;
+
+const OTHER_KIND = { standard: 'extended', extended: 'standard' } as const;
 
 export class RedBeatStore {
   readonly redis: RedisPort;
@@ -83,12 +87,15 @@ export class RedBeatStore {
       if (known === null) names.push(definition.name);
       const runs = known ?? { lastRunAt: now, zone: null };
       const score = scoreOf(definition.schedule, runs, now, this.#context);
+      const kind = kindOf(definition);
       return [
-        ['HSET', key, 'definition', texts[index] as string],
+        ['HSET', key, DEFINITION_FIELDS[kind], texts[index] as string],
+        ['HDEL', key, DEFINITION_FIELDS[OTHER_KIND[kind]]],
+        ['ZREM', this.keys.schedule(OTHER_KIND[kind]), key],
         // Start counting from now if `meta` (the last run) was missing or invalid. Otherwise use HSETNX, which leaves
         // it alone: another beat may have recorded a newer run since we read it.
         [known === null ? 'HSET' : 'HSETNX', key, 'meta', writeMeta(now, null, this.#context.zone)],
-        ['ZADD', this.keys.schedule, score, key],
+        ['ZADD', this.keys.schedule(kind), score, key],
       ];
     });
     await this.redis.transaction([...commands, ...extraCommands]);
@@ -117,14 +124,34 @@ export class RedBeatStore {
    * RedBeatScheduler.setup_schedule of redbeat/schedulers.py.
    */
   async install(definitions: readonly RedBeatDefinition[], now: number): Promise<CreatedEntries> {
-    const { statics } = this.keys;
-    const names = definitions.map(({ name }) => name);
-    const known = (await this.redis.command('SMEMBERS', statics)) as string[];
-    const removed = known.filter((name) => !names.includes(name));
-    return this.save(definitions, now, [
-      ...removed.flatMap((name) => [...this.#deleteCommands(name), ['SREM', statics, name] as const]),
-      ...names.map((name) => ['SADD', statics, name] as const),
-    ]);
+    const names = new Set(definitions.map(({ name }) => name));
+    const commands: RedisCommand[] = [];
+    for (const kind of ENTRY_KINDS) {
+      const statics = this.keys.statics(kind);
+      const wanted = new Set(definitions.filter((entry) => kindOf(entry) === kind).map(({ name }) => name));
+      for (const name of (await this.redis.command('SMEMBERS', statics)) as string[]) {
+        if (!names.has(name)) commands.push(...this.#deleteCommands(name));
+        if (!wanted.has(name)) commands.push(['SREM', statics, name]);
+      }
+      for (const name of wanted) commands.push(['SADD', statics, name]);
+    }
+    return this.save(definitions, now, commands);
+  }
+
+  /** Returns the names and scores of up to `limit` entries of both kinds, lowest score first. 0 means all entries. */
+  async scores(limit: number): Promise<[name: string, score: number][]> {
+    // Read both sets in one transaction, so that an entry that changes its kind is not missed.
+    const replies = await this.redis.transaction(
+      ENTRY_KINDS.map((kind) => ['ZRANGE', this.keys.schedule(kind), 0, limit - 1, 'WITHSCORES']),
+    );
+    const flat = replies.flat() as string[];
+    const prefix = this.keys.entry('');
+    const scores = new Map<string, number>();
+    for (let at = 0; at < flat.length; at += 2) {
+      const name = (flat[at] as string).slice(prefix.length);
+      if (!scores.has(name)) scores.set(name, Number(flat[at + 1]));
+    }
+    return [...scores].sort(([, a], [, b]) => a - b).slice(0, limit > 0 ? limit : undefined);
   }
 
   /** Deletes an entry. Returns false if it did not exist. */
@@ -135,16 +162,15 @@ export class RedBeatStore {
 
   #deleteCommands(name: string): RedisCommand[] {
     const key = this.keys.entry(name);
-    return [
-      ['ZREM', this.keys.schedule, key],
-      ['DEL', key],
-    ];
+    return [...ENTRY_KINDS.map((kind): RedisCommand => ['ZREM', this.keys.schedule(kind), key]), ['DEL', key]];
   }
 
   async read(name: string): Promise<RawEntry | null> {
-    const reply = await this.redis.commandBuffers('HMGET', this.keys.entry(name), 'definition', 'meta');
-    const [definition, meta] = reply as (Buffer | null)[];
-    return definition ? { definition, meta: meta ?? null } : null;
+    const fields = [DEFINITION_FIELDS.standard, DEFINITION_FIELDS.extended, 'meta'];
+    const reply = await this.redis.commandBuffers('HMGET', this.keys.entry(name), ...fields);
+    const [standard, extended, meta = null] = reply as (Buffer | null)[];
+    if (standard) return { kind: 'standard', definition: standard, meta };
+    return extended ? { kind: 'extended', definition: extended, meta } : null;
   }
 
   /**
@@ -169,11 +195,11 @@ export class RedBeatStore {
    *
    * @returns true if any score was changed.
    */
-  async rescoreFutureRuns(now: number): Promise<boolean> {
-    const { schedule } = this.keys;
+  async rescoreFutureRuns(kind: EntryKind, now: number): Promise<boolean> {
+    const schedule = this.keys.schedule(kind);
     const waiting = (await this.redis.command('ZRANGEBYSCORE', schedule, now / 1000, '+inf')) as string[];
     if (waiting.length === 0) return false;
-    const texts = await this.redis.transaction(waiting.map((key) => ['HMGET', key, 'definition', 'meta']));
+    const texts = await this.redis.transaction(waiting.map((key) => ['HMGET', key, DEFINITION_FIELDS[kind], 'meta']));
     const scores = waiting.flatMap((key, index): RedisCommand[] => {
       const score = this.#correctedScore(texts[index] as (string | null)[], now);
       return score === null ? [] : [['ZADD', schedule, 'XX', score, key]];
@@ -210,10 +236,10 @@ export class RedBeatStore {
    * @param lock - the leader lock. If given, the update also requires that this beat still owns it, and renews it.
    */
   async write(key: string, texts: RawEntry, change: EntryChange, lock: Lock | null = null): Promise<ChangeResult> {
-    const { definition, meta } = texts;
+    const { kind, definition, meta } = texts;
     const digest = createHash('sha1').update(definition);
     if (meta !== null) digest.update(meta);
-    return CHANGE.run(this.redis, this.keys, lock, { ...change, key, digest: digest.digest('hex') });
+    return CHANGE.run(this.redis, this.keys, lock, { ...change, key, kind, digest: digest.digest('hex') });
   }
 }
 

@@ -23,6 +23,14 @@ const NAMES = new Map<string, number>([
   ),
 ]);
 
+/** The number that stands for `L`, the last day of the month. Differs from Celery, which has no such value. */
+export const LAST_DAY = -1;
+
+/** True if a `day_of_month` field lists the last day of the month. */
+export function hasLastDay(text: string): boolean {
+  return text.split(',').some((part) => part.trim().toUpperCase() === 'L');
+}
+
 /**
  * Expands a field into its numbers, in ascending order. For example, the minutes `1,10-20/5` expand to 1, 10, 15, 20.
  * @throws ConfigError that names the field and its invalid part.
@@ -33,6 +41,7 @@ export function expandField(name: FieldName, text: string): readonly number[] {
 }
 
 function expandPart(name: FieldName, part: string): readonly number[] {
+  if (name === 'day_of_month' && hasLastDay(part)) return [LAST_DAY];
   const match = /^(?:\*|(\w+)-(\w+))(?:\/(\w*))?$/.exec(part);
   if (match === null) return [readNumber(name, part)];
   const { min, max } = FIELDS[name];
@@ -63,6 +72,8 @@ function readNumber(name: FieldName, text: string): number {
 function hintFor(name: FieldName, text: string): string {
   const [, from, step] = /^(\d+)\/(\d+)$/.exec(text) ?? [];
   if (from !== undefined) return `; write ${from}-${FIELDS[name].max}/${step}`;
+  if (name === 'day_of_month' && /^(?:l|last)$/i.test(text))
+    return '; the last day of the month is "L", alone or in a list';
   if (text === '?') return '; write *';
   if (name === 'day_of_week' && text === '7') return '; Sunday is 0';
   return /[\u2010-\u2015\u2212]/u.test(text) ? '; write a range with the "-" of your keyboard' : '';

@@ -2,8 +2,10 @@
 import { camelCase } from '../../config/table.ts';
 import { valueHint, cleanEnvValue } from '../../config/env-values.ts';
 import { ConfigError } from '../../errors.ts';
+import { isZoneName } from '../../protocol/values/durations-and-zones.ts';
+import { shareType } from '../../protocol/values/typed-values.ts';
 import { nearestName } from '../../util/values/nearest.ts';
-import { expandField, FIELD_NAMES, type FieldName } from './crontab-fields.ts';
+import { expandField, FIELD_NAMES, LAST_DAY, type FieldName } from './crontab-fields.ts';
 import type { Due, Schedule, ScheduleContext } from './schedule.ts';
 import { DAY, HOUR, instantsOf, MINUTE, wallTimeAt } from '../../protocol/values/wall-clock.ts';
 
@@ -24,10 +26,15 @@ export interface CrontabOptions {
   readonly hour?: CrontabField;
   /** Day of the week, from 0 (Sunday) to 6, or a name such as `'mon'`. */
   readonly dayOfWeek?: CrontabField;
-  /** Day of the month, from 1 to 31. */
+  /** Day of the month, from 1 to 31, or `'L'` for the last day. */
   readonly dayOfMonth?: CrontabField;
   /** Month, from 1 (January) to 12. */
   readonly monthOfYear?: CrontabField;
+  /**
+   * IANA name of the time zone in which the fields are evaluated, such as `'Asia/Tokyo'`.
+   * @defaultValue the `timezone` setting
+   */
+  readonly timezone?: string;
   /** Same as `dayOfWeek`. Celery's snake_case names are accepted too. */
   readonly day_of_week?: CrontabField;
   /** Same as `dayOfMonth`. */
@@ -37,7 +44,7 @@ export interface CrontabOptions {
 }
 
 /**
- * Creates a cron-style schedule in the time zone of the `timezone` setting.
+ * Creates a cron-style schedule, by default in the time zone of the `timezone` setting.
  * @example
  * ```ts
  * import { crontab } from 'celeriac';
@@ -54,11 +61,19 @@ export function crontab(options: CrontabOptions = {}): Schedule {
     given.delete(key);
     return [name, text] as const;
   });
+  const zone = readZone(given.get('timezone') ?? null);
+  given.delete('timezone');
   for (const unknown of given.keys()) {
-    const nearest = nearestName(unknown, FIELD_NAMES.map(camelCase));
+    const nearest = nearestName(unknown, [...FIELD_NAMES.map(camelCase), 'timezone']);
     throw new ConfigError(`a crontab has no "${unknown}"${nearest === null ? '' : `; did you mean "${nearest}"?`}`);
   }
-  return new Crontab(Object.fromEntries(texts) as Record<FieldName, string>);
+  return new Crontab(Object.fromEntries(texts) as Record<FieldName, string>, zone);
+}
+
+/** Differs from Celery, whose crontabs have no time zone of their own. */
+function readZone(given: unknown): string | null {
+  if (given === null || (typeof given === 'string' && isZoneName(given))) return given;
+  throw new ConfigError(`timezone must be an IANA time zone, such as "Asia/Tokyo", not ${JSON.stringify(given)}`);
 }
 
 /** The standard cron shorthands and their expressions. */
@@ -74,9 +89,9 @@ const SHORTHANDS: Readonly<Record<string, string>> = {
 
 /**
  * Creates a schedule from a cron expression with five fields: minute, hour, day of month, month, day of week. Example:
- * `crontab.fromString('30 7 * * mon-fri')`.
+ * `crontab.fromString('30 7 * * mon-fri', { timezone: 'Asia/Tokyo' })`.
  */
-crontab.fromString = (line: string): Schedule => {
+crontab.fromString = (line: string, options: Pick<CrontabOptions, 'timezone'> = {}): Schedule => {
   const trimmed = cleanEnvValue(line);
   const texts = (SHORTHANDS[trimmed.toLowerCase()] ?? trimmed).split(/\s+/);
   if (texts.length !== FIELD_NAMES.length) {
@@ -84,7 +99,7 @@ crontab.fromString = (line: string): Schedule => {
     const given = texts[0] === '' ? 0 : texts.length;
     throw new ConfigError(`a crontab has 5 fields, "${line}" has ${given}${valueHint(line) || seconds}`);
   }
-  return crontab(Object.fromEntries(FIELD_NAMES.map((name, index) => [name, texts[index]])));
+  return crontab({ ...options, ...Object.fromEntries(FIELD_NAMES.map((name, index) => [name, texts[index]])) });
 };
 
 function fieldText(field: unknown): string {
@@ -99,15 +114,17 @@ function fieldText(field: unknown): string {
  */
 const MAX_SEARCH_MONTHS = 40 * 12;
 
-class Crontab implements Schedule {
+export class Crontab implements Schedule {
   readonly #texts: Readonly<Record<FieldName, string>>;
+  readonly #zone: string | null;
   readonly #minutes: readonly number[];
   readonly #hours: readonly number[];
   readonly #daysOfMonth: ReadonlySet<number>;
   readonly #months: ReadonlySet<number>;
   readonly #daysOfWeek: ReadonlySet<number>;
 
-  constructor(texts: Readonly<Record<FieldName, string>>) {
+  constructor(texts: Readonly<Record<FieldName, string>>, zone: string | null) {
+    this.#zone = zone;
     this.#texts = texts;
     this.#minutes = expandField('minute', texts.minute);
     this.#hours = expandField('hour', texts.hour);
@@ -119,11 +136,13 @@ class Crontab implements Schedule {
     this.#dayAfter(0);
   }
 
-  isDue(lastRunAt: number, now: number, { zone, deadlineSeconds }: ScheduleContext): Due {
+  isDue(lastRunAt: number, now: number, { zone: appZone, deadlineSeconds }: ScheduleContext): Due {
+    const zone = this.#zone ?? appZone;
     const dueAt = this.#next(lastRunAt, zone);
     if (now < dueAt) return { isDue: false, nextSeconds: (dueAt - now) / 1000 };
+    const earliest = now - (deadlineSeconds ?? Infinity) * 1000;
     return {
-      isDue: deadlineSeconds === null || this.#next(Math.max(lastRunAt, now - deadlineSeconds * 1000 - 1), zone) <= now,
+      isDue: dueAt >= earliest || this.#next(earliest - 1, zone) <= now,
       nextSeconds: (this.#next(now, zone) - now) / 1000,
     };
   }
@@ -181,16 +200,20 @@ class Crontab implements Schedule {
     const date = new Date(day);
     return (
       this.#months.has(date.getUTCMonth() + 1) &&
-      this.#daysOfMonth.has(date.getUTCDate()) &&
+      (this.#daysOfMonth.has(date.getUTCDate()) ||
+        (this.#daysOfMonth.has(LAST_DAY) && new Date(day + DAY).getUTCDate() === 1)) &&
       this.#daysOfWeek.has(date.getUTCDay())
     );
   }
 
   toJSON(): Readonly<Record<string, unknown>> {
-    return { __type__: 'crontab', ...this.#texts };
+    return { __type__: 'crontab', ...this.#texts, ...(this.#zone === null ? {} : { timezone: this.#zone }) };
   }
 
   toString(): string {
-    return `<crontab: ${Object.values(this.#texts).join(' ')} (m/h/dM/MY/d)>`;
+    const zone = this.#zone === null ? '' : ` ${this.#zone}`;
+    return `<crontab: ${Object.values(this.#texts).join(' ')} (m/h/dM/MY/d)${zone}>`;
   }
 }
+
+shareType(Crontab, 'Crontab');

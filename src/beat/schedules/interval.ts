@@ -1,5 +1,6 @@
 /** Schedules that run at a fixed interval. Counterpart: schedule of celery/schedules.py, 5.7.0. */
 import { ConfigError } from '../../errors.ts';
+import { shareType } from '../../protocol/values/typed-values.ts';
 import type { Due, Schedule, ScheduleContext } from './schedule.ts';
 import { DAY, HOUR, instantOf, instantsOf, MINUTE, wallTimeAt } from '../../protocol/values/wall-clock.ts';
 
@@ -30,7 +31,7 @@ const UNITS = [
   ['second', 1000],
 ] as const;
 
-class Interval implements Schedule {
+export class Interval implements Schedule {
   readonly #seconds: number;
   readonly #isRelative: boolean;
 
@@ -80,3 +81,5 @@ class Interval implements Schedule {
     return `<freq: ${amount.toFixed(2)} ${unit[0]}${amount === 1 ? '' : 's'}>`;
   }
 }
+
+shareType(Interval, 'Interval');

@@ -5,7 +5,7 @@
 
 /** The settings that `Schedule.isDue` needs in addition to the last run time and the current time. */
 export interface ScheduleContext {
-  /** IANA name of the time zone in which crontabs are evaluated, from the `timezone` setting. */
+  /** IANA name of the time zone of crontabs that have none of their own, from the `timezone` setting. */
   readonly zone: string;
   /**
    * How many seconds late a missed crontab run may still be sent (`beat_cron_starting_deadline`). Null means no limit.

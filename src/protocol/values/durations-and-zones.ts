@@ -69,7 +69,7 @@ export class TimeZone {
 
 const modulo = (value: number, divisor: number): number => ((value % divisor) + divisor) % divisor;
 
-function isZoneName(name: string): boolean {
+export function isZoneName(name: string): boolean {
   try {
     zoneOffsetMinutes(name, 0);
     return true;

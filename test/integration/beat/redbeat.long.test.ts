@@ -3,6 +3,8 @@
  * not stop it.
  */
 import { beforeEach, describe, expect, test } from '@jest/globals';
+import { runEntryNow, setEntryEnabled } from '../../../src/beat/manage.ts';
+import { describeSchedule } from '../../../src/beat/overview.ts';
 import { RedBeatKeys } from '../../../src/beat/redbeat/keys.ts';
 import { RedBeat } from '../../../src/app/redbeat.ts';
 import { RedBeatScheduler } from '../../../src/beat/redbeat/scheduler.ts';
@@ -542,4 +544,89 @@ describe('the RedBeat client', () => {
     await redbeat.save({ name: 'a', task: 'other', schedule: 20 });
     expect(await redbeat.load('a')).toMatchObject({ task: 'other', lastRunAt: START });
   });
+});
+
+describe('crontabs that Python cannot read', () => {
+  const EXTENDED = `${SCHEDULE}:celeriac`;
+  /** Due one minute after `START`. */
+  const tokyo = { task: 'tokyo', schedule: crontab({ hour: 21, minute: 1, timezone: 'Asia/Tokyo' }) };
+  const listed = (): Promise<unknown> => admin.transaction([SCHEDULE, EXTENDED].map((key) => ['ZRANGE', key, 0, -1]));
+
+  test('are sent by one of our beats while another kind of beat holds the lock, and then by the standby', async () => {
+    await admin.command('SET', LOCK, 'python');
+    const settings = { beatSchedule: { tokyo, plain: every(1) } };
+    const [first, second] = [await opened(settings), await opened(settings)];
+    await first.tick();
+    await second.tick();
+    now += 60_000;
+    await Promise.all([first.tick(), second.tick()]);
+    expect(await sent()).toEqual(['tokyo']);
+    await first.close();
+    now += 86_400_000;
+    await second.tick();
+    expect(await sent()).toEqual(['tokyo', 'tokyo']);
+  });
+
+  test('are stored again after Redis has lost them, and deleted when the settings drop them', async () => {
+    const scheduler = await opened({ beatSchedule: { tokyo } });
+    await scheduler.tick();
+    expect(log.join()).not.toContain('WARN');
+    await admin.command('FLUSHDB');
+    await scheduler.tick();
+    expect(await listed()).toEqual([[], ['redbeat:tokyo']]);
+    await scheduler.close();
+    await (await opened()).tick();
+    expect(await admin.command('KEYS', 'redbeat:*')).toEqual([LOCK]);
+  });
+
+  test('move between the two schedules with their last run', async () => {
+    const redbeat = programs();
+    await redbeat.save({ name: 'a', ...every(5) });
+    await redbeat.reschedule('a', new Date(START));
+    await redbeat.save({ name: 'a', task: 'monthly', schedule: crontab({ dayOfMonth: '15,L' }) });
+    expect(await listed()).toEqual([[], ['redbeat:a']]);
+    expect(await redbeat.list()).toMatchObject([{ task: 'monthly', lastRunAt: START }]);
+    await redbeat.save({ name: 'a', ...every(5) });
+    expect(await listed()).toEqual([['redbeat:a'], []]);
+    expect(await redbeat.list()).toMatchObject([{ task: 't', lastRunAt: START }]);
+  });
+
+  test('are replaced by an entry that Python saves under their name', async () => {
+    const scheduler = await opened({ beatSchedule: { a: tokyo } });
+    await scheduler.tick();
+    await put('a', definitionOf('a'));
+    expect(await programs().list()).toMatchObject([{ task: 'a' }]);
+    now += 60_000;
+    await scheduler.tick();
+    expect(await sent()).toEqual(['a']);
+    expect(await listed()).toEqual([['redbeat:a'], []]);
+  });
+
+  test('are listed, run, disabled and deleted like the others', async () => {
+    const [app, redbeat] = [appOf(), programs()];
+    await redbeat.save({ name: 'a', ...tokyo });
+    await admin.command('SET', LOCK, 'python');
+    await admin.command('ZADD', EXTENDED, 1, 'redbeat:a');
+    expect(await describeSchedule(app)).toMatchObject({
+      entries: [{ schedule: '<crontab: 1 21 * * * (m/h/dM/MY/d) Asia/Tokyo>' }],
+      beat: { state: 'unknown', detail: expect.stringContaining('The entry a is late') },
+    });
+    await runEntryNow(app, 'a', () => {});
+    expect(await sent()).toEqual(['tokyo']);
+    await setEntryEnabled(app, 'a', false, () => {});
+    expect(await admin.command('HEXISTS', 'redbeat:a', 'definition')).toBe(0);
+    await put('b', definitionOf('b'), undefined, 2);
+    await put('c', definitionOf('c', { schedule: { __type__: 'rrule' } }), undefined, 3);
+    expect(await redbeat.list()).toMatchObject([{ name: 'a', enabled: false }, { name: 'b' }]);
+    expect(await redbeat.dueTimes(2)).toMatchObject([{ name: 'a' }, { name: 'b' }]);
+    expect(await redbeat.delete('a')).toBe(true);
+    expect(await admin.command('EXISTS', EXTENDED)).toBe(0);
+  });
+});
+
+test('a custom schedule gets a warning that names its entry', async () => {
+  const custom = { isDue: () => ({ isDue: false, nextSeconds: 1 }), toJSON: () => crontab().toJSON() };
+  await opened({ beatSchedule: { a: { task: 't', schedule: custom }, plain: every(1) } });
+  await programs().save({ name: 'b', task: 't', schedule: custom });
+  expect(log.map((line) => /^WARN.* "(\w+)" has a custom schedule/.exec(line)?.[1])).toEqual(['a', 'b']);
 });

@@ -91,6 +91,27 @@ print(json.dumps({
   expect(String(theirs?.schedule)).toBe('<crontab: */5 1,2 * * * (m/h/dM/MY/d)>');
 });
 
+test("celeriac sends a crontab with a time zone while Python's beat holds the lock and is not disturbed by it", async () => {
+  const redbeat = autoClose(new RedBeat(app));
+  const monthly = crontab({ minute: 0, hour: 0, dayOfMonth: 'L', timezone: 'Asia/Tokyo' });
+  await redbeat.save({ name: 'tokyo', task: 'tasks.add', schedule: monthly, options: { queue: 'tokyo' } });
+  await redbeat.reschedule('tokyo', new Date(0));
+  // Python lists an entry again if it records a run just as the entry changes its kind.
+  await redis.command('ZADD', 'redbeat::schedule', 1, 'redbeat:tokyo');
+  const theirs = await startPythonBeat({ broker: url }, { settings: settings() });
+  await until('Python sends', async () => (await redis.command('LLEN', 'celery')) !== 0);
+  expect(await redis.command('LLEN', 'tokyo')).toBe(0);
+
+  const ours = autoClose(new RedBeatScheduler(app));
+  await ours.open();
+  await ours.tick();
+  await ours.tick();
+  expect(log).toContain(`INFO beat: another beat holds the lock ${LOCK}; waiting for it`);
+  expect(await redis.command('LLEN', 'tokyo')).toBe(1);
+  await theirs.stop();
+  expect(theirs.output()).not.toContain('Traceback');
+});
+
 test("only one of celeriac's and Python's beats sends, and the other takes over after a crash or a stop", async () => {
   const sent = async (): Promise<number> => (await redis.command('LLEN', 'celery')) as number;
   const sendsOn = async (who: string): Promise<void> => {

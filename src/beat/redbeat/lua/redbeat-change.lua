@@ -2,18 +2,19 @@
 -- lock. The script is idempotent: a call that is resent after a lost reply returns the same result as the first call.
 --
 -- KEYS  1 the entry, 2 schedule, 3 the lock, if the caller must own it
--- ARGV  1 SHA-1 of definition and meta as they were read, 2 field, 3 its new value, 4 the new score or '',
---       5 lock token, 6 new lock timeout in milliseconds
+-- ARGV  1 the hash field with the definition, 2 SHA-1 of definition and meta as they were read, 3 'definition' or
+--       'meta', 4 its new value, 5 the new score or '', 6 lock token, 7 new lock timeout in milliseconds
 -- Returns 1 if the field was updated, 0 if the entry has changed since it was read, -1 if the caller has lost the lock.
 
 local entry_key, schedule_key, lock_key = unpack(KEYS)
-local digest, field, value, score, token, lock_ms = unpack(ARGV)
+local definition_field, digest, field, value, score, token, lock_ms = unpack(ARGV)
 
-local definition, meta = unpack(redis.call('HMGET', entry_key, 'definition', 'meta'))
+local standard, own, meta = unpack(redis.call('HMGET', entry_key, 'definition', definition_field, 'meta'))
+local definition = standard or own
 if ({ definition = definition, meta = meta })[field] == value then return 1 end
 if lock_key and redis.call('GET', lock_key) ~= token then return -1 end
 if not definition or redis.sha1hex(definition .. (meta or '')) ~= digest then return 0 end
-redis.call('HSET', entry_key, field, value)
+redis.call('HSET', entry_key, field == 'definition' and definition_field or field, value)
 if score ~= '' then redis.call('ZADD', schedule_key, score, entry_key) end
 if lock_key then redis.call('PEXPIRE', lock_key, lock_ms) end
 return 1

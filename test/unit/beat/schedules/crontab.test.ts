@@ -115,3 +115,42 @@ describe('a crontab is due', () => {
     expect(runs(fields, zone, last, shown.length)).toEqual(shown);
   });
 });
+
+/** Returns the first three runs after `start`, in UTC, for an app in Rome. */
+function runsAfter(schedule: Schedule, start: string): string {
+  let at = `${start}Z`;
+  return Array.from({ length: 3 }, () => {
+    at = new Date(Date.parse(at) + due(schedule, at, at, 'Europe/Rome').nextSeconds * 1000).toISOString();
+    return at.slice(5, 16);
+  }).join(' ');
+}
+
+describe('a crontab with a time zone or the last day of the month', () => {
+  test.each([
+    ['0 9 * * *', 'Asia/Kathmandu', '2026-01-01T00:00', '01-01T03:15 01-02T03:15 01-03T03:15'],
+    // The clocks skip 2:30, and repeat 1:30.
+    ['30 2 * * *', 'America/Chicago', '2026-03-07T00:00', '03-07T08:30 03-08T08:30 03-09T07:30'],
+    ['30 1 * * *', 'America/Chicago', '2026-10-31T00:00', '10-31T06:30 11-01T06:30 11-02T07:30'],
+    ['30 * * * *', 'America/Chicago', '2026-11-01T06:00', '11-01T06:30 11-01T07:30 11-01T08:30'],
+    ['0 0 L * *', 'Asia/Tokyo', '2027-12-01T00:00', '12-30T15:00 01-30T15:00 02-28T15:00'],
+    ['0 0 30,l * *', 'UTC', '2026-02-01T00:00', '02-28T00:00 03-30T00:00 03-31T00:00'],
+    ['0 0 L feb *', 'UTC', '2027-01-01T00:00', '02-28T00:00 02-29T00:00 02-28T00:00'],
+  ])('"%s" runs by the calendar of %s', (line, timezone, start, runs) => {
+    expect(runsAfter(crontab.fromString(line, { timezone }), start)).toBe(runs);
+  });
+
+  test('meets its starting deadline at a time that the clocks skip', () => {
+    const nightly = crontab({ minute: 30, hour: 2, timezone: 'America/Chicago' });
+    expect(due(nightly, '2026-03-07T08:30Z', '2026-03-08T08:30:01Z', 'UTC', 60).isDue).toBe(true);
+  });
+
+  test.each([
+    [{ timezone: 'Tokyo' }, 'timezone must be an IANA time zone'],
+    [{ timeZone: 'UTC' }, 'did you mean "timezone"?'],
+    [{ dayOfMonth: 'last' }, 'the last day of the month is "L"'],
+    [{ dayOfMonth: '25-L' }, 'alone or in a list'],
+    [{ dayOfWeek: 'L' }, 'day_of_week: "L" is not from 0 to 6'],
+  ])('rejects %j', (options, message) => {
+    expect(() => crontab(options as CrontabOptions)).toThrow(message);
+  });
+});
