@@ -27,7 +27,7 @@ import type { TaskDefinition } from '../tasks/task.ts';
 import { nextArguments } from '../tasks/retry.ts';
 import { runTask } from '../tasks/trace.ts';
 import { EagerResult } from './eager-result.ts';
-import { withPassedHeaders } from './passed-headers.ts';
+import { withPassedHeaders } from '../tasks/context/passed-headers.ts';
 import type { SendOptions } from './send.ts';
 import type { RuntimeApp } from './local-runtime.ts';
 

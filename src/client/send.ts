@@ -28,7 +28,7 @@ import { instrumentSend, isInstrumented } from '../tasks/tracing/instruments.ts'
 import { pythonTasks } from '../tasks/python-tasks.ts';
 import { definedOnly } from '../util/values/defined-only.ts';
 import { destinationOf, type Destination } from './destination.ts';
-import { withPassedHeaders } from './passed-headers.ts';
+import { withPassedHeaders } from '../tasks/context/passed-headers.ts';
 import { replaceMessage } from './replace-message.ts';
 import type { Routes } from './routes.ts';
 import type { Connection } from './connection.ts';

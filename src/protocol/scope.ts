@@ -1,6 +1,6 @@
 /**
  * Reads a message's scope: its values for the headers in `celeriac_scope_headers`, such as the tenant. Every key under
- * which calls share something passes `scopedKey`. client/passed-headers.ts gives new messages their scope.
+ * which calls share something passes `scopedKey`. tasks/context/passed-headers.ts gives new messages their scope.
  */
 import { createHash } from 'node:crypto';
 import type { Config } from '../config/config.ts';

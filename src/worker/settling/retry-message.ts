@@ -7,7 +7,7 @@
  * retry messages recorded from Celery (the `retry_*` scenarios in test/golden/recordings/scenarios.jsonl).
  */
 import { hostname } from 'node:os';
-import { withPassedHeaders } from '../../client/passed-headers.ts';
+import { withPassedHeaders } from '../../tasks/context/passed-headers.ts';
 import { HIDDEN_ARGUMENTS, type Sender } from '../../client/send.ts';
 import type { Config } from '../../config/config.ts';
 import { isoformat, parseIso8601 } from '../../protocol/values/iso8601.ts';

@@ -1,6 +1,6 @@
 /** Propagates the headers listed in `celeriac_passed_headers` from the current task to the tasks that it sends. */
-import type { Config } from '../config/config.ts';
-import { findCurrentTask } from '../tasks/context/context.ts';
+import type { Config } from '../../config/config.ts';
+import { findCurrentTask } from './context.ts';
 
 type Headers = Readonly<Record<string, unknown>>;
 
