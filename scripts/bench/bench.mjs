@@ -15,15 +15,17 @@ import { findPython } from './python.mjs';
 import { describeLightness, describePoint, describeReads, describeTurn, markdown } from './report.mjs';
 import { flatness } from './scenarios/flatness.mjs';
 import { measureIdleCommands } from './scenarios/idle-commands.mjs';
-import { kinds as knownKinds, measureKinds } from './scenarios/kinds.mjs';
+import { kinds as taskKinds, measureKinds } from './scenarios/kinds.mjs';
 import { measureLightness } from './scenarios/lightness.mjs';
-import { measurePublishing } from './scenarios/publishing.mjs';
+import { SENDING, sendersOf, takeSendingTurn } from './scenarios/sending.mjs';
 import { measureStatusReads } from './scenarios/status-reads.mjs';
 import { startServer } from './server.mjs';
 import { judge, summarise } from './summary.mjs';
 import { add } from './traffic/add.mjs';
 import { realistic } from './traffic/realistic.mjs';
 import { takeTurn } from './turn.mjs';
+
+const knownKinds = [...taskKinds, SENDING];
 
 const say = (text) => log.step('bench', `${performance.now().toFixed(0).slice(0, -3).padStart(4)} s  ${text}`);
 
@@ -55,12 +57,12 @@ async function prepare(asked) {
 }
 
 /** @returns {Promise<Map<string, object[]>>} the turns by contender id; a failed turn has `wrong` */
-async function playRounds(chosen, environment, options) {
+async function playRounds(play, chosen, environment, options) {
   const turns = new Map(chosen.map(({ id }) => [id, []]));
   for (let round = 0; round < options.rounds; round += 1) {
     const first = (round * Math.ceil(chosen.length / options.rounds)) % chosen.length;
     for (const contender of [...chosen.slice(first), ...chosen.slice(0, first)]) {
-      const turn = await takeTurn(contender, environment, options).catch((error) => ({ wrong: error.message }));
+      const turn = await play(contender, environment, options).catch((error) => ({ wrong: error.message }));
       turns.get(contender.id).push(turn);
       say(`round ${round + 1}/${options.rounds}, ${contender.label}: ${describeTurn(turn)}`);
     }
@@ -97,13 +99,15 @@ async function run(options) {
       .filter(Boolean)
       .join(', ');
     const hasMainTable = options.kind === undefined;
-    const turns = hasMainTable ? await playRounds(chosen, { ...environment, traffic }, options) : new Map();
+    const turns = hasMainTable ? await playRounds(takeTurn, chosen, { ...environment, traffic }, options) : new Map();
     const ours = hasMainTable && !options.tableOnly ? chosen.find(({ id }) => id === 'celeriac') : undefined;
     const flat = ours && options.flatness ? await collect(flatness(ours, environment, options)) : [];
     const wide = chosen.some(({ id }) => id === 'celeriac') ? [celeriacWide] : [];
     const kinds =
       options.kinds || !hasMainTable ? await collect(measureKinds([...chosen, ...wide], environment, options)) : [];
-    if (options.kinds && hasMainTable) kinds.push(...(await collect(measurePublishing(environment, options))));
+    const isSending = options.kind?.includes(SENDING.id) ?? !options.tableOnly;
+    const senders = isSending ? sendersOf(chosen) : [];
+    for (const [id, played] of await playRounds(takeSendingTurn, senders, environment, options)) turns.set(id, played);
 
     const reads = ours ? await measureStatusReads(ours, environment, options) : undefined;
     if (reads) say(describeReads(reads));
@@ -113,6 +117,7 @@ async function run(options) {
     const idle = options.idle ? await measureIdleCommands(chosen, environment) : {};
 
     const rows = hasMainTable ? summarise(chosen, turns) : [];
+    const sending = summarise(senders, turns);
     const report = {
       date: new Date().toISOString(),
       machine,
@@ -121,6 +126,7 @@ async function run(options) {
       rows,
       flat,
       kinds,
+      sending,
       reads,
       light,
       idle,
@@ -131,7 +137,7 @@ async function run(options) {
     writeFileSync(file, `${JSON.stringify({ ...report, turns: Object.fromEntries(turns) }, undefined, 2)}\n`);
     console.log(markdown(report));
     const isCorrect =
-      rows.every(({ wrong }) => wrong.length === 0) &&
+      [...rows, ...sending].every(({ wrong }) => wrong.length === 0) &&
       [...flat, ...kinds, reads, light].every((point) => !point?.wrong);
     return isCorrect ? 0 : 1;
   } finally {

@@ -6,10 +6,14 @@
  * page shared by n processes as 1/n each and is therefore fair to prefork.
  */
 import { execFileSync } from 'node:child_process';
-import { readFileSync, readdirSync } from 'node:fs';
+import { readFileSync, readdirSync, writeFileSync } from 'node:fs';
+import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { startProgram } from '../bootstrap/processes.mjs';
 import { cleanPythonEnv } from '../bootstrap/python-interpreter.mjs';
+
+/** Makes Node.js print one line for each garbage collection, from which `promotedBytes` is read. */
+export const TRACE_GC = '--trace-gc-nvp';
 
 let ticksPerSecond;
 function microsecondsPerTick() {
@@ -31,8 +35,8 @@ function readStat(pid) {
   return { parent: Number(fields[1]), group: Number(fields[2]), ticks };
 }
 
-function mebibytesOf(pid, field) {
-  const text = readFileSync(`/proc/${pid}/smaps_rollup`, 'latin1');
+function mebibytesOf(pid, field, file = 'smaps_rollup') {
+  const text = readFileSync(`/proc/${pid}/${file}`, 'latin1');
   return Number(new RegExp(`^${field}:\\s+(\\d+) kB`, 'm').exec(text)?.[1]) / 1024;
 }
 
@@ -58,8 +62,10 @@ export class ProcessTree {
     });
     // Always drain the output, since a full pipe would block the worker. Keep its tail for error messages.
     for (const stream of [this.#child.stdout, this.#child.stderr]) {
-      stream.setEncoding('utf8').on('data', (text) => {
-        this.#output = (this.#output + text).slice(-4000);
+      createInterface({ input: stream }).on('line', (line) => {
+        const promoted = /\bpromoted(?:=|":)(\d+)/.exec(line)?.[1];
+        if (promoted === undefined) this.#output = `${this.#output}${line}\n`.slice(-4000);
+        else this.promotedBytes = (this.promotedBytes ?? 0) + Number(promoted);
       });
     }
     this.#exited = new Promise((resolve) => {
@@ -73,6 +79,8 @@ export class ProcessTree {
 
   /** The exit reason, or undefined while the process runs. */
   endedBy;
+  /** The bytes that have moved into V8's old generation. Undefined without `TRACE_GC`. */
+  promotedBytes;
 
   /** The most recent output. */
   get output() {
@@ -131,6 +139,17 @@ export class ProcessTree {
       }
     }
     return sum;
+  }
+
+  /** Starts the period that `peakMebibytes` covers. */
+  resetPeak() {
+    for (const pid of this.#stats().keys()) writeFileSync(`/proc/${pid}/clear_refs`, '5');
+  }
+
+  /** The highest PSS: the present one, plus what each process has returned since the kernel saw its highest RSS. */
+  peakMebibytes() {
+    const returned = (pid) => mebibytesOf(pid, 'VmHWM', 'status') - mebibytesOf(pid, 'VmRSS', 'status');
+    return [...this.#stats().keys()].reduce((sum, pid) => sum + returned(pid), this.pssMebibytes());
   }
 
   /** Proportional set size of each process below the root in MiB. */

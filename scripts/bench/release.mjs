@@ -1,5 +1,5 @@
 /**
- * Builds an earlier release from the git history with that release's own build script, so that it is bundled the way
+ * Builds the previous release from the git history with that release's own build script, so that it is bundled the way
  * its users got it. It shares node_modules with the current code, so only celeriac itself differs.
  */
 import { cpSync, existsSync, mkdirSync, rmSync, symlinkSync } from 'node:fs';
@@ -10,7 +10,7 @@ import { run } from '../bootstrap/run.mjs';
 import { projectRoot, workers } from './places.mjs';
 
 /** The release that the current code is compared with. */
-export const RELEASE = 'a1af68a';
+export const RELEASE = 'cd553b5';
 export const releaseRoot = inCache('bench', RELEASE);
 
 const SOURCES = ['src', 'scripts', 'package.json', 'package-lock.json', 'tsconfig.json', 'tsconfig.build.json'];

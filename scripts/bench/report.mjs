@@ -3,10 +3,7 @@
 /** Formats a turn as one line. */
 export function describeTurn(turn) {
   if (turn.wrong !== undefined) return `FAILED: ${turn.wrong}`;
-  return (
-    `${number(turn.tasksPerSecond)} tasks/s, CPU ${number(turn.cpuMicroseconds)} us/task, ` +
-    `trip ${number(turn.tripP50Ms, 2)} ms, start-up ${number(turn.startUpMs / 1000, 2)} s`
-  );
+  return `${number(turn.tasksPerSecond)} tasks/s, CPU ${number(turn.cpuMicroseconds)} us/task`;
 }
 
 /** Formats one measurement of a scenario as one line. */
@@ -50,7 +47,7 @@ function table(head, lines) {
 }
 
 /** @returns {string} markdown */
-export function markdown({ machine, options, traffic, rows, flat, kinds, reads, light, idle, goals }) {
+export function markdown({ machine, options, traffic, rows, flat, kinds, sending, reads, light, idle, goals }) {
   const parts = [`${machine}.`];
   const contenders = [
     `Medians of ${options.rounds} round(s) of ${traffic}:`,
@@ -67,7 +64,8 @@ export function markdown({ machine, options, traffic, rows, flat, kinds, reads, 
         'Redis us/task',
         'trip p50 ms',
         'p99 ms',
-        'PSS MiB',
+        'peak MiB',
+        'promoted B/task',
         'processes',
         'start-up s',
       ],
@@ -83,7 +81,8 @@ export function markdown({ machine, options, traffic, rows, flat, kinds, reads, 
         number(row.redisMicroseconds),
         number(row.tripP50Ms, 2),
         number(row.tripP99Ms, 2),
-        number(row.pssMebibytes),
+        number(row.peakMebibytes),
+        number(row.promotedBytes),
         number(row.processes),
         number(row.startUpMs / 1000, 2),
       ]),
@@ -91,6 +90,20 @@ export function markdown({ machine, options, traffic, rows, flat, kinds, reads, 
   ];
   if (rows.length > 0) parts.push(...contenders);
   for (const row of rows) for (const wrong of row.wrong) parts.push(`(!) ${row.label}: ${wrong.replaceAll('\n', ' ')}`);
+  if (sending.length > 0) {
+    parts.push(
+      `Sending realistic arguments, medians of ${options.rounds} round(s):`,
+      table(
+        ['sender', 'tasks/s', 'CPU us/task', '± %'],
+        sending.map((row) => [
+          [row.label, ...row.wrong].join(' (!) '),
+          number(row.tasksPerSecond),
+          number(row.cpuMicroseconds),
+          number(row.cpuSpreadPercent),
+        ]),
+      ),
+    );
+  }
   if (flat.length > 0) {
     parts.push(
       'celeriac async -c 100, cost per task of add(x, y) by queue length:',

@@ -1,5 +1,4 @@
 /** Reduces the raw figures of all turns to one row per contender, and checks the goals. */
-import { RELEASE } from './release.mjs';
 import { median, spreadPercent } from './stats.mjs';
 
 const figures = [
@@ -8,7 +7,8 @@ const figures = [
   'redisMicroseconds',
   'tripP50Ms',
   'tripP99Ms',
-  'pssMebibytes',
+  'peakMebibytes',
+  'promotedBytes',
   'startUpMs',
 ];
 
@@ -62,12 +62,48 @@ export function judge(traffic, turns, flat, kinds, idle) {
   const inDatabase = (name) =>
     kinds.find(({ id, contender, wrong }) => id === 'django-db' && contender === name && !wrong);
   const isRealistic = traffic === 'realistic';
+  const toPrevious = (field, variant = '') => ratio(turns, field, `celeriac${variant}`, `previous${variant}`);
   const goals = [
     {
-      goal: `Redis' time per task: at most 0.6x ${RELEASE}'s (40% less)`,
-      value: isRealistic ? ratio(turns, 'redisMicroseconds', 'celeriac', RELEASE) : Number.NaN,
+      goal: "pool async, throughput: at least 1.5x the previous release's",
+      value: toPrevious('tasksPerSecond'),
+      isMet: (value) => value >= 1.5,
+    },
+    {
+      goal: "late acks, throughput: at least the previous release's",
+      value: toPrevious('tasksPerSecond', '-late'),
+      isMet: (value) => value >= 1,
+    },
+    {
+      goal: "three workers, throughput: at least the previous release's",
+      value: toPrevious('tasksPerSecond', '-three'),
+      isMet: (value) => value >= 1,
+    },
+    {
+      goal: "pool async, CPU per task: at most 0.7x the previous release's",
+      value: toPrevious('cpuMicroseconds'),
+      isMet: (value) => value <= 0.7,
+    },
+    {
+      goal: "pool prefork, CPU per task: at most 0.9x the previous release's",
+      value: toPrevious('cpuMicroseconds', '-prefork'),
+      isMet: (value) => value <= 0.9,
+    },
+    {
+      goal: "delay(), 100 at once, CPU per task: at most 0.6x the previous release's",
+      value: toPrevious('cpuMicroseconds', ':concurrent'),
       isMet: (value) => value <= 0.6,
-      required: isRealistic,
+    },
+    {
+      goal: "pool async, peak memory: at most 1.2x BullMQ's",
+      value: ratio(turns, 'peakMebibytes', 'celeriac', 'bullmq'),
+      isMet: (value) => value <= 1.2,
+    },
+    {
+      goal: 'pool async, promoted per task: below 1 kB',
+      value: median((turns.get('celeriac') ?? []).map((turn) => turn.promotedBytes / 1000)),
+      unit: ' kB',
+      isMet: (value) => value < 1,
     },
     {
       goal: "Redis' time per task: at most 2x the baseline in scripts",
@@ -114,9 +150,9 @@ export function judge(traffic, turns, flat, kinds, idle) {
   ];
   return goals
     .filter(({ value, required }) => required || Number.isFinite(value))
-    .map(({ goal, value, isMet }) =>
+    .map(({ goal, value, unit = 'x', isMet }) =>
       Number.isFinite(value)
-        ? { goal, measured: `${value.toFixed(2)}x`, met: isMet(value) }
+        ? { goal, measured: `${value.toFixed(2)}${unit}`, met: isMet(value) }
         : { goal, measured: 'not measured' },
     );
 }

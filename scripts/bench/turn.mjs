@@ -95,13 +95,16 @@ export function takeTurn(contender, environment, { tasks, trips, warmUp, warmUpT
     // An idle worker runs different code from a busy one, and the JIT compiler must warm up for it too.
     await workload.trips(warmUpTrips, deadlines.tripsMs);
     const times = await workload.trips(trips, deadlines.tripsMs);
+    const promotedBefore = tree.promotedBytes;
+    tree.resetPeak();
     const drained = await drain({ server, workload, tree, count });
     await sleep(SETTLE_MS);
     return {
       ...drained,
       tripP50Ms: percentile(times, 50),
       tripP99Ms: percentile(times, 99),
-      pssMebibytes: tree.pssMebibytes(),
+      peakMebibytes: tree.peakMebibytes(),
+      promotedBytes: (tree.promotedBytes - promotedBefore) / count,
       processes: tree.size(),
       startUpMs,
       wrong: await workload.verify(count, contender),

@@ -1,6 +1,7 @@
 /** BullMQ at concurrency 100, in its own protocol. */
 import { join } from 'node:path';
 import { workers } from '../places.mjs';
+import { TRACE_GC } from '../process-tree.mjs';
 import { QUEUE } from '../workloads/bullmq.mjs';
 
 export const bullmq = {
@@ -11,7 +12,7 @@ export const bullmq = {
   resultsAreReal: true,
   command: ({ server }) => ({
     file: process.execPath,
-    args: [join(workers, 'bullmq-worker.mjs'), server.host, String(server.port), QUEUE, '100'],
+    args: [TRACE_GC, join(workers, 'bullmq-worker.mjs'), server.host, String(server.port), QUEUE, '100'],
     cwd: workers,
   }),
 };

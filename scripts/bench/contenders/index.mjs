@@ -8,9 +8,9 @@
  * - `command()`: returns the command that starts its worker
  */
 import { bullmq } from './bullmq.mjs';
-import { celeriac, release } from './celeriac.mjs';
+import { celeriac, previous } from './celeriac.mjs';
 import { celery } from './celery.mjs';
 import { celeryNode } from './celery-node.mjs';
 import { baseline } from './baseline.mjs';
 
-export const contenders = [...celeriac, release, ...celery, celeryNode, bullmq, ...baseline];
+export const contenders = [...celeriac, ...previous, ...celery, celeryNode, bullmq, ...baseline];

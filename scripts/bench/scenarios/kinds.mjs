@@ -83,7 +83,7 @@ export const kinds = [
     id: 'ordered',
     label: 'in order per key, 20 keys',
     tasks: 20_000,
-    contenders: ['celeriac', 'a1af68a'],
+    contenders: ['celeriac', 'previous'],
     kind: () => ({ task: 'bench.ordered', keys: 20 }),
     warmsUp: true,
   },
@@ -119,7 +119,7 @@ export const kinds = [
  * @yields {{ id: string, kind: string, label: string, cpuMicroseconds?: number, redisMicroseconds?: number, seconds?: number, wrong?: string }}
  */
 export async function* measureKinds(contenders, environment, { warmUp, kind: asked }) {
-  const chosen = asked?.map((name) => kinds.find(({ id }) => id === name)) ?? kinds;
+  const chosen = asked?.flatMap((name) => kinds.filter(({ id }) => id === name)) ?? kinds;
   for (const kind of chosen) {
     const entered = contenders.filter(({ id }) => kind.contenders.includes(id));
     const measure = (contender, given) => measureKind(kind, contender, given, warmUp);

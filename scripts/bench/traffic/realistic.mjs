@@ -23,6 +23,7 @@ export const realistic = {
     const { message, id, tag } = sampleAt(index);
     return message.replaceAll(id, taskId(batch, index)).replace(tag, deliveryTag(batch, index));
   },
+  calls: samples.map(({ job: { name, data } }) => ({ name, args: data.args, kwargs: data.kwargs })),
   job: (index) => sampleAt(index).job,
   expectedResult: (index) => sampleAt(index).result,
 };
