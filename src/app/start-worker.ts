@@ -30,6 +30,12 @@ export interface StartWorkerOptions {
    */
   readonly concurrency?: number;
   /**
+   * By queue: the maximum number of its tasks in this worker, running or prefetched. `{ bulk: 8 }` keeps the remaining
+   * slots free for the other queues.
+   * @defaultValue every queue may use all slots
+   */
+  readonly queueConcurrency?: Readonly<Record<string, number>>;
+  /**
    * The module that exports the app, in the same format as `-A`. The `prefork` and `threads` pools load it in each
    * child.
    * @defaultValue none
@@ -55,6 +61,7 @@ const OPTIONS: readonly string[] = [
   'queues',
   'pool',
   'concurrency',
+  'queueConcurrency',
   'module',
 ] satisfies (keyof StartWorkerOptions)[];
 
@@ -97,6 +104,7 @@ export async function startWorker(app: Celeriac, options: StartWorkerOptions = {
     pool,
     concurrency: pool === 'solo' ? 1 : concurrency,
     queues: app.queues.select({ include: options.queues, nodename }),
+    queueConcurrency: options.queueConcurrency,
     prefetchMultiplier: config.workerDisablePrefetch ? 1 : config.workerPrefetchMultiplier,
     ...(source === undefined ? {} : { source }),
   });

@@ -29,6 +29,7 @@ export function composeWorker(parts: Parts): Composition {
     features: [admission, jobs, new FailureHistory(parts)],
     commands: sharedLimitCommands(parts),
     onArrival: [
+      (request) => parts.queueSlots?.enter(request) ?? true,
       (request) => jobs.received(request),
       (request) => admission.debounce.received(request),
       (request) => core.checkOnArrival(request),

@@ -6,7 +6,7 @@ import type { RedisTarget } from '../redis/address/url.ts';
 import type { FanoutChannels } from './base/fanout.ts';
 import type { BrokerKeys } from './base/keys.ts';
 import type { QueueOrderStrategy } from './base/sources.ts';
-import type { Demand } from './fetching/demand.ts';
+import type { Demand, QueueRoom } from './fetching/demand.ts';
 import type { Delivery } from './holding/delivery.ts';
 import type { FallbackResponderSpec } from './leases/lease-manager.ts';
 import type { MemberBinding } from './leases/scripts.ts';
@@ -49,6 +49,8 @@ export interface ChannelOptions {
   /** Called when Redis is connected, before the first message is taken. */
   readonly prepare?: () => Promise<void>;
   readonly demand: () => Demand;
+  /** The worker keeps this map up to date. */
+  readonly queueRoom?: QueueRoom | undefined;
   readonly deliver: (deliveries: Delivery[]) => void;
   /**
    * Called when other workers considered this worker dead and requeued messages that it had taken. `isLost` identifies

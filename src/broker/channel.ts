@@ -210,6 +210,10 @@ export class Channel {
     this.#fetcher?.wake();
   }
 
+  queueOpened(): void {
+    this.#fetcher?.queueOpened();
+  }
+
   wakeAt(etaSeconds: number): void {
     this.#fetcher?.wakeAt(etaSeconds);
   }

@@ -13,6 +13,8 @@ export interface WorkerOptions extends PeerFlags {
   readonly pool: PoolName;
   readonly concurrency: number;
   readonly queues: readonly QueueDeclaration[];
+  /** By queue: the maximum number of its tasks in this worker, running or prefetched. */
+  readonly queueConcurrency?: Readonly<Record<string, number>> | undefined;
   readonly prefetchMultiplier: number;
   /** The location of the app's module. The `prefork` and `threads` pools load it again in each child. */
   readonly source?: AppSource;

@@ -35,6 +35,7 @@ import { FallbackResponder } from './control/fallback-responder.ts';
 import { mailboxBinding } from './control/remote-control.ts';
 import { CoreGates } from './gates/core-gates.ts';
 import { CrashIsolation } from './gates/crash-isolation.ts';
+import { QueueSlots } from './gates/queue-slots.ts';
 import { RateLimits } from './gates/rate-limits.ts';
 import type { WorkerOptions } from './options.ts';
 import { HEARTBEAT_SECONDS, PeerServices } from './peer-services.ts';
@@ -98,6 +99,8 @@ export class Parts {
   readonly pool: Pool;
   readonly memory: MemoryBudget;
   readonly rateLimits: RateLimits;
+  /** Undefined if no queue has its own concurrency. */
+  readonly queueSlots: QueueSlots | undefined;
   readonly channel: Channel;
   readonly events: EventDispatcher;
   readonly taskEvents: TaskEvents;
@@ -141,6 +144,8 @@ export class Parts {
     this.isStopping = lifecycle.isStopping;
     this.accept = acceptSet(config.acceptContent);
     this.maxBodyBytes = config.celeriacMaxMessageBytes;
+    const { queueConcurrency, queues } = options;
+    this.queueSlots = queueConcurrency === undefined ? undefined : new QueueSlots(this, queueConcurrency, queues);
     this.state = new WorkerState(config);
     this.broker = brokerSettings(config, 'read');
     this.credit = Credit.of(config);
@@ -185,7 +190,8 @@ export class Parts {
     this.followUps = followUps({ app, backend, runtime: this.#runtime, logger });
     app.watchFollowUps();
     const composition = compose(this);
-    this.features = new Features([this.revoked, new FreedMemory(this), ...composition.features, this.memory]);
+    const features = [this.revoked, new FreedMemory(this), ...composition.features, this.memory, this.queueSlots];
+    this.features = new Features(features.filter((feature) => feature !== undefined));
     this.gates = new Gates(this, composition);
     this.settlement = this.#createSettlement();
     this.receiver = createReceiver(this);
@@ -243,6 +249,7 @@ export class Parts {
       withoutMaintenance: this.#options.isIsolated === true,
       prepare: this.#lifecycle.prepare,
       demand: () => this.dispatcher.demand(),
+      queueRoom: this.queueSlots?.room,
       deliver: (deliveries) => this.receiver.receive(deliveries),
       ...(config.workerCancelLongRunningTasksOnConnectionLoss
         ? { onTakenOver: (isLost) => this.unfinished.terminateTakenOver(isLost) }

@@ -11,6 +11,19 @@ export interface Demand {
   readonly max?: number;
 }
 
+/** How many more messages the worker can accept from each queue that has its own concurrency. */
+export type QueueRoom = ReadonlyMap<string, number>;
+
+/** Restricts a fetch of `count` messages from `queues`, so that no queue can exceed its room. */
+export function withinRoom(
+  room: QueueRoom | undefined,
+  queues: readonly string[],
+  count: number,
+): { queues: readonly string[]; count: number } {
+  const open = queues.filter((queue) => room?.get(queue) !== 0);
+  return { queues: open, count: Math.min(count, MAX_BATCH, ...open.map((queue) => room?.get(queue) ?? count)) };
+}
+
 export const NO_DEMAND: Demand = { free: 0, room: 0, ahead: 0 };
 
 /** Maximum number of messages per fetch, regardless of the prefetch setting. */

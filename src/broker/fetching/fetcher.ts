@@ -51,6 +51,9 @@ export class Fetcher {
   #isParkedNext = true;
   #isRefillNext = true;
   #areFrontsNext = false;
+  #openings = 0;
+  /** True if a full queue has got room since the last iteration began. */
+  #hasQueueOpened = false;
   /**
    * True if a blocking pop on every queue has just timed out. The queues are then known to be empty, so the next
    * iteration skips the script call that fetches a batch.
@@ -124,6 +127,12 @@ export class Fetcher {
    * the running blocking pops would not return.
    */
   wake(): void {
+    this.#wakeup.notify();
+  }
+
+  /** Called when a queue that had used up its concurrency has room again. */
+  queueOpened(): void {
+    this.#hasQueueOpened = true;
     this.#wakeup.notify();
   }
 
@@ -203,6 +212,7 @@ export class Fetcher {
     while (!this.#stop.signal.aborted) {
       try {
         if (this.#mustReconcile) await this.#reconcile();
+        if (this.#hasQueueOpened) this.#offerOpening();
         await this.#iterate();
         failures = 0;
         outageLog.recovered((seconds) => `Messages can be taken again, after ${seconds} s`);
@@ -232,6 +242,16 @@ export class Fetcher {
     await this.#inboxes.requeue(this.#inboxes.all());
     await this.#intake.reconcile(this.#isTurnLost);
     this.#isTurnLost = false;
+  }
+
+  /** Polls all sources of a queue that has room again. The first one fills that room, so they take turns at being first. */
+  #offerOpening(): void {
+    const first = (['waitLists', 'parked', 'lists'] as const)[this.#openings++ % 3];
+    this.#hasQueueOpened = this.#areListsEmpty = false;
+    this.#waitLists.setYielding(first !== 'waitLists');
+    this.#isParkedNext = first !== 'lists';
+    this.#parked.pollBy(0);
+    this.#options.waiting()?.poll();
   }
 
   async #iterate(): Promise<void> {
@@ -365,8 +385,8 @@ export class Fetcher {
    * delay it. A message without a task name cannot be checked, so it gives false as soon as that applies to any task.
    */
   #mayStartAtOnce(task: unknown, queue: string): boolean {
-    const { skippedTasks, waiting, numbering } = this.#options;
-    if (numbering?.appliesTo(task, queue) === true) return false;
+    const { skippedTasks, waiting, numbering, queueRoom } = this.#options;
+    if (numbering?.appliesTo(task, queue) === true || queueRoom?.has(queue) === true) return false;
     const limits = waiting();
     if (skippedTasks.text === '' && limits === undefined) return true;
     return typeof task === 'string' && !skippedTasks.has(queue, task) && limits?.mayDelay(task, queue) !== true;

@@ -4,7 +4,7 @@
  */
 import type { SourceLists, Sources } from '../base/sources.ts';
 import type { WaitListSource } from '../base/waiting.ts';
-import { MAX_BATCH, MAX_BATCH_BYTES, type Demand } from './demand.ts';
+import { MAX_BATCH, MAX_BATCH_BYTES, type Demand, type QueueRoom } from './demand.ts';
 import type { Inbox, Inboxes } from './inboxes.ts';
 import type { Fetched, Intake, IntakeOptions } from './intake.ts';
 import type { Marks, ScanReport } from './marks.ts';
@@ -26,6 +26,7 @@ const DEEP_REMOVAL = 1000;
 
 export interface FromListsOptions extends IntakeOptions {
   readonly sources: Sources;
+  readonly queueRoom?: QueueRoom | undefined;
   /** Tasks that this worker skips. Their messages stay in the lists. */
   readonly skippedTasks: SkippedTasks;
   readonly throttled: ThrottledTasks;
@@ -95,7 +96,7 @@ export class FromLists {
     const { text, marks } = refill ?? this.#options.skippedTasks;
     this.#forgetUnfiltered(marks, text === '' ? [] : this.#options.sources.lists);
     if (lists.keys.length === 0) return 0;
-    const { redis, keys, sources, waiting, numbering, maxMessageBytes } = this.#options;
+    const { redis, keys, sources, waiting, numbering, maxMessageBytes, queueRoom } = this.#options;
     const { unacked } = this.#intake;
     const request = {
       free: Math.min(demand.free, MAX_BATCH),
@@ -104,6 +105,7 @@ export class FromLists {
       maxBytes: MAX_BATCH_BYTES,
       maxMessageBytes,
       served: this.#served,
+      queueRoom: queueRoom && Object.fromEntries([...queueRoom].map(([queue, room]) => [JSON.stringify(queue), room])),
     };
     const filters = {
       skipped: text,
@@ -131,18 +133,19 @@ export class FromLists {
     // Blocking pops have moved messages into this worker's private lists (`inboxes`). The script may have left some
     // there, because there were more than free slots or because this worker skips their task. Other workers cannot see
     // them there, so put them back into their queues.
-    if (inboxes.length > demand.free || hasSkipInInbox) await this.#inboxes.requeue(inboxes);
+    if (inboxes.length > demand.free || hasSkipInInbox || queueRoom !== undefined) await this.#inboxes.requeue(inboxes);
     return batch.length;
   }
 
   idlePlan(): IdlePlan {
-    const { sources } = this.#options;
+    const { sources, queueRoom } = this.#options;
     const watched = sources.watched();
-    const blocked = watched.filter((list) => !this.#listsWithSkips.has(list));
-    const polled = sources
-      .polled(watched)
-      .filter((list) => !this.#listsWithSkips.has(list) && !this.#wrongType.has(list));
-    return { blocked, polled, takeInMs: this.#takeInMs(blocked.length + polled.length) };
+    const isWatchable = (list: string): boolean => !this.#listsWithSkips.has(list);
+    const hasRoom = (list: string): boolean => queueRoom?.get(sources.queueOf(list)) !== 0;
+    const blocked = watched.filter(isWatchable);
+    const polled = sources.polled(watched).filter((list) => isWatchable(list) && !this.#wrongType.has(list));
+    const takeInMs = this.#takeInMs(blocked.length + polled.length);
+    return { blocked: blocked.filter(hasRoom), polled: polled.filter(hasRoom), takeInMs };
   }
 
   #takeInMs(coveredLists: number): number {

@@ -3,7 +3,7 @@ import { unwrapEntry } from '../../protocol/redelivery.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import type { Sources } from '../base/sources.ts';
-import { MAX_BATCH, MAX_BATCH_BYTES } from './demand.ts';
+import { MAX_BATCH_BYTES, withinRoom, type QueueRoom } from './demand.ts';
 import type { Intake } from './intake.ts';
 import type { Numbering } from './numbering.ts';
 import { TAKE_DUE } from './scripts.ts';
@@ -21,6 +21,7 @@ export interface FromParkedOptions {
   readonly redis: RedisPort;
   readonly keys: BrokerKeys;
   readonly sources: Sources;
+  readonly queueRoom?: QueueRoom | undefined;
   readonly numbering?: Numbering | undefined;
 }
 
@@ -53,9 +54,9 @@ export class FromParked {
 
   /** Takes and delivers up to `limit` due messages. @returns the number taken */
   async take(limit: number): Promise<number> {
-    const { redis, keys, sources, numbering } = this.#options;
+    const { redis, keys, sources, numbering, queueRoom } = this.#options;
     const { unacked } = this.#intake;
-    const queues = sources.rotated((this.#round += 1));
+    const { queues, count } = withinRoom(queueRoom, sources.rotated((this.#round += 1)), limit);
     // Clear the next poll time before the Redis call, not after it. While the call is in flight, this worker may store
     // a new ETA message and schedule a poll for it with `pollBy`. Clearing afterwards would erase that poll, and since
     // the reply may not include the new message, it would start late.
@@ -66,7 +67,7 @@ export class FromParked {
         keys,
         unacked.instance,
         queues,
-        Math.min(limit, MAX_BATCH),
+        count,
         MAX_BATCH_BYTES,
         numbering?.requestFor(unacked.instance) ?? '',
       ),

@@ -3,11 +3,12 @@ import { unwrapEntry } from '../../protocol/redelivery.ts';
 import type { Sources } from '../base/sources.ts';
 import type { WaitListSource } from '../base/waiting.ts';
 import { MIN_WAIT_MS } from './blocking-waits.ts';
-import { MAX_BATCH, MAX_BATCH_BYTES, type Demand } from './demand.ts';
+import { MAX_BATCH_BYTES, withinRoom, type Demand, type QueueRoom } from './demand.ts';
 import type { Intake } from './intake.ts';
 
 export interface FromWaitListsOptions {
   readonly sources: Sources;
+  readonly queueRoom?: QueueRoom | undefined;
   /**
    * Returns access to the messages that wait for a concurrency or rate limit, or undefined while this worker has not
    * encountered any limit.
@@ -38,6 +39,11 @@ export class FromWaitLists {
     return ms <= 0 ? 0 : Math.max(MIN_WAIT_MS, ms);
   }
 
+  /** Decides whether the next call of `take` leaves the turn to the other sources. */
+  setYielding(yields: boolean): void {
+    this.#hadTurn = yields;
+  }
+
   /** Takes and delivers the waiting messages that may start now. @returns the number taken */
   async take(waiting: WaitListSource, demand: Demand): Promise<number> {
     const yields = this.#hadTurn && demand.free > 0;
@@ -50,10 +56,9 @@ export class FromWaitLists {
     if (capacity <= 0) return 0;
     this.#hadTurn = true;
     const { unacked } = this.#intake;
-    const queues = this.#options.sources.rotated((this.#round += 1));
-    const started = await this.#intake.taking(() =>
-      waiting.take(unacked.instance, queues, Math.min(capacity, MAX_BATCH), MAX_BATCH_BYTES),
-    );
+    const { sources, queueRoom } = this.#options;
+    const { queues, count } = withinRoom(queueRoom, sources.rotated((this.#round += 1)), capacity);
+    const started = await this.#intake.taking(() => waiting.take(unacked.instance, queues, count, MAX_BATCH_BYTES));
     const batch = started.map(({ field, queue, entry, permit }) => ({
       field,
       queue,

@@ -26,6 +26,8 @@ export interface TakeRequest {
    * from last.
    */
   readonly served: number;
+  /** A `QueueRoom`, by queue name as JSON. */
+  readonly queueRoom?: Readonly<Record<string, number>> | undefined;
 }
 
 /** Task filters and scan positions for the TAKE script. Each value is JSON, or '' if unused. */

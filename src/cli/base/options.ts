@@ -35,6 +35,16 @@ export function wholeNumber(min: number, unit?: string): (text: string) => numbe
   };
 }
 
+/** Parses `bulk=8,mail=2`. A repeated option adds to the earlier ones. */
+export function numbersByName(text: string, earlier?: Record<string, number>): Record<string, number> {
+  const entries = text.split(',').map((pair) => {
+    const [, name, number] = /^(.+)=(.*)$/u.exec(pair.trim()) ?? [];
+    if (name === undefined) throw new InvalidArgumentError('It must be a name and a number, such as bulk=8.');
+    return [name.trim(), wholeNumber(1)(number ?? '')] as const;
+  });
+  return { ...earlier, ...Object.fromEntries(entries) };
+}
+
 /**
  * Parses a concurrency value. Both `0` and `auto` return 0, which selects the pool's default. 0 is used instead of null
  * because commander does not support null as an option value.

@@ -5,7 +5,7 @@
 import { Command, Option } from 'commander';
 import { daemonOptions, levelOption } from '../process/daemon.ts';
 import { runWorker, type WorkerFlags } from '../worker/run-worker.ts';
-import { kib, list, oneOf, port, range, seconds, slots, wholeNumber } from '../base/options.ts';
+import { kib, list, numbersByName, oneOf, port, range, seconds, slots, wholeNumber } from '../base/options.ts';
 
 export function workerCommand(): Command {
   const command = new Command('worker')
@@ -82,6 +82,9 @@ function groups(): readonly (readonly [heading: string, options: readonly Option
           '-X, --exclude-queues <names>',
           'consume all configured queues except these, comma-separated',
         ).argParser(list),
+        new Option('--queue-concurrency <queue=n>', 'at most this many slots for a queue, comma-separated').argParser(
+          numbersByName,
+        ),
         new Option('--purge', 'first delete all waiting messages, without asking'),
         new Option('--discard', 'the same').hideHelp(),
         new Option('-I, --include <modules>', 'more modules with tasks, comma-separated').argParser(list),

@@ -46,6 +46,7 @@ export interface WorkerFlags extends SettingFlags {
   readonly hostname?: string;
   readonly queues?: readonly string[];
   readonly excludeQueues?: readonly string[];
+  readonly queueConcurrency?: Readonly<Record<string, number>>;
   readonly loglevel: Level;
   readonly purge?: boolean;
   readonly discard?: boolean;
@@ -130,6 +131,7 @@ async function serve({ app, source, flags, pool, nodename, logger, originals }: 
     source,
     redirect,
     queues,
+    queueConcurrency: flags.queueConcurrency,
     // A multiplier of 1 disables prefetching: the worker takes only as many messages as it can run at once.
     prefetchMultiplier: config.workerDisablePrefetch ? 1 : config.workerPrefetchMultiplier,
     onShutdownRequest: () => shutDown(),

@@ -33,6 +33,7 @@ local request, skipped, limited = cjson.decode(ARGV[1]), decode_or_empty(ARGV[2]
 local scan = next(skipped) and new_scan(decode_or_empty(ARGV[3]), held_key)
 local numbering = begin_numbering(ARGV[5])
 local list_count, width, served = #KEYS - 4, request.width, request.served
+local queue_room = request.queueRoom or {}
 
 local refusal = refuse_non_member(member_key)
 if refusal then return refusal end
@@ -61,8 +62,11 @@ end
 -- Pops up to `count` messages from the list at position `list`, and stores them in `unacked`. Returns how many.
 local function take_from(list, count)
   local key, queue_json = KEYS[4 + list], ARGV[5 + list]
-  local names = skipped[queue_json] or skipped['*']
+  local names, room = skipped[queue_json] or skipped['*'], queue_room[queue_json]
+  if room == 0 then return 0 end
+  count = math.min(count, room or count)
   local messages = names and pop_skipping(scan, key, count, names) or redis.call('RPOP', key, count) or {}
+  if room then queue_room[queue_json] = room - #messages end
   for _, message in ipairs(messages) do
     bytes = bytes + #message
     local fits = #message <= request.maxMessageBytes or #without_position(message) <= request.maxMessageBytes
@@ -80,7 +84,7 @@ local function take_from(list, count)
   return #messages
 end
 
--- Returns the lengths of the `width` lists that follow position `offset`, and their sum.
+-- Returns how many messages each of the `width` lists that follow position `offset` can give, and the sum.
 local function measure_row(offset)
   local lengths, queued = {}, 0
   for column = 1, width do
@@ -90,6 +94,7 @@ local function measure_row(offset)
       length = 0
     end
     if scan then scan.lengths[KEYS[4 + offset + column]] = length end
+    length = math.min(length, queue_room[ARGV[5 + offset + column]] or length)
     lengths[column], queued = length, queued + length
   end
   return lengths, queued

@@ -20,6 +20,14 @@ import type { Jobs } from '../../jobs/worker/jobs.ts';
 export async function setupLimits(parts: Parts, jobs: Jobs): Promise<LimitGate> {
   const { config, channel, broker, types, logger, rateLimits, dispatcher, background } = parts;
   const queueLimits = readQueueLimits(config.celeriacQueueLimits);
+  const fairQueues = [...queueLimits].filter(([, { fairBy }]) => fairBy !== undefined).map(([queue]) => queue);
+  const capped = fairQueues.find((queue) => parts.queueSlots?.room.has(queue));
+  if (capped !== undefined) {
+    throw new ConfigError(
+      `the concurrency of queue "${capped}" cannot be set for one worker, because fairBy must see all its messages. ` +
+        'Set concurrency beside fairBy in celeriac_queue_limits instead',
+    );
+  }
   const { keys, target, connection } = broker;
   const { redis } = channel;
   const limitConfigs = limitConfigsOf(types, queueLimits);
@@ -35,7 +43,7 @@ export async function setupLimits(parts: Parts, jobs: Jobs): Promise<LimitGate> 
     ahead: () => dispatcher.prefetchRoom,
     limitConfigs,
     ended: stale,
-    fairQueues: [...queueLimits].filter(([, { fairBy }]) => fairBy !== undefined).map(([queue]) => queue),
+    fairQueues,
     shownQueues: [...queueLimits.keys()],
     // Only its body shows whether a map calls a task with limits.
     isLimited: (task, queue) =>
