@@ -46,7 +46,8 @@ export interface Finding {
     | 'backend' | 'base' | 'bootstep' | 'errback' | 'lock' | 'serializer' | 'signal'
     | 'router' | 'setting' | 'option' | 'workers' | 'beat' | 'eager'
     | 'broker' | 'redis' | 'results' | 'table' | 'store' | 'connection' | 'variable' | 'health'
-    | 'unconfigured' | 'queue' | 'pickle' | 'decorator' | 'attribute' | 'model' | 'ignored';
+    | 'unconfigured' | 'queue' | 'pickle' | 'decorator' | 'attribute' | 'model' | 'ignored'
+    | 'tenant' | 'scope' | 'passed' | 'sender' | 'untranslated';
   readonly subject: string;
   readonly details: readonly string[];
   /** Set if this finding keeps a worker from working, although others of its kind are only notes. */

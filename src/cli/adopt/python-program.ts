@@ -4,10 +4,12 @@ import { join } from 'node:path';
 import { fileErrorReason } from '../../util/system/file-errors.ts';
 import { CommandError, EX_USAGE } from '../base/exit-codes.ts';
 
+const SHARED_MODULES = ['celeriac_values', 'celeriac_settings', 'celeriac_code', 'celeriac_headers'];
+
 /** Each program's modules, in the order of their imports. */
 const MODULES = {
-  describe: ['celeriac_values', 'celeriac_types', 'celeriac_settings', 'celeriac_code', 'celeriac_describe'],
-  probe: ['celeriac_values', 'celeriac_settings', 'celeriac_probe'],
+  describe: [...SHARED_MODULES, 'celeriac_types', 'celeriac_options', 'celeriac_describe'],
+  probe: [...SHARED_MODULES, 'celeriac_probe'],
 } as const;
 
 /** Returns the interpreter of the active virtual environment, of `.venv`, or on the PATH. */

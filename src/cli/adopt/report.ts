@@ -28,6 +28,10 @@ const ADVICE: Readonly<Record<Finding['kind'], readonly [title: string, advice: 
     'Results in a table of your own',
     "celeriac writes only the standard table, where this backend would not find the results, so a worker refuses to start. Change `result_backend` in Python. Or set `resultBackend: 'disabled'` in tasks.ts, and move only tasks whose results and chords are not needed.",
   ],
+  tenant: [
+    'Results in a table for each tenant',
+    "celeriac writes results to one table, so a tenant's callers would see PENDING forever. The database's URL is left out, so a worker refuses to start. Store results in Redis. Or list `django_celery_results` only in `SHARED_APPS`, and drop its tables from the tenants' schemas, where they would hide the shared ones.",
+  ],
   store: [
     'A database or cache that celeriac cannot read',
     "Its URL is left out, so a worker refuses to start. celeriac supports PostgreSQL, MySQL and SQLite, and a cache in a single Redis with Django's usual keys, pickle and no compression. Give the results a cache of their own with `cache_backend`, or change `result_backend`.",
@@ -40,6 +44,18 @@ const ADVICE: Readonly<Record<Finding['kind'], readonly [title: string, advice: 
   health: [
     'django-health-check',
     'It sends this task to each queue in `task_queues`, and reports a failure if a queue has no worker that runs it. If only celeriac workers consume one of them, move this task too: it returns `x + y`.',
+  ],
+  scope: [
+    'Tenants',
+    'This header is in `celeriac_scope_headers`, so a moved task passes it on, and tenants share no cached result or unique key. celeriac selects no database schema: a moved task must read the tenant from `task.request.headers`. See docs/write/tenants.md.',
+  ],
+  passed: [
+    'Headers of add-ons',
+    'They are in `celeriac_passed_headers`, so a moved task passes them on to the tasks that it sends.',
+  ],
+  sender: [
+    'Code that may add headers',
+    'It does not run when a celeriac worker sends a task, so headers may be lost after a moved task. List those that it adds in `celeriac_passed_headers`, or in `celeriac_scope_headers` if they name a tenant. For Sentry, see docs/run/tracing.md instead.',
   ],
   pickle: [
     'Arguments in pickle',
@@ -56,6 +72,10 @@ const ADVICE: Readonly<Record<Finding['kind'], readonly [title: string, advice: 
   decorator: [
     'Decorators around task functions',
     'They do not run for a moved task. Do their work, such as a lock or a transaction, in its handler.',
+  ],
+  untranslated: [
+    'Task options that are not translated',
+    'They still apply in Python, but not to a moved task or to calls from celeriac. The skeleton from `--task` says what to write instead.',
   ],
   attribute: [
     'Task options that Celery does not know',
@@ -126,6 +146,7 @@ const BLOCKERS: ReadonlySet<Finding['kind']> = new Set([
   'eager',
   'results',
   'table',
+  'tenant',
   'store',
 ]);
 

@@ -66,7 +66,7 @@ export function adopt(app: PythonApp): Adoption {
   if (Object.keys(variables).length > 0) settings['celeriac_required_variables'] = Object.keys(variables);
   const { driver, findings: serverFindings } = examineServers(converted);
   // If Python has already said why celeriac cannot use the backend, the error of its settings adds nothing.
-  const isExplained = findings.some(({ kind }) => kind === 'table' || kind === 'store');
+  const isExplained = findings.some(({ kind }) => kind === 'table' || kind === 'tenant' || kind === 'store');
   findings.push(...serverFindings.filter(({ kind }) => kind !== 'results' || !isExplained));
 
   const tasks = app.tasks.map((task) => ({

@@ -2,7 +2,8 @@
 import { camelCase } from '../../config/table.ts';
 import { isSharedOption } from '../../tasks/python-tasks.ts';
 import { snakeCase } from '../../util/values/snake-case.ts';
-import { pythonObjectsIn, type PythonParameter, type PythonTask } from './python-app.ts';
+import { typeIncluding } from './default-types.ts';
+import { pythonObjectsIn, type Finding, type PythonParameter, type PythonTask } from './python-app.ts';
 import { isPickled, type Adoption } from './settings.ts';
 import {
   comment,
@@ -10,6 +11,7 @@ import {
   exportNames,
   identifier,
   imports,
+  isGlobal,
   keywordsType,
   literal,
   unusedName,
@@ -18,6 +20,9 @@ import { TASK_OPTIONS } from '../../app/app.ts';
 
 /** The parts of a Python task that its TypeScript code must follow, as text, by the name under which a change is reported. */
 export type Outline = Readonly<Record<string, string>>;
+
+/** The part of an outline that earlier releases did not record. */
+export const UNTRANSLATED = 'the list of untranslated options';
 
 export interface Skeleton {
   readonly fileName: string;
@@ -38,6 +43,15 @@ const REPLACEMENTS: ReadonlyMap<string, string> = new Map([
   ['retry', 'do the same wherever the handler calls task.retry()'],
   ['on_replace', 'do the same wherever the handler calls task.replace()'],
 ]);
+
+/** The replacements for the options that celeriac does not have. */
+const OPTION_REPLACEMENTS: readonly (readonly [RegExp, string])[] = [
+  [/^pydantic_dump_kwargs$/u, 'return the fields as Python dumps them'],
+  [/^pydantic/u, 'Python validates the arguments and fills in defaults, so do that with a schema in the option args'],
+  [/^retry_kwargs/u, 'catch the error, and pass this to task.retry()'],
+  [/^(?:once|lock_expiry|raise_on_duplicate)/u, 'it applies only to Python callers, which acquire the lock'],
+  [/^acks_on_/u, 'use the option acksOnFailureOrTimeout'],
+];
 
 const PICKLED_APPLY_ASYNC =
   'it still runs in Python callers, so check that the arguments that it adds or wraps are plain data';
@@ -60,8 +74,15 @@ const ERRORS_WARNING = [
 /** Returns the skeleton of each task, by the task's name. */
 export function skeletons(adoption: Adoption, appFile: string): Map<string, Skeleton> {
   const names = exportNames(adoption.tasks);
+  // A moved task may import any name of python-tasks.ts.
+  const taken = new Set(names.values());
   return new Map(
-    adoption.tasks.map((task) => [task.name, skeleton(task, names.get(task.name) ?? '', adoption, appFile)]),
+    adoption.tasks.map((task) => {
+      const name = names.get(task.name) ?? '';
+      const fileName = `${snakeCase(name).replaceAll('_', '-').replace(/^-+/u, '')}.ts`;
+      const exported = isGlobal(name) ? unusedName(`${name}Task`, taken) : name;
+      return [task.name, { fileName, ...skeleton(task, exported, adoption, appFile) }];
+    }),
   );
 }
 
@@ -69,9 +90,9 @@ export function skeletons(adoption: Adoption, appFile: string): Map<string, Skel
  * The code registers no task until the user says so, because a worker would take Python's calls from a shared queue and
  * fail them.
  */
-function skeleton(task: PythonTask, name: string, adoption: Adoption, appFile: string): Skeleton {
+function skeleton(task: PythonTask, name: string, adoption: Adoption, appFile: string): Omit<Skeleton, 'fileName'> {
   const flag = unusedName('isWritten', new Set([name]));
-  const { parameters, params } = handlerParameters(task);
+  const { parameters, params } = handlerParameters(task, [name, flag]);
   const options = Object.entries(task.options);
   const own = options.filter(
     ([option]) => !isSharedOption(camelCase(option), TASK_OPTIONS) || EXECUTION_OPTIONS.has(camelCase(option)),
@@ -85,10 +106,12 @@ function skeleton(task: PythonTask, name: string, adoption: Adoption, appFile: s
     ...own.flatMap((each) => [...(each === firstErrors ? ERRORS_WARNING : []), `${property(each)},`]),
   ];
   const left = codeLeftBehind(task, adoption);
-  const leftLines = left.map(([subject, advice]) => `// - ${escapeComment(subject)}: ${advice}\n`).join('');
+  const untranslated = untranslatedOptions(task, adoption);
   const warnings =
     (isPickled(task, adoption.settings) ? PICKLE_WARNING : '') +
-    (left.length === 0 ? '' : `// This Python code does not run in a celeriac worker:\n${leftLines}\n`);
+    scopeWarning(adoption) +
+    adviceComment('This Python code does not run in a celeriac worker:', left) +
+    adviceComment('These options are not translated:', untranslated);
   const code = `${imports([task], `../${appFile}`)}
 // Set this to true when the task is written. Until then it is not registered, and workers leave its calls to Python.
 const ${flag} = false;
@@ -104,18 +127,52 @@ ${warnings}${comment(task.doc)}export const ${name} = ${flag} && app.task(
     'the parameter list': pythonSignature(task.parameters),
     'the result type': task.result,
     'the code around the function': left.map(([subject]) => subject).join(', ') || 'none',
+    [UNTRANSLATED]: untranslated.map(([option]) => option).join(', ') || 'none',
     ...(task.isBound ? { bind: 'true' } : {}),
     ...Object.fromEntries(own.map(([option, value]) => [option, literal(value)])),
   };
-  return { fileName: `${snakeCase(name).replaceAll('_', '-').replace(/^-+/u, '')}.ts`, code, outline };
+  return { code, outline };
+}
+
+type Advice = readonly [subject: string, advice: string];
+
+function adviceComment(title: string, items: readonly Advice[]): string {
+  const lines = items.map(([subject, advice]) => `// - ${escapeComment(subject)}: ${advice}\n`);
+  return lines.length === 0 ? '' : `// ${title}\n${lines.join('')}\n`;
+}
+
+function scopeWarning({ findings }: Adoption): string {
+  const [header] = findings.find(({ kind }) => kind === 'scope')?.details ?? [];
+  return header === undefined
+    ? ''
+    : `// No schema is selected for this task. With bind: true, its tenant is task.request.headers[${literal(header)}].\n\n`;
+}
+
+function subjectsOf(task: PythonTask, { findings }: Adoption, wanted: Finding['kind']): string[] {
+  return findings.flatMap(({ kind, subject, details }) =>
+    kind === wanted && details.includes(task.name) ? subject : [],
+  );
+}
+
+function untranslatedOptions(task: PythonTask, adoption: Adoption): Advice[] {
+  const replacement = (option: string): string =>
+    TASK_OPTIONS.has(camelCase(option))
+      ? `add the option ${camelCase(option)}`
+      : (OPTION_REPLACEMENTS.find(([pattern]) => pattern.test(option))?.[1] ?? 'celeriac has no such task option');
+  return [
+    ...subjectsOf(task, adoption, 'untranslated').map((option): Advice => [option, replacement(option)]),
+    ...subjectsOf(task, adoption, 'option').map((option): Advice => [
+      option,
+      "celeriac does not accept Python's value",
+    ]),
+  ];
 }
 
 /** Returns the methods, decorators and unknown options of the Python task, each with the way to replace it. */
-function codeLeftBehind(task: PythonTask, { findings, settings }: Adoption): (readonly [string, string])[] {
-  const subjects = (wanted: string): string[] =>
-    findings.flatMap(({ kind, subject, details }) => (kind === wanted && details.includes(task.name) ? subject : []));
+function codeLeftBehind(task: PythonTask, adoption: Adoption): Advice[] {
+  const subjects = (kind: Finding['kind']): string[] => subjectsOf(task, adoption, kind);
   const replacement = (method: string): string =>
-    method === 'apply_async' && isPickled(task, settings)
+    method === 'apply_async' && isPickled(task, adoption.settings)
       ? PICKLED_APPLY_ASYNC
       : (REPLACEMENTS.get(method) ?? `add the option ${camelCase(method)}`);
   const methods = subjects('base').flatMap((subject) => {
@@ -153,15 +210,21 @@ function pythonSignature(parameters: readonly PythonParameter[]): string {
 /**
  * Returns the parameter declarations of the generated TypeScript function, and the `params` task option, which lists
  * the parameters' Python names. `params` is null if celeriac can derive those names from the declarations.
+ *
+ * @param outer - the module's own names, which a parameter must not hide
  */
-function handlerParameters(task: PythonTask): { parameters: string[]; params: string[] | null } {
-  const used = new Set<string>();
+function handlerParameters(
+  task: PythonTask,
+  outer: readonly string[],
+): { parameters: string[]; params: string[] | null } {
+  const used = new Set(outer);
   const hasArgs = task.parameters.some(({ kind }) => kind === 'args');
   const own = task.parameters.filter(
     ({ kind }) => kind === 'positional' || kind === 'args' || (kind === 'keyword' && !hasArgs),
   );
   const declared = own.map((parameter) => {
-    const name = unusedName(identifier(parameter.name, 'Value'), used);
+    const wanted = identifier(parameter.name, 'Value');
+    const name = unusedName(isGlobal(wanted) || outer.includes(wanted) ? `${wanted}Value` : wanted, used);
     if (parameter.kind === 'args')
       return { code: `${name}: Array<${parameter.type}>`, param: `*${parameter.name}`, isRead: false };
     return { code: withDefault(name, parameter), param: parameter.name, isRead: snakeCase(name) === parameter.name };
@@ -182,6 +245,7 @@ function handlerParameters(task: PythonTask): { parameters: string[]; params: st
 function withDefault(name: string, parameter: PythonParameter): string {
   if (!('default' in parameter)) return `${name}: ${parameter.type}`;
   const [object] = pythonObjectsIn(parameter.default);
-  if (object === undefined) return `${name}: ${parameter.type} = ${literal(parameter.default)}`;
+  if (object === undefined)
+    return `${name}: ${typeIncluding(parameter.type, parameter.default)} = ${literal(parameter.default)}`;
   return `${name}: ${parameter.type} | undefined = undefined /* ${escapeComment(object)} */`;
 }

@@ -13,6 +13,19 @@ const RESERVED_NAMES: ReadonlySet<string> = new Set(
   static super switch this throw true try typeof undefined var void while with yield Error`.split(/\s+/u),
 );
 
+/**
+ * The globals of Node.js that begin in lowercase, as generated names do. They are not read from `globalThis`, because the
+ * generated files must be the same with each version of Node.js.
+ */
+const GLOBALS: ReadonlySet<string> = new Set(
+  `atob btoa clearImmediate clearInterval clearTimeout console crypto decodeURI decodeURIComponent encodeURI
+  encodeURIComponent escape exports fetch gc global globalThis isFinite isNaN localStorage module navigator parseFloat
+  parseInt performance process queueMicrotask require sessionStorage setImmediate setInterval setTimeout structuredClone
+  unescape`.split(/\s+/u),
+);
+
+export const isGlobal = (name: string): boolean => GLOBALS.has(name);
+
 export function appModule(name: string): string {
   return `import { existsSync } from 'node:fs';
 import { Celeriac } from 'celeriac';

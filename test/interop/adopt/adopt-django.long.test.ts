@@ -1,42 +1,10 @@
 /** Follows docs/start/django.md in a new Django project that keeps its results in SQLite. */
 import { expect, test } from '@jest/globals';
-import { readFileSync } from 'node:fs';
-import { delimiter, dirname, join } from 'node:path';
-import { COMMAND, Project, type Ended } from '../../support/adopting.ts';
+import { activeProject, block, CELERY_PY, inShell, page, type } from '../../support/django-guide.ts';
 import { useRedis } from '../../support/fixture.ts';
 import { findPython, launch, type CeleryVersion } from '../../support/processes.ts';
 
-const page = readFileSync(join(import.meta.dirname, '..', '..', '..', 'docs', 'start', 'django.md'), 'utf8');
-const blocks = [...page.matchAll(/^```\w+\n([^]*?)^```/gmu)].map(([, code = '']) => code);
-
-function block(start: RegExp): string {
-  const code = blocks.find((each) => start.test(each));
-  if (code === undefined) throw new Error(`docs/start/django.md has no block like ${String(start)}`);
-  return code;
-}
-
-/** The celery.py that Celery's manual recommends for a Django project. */
-const CELERY_PY = `import os
-from celery import Celery
-os.environ.setdefault("DJANGO_SETTINGS_MODULE", "mysite.settings")
-app = Celery("mysite")
-app.config_from_object("django.conf:settings", namespace="CELERY")
-app.autodiscover_tasks()
-`;
-
 const server = useRedis();
-
-function activeProject(python: string): Project {
-  return new Project({ PATH: `${dirname(python)}${delimiter}${process.env['PATH'] ?? ''}` });
-}
-
-const inShell = (line: string): string => line.replace('npx celeriac', `"${process.execPath}" "${COMMAND}"`);
-
-async function type(project: Project, line: string): Promise<string> {
-  const { code, stdout, stderr }: Ended = await project.run('sh', ['-c', inShell(line)]);
-  if (code !== 0) throw new Error(`${line}\n${stdout}${stderr}`);
-  return stdout;
-}
 
 const versions = (['today', '5.6'] as const).filter((version) => findPython(version) !== undefined);
 
@@ -60,7 +28,7 @@ CELERY_RESULT_BACKEND = "django-db"
     addSettings(block(/^# mysite\/settings\.py/u));
     expect(await type(project, block(/adopt .* --task/u))).toContain('`npm install libsql`');
 
-    expect(await type(project, block(/--verify/u))).toContain('16 checks passed');
+    expect(await type(project, block(/--verify/u))).toContain('17 checks passed');
 
     const [, path = '', moved = ''] = /^\/\/ (\S+)\n([^]*)$/u.exec(block(/^\/\/ worker/u)) ?? [];
     expect(

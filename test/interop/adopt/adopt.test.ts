@@ -118,6 +118,7 @@ describe.each<CeleryVersion>(['today', '5.6'])('adopt with Celery %s', (version)
         '- `store.route_by_size`',
         "- `re.compile('video')`",
         '- `store.Audited (on_success)`: store.resize',
+        '- `pydantic`: store.bill',
         '- `task_prerun`: store.alert',
         '- `on_failure`: *',
         '- `worker_concurrency`',
@@ -125,6 +126,41 @@ describe.each<CeleryVersion>(['today', '5.6'])('adopt with Celery %s', (version)
       ]);
     },
   );
+});
+
+describe('an app with awkward names, defaults and options', () => {
+  const TASKS = ['process', 'process_task', 'order', 'validated'].flatMap((name) => ['--task', `awkward.${name}`]);
+  beforeAll(() => project.write('awkward.py', adoptedApp('awkward')));
+
+  test.each<CeleryVersion>(['today', '5.6'])(
+    'the report and the skeleton name each untranslated option, with Celery %s',
+    async (version) => {
+      const { stdout, stderr } = await adopt(['awkward', '--out', 'awkward-out', ...TASKS], version);
+      expect(stderr).toBe('');
+      const options = [
+        'Request',
+        'delivery_mode',
+        'pydantic',
+        'pydantic_dump_kwargs',
+        'pydantic_strict',
+        "retry_kwargs['queue']",
+        'typing',
+        'priority',
+      ];
+      expect(stdout.match(/(?<=^- `).*(?=`)/gmu)).toEqual(options);
+      const skeleton = project.read('awkward-out/moved/validated.ts');
+      expect(skeleton.match(/(?<=^\/\/ - )[^:]*/gmu)).toEqual(options);
+      expect(skeleton).toMatch(/pydantic: .* the option args\n[^]*typing: add the option typing/u);
+    },
+  );
+
+  test("a skeleton's names hide no global, import or other name of its module", () => {
+    const skeleton = project.read('awkward-out/moved/process.ts');
+    expect(skeleton).toContain('export const processTask2 =');
+    expect(skeleton).toContain("params: ['fetch', 'app', 'is_written'],");
+    expect(skeleton).toContain('(fetchValue: unknown, appValue: unknown, isWrittenValue: unknown)');
+    expect(project.read('awkward-out/moved/order.ts')).toContain('(task2, orderValue: number,');
+  });
 });
 
 test("the generated modules compile, and their types match Python's type hints", () => {
@@ -157,9 +193,11 @@ test("the generated modules compile, and their types match Python's type hints",
      await cut.applyAsync({ kwargs: { path: 'a.mp4' } });
      await Promise.all([userDelete.delay(), report.delay({})]);`,
   );
-  const files = ['uses.ts', ...readdirSync(project.path('from-today/moved')).map((name) => `moved/${name}`)];
+  const skeletons = ['from-today/moved', 'awkward-out/moved'].flatMap((folder) =>
+    readdirSync(project.path(folder)).map((name) => `${folder}/${name}`),
+  );
   const program = ts.createProgram(
-    files.map((name) => project.path(`from-today/${name}`)),
+    ['from-today/uses.ts', 'awkward-out/python-tasks.ts', ...skeletons].map((name) => project.path(name)),
     {
       target: ts.ScriptTarget.ES2023,
       module: ts.ModuleKind.NodeNext,

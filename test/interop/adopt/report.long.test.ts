@@ -97,6 +97,7 @@ def ping(): pass`,
     );
     const report = project.read('worker/adopt-report.md');
     expect(report.split('\n').filter((line) => line.startsWith('- '))).toEqual([
+      '- `shop.Wrapping.apply_async`',
       '- `task_serializer`',
       '- `shop.Wrapping (apply_async)`: shop.mail',
       '- `django.db.transaction.Atomic`: shop.mail',
@@ -126,11 +127,46 @@ def ping(): pass`,
   },
 );
 
+test("adopt lists the headers of known add-ons after the app's own, and reports other code that sends", async () => {
+  // Only the parts of the add-ons that adopt reads.
+  const modules = {
+    'django_structlog/celery/receivers': '',
+    'django_guid/integrations/celery/signals': 'import django_guid.config',
+    'django_guid/config': "class settings: guid_header_name = 'Request-ID'",
+    'elasticapm/contrib/celery': '',
+    asgi_correlation_id: `from celery.signals import before_task_publish
+def load_correlation_ids(header_key):
+    @before_task_publish.connect(weak=False)
+    def transfer_correlation_id(headers, **kwargs): headers[header_key] = 1`,
+  };
+  for (const [name, code] of Object.entries({ ...modules, ddtrace: '' })) project.write(`${name}.py`, code);
+  const output = await adopt(`${APP}
+import functools, ${Object.keys(modules).join(', ').replaceAll('/', '.')}
+from celery import Task
+asgi_correlation_id.load_correlation_ids('CID')
+app.conf.celeriac_passed_headers = ['own', 'elasticapm']
+def with_user(send):
+    @functools.wraps(send)
+    def wrapper(*args, **kwargs): pass
+    return wrapper
+app.send_task, Task.apply_async = with_user(app.send_task), with_user(Task.apply_async)
+@app.task
+def mail(): pass`);
+  const datadog = ['trace-id', 'parent-id', 'sampling-priority', 'origin', 'tags'].map((name) => `x-datadog-${name}`);
+  expect(JSON.parse(project.read('worker/settings.json'))).toMatchObject({
+    celeriac_passed_headers: ['own', 'elasticapm', '__django_structlog__', 'Request-ID', 'CID', ...datadog],
+  });
+  expect(output).toContain('- `django-guid`: Request-ID\n');
+  expect(output).toMatch(
+    /\n\n- `shop.with_user \(apply_async\)`\n- `shop.with_user \(send_task\)`\n\n.*headers may be lost.*`celeriac_passed_headers`/u,
+  );
+});
+
 test('adopt reports no problems for an ordinary Django project', async () => {
   const output = await adopt(`${DJANGO}
 ${APP}
-@app.task(bind=True, queue='web', routing_key='web', pydantic=True, autoretry_for=[OSError], retry_kwargs={'max_retries': 2},
-    retry_backoff=True, retry_jitter=False, rate_limit='1/s', compression='gzip', delivery_mode=1, typing=False, ignore_result=True)
+@app.task(bind=True, queue='web', routing_key='web', autoretry_for=[OSError], retry_kwargs={'max_retries': 2},
+    retry_backoff=True, retry_jitter=False, rate_limit='1/s', compression='gzip', acks_on_failure_or_timeout=False, typing=True, ignore_result=True)
 def resize(self): pass`);
   expect(output.match(/^##+ .*/gmu)).toEqual(['## What was checked']);
 });

@@ -104,6 +104,16 @@ test("adopt copies SQLAlchemy's connect_args into the db+ URL", () => {
   });
 });
 
+test('adopt reports a result table for each tenant of some type as a blocker, and writes no database URL', () => {
+  const apps = "{'APPS': ['django_celery_results.apps.CeleryResultConfig']}";
+  const types = `HAS_MULTI_TYPE_TENANTS=True, TENANT_TYPES={'public': ${apps}, 'shop': ${apps}, 'blog': {'APPS': []}}`;
+  const found = adopted(`${database('sqlite3', "'NAME': 'db'")}, ${types}`, 'django-db');
+  expect([found['celeriac_django_database_url'], found['blockers']]).toEqual([
+    undefined,
+    ["django_celery_results_taskresult: TENANT_TYPES['shop']['APPS']"],
+  ]);
+});
+
 test('adopt adds django-redis options to the cache URL unless the URL already sets them', () => {
   const options =
     "'DB': 9, 'USERNAME': 'ann', 'CLIENT_CLASS': 'django_redis.client.DefaultClient', 'COLOUR': 1, 'CONNECTION_POOL_KWARGS': {'ssl_cert_reqs': ssl.CERT_NONE, 'max_connections': 9}";

@@ -70,7 +70,7 @@ function expectPassed(ended: Ended): void {
   const { code, stderr } = ended;
   const [failed, skipped] = [linesOf('FAILED', ended), linesOf('skipped', ended)];
   expect({ code, stderr, failed, skipped }).toEqual({ code: 0, stderr: '', failed: [], skipped: [] });
-  expect(linesOf('ok', ended)).toHaveLength(16);
+  expect(linesOf('ok', ended)).toHaveLength(17);
 }
 
 const PLAIN = "app = Celery('shop', broker=URL, backend=URL)";
@@ -225,6 +225,48 @@ app.conf.update(task_serializer='own', result_serializer='own', accept_content=[
     expectPassed(await shop.adopt('--verify'));
     expect(await shop.contentsOfRedis()).toEqual({});
   });
+});
+
+test("--verify tests the tasks' own serializers and the headers of a chain, and names what it has not tested", async () => {
+  const shop = new Shop(`import json
+from kombu.serialization import register
+class Stamping(Celery):
+    def send_task(self, *args, headers=None, **options):
+        return super().send_task(*args, headers={**(headers or {}), 'tenant': 'public', 'user': 7}, **options)
+app = Stamping('shop', broker=URL, backend=URL)
+app.conf.update(accept_content=['json', 'broken', 'tagged'], celeriac_scope_headers=['tenant'], celeriac_passed_headers=['trace'])
+for name in ('broken', 'tagged', 'unused'):
+    register(name, lambda value: json.dumps({'tag': value}), lambda text: json.loads(text)['tag'], f'application/x-{name}')
+for name in ('broken', 'tagged', 'yaml'):
+    @app.task(name=name, serializer=name)
+    def run(): pass`);
+  await shop.adopt();
+  shop.changeSettings({ celeriac_passed_headers: [] });
+  shop.write(
+    'worker/tasks.ts',
+    `import { registerSerializer } from 'celeriac';
+     registerSerializer('broken', { contentType: 'application/x-broken', encode: JSON.stringify, decode: JSON.parse });
+     registerSerializer('tagged', {
+       contentType: 'application/x-tagged',
+       encode: (tag) => JSON.stringify({ tag }),
+       decode: (data) => JSON.parse(data).tag,
+     });\n${shop.read('worker/tasks.ts')}`,
+  );
+  const ended = await shop.adopt('--verify');
+  expect([ended.code, ...linesOf('FAILED', ended)]).toEqual([
+    1,
+    expect.stringMatching(/^Python calls celeriac .* serializer broken: .*registerSerializer/u),
+    expect.stringMatching(/^celeriac calls Python .* serializer broken: /u),
+    expect.stringMatching(/keeps tenant, trace: the last task did not get trace\. Change celeriac_passed_headers/u),
+  ]);
+  expect(linesOf('ok', ended).filter((line) => line.endsWith('serializer tagged'))).toHaveLength(2);
+  expect(linesOf('skipped', ended).map((line) => line.split(':')[0])).toEqual([
+    'the serializer unused',
+    'the serializer yaml',
+    'the header user',
+    'the headers that shop.Stamping.send_task may add',
+  ]);
+  expect(await shop.contentsOfRedis()).toEqual({});
 });
 
 describe('MariaDB, Sentinel and Redis Cluster', () => {

@@ -4,7 +4,6 @@ import sys
 import types
 import weakref
 
-import celery
 from celery import signals
 from celery.app.annotations import resolve_all
 from kombu import serialization
@@ -13,33 +12,30 @@ from celeriac_values import path_of
 
 HOOKS = ["__call__", "apply_async", "before_start", "on_success", "on_failure", "on_retry", "after_return", "on_replace", "retry"]
 CARRIED_OVER = ("celery.", "celery_once.", "celery_singleton.", "builtins")
-# The options that Celery or a supported lock package reads, although `Task` has no such attribute.
-UNDECLARED_OPTIONS = """
-    queue exchange routing_key compression delivery_mode immediate mandatory autoretry_for dont_autoretry_for
-    retry_kwargs retry_backoff retry_backoff_max retry_jitter once unique_on raise_on_duplicate lock_expiry
-""".split()
 MODEL_SIGNALS = ["pre_save", "post_save", "pre_delete", "post_delete", "m2m_changed"]
 
 
+def annotated_names(task, app):
+    """Returns the attributes that `task_annotations` sets, which are reported with the settings."""
+    return {name for annotation in resolve_all(app.annotations, task) for name in annotation}
+
+
+def wrappers_of(task):
+    wrappers = []
+    inspect.unwrap(task.run, stop=wrappers.append)
+    return wrappers
+
+
 def find_task_code(task, app, found):
-    # task_annotations are reported with the settings.
-    annotated = {name for annotation in resolve_all(app.annotations, task) for name in annotation}
+    annotated = annotated_names(task, app)
     for base in type(task).__mro__:
         is_own = base is type(task)
         hooks = [name for name in HOOKS if name in vars(base) and not (is_own and name in annotated)]
         if hooks and not base.__module__.startswith(CARRIED_OVER):
             found("base", ", ".join(hooks) if is_own else f"{path_of(base)} ({', '.join(hooks)})", task.name)
-    wrappers = []
-    inspect.unwrap(task.run, stop=wrappers.append)
-    for decorator in map(decorator_of, wrappers):
+    for decorator in map(decorator_of, wrappers_of(task)):
         if not decorator.startswith(CARRIED_OVER):
             found("decorator", decorator, task.name)
-    # `@app.task` creates a class with each of its options as an attribute.
-    attributes = vars(type(task))
-    if attributes.get("_decorated"):
-        for name in set(attributes) - {*dir(celery.Task), *dict(celery.Task.from_config), *UNDECLARED_OPTIONS, *annotated}:
-            if not name.startswith("_"):
-                found("attribute", name, task.name)
 
 
 def decorator_of(wrapper):
@@ -61,28 +57,34 @@ def defines(outer, code):
     return any(each is code or defines(each, code) for each in outer.co_consts if isinstance(each, types.CodeType))
 
 
-def receivers_of(signal):
-    """Returns the import paths of the handlers of a signal of Celery or Django."""
+def handlers_of(signal):
+    """Returns the handlers of a signal of Celery or Django."""
     receivers = [receiver() if isinstance(receiver, weakref.ReferenceType) else receiver for _, receiver, *_ in signal.receivers]
-    return [path_of(receiver) for receiver in receivers if receiver is not None]
+    return [receiver for receiver in receivers if receiver is not None]
 
 
 def find_worker_code(app, found):
     for name in sorted(signals.__all__):
         if name.startswith(("beat_", "eventlet_")) or name in ("import_modules", "user_preload_options"):
             continue
-        for receiver in receivers_of(getattr(signals, name)):
+        for receiver in map(path_of, handlers_of(getattr(signals, name))):
             if not receiver.startswith("celery."):
                 found("signal", name, receiver)
     models = sys.modules.get("django.db.models.signals")
     for name in MODEL_SIGNALS if models else []:
-        if any(not receiver.startswith("django.") for receiver in receivers_of(getattr(models, name))):
+        if any(not receiver.startswith("django.") for receiver in map(path_of, handlers_of(getattr(models, name)))):
             found("model", models.__name__, name)
     for steps in app.steps.values():
         for step in steps:
             found("bootstep", step if isinstance(step, str) else path_of(step))
+    for name, detail in own_serializers():
+        found("serializer", name, detail)
+
+
+def own_serializers():
+    """Yields the name of each serializer that the app has registered, with a detail for the report."""
     for name, content_type in serialization.registry.name_to_type.items():
         if name not in ("json", "pickle", "yaml", "msgpack"):
-            found("serializer", name, content_type)
+            yield name, content_type
         elif name == "json" and not path_of(serialization.registry._encoders[name].encoder).startswith("kombu."):
-            found("serializer", name, "replaced by the app")
+            yield name, "replaced by the app"

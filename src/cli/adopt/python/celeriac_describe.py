@@ -12,10 +12,11 @@ import celery
 from celery import schedules
 from celery.app.utils import find_app
 from celery.exceptions import QueueNotFound
-from kombu import Queue
 from kombu.transport.virtual.exchange import TopicExchange
 
 from celeriac_code import find_task_code, find_worker_code
+from celeriac_headers import add_header_settings
+from celeriac_options import find_other_options, own_options
 from celeriac_settings import Findings, settings_of
 from celeriac_types import hints_of, typescript, union
 from celeriac_values import path_of, plain
@@ -25,12 +26,6 @@ from celeriac_values import path_of, plain
 KINDS = {
     inspect.Parameter.KEYWORD_ONLY: "keyword", inspect.Parameter.VAR_POSITIONAL: "args", inspect.Parameter.VAR_KEYWORD: "kwargs",
 }
-OPTIONS = """
-    queue exchange routing_key priority serializer compression expires time_limit soft_time_limit ignore_result
-    max_retries default_retry_delay retry_backoff retry_backoff_max retry_jitter acks_late acks_on_failure_or_timeout
-    reject_on_worker_lost store_errors_even_if_ignored track_started rate_limit trail send_events resultrepr_maxsize
-""".split()
-ERROR_OPTIONS = ["autoretry_for", "dont_autoretry_for", "throws"]
 
 
 def describe_parameter(parameter, hints):
@@ -47,27 +42,6 @@ def describe_parameter(parameter, hints):
     if default is not parameter.empty:
         described["default"] = plain(default)
     return described
-
-
-def own_options(task, app):
-    """Returns the options that the decorator, a base class or an annotation sets differently from the app's defaults."""
-    from_settings = {attribute: app.conf.get(setting) for attribute, setting in celery.Task.from_config}
-    options = {}
-    for name in OPTIONS:
-        usual = from_settings[name] if name in from_settings else getattr(celery.app.task.Task, name, None)
-        value = getattr(task, name, None)
-        if value != usual and (value is not None or name == "max_retries"):
-            options[name] = value.alias or value.name if isinstance(value, Queue) else plain(value)
-    for name in ERROR_OPTIONS:
-        errors = getattr(task, name, None)
-        if errors:
-            # Celery passes `throws` to isinstance(), so one class works too.
-            options[name] = [error.__name__ for error in ([errors] if isinstance(errors, type) else errors)]
-    retries = getattr(task, "retry_kwargs", None) or {}
-    for name, option in (("max_retries", "max_retries"), ("countdown", "default_retry_delay")):
-        if name in retries:
-            options[option] = plain(retries[name])
-    return options
 
 
 def describe_lock(task, parameters, settings, found):
@@ -109,6 +83,7 @@ def describe_task(task, app, settings, found):
     hints = hints_of(function)
     parameters = [describe_parameter(each, hints) for each in inspect.signature(task.run).parameters.values()]
     find_task_code(task, app, found)
+    find_other_options(task, app, found)
     if [each["name"] for each in parameters][:2] == ["request", "exc"]:
         found("errback", task.name)
     return {
@@ -229,6 +204,7 @@ def main(answer):
     names = sorted(name for name in app.tasks if not name.startswith("celery."))
     tasks = [describe_task(app.tasks[name], app, settings, found) for name in names]
     find_worker_code(app, found)
+    add_header_settings(app, settings, found)
     # Before the tasks are routed, which declares further queues.
     find_health_check(app, found)
     if names:

@@ -18,8 +18,10 @@ from celery.app.utils import find_app
 from celery.backends.base import DisabledBackend
 from celery.utils.dispatch import Signal
 from kombu import Queue
-from kombu.serialization import prepare_accept_content
+from kombu.serialization import prepare_accept_content, registry
 
+from celeriac_code import own_serializers
+from celeriac_headers import add_header_settings
 from celeriac_settings import Findings, settings_of
 from celeriac_values import path_of, plain
 
@@ -47,6 +49,16 @@ def mute_model_signals():
         signals.ModelSignal.send = lambda self, sender, **named: []
 
 
+def other_serializers(app):
+    """Describes the serializers that the app registers or its tasks use, except the defaults, which all probes use."""
+    own = dict(own_serializers())
+    used = {task.serializer for task in app.tasks.values()}
+    # A call or a route can choose any serializer that workers accept.
+    accepted = {name for name in own if {name, registry.name_to_type[name]} & (set(app.conf.accept_content or ()) - {"application/json"})}
+    names = {*own, *used} - {app.conf.task_serializer, None} - ({app.conf.result_serializer} - used)
+    return [{"name": name, "isOwn": name in own, "isUsed": name in used | accepted} for name in sorted(names)]
+
+
 class Commands:
     def __init__(self, app):
         self.app = app
@@ -64,7 +76,7 @@ class Commands:
         self.app.backend.get_task_meta(id, cache=False)
         return True
 
-    def send(self, queue, task, id, args, kwargs, priority, ignore_result):
+    def send(self, queue, task, id, args, kwargs, priority, ignore_result, **options):
         # Without the app's routes and exchanges, which could lead to one of its queues.
         router = Router([], {}, app=self.app)
         # An AsyncResult would open the result backend, whose failure has been reported by then.
@@ -72,6 +84,7 @@ class Commands:
         self.app.send_task(
             task, args, kwargs, task_id=id, queue=Queue(queue), router=router, declare=[],
             priority=priority, ignore_result=ignore_result, result_cls=no_result, retry=False, event_dispatcher=NO_EVENTS,
+            **options,
         )
 
     def receive(self, queue):
@@ -84,7 +97,7 @@ class Commands:
             body = message.decode()
         fields = dict(message.headers, args=body[0], kwargs=body[1]) if "task" in message.headers else body
         self.requests[fields["id"]] = Context(fields, hostname="verify", properties=message.properties, delivery_info=message.delivery_info)
-        return plain({name: fields[name] for name in ("id", "args", "kwargs")})
+        return plain({"headers": message.headers, **{name: fields[name] for name in ("id", "args", "kwargs")}})
 
     def store(self, id, result, error):
         """Stores the outcome of a call that `receive` has returned."""
@@ -124,7 +137,10 @@ def main(answer):
     app.loader.import_default_modules()
     mute_model_signals()
     found = Findings()
-    answer({"settings": settings_of(app, known, found), "findings": found.list()})
+    app.finalize(auto=True)
+    settings = settings_of(app, known, found)
+    add_header_settings(app, settings, found)
+    answer({"settings": settings, "findings": found.list(), "serializers": other_serializers(app)})
     commands = Commands(app)
     for line in sys.stdin:
         name, arguments = json.loads(line)

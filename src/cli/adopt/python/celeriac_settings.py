@@ -123,12 +123,26 @@ def django_database(backend, found):
     table = backend.TaskModel._meta.db_table
     if table != "django_celery_results_taskresult":
         return own_table(backend, table, found)
+    lists = tenant_app_lists(backend.TaskModel._meta.app_config, settings)
+    if lists:
+        found("tenant", table, *lists)
+        return {"result_backend": "django-db", "celeriac_django_database_url": OMITTED}
     connection = connections[router.db_for_write(backend.TaskModel)]
     return {
         "result_backend": "django-db",
         "celeriac_django_database_url": django_database_url(connection, found),
         "celeriac_django_database_timezone": connection.timezone_name if settings.USE_TZ else local_zone(found),
     }
+
+
+def tenant_app_lists(config, settings):
+    """Returns the settings by which each tenant gets its own tables of a Django app. django-tenants: routers.py, 4.0.1"""
+    if getattr(settings, "HAS_MULTI_TYPE_TENANTS", False):
+        public = getattr(settings, "PUBLIC_SCHEMA_NAME", "public")
+        lists = {f"TENANT_TYPES['{name}']['APPS']": kind["APPS"] for name, kind in settings.TENANT_TYPES.items() if name != public}
+    else:
+        lists = {"TENANT_APPS": getattr(settings, "TENANT_APPS", ())}
+    return [where for where, apps in lists.items() if config and (config.name in apps or path_of(config) in apps)]
 
 
 def local_zone(found):

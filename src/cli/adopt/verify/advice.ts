@@ -9,7 +9,7 @@ import { convertSettings } from '../settings.ts';
 import { sorted } from '../stable-order.ts';
 import type { PythonSettings } from './python-side.ts';
 
-export type Topic = 'broker' | 'backend' | 'call' | 'priority' | 'result' | 'time';
+export type Topic = 'broker' | 'backend' | 'call' | 'priority' | 'result' | 'time' | 'serializer' | 'chain';
 
 interface Suspects {
   /** The settings that are named if none differs from Python's. */
@@ -22,6 +22,9 @@ interface Suspects {
 
 const STORE_SETTINGS =
   /^(?:result_(?:backend.*|serializer|accept_content|compression|extended)|accept_content|redis_.*|database_.*|celeriac_(?:django_\w+_url|database_.*))$/u;
+
+const SERIALIZER_ADVICE =
+  "In tasks.ts, registerSerializer() must read and write the same format as Python's serializer.";
 
 export class Advice {
   readonly #ours: Config;
@@ -53,7 +56,7 @@ export class Advice {
       ];
     });
     const remedy = differences.length > 0 ? `Change ${differences.join(', and ')}.` : `Check ${usual.join(', ')}.`;
-    return [remedy, ...causes.map(oneLine)].join(' ');
+    return [...(topic === 'serializer' ? [SERIALIZER_ADVICE] : []), remedy, ...causes.map(oneLine)].join(' ');
   }
 
   #suspects(topic: Topic): Suspects {
@@ -73,6 +76,10 @@ export class Advice {
           others: /^(?:broker_\w+_url|task_(?:compression|protocol)|security_.*)$/u,
           kinds: ['serializer'],
         };
+      case 'serializer':
+        return { usual: ['accept_content'], others: /^$/u, kinds: [] };
+      case 'chain':
+        return { usual: ['celeriac_scope_headers', 'celeriac_passed_headers'], others: /^$/u, kinds: [] };
       case 'backend':
         return { usual: store, others: STORE_SETTINGS, kinds: storeKinds };
       case 'result':

@@ -13,12 +13,14 @@ import { decodeEnvelope, readBody } from '../../../protocol/envelope.ts';
 import { PythonError, TaskError } from '../../../protocol/exceptions.ts';
 import { acceptSet } from '../../../protocol/serializers/serializers.ts';
 import { FAILURE, SUCCESS } from '../../../protocol/states.ts';
+import { isProtocol1Body, liftProtocol1, readTaskBody } from '../../../protocol/task-message.ts';
 import { openRedis } from '../../../redis/connection/connection.ts';
 import { deferred } from '../../../util/async/deferred.ts';
 import { withTimeout } from '../../../util/async/with-timeout.ts';
+import { definedOnly } from '../../../util/values/defined-only.ts';
 import { Worker } from '../../../app/worker.ts';
 import { otherBackendFindings } from '../../doctor/other-backend.ts';
-import { PROBE_TASK, type Call, type Probe, type Side, type Stored } from './probes.ts';
+import { PROBE_TASK, type Probe, type ReceivedCall, type Side, type Stored } from './probes.ts';
 
 /** The settings that concern the app's own queues, tasks and monitors, which the probes must not touch. */
 const APP_SETTINGS =
@@ -60,18 +62,25 @@ export class CeleriacSide implements Side {
     return true;
   }
 
-  async send({ id, args, kwargs, priority }: Probe, queue: string): Promise<void> {
-    await this.#client.sendTask(PROBE_TASK, { taskId: id, args, kwargs, priority, queue });
+  async send({ id, args, kwargs, priority, serializer }: Probe, queue: string): Promise<void> {
+    await this.#client.sendTask(PROBE_TASK, {
+      taskId: id,
+      args,
+      kwargs,
+      priority,
+      queue,
+      ...definedOnly({ serializer }),
+    });
   }
 
   /** Starts a worker for this probe alone. Its outcome is stored when that worker has stopped. */
-  async receive(probe: Probe): Promise<Call | null> {
+  async receive(probe: Probe): Promise<ReceivedCall | null> {
     await this.stop();
     if (!(await this.#hasReadableMessage())) return null;
-    const call = deferred<Call>();
+    const call = deferred<ReceivedCall>();
     const app = this.#newApp();
     app.task(PROBE_TASK, { bind: true, params: ['*args', '**kwargs'] }, (task, args: unknown[], kwargs: object) => {
-      call.resolve({ id: task.request.id, args, kwargs: { ...kwargs } });
+      call.resolve({ id: task.request.id, args, kwargs: { ...kwargs }, headers: task.request.headers });
       if (probe.error !== null) throw new PythonError('ValueError', [probe.error]);
       return probe.result;
     });
@@ -146,7 +155,10 @@ export class CeleriacSide implements Side {
     const [head] = await new Places(redis, settings).heads(this.queue).finally(() => redis.destroy());
     if (head === undefined) return false;
     const accept = acceptSet(config.acceptContent);
-    await readBody(decodeEnvelope(head.raw), { accept, maxBytes: config.celeriacMaxMessageBytes });
+    const envelope = decodeEnvelope(head.raw);
+    const body = await readBody(envelope, { accept, maxBytes: config.celeriacMaxMessageBytes });
+    if (isProtocol1Body(body, envelope)) liftProtocol1(envelope, body);
+    else readTaskBody(body);
     return true;
   }
 

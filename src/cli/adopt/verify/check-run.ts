@@ -65,7 +65,7 @@ export class CheckRun implements Checker {
   summary(): string {
     const { ok, FAILED: failed } = this.#counts;
     return failed === 0
-      ? `${pluralize(ok, 'check')} passed. The app's own tasks, queues and routes were not tested.`
+      ? `${pluralize(ok, 'check')} passed. The app's own signal handlers, tasks, queues and routes were not tested.`
       : `${failed} of ${pluralize(ok + failed, 'check')} failed. If Python's settings have changed, run adopt without --verify.`;
   }
 

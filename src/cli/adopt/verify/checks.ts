@@ -1,7 +1,7 @@
 /** The checks of `celeriac adopt --verify`: what each side sends, and what the other must see. */
 import { inspect, isDeepStrictEqual } from 'node:util';
 import type { Topic } from './advice.ts';
-import { expectedStored, type Probe, type Probes, type Side } from './probes.ts';
+import { expectedStored, type Headers, type Probe, type Probes, type Side } from './probes.ts';
 import type { PythonSide } from './python-side.ts';
 
 export interface Checker {
@@ -14,6 +14,8 @@ export interface Direction {
   readonly from: Side;
   readonly to: Side;
   readonly probes: Probes;
+  /** Collects the probes of further checks, so that their results are removed too. */
+  readonly moreProbes: Probe[];
 }
 
 /** Time zones differ by at least 15 minutes. Less than this is the time between the two results, or a clock's error. */
@@ -37,21 +39,17 @@ export async function checkBackends(checker: Checker, sides: readonly Side[]): P
 }
 
 /**
- * Runs the checks of one direction. Resolves to true if the plain probe's result has come back.
+ * Runs the checks of one direction. Resolves to whether the plain probe has arrived, and its result has come back.
  *
  * @param whyNoResults - the reason to skip the checks of results, or null
  */
 export async function checkDirection(
   checker: Checker,
-  { from, to, probes }: Direction,
+  direction: Direction,
   whyNoResults: string | null,
-): Promise<boolean> {
-  const call = async (probe: Probe): Promise<void> => {
-    await from.send(probe, to.queue);
-    const arrived = await to.receive(probe);
-    if (arrived === null) throw new Error(`the message is not where ${to.name} looks for it`);
-    expectSame({ id: probe.id, args: probe.args, kwargs: probe.kwargs }, arrived, to);
-  };
+): Promise<{ hasArrived: boolean; hasResult: boolean }> {
+  const { from, to, probes } = direction;
+  const call = (probe: Probe): Promise<unknown> => deliver(direction, probe);
   const read = async (probe: Probe): Promise<void> => {
     await to.store(probe);
     const { state, result } = await from.read(probe);
@@ -90,7 +88,22 @@ export async function checkDirection(
   );
   // Last, because a message that was not received would be taken in place of the next probe.
   await checkUnless(whyNoCalls, `${calls} with a priority`, 'priority', () => call(probes.priority));
-  return hasResult;
+  return { hasArrived: whyNoCalls === null, hasResult };
+}
+
+/** Sends a probe, and checks that it arrives unchanged. Resolves to the headers that have arrived. */
+export async function deliver({ from, to }: Direction, probe: Probe): Promise<Headers> {
+  await from.send(probe, to.queue);
+  return expectCall(to, probe);
+}
+
+/** Checks that the probe is the next call in a side's queue. Resolves to its headers. */
+export async function expectCall(side: Side, probe: Probe): Promise<Headers> {
+  const arrived = await side.receive(probe);
+  if (arrived === null) throw new Error(`the message is not where ${side.name} looks for it`);
+  const { headers, ...call } = arrived;
+  expectSame({ id: probe.id, args: probe.args, kwargs: probe.kwargs }, call, side);
+  return headers;
 }
 
 /** Has Python compare the stored times of two results, of which each side has just written one. */

@@ -9,12 +9,24 @@ export interface Call {
   readonly kwargs: Readonly<Record<string, unknown>>;
 }
 
+export type Headers = Readonly<Record<string, unknown>>;
+
+export interface ReceivedCall extends Call {
+  readonly headers: Headers;
+}
+
 export interface Probe extends Call {
   readonly priority: number;
   /** The value that the call returns. */
   readonly result: unknown;
   /** The message of the ValueError that the call raises instead, or null. */
   readonly error: string | null;
+  /** Replaces `task_serializer`. */
+  readonly serializer?: string;
+  /** Only Python sends these. */
+  readonly headers?: Headers;
+  /** The next call of a chain, which goes to the sender's queue. Only Python sends one. */
+  readonly next?: Call;
 }
 
 export type Probes = Readonly<Record<'plain' | 'priority' | 'failing' | 'text', Probe>>;
@@ -22,9 +34,8 @@ export type Probes = Readonly<Record<'plain' | 'priority' | 'failing' | 'text', 
 /** Characters of two, three and four bytes in UTF-8. */
 const TEXT = 'Grüße, 世界 🌍';
 
-/** Returns one probe of each kind, with new ids. */
-export function newProbes(): Probes {
-  const probe = (fields: Partial<Probe>): Probe => ({
+export function newProbe(fields: Partial<Probe>): Probe {
+  return {
     id: randomUUID(),
     args: [7, 'text', [true, null]],
     kwargs: { keyword: 2.5 },
@@ -32,13 +43,17 @@ export function newProbes(): Probes {
     result: { sum: 9.5, items: ['text', true, null] },
     error: null,
     ...fields,
-  });
+  };
+}
+
+/** Returns one probe of each kind, with new ids. */
+export function newProbes(): Probes {
   return {
-    plain: probe({}),
+    plain: newProbe({}),
     // Between two of the default priority steps, so that other steps put it in another list.
-    priority: probe({ priority: 5 }),
-    failing: probe({ error: 'the probe fails on purpose' }),
-    text: probe({ args: [TEXT], kwargs: { keyword: TEXT }, result: TEXT }),
+    priority: newProbe({ priority: 5 }),
+    failing: newProbe({ error: 'the probe fails on purpose' }),
+    text: newProbe({ args: [TEXT], kwargs: { keyword: TEXT }, result: TEXT }),
   };
 }
 
@@ -64,7 +79,7 @@ export interface Side {
   connectBackend(): Promise<boolean>;
   send(probe: Probe, queue: string): Promise<void>;
   /** Takes the probe from this side's queue. Resolves to the call as it arrived, or null if it is not there. */
-  receive(probe: Probe): Promise<Call | null>;
+  receive(probe: Probe): Promise<ReceivedCall | null>;
   /** Resolves when the outcome of a received probe is stored. */
   store(probe: Probe): Promise<void>;
   read(probe: Probe): Promise<Stored>;

@@ -6,9 +6,22 @@ import { SETTING_NAMES } from '../../../config/table.ts';
 import { deferred } from '../../../util/async/deferred.ts';
 import type { PythonApp } from '../python-app.ts';
 import { answerIn, cannotLoad, cannotRun, pythonEnvironment, pythonProgram } from '../python-program.ts';
-import { PROBE_TASK, type Call, type Probe, type Side, type Stored } from './probes.ts';
+import { PROBE_TASK, type Probe, type ReceivedCall, type Side, type Stored } from './probes.ts';
 
 export type PythonSettings = Pick<PythonApp, 'settings' | 'findings'>;
+
+/** A serializer other than the app's defaults. */
+export interface PythonSerializer {
+  readonly name: string;
+  /** False for those that come with kombu. */
+  readonly isOwn: boolean;
+  /** True if a task or `accept_content` names it. */
+  readonly isUsed: boolean;
+}
+
+export interface LoadedApp extends PythonSettings {
+  readonly serializers: readonly PythonSerializer[];
+}
 
 /** How much of the end of Python's error output is kept. */
 const MAX_STDERR = 20_000;
@@ -17,7 +30,7 @@ export class PythonSide implements Side {
   readonly name = 'Python';
   readonly queue: string;
   /** Resolves when the app is imported. Rejects with a CommandError if that fails. */
-  readonly loaded: Promise<PythonSettings>;
+  readonly loaded: Promise<LoadedApp>;
   readonly #process: ChildProcessWithoutNullStreams;
   /** The callers that await an answer, in the order in which Python answers. */
   readonly #waiting: ((answer: unknown) => void)[] = [];
@@ -56,12 +69,15 @@ export class PythonSide implements Side {
     return this.#run('connect_backend', { id: randomUUID() });
   }
 
-  send({ id, args, kwargs, priority }: Probe, queue: string): Promise<void> {
-    const call = { task: PROBE_TASK, id, args, kwargs, priority };
+  send({ id, args, kwargs, priority, serializer, headers, next }: Probe, queue: string): Promise<void> {
+    const chain = next && [
+      { task: PROBE_TASK, args: next.args, kwargs: next.kwargs, options: { task_id: next.id, queue: this.queue } },
+    ];
+    const call = { task: PROBE_TASK, id, args, kwargs, priority, serializer, headers, chain };
     return this.#run('send', { ...call, queue, ignore_result: this.#ignoresResults });
   }
 
-  receive(): Promise<Call | null> {
+  receive(): Promise<ReceivedCall | null> {
     return this.#run('receive', { queue: this.queue });
   }
 

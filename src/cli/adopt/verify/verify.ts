@@ -4,18 +4,19 @@
  */
 import { randomBytes } from 'node:crypto';
 import type { Celeriac } from '../../../app/app.ts';
-import { censor } from '../../../config/config.ts';
+import { censor, type Config } from '../../../config/config.ts';
 import { disconnectAllReceivers } from '../../../signals/signal.ts';
 import { maskSecrets } from '../../../util/values/masked-url.ts';
 import { print } from '../../base/printing.ts';
 import { brokerFindings } from '../servers.ts';
 import { oneLine } from '../report.ts';
 import { Advice } from './advice.ts';
+import { checkChain, checkSerializers } from './app-checks.ts';
 import { CeleriacSide } from './celeriac-side.ts';
 import { CheckRun, ProblemLog, unlessAborted } from './check-run.ts';
 import { checkBackends, checkDirection, compareTimes, type Direction } from './checks.ts';
 import { newProbes, type Side } from './probes.ts';
-import { PythonSide, type PythonSettings } from './python-side.ts';
+import { PythonSide, type LoadedApp, type PythonSettings } from './python-side.ts';
 
 export interface VerifyOptions {
   /** The project's app, whose settings are tested. */
@@ -50,7 +51,7 @@ export async function verify({ app, pythonApp, python: interpreter, signal }: Ve
     const run = new CheckRun(new Advice(app.config, theirs), log, signal);
     const obstacles = findObstacles(app, theirs);
     for (const obstacle of obstacles) run.fail('the settings are usable', obstacle);
-    if (obstacles.length === 0) await exchange(run, python, node);
+    if (obstacles.length === 0) await exchange(run, python, node, { ours: app.config, theirs });
     print(`\n${run.summary()}`);
     return run.hasPassed;
   } finally {
@@ -60,16 +61,23 @@ export async function verify({ app, pythonApp, python: interpreter, signal }: Ve
 }
 
 /** Returns the reasons not to connect at all. Without a broker or a variable, a side would try a default address. */
-function findObstacles({ config }: Celeriac, { settings }: PythonSettings): string[] {
+function findObstacles({ config }: Celeriac, { settings, findings }: PythonSettings): string[] {
   const missing = config.celeriacRequiredVariables.filter((name) => !process.env[name]);
   const eager = { kind: 'eager', subject: 'task_always_eager', details: [] } as const;
   return [
     ...missing.map((name) => `the variable ${name} is not set. Set it to Python's value.`),
     ...[...brokerFindings(settings), ...(settings['task_always_eager'] ? [eager] : [])].map(oneLine),
+    // The probes belong to no tenant, so they would pass with the table of the public schema.
+    ...findings.filter(({ kind }) => kind === 'tenant').map(oneLine),
   ];
 }
 
-async function exchange(run: CheckRun, python: PythonSide, node: CeleriacSide): Promise<void> {
+async function exchange(
+  run: CheckRun,
+  python: PythonSide,
+  node: CeleriacSide,
+  apps: { readonly ours: Config; readonly theirs: LoadedApp },
+): Promise<void> {
   const sides = [python, node];
   let isConnected = true;
   for (const side of sides)
@@ -81,14 +89,17 @@ async function exchange(run: CheckRun, python: PythonSide, node: CeleriacSide): 
   }
   const whyNoResults = await checkBackends(run, [node, python]);
   if (whyNoResults !== null) for (const side of sides) side.ignoreResults();
-  const toNode: Direction = { from: python, to: node, probes: newProbes() };
-  const toPython: Direction = { from: node, to: python, probes: newProbes() };
+  const toNode: Direction = { from: python, to: node, probes: newProbes(), moreProbes: [] };
+  const toPython: Direction = { from: node, to: python, probes: newProbes(), moreProbes: [] };
   try {
-    const hasOurResult = await checkDirection(run, toNode, whyNoResults);
-    const hasTheirResult = await checkDirection(run, toPython, whyNoResults);
+    const inward = await checkDirection(run, toNode, whyNoResults);
+    const outward = await checkDirection(run, toPython, whyNoResults);
     const title = 'both sides store the same time';
-    if (!hasOurResult || !hasTheirResult) run.skip(title, whyNoResults ?? 'a result was not read');
+    if (!inward.hasResult || !outward.hasResult) run.skip(title, whyNoResults ?? 'a result was not read');
     else await run.check(title, 'time', () => compareTimes(python, toNode.probes.plain, toPython.probes.plain));
+    const whyNoCalls = inward.hasArrived && outward.hasArrived ? null : 'a plain call has failed';
+    await checkSerializers(run, [toNode, toPython], apps.theirs.serializers, whyNoCalls);
+    await checkChain(run, toNode, apps, whyNoCalls);
   } finally {
     await run.always('the probes are removed', () => removeProbes([toNode, toPython], whyNoResults === null));
   }
@@ -98,7 +109,9 @@ async function exchange(run: CheckRun, python: PythonSide, node: CeleriacSide): 
 async function removeProbes(directions: readonly Direction[], hasResults: boolean): Promise<void> {
   const removeBy = async (side: Side): Promise<void> => {
     for (const { to } of directions) await side.purge(to.queue);
-    const probes = directions.flatMap(({ to, probes: sent }) => (to === side && hasResults ? Object.values(sent) : []));
+    const probes = directions.flatMap(({ to, probes: sent, moreProbes }) =>
+      to === side && hasResults ? [...Object.values(sent), ...moreProbes] : [],
+    );
     for (const probe of probes) await side.forget(probe);
   };
   const outcomes = await Promise.allSettled(directions.map(({ to }) => removeBy(to)));

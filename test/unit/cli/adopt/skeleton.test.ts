@@ -1,0 +1,34 @@
+/** The rules for the names, types and outline of a skeleton. */
+import { expect, test } from '@jest/globals';
+import { execFileSync } from 'node:child_process';
+import { builtinModules } from 'node:module';
+import { typeIncluding } from '../../../../src/cli/adopt/default-types.ts';
+import { outlineChanges } from '../../../../src/cli/adopt/moved-tasks.ts';
+import { UNTRANSLATED } from '../../../../src/cli/adopt/skeleton.ts';
+import { identifier, isGlobal } from '../../../../src/cli/adopt/typescript.ts';
+
+test('adopt knows each global of Node.js that a generated name could hide', () => {
+  const program = 'Object.getOwnPropertyNames(globalThis).join()';
+  const names = execFileSync(process.execPath, ['-p', program], { encoding: 'utf8' }).trim().split(',');
+  // With -p, the built-in modules are globals too.
+  const globals = names.filter((name) => !builtinModules.includes(name));
+  expect(globals.filter((name) => identifier(name, 'Value') === name && !isGlobal(name))).toEqual([]);
+});
+
+test.each<[string, unknown, string]>([
+  ['number | null', null, ''],
+  ['"a | b" | 1', 'a | b', ''],
+  ['Record<string, Array<string | number>>', { a: ['b', 1] }, ''],
+  ['[number, Record<string, unknown>]', [1, {}], ''],
+  ['boolean', 0, ' | 0'],
+  ['Array<string | null | number>', null, ' | null'],
+  ['[number, number]', [], ' | []'],
+])('the type %s is widened only if it lacks the default %j', (type, value, added) => {
+  expect(typeIncluding(type, value)).toBe(type + added);
+});
+
+test('a new untranslated option outdates a moved task, unless the lock file has no such list', () => {
+  const now = { [UNTRANSLATED]: 'pydantic' };
+  expect(outlineChanges({ [UNTRANSLATED]: 'none' }, now)).toHaveLength(1);
+  expect(outlineChanges({}, now)).toEqual([]);
+});
