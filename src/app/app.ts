@@ -22,6 +22,7 @@ import { defineTask } from '../tasks/task.ts';
 import './context.ts';
 import { Control } from './control.ts';
 import { ReleasedKeys } from '../operations/base/released-keys.ts';
+import { checkScope, passedHeadersOf, sendingWith } from '../tasks/context/passed-headers.ts';
 
 /**
  * The features that take part in sending and in the runs of tasks. A worker uses this list and not its app's, because
@@ -86,6 +87,20 @@ export class Celeriac extends CoreApp {
     if (typeof middleware !== 'function') throw new TypeError('app.use() needs a function (task, next) => ...');
     this[appParts].middleware.push(middleware as Middleware);
     return this;
+  }
+
+  /**
+   * Calls `work`, and gives this scope to every task that it sends, even after an `await`. Example:
+   * `app.withScope({ tenant: 'acme' }, () => bill.delay(7))`
+   *
+   * @param scope - values for headers in `celeriac_scope_headers` or `celeriac_passed_headers`. Null stands for none.
+   * @throws InputError if neither setting lists a header, or if a value is undefined or empty.
+   */
+  withScope<Result>(scope: Readonly<Record<string, unknown>>, work: () => Result): Result {
+    const { config } = this;
+    checkScope(config, scope);
+    if (typeof work !== 'function') throw new TypeError('app.withScope() needs a function after the scope');
+    return sendingWith(config, passedHeadersOf(config, scope), work);
   }
 
   /** Remote control of workers: inspect their tasks, change limits and revoke tasks. Celery: app.control. */

@@ -24,6 +24,8 @@ import {
 import { sendUnlock } from './send-unlock.ts';
 import type { Stamps } from './stamps.ts';
 import { textOrNull } from '../util/values/text-or-null.ts';
+import { headerConfigOf, passedHeadersOf, sendingWith } from '../tasks/context/passed-headers.ts';
+import { findCurrentTask } from '../tasks/context/context.ts';
 
 type Args = readonly unknown[];
 type Kwargs = Readonly<Record<string, unknown>>;
@@ -262,7 +264,12 @@ export class Chord<in Accepts extends Args = Args, out Result = unknown> extends
     const delay = { ...own.delay, ...run.delay };
     const { chords, groups } = await this.port().results.backend();
     if (chords.needsUnlockTask === true) {
-      await sendUnlock(groupId, headerResult, body, { ...this.options, ...run.options, ...delay }, this.port());
+      // The unlock task sends the body in place of a part, so it must pass on the same headers.
+      const config = headerConfigOf(this.app ?? findCurrentTask()?.app);
+      const headers = headerOptions['headers'] ?? header.options['headers'] ?? header.tasks[0]?.options['headers'];
+      await sendingWith(config, passedHeadersOf(config, headers), () =>
+        sendUnlock(groupId, headerResult, body, { ...this.options, ...run.options, ...delay }, this.port()),
+      );
     } else if (chords.begin !== undefined) {
       await chords.begin(groupId, headerResult.asTuple());
     } else if (headerResult.results.some((result) => result.memberTuples !== undefined)) {

@@ -20,13 +20,18 @@ import { pipe } from './pipe.ts';
 import { asSignature, Signature } from './signature.ts';
 import { isObjectNotArray, listOf } from '../util/values/objects.ts';
 import { nested } from './nesting.ts';
+import { withPassedHeaders } from '../tasks/context/passed-headers.ts';
 
 type Headers = TaskRequest['headers'];
 
 /** Lets a feature pass something on from a task to its replacement. A hook returns undefined if there is nothing. */
 export interface ReplacementHooks {
   /** Returns additional headers for every task of the replacement. */
-  replacementHeaders?(request: TaskRequest, definition: TaskDefinition | undefined): Headers | undefined;
+  replacementHeaders?(
+    request: TaskRequest,
+    definition: TaskDefinition | undefined,
+    config: Config,
+  ): Headers | undefined;
   /** Returns all headers for the task that takes over the id, given its own. */
   heirHeaders?(request: TaskRequest, own: Headers): Headers | undefined;
 }
@@ -50,7 +55,7 @@ async function replace(context: TaskContext, given: unknown, { app, features }: 
   const definition = app.registry.find(context.name);
   const configured = definition && annotated(definition, app.config.taskAnnotations, app.registry.optionTable);
   const added = features
-    .map((feature) => feature.replacementHeaders?.(request, configured))
+    .map((feature) => feature.replacementHeaders?.(request, configured, app.config))
     .filter((headers) => headers !== undefined);
   // `prepareReplacement` writes this task's id and callbacks into the signature. Give it a copy, because user code may
   // pass the same signature object to `replace()` in many tasks.
@@ -73,7 +78,7 @@ async function replace(context: TaskContext, given: unknown, { app, features }: 
 }
 
 /** Describes a replacement for the worker, which decides what it inherits (features/admission/worker/continuation.ts). */
-function describe(id: string, replacement: Signature, { canvas }: CanvasApp): Replacement {
+function describe(id: string, replacement: Signature, { canvas, config }: RunningTaskPorts['app']): Replacement {
   const heir = heirOf(id, replacement);
   const ignoresResult =
     heir !== undefined && Boolean({ ...canvas.ownOptionsOf?.(heir.task), ...heir.options }['ignore_result']);
@@ -81,7 +86,11 @@ function describe(id: string, replacement: Signature, { canvas }: CanvasApp): Re
   if (heir === undefined || heir !== first) return { call: null, ignoresResult };
   const { task, args, kwargs, options } = heir;
   const queue = canvas.queueOf?.({ task, args, kwargs, options, argsAsList: false });
-  return { call: queue === undefined ? null : { task, args, kwargs, queue }, ignoresResult };
+  const headers = withPassedHeaders(config, isObjectNotArray(options['headers']) ? options['headers'] : undefined);
+  return {
+    call: queue === undefined ? null : { task, args, kwargs, queue, ...(headers && { headers }) },
+    ignoresResult,
+  };
 }
 
 function setHeirHeaders(request: TaskRequest, replacement: Signature, features: readonly ReplacementHooks[]): void {

@@ -23,6 +23,7 @@ import type { AsyncResult } from '../results/async-result.ts';
 import type { SendOptions } from './send.ts';
 import { isPlainObject } from '../util/values/objects.ts';
 import { replaceMessage } from './replace-message.ts';
+import { currentHeaders, withPassedHeaders } from '../tasks/context/passed-headers.ts';
 
 /** Call options whose `args` and `kwargs` have the task's own argument types. */
 type WithArguments<Options, Args, Kwargs> = Omit<Options, 'args' | 'kwargs'> & {
@@ -189,7 +190,15 @@ export class Task<
   /** Calls the handler directly, without a message, hooks or retries. Useful in unit tests. */
   async run(...args: Args): Promise<Result> {
     const { definition } = this;
-    const request = createRequest({ id: randomUUID(), task: definition.name, args: [...args], calledDirectly: true });
+    // Outside a task or scope there is nothing to inherit, and the settings may not be complete yet.
+    const headers = currentHeaders() === undefined ? {} : withPassedHeaders(this.#ports.runtime.app.config, {});
+    const request = createRequest({
+      id: randomUUID(),
+      task: definition.name,
+      args: [...args],
+      headers,
+      calledDirectly: true,
+    });
     const context = new TaskContext(definition, request, this.#ports.runtime);
     return withCallHints(definition, { args }, (list) =>
       callDirectly(definition, context, [...list]),

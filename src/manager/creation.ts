@@ -16,6 +16,7 @@ import { withSendMark, type JobSender } from './job-sender.ts';
 import { isJobId } from './job.ts';
 import type { JobReader } from './reader.ts';
 import { checkArguments, messageOf, optionsOfTask } from './sending.ts';
+import { withPassedHeaders } from '../tasks/context/passed-headers.ts';
 
 /** Options of `JobManager.createJob()`: the send options, and the data by which jobs are listed. */
 export interface CreateJobOptions extends Omit<SendOptions, 'taskId'> {
@@ -59,7 +60,7 @@ export async function createJob(
     ...optionsOfTask(app, definition),
     ...given,
     ...(priority === undefined ? {} : { priority }),
-    headers: { ...given.headers, [METADATA_HEADER]: metadata },
+    headers: { ...withPassedHeaders(app.config, given.headers), [METADATA_HEADER]: metadata },
     taskId: id,
   };
   const etaMs = startTimeOf(checkedOptions(given));

@@ -76,7 +76,7 @@ export class Resumption {
   }
 
   async resume(id: string): Promise<string> {
-    const { store, app, backend } = this.#ports;
+    const { store, app } = this.#ports;
     return this.#retryOnChange(id, 'resumed', async (snapshot) => {
       const { job, stored } = snapshot;
       // The job was asked to pause but has not stopped yet, so resuming only means withdrawing that request. If that is
@@ -98,7 +98,7 @@ export class Resumption {
         const unpaused = await this.#unpause(id);
         if (unpaused !== null) return unpaused;
       }
-      message ??= await knownMessage(store, backend, id);
+      message ??= await knownMessage(this.#ports, job, 'resumed');
       if (message === null) throw conflict(job, 'resumed: its message is not known');
       return this.#createSuccessor(snapshot, message, 'resumed', checkpoint);
     });
@@ -129,7 +129,7 @@ export class Resumption {
   async restart(id: string): Promise<string> {
     return this.#retryOnChange(id, 'restarted', async (snapshot) => {
       const { job, stored } = snapshot;
-      const { store, backend, sender } = this.#ports;
+      const { sender } = this.#ports;
       const canRestart = FINAL_STATUSES.has(job.status) || isResumable(job) || stored.record?.restarts === true;
       if (!canRestart) throw conflict(job, 'restarted');
       const rerun = await this.#lastRerun(stored);
@@ -139,7 +139,7 @@ export class Resumption {
         await sender.ensureSent(rerun.id);
         return rerun.id;
       }
-      const message = await knownMessage(store, backend, id);
+      const message = await knownMessage(this.#ports, job, 'restarted');
       if (message === null) {
         const hint =
           'Python workers store them only with result_extended. If no worker could run the job, check the dead letters';
@@ -332,8 +332,14 @@ export function conflict(job: Job, word: string): JobConflictError {
  * Returns the job's task message. Returns null if neither a stored message nor an extended result (`result_extended`)
  * exists, which can happen because Python workers do not store job messages.
  * @throws DecodeError if the stored message is corrupt.
+ * @throws JobConflictError if the job would lose its scope.
  */
-async function knownMessage(store: JobStore, backend: Backend, id: string): Promise<MessageRecord | null> {
+async function knownMessage(
+  { app, store, backend }: ResumptionPorts,
+  job: Job,
+  verb: Verb,
+): Promise<MessageRecord | null> {
+  const id = job.jobId;
   const stored = await store.message(id);
   if (stored !== null) return stored;
   const [task] = await backend.fetchMany([id]);
@@ -343,6 +349,9 @@ async function knownMessage(store: JobStore, backend: Backend, id: string): Prom
   // The message can be rebuilt only if the result has the task's name and its actual arguments. If the worker could not
   // serialize the arguments, it stored a printed form of them (a string), which cannot be turned back into values.
   if (taskName === null || !Array.isArray(args) || !isObjectNotArray(kwargs)) return null;
+  if (app.config.celeriacScopeHeaders.length > 0)
+    throw conflict(job, `${verb}: only its result is stored, which does not have its scope. Create a new job`);
+  app.logger.warn(`Job ${id} is ${verb} from its stored result, so any custom headers that it had are lost`);
   const queueName = textOrNull(queue);
   return messageOf(taskName, { args, kwargs, ...(queueName === null ? {} : { queue: queueName }) });
 }

@@ -31,6 +31,12 @@ export function scopeOf(config: ScopeConfig, headers: Headers | undefined): Reco
   return entries.length === 0 ? undefined : Object.fromEntries(entries);
 }
 
+/** Returns the optional field `scope` of a report about a message. */
+export function scopeField(config: ScopeConfig, headers: Headers | undefined): { scope?: Record<string, string> } {
+  const scope = scopeOf(config, headers);
+  return scope === undefined ? {} : { scope };
+}
+
 /**
  * Prefixes a key with a message's scope, as in `@tenant=acme/7`. Without the setting, it returns the key unchanged.
  *
@@ -44,6 +50,10 @@ export function scopedKey(config: ScopeConfig, headers: Headers | undefined, key
     .sort()
     .join('&');
   return `@${text.length > MAX_TEXT_LENGTH ? createHash('sha256').update(text).digest('hex') : text}/${key}`;
+}
+
+export function isSameScope(config: ScopeConfig, a: Headers | undefined, b: Headers | undefined): boolean {
+  return scopedKey(config, a, '') === scopedKey(config, b, '');
 }
 
 /** Gives `7` and `'7'`, or a UUID and its string, the same text. A sender gets the text that the worker will get. */

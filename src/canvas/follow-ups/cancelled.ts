@@ -12,6 +12,7 @@ import { REVOKED, SUCCESS, type FAILURE } from '../../protocol/states.ts';
 import { failRest } from './chain-tail.ts';
 import { countFailed, countPart } from './chord-parts.ts';
 import type { FollowUpPorts } from './ports.ts';
+import { headerConfigOf, sendingWith } from '../../tasks/context/passed-headers.ts';
 
 /**
  * The fields of a task's message that identify its chord and chain. They may come from a stored copy of the message.
@@ -20,6 +21,8 @@ export interface CancelledTask {
   readonly id: string;
   readonly groupId: string | null;
   readonly groupIndex: number | null;
+  /** The errbacks of a chord that fails inherit from these. */
+  readonly headers: Readonly<Record<string, unknown>>;
   readonly chord: unknown;
   readonly chain: TaskEmbed['chain'] | readonly unknown[];
 }
@@ -31,11 +34,20 @@ export type CancelledState = typeof REVOKED | typeof FAILURE;
  * Counts a canceled task as a finished header task of its chord, and marks the rest of its chain as failed. A repeated
  * call does not count the task twice.
  */
-export async function followCancelled(
-  { id, groupId, groupIndex, chord, chain }: CancelledTask,
+export function followCancelled(
+  task: CancelledTask,
   exception: WireException,
   ports: FollowUpPorts,
   state: CancelledState = REVOKED,
+): Promise<void> {
+  return sendingWith(headerConfigOf(ports.app), task.headers, () => failCanvas(task, exception, ports, state));
+}
+
+async function failCanvas(
+  { id, groupId, groupIndex, chord, chain }: CancelledTask,
+  exception: WireException,
+  ports: FollowUpPorts,
+  state: CancelledState,
 ): Promise<void> {
   if (isPlainObject(chord)) {
     await countPart({ id, groupId, groupIndex, chord }, state, exception, ports);

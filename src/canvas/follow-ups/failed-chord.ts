@@ -24,6 +24,7 @@ import { failRest, type CountFailed } from './chain-tail.ts';
 import type { ChordError } from './chord-error.ts';
 import { callErrbacks } from './errbacks.ts';
 import type { FollowUpPorts, Failed } from './ports.ts';
+import { headerConfigOf, passedHeadersOf, sendingWith } from '../../tasks/context/passed-headers.ts';
 
 /** Marks the body of a chord as failed. An invalid body is logged and does not reject the promise. */
 export async function failChord(
@@ -142,10 +143,12 @@ async function callBodyErrbacks(
 ): Promise<void> {
   if (errbacks.length === 0) return;
   const { task, args, kwargs } = body;
+  const config = headerConfigOf(ports.app);
+  const headers = passedHeadersOf(config, body.options['headers']);
   // An errback receives the request of the task that failed. The body was never sent and has no request, so build one
   // from its signature, as Celery does.
-  const request = createRequest({ id, task, args, kwargs, rootId: null, errbacks });
-  await callErrbacks(request, { ...failed, traceback: null }, ports);
+  const request = createRequest({ id, task, args, kwargs, rootId: null, errbacks, headers });
+  await sendingWith(config, headers, () => callErrbacks(request, { ...failed, traceback: null }, ports));
 }
 
 async function store(taskId: string, { exception, traceback }: Failed, { backend }: FollowUpPorts): Promise<void> {

@@ -15,6 +15,7 @@ import { CommandError, EX_FAILURE, EX_USAGE } from '../base/exit-codes.ts';
 import { jsonDict, jsonList, pastDateTime, wholeNumber } from '../base/options.ts';
 import { print, printJson, warn } from '../base/printing.ts';
 import { withApp } from './with-app.ts';
+import { UNSCOPED_RESULT_NOTE } from '../../operations/rerun/rerun-scope.ts';
 
 interface JsonFlag {
   readonly json?: boolean;
@@ -28,6 +29,7 @@ interface ListFlags extends TaskFilter, JsonFlag {
 interface RerunFlags extends TaskFilter, JsonFlag {
   readonly args?: unknown[];
   readonly kwargs?: Record<string, unknown>;
+  readonly scope?: Record<string, unknown>;
   readonly all?: boolean;
   readonly force?: boolean;
 }
@@ -97,8 +99,9 @@ function showCommand(): Command {
           printJson(taskDocument(task));
           return;
         }
-        const { steps, traceback, ...fields } = taskDocument(task);
+        const { steps, traceback, scope, ...fields } = taskDocument(task);
         for (const [name, value] of Object.entries(fields)) if (value !== null) print(printable(`${name}: ${value}`));
+        if (scope !== undefined) print(printable(`scope: ${JSON.stringify(scope)}`));
         for (const { time, state, worker, exception } of steps)
           print(columns([' ', time, state, worker, exception ?? '']));
         for (const text of traceback?.trimEnd().split('\n') ?? []) print(printable(text));
@@ -124,6 +127,7 @@ function rerunCommand(): Command {
     .argument('[id...]', 'ids of the tasks')
     .option('-a, --args <json>', 'other positional arguments, as a JSON array', jsonList)
     .option('-k, --kwargs <json>', 'keyword arguments to change, as a JSON object', jsonDict)
+    .option('--scope <json>', 'the scope headers of tasks that have only a stored result, as a JSON object', jsonDict)
     .option('--all', 'all failed tasks')
     .option('-f, --force', 'do not ask for confirmation')
     .option('--json', 'print {"sent": [...], "refused": [...]}; with a filter it needs -f')
@@ -132,31 +136,54 @@ function rerunCommand(): Command {
       `\nExamples:\n  $ celeriac tasks rerun ${EXAMPLE_ID} --kwargs '{"to": "ann@example.com"}'` +
         '\n  $ celeriac tasks rerun --name mails.send --since 1h\n',
     )
-    .action(async (ids: string[], { args, kwargs, all, force, json, ...filter }: RerunFlags, command: Command) => {
-      const isByFilter = all === true || Object.keys(filter).length > 0;
-      if (isByFilter === ids.length > 0)
-        throw new CommandError(EX_USAGE, 'error: give ids, or a filter such as --since 1h, or --all');
-      if (ids.length !== 1 && (args ?? kwargs) !== undefined)
-        throw new CommandError(EX_USAGE, 'error: --args and --kwargs require exactly one id');
-      const { sent, refused } = await withHistory(command, (app) =>
-        isByFilter ? rerunMatching(app, filter, force === true) : app.history.rerunAll(ids, { args, kwargs }),
-      );
-      if (json === true) printJson(snakeCaseKeys({ sent, refused }));
-      else {
-        for (const { taskId, notes } of sent) for (const note of notes) print(printable(`${taskId}: ${note}`));
-        print(`${pluralize(sent.length, 'task')} sent again.`);
-      }
-      if (refused.length > 0)
-        throw new CommandError(EX_FAILURE, refused.map(({ reason }) => `Error: ${printable(reason)}`).join('\n'));
-    });
+    .action(
+      async (ids: string[], { args, kwargs, scope, all, force, json, ...filter }: RerunFlags, command: Command) => {
+        const isByFilter = all === true || Object.keys(filter).length > 0;
+        if (isByFilter === ids.length > 0)
+          throw new CommandError(EX_USAGE, 'error: give ids, or a filter such as --since 1h, or --all');
+        if (ids.length !== 1 && (args ?? kwargs) !== undefined)
+          throw new CommandError(EX_USAGE, 'error: --args and --kwargs require exactly one id');
+        if (isByFilter && scope !== undefined) throw new CommandError(EX_USAGE, 'error: --scope requires ids');
+        const { sent, refused } = await withHistory(command, async (app) => {
+          if (isByFilter) return rerunMatching(app, filter, force === true);
+          const hasWarned = scope === undefined && (await warnOfLostHeaders(app, ids));
+          // Scripts rerun by id without --force, so only ask at a terminal, and only if headers are known to matter.
+          const mayAsk = force !== true && json !== true && process.stdin.isTTY;
+          if (hasWarned && mayAsk && app.config.celeriacPassedHeaders.length > 0)
+            await confirm(`This loses ${app.config.celeriacPassedHeaders.join(', ')}.`, 'Are you sure?');
+          return app.history.rerunAll(ids, { args, kwargs, scope });
+        });
+        if (json === true) printJson(snakeCaseKeys({ sent, refused }));
+        else {
+          for (const { taskId, notes } of sent) for (const note of notes) print(printable(`${taskId}: ${note}`));
+          print(`${pluralize(sent.length, 'task')} sent again.`);
+        }
+        if (refused.length > 0)
+          throw new CommandError(EX_FAILURE, refused.map(({ reason }) => `Error: ${printable(reason)}`).join('\n'));
+      },
+    );
 }
 
-async function rerunMatching({ history }: Celeriac, given: TaskFilter, isForced: boolean): Promise<RerunReport> {
+/** Returns true if some of the tasks would be sent without their headers. With a scope configured, they are refused. */
+async function warnOfLostHeaders({ config, history }: Celeriac, choice: string[] | TaskFilter): Promise<boolean> {
+  if (config.celeriacScopeHeaders.length > 0) return false;
+  const { sent } = await history.rerunAll(choice, { dryRun: true });
+  const count = sent.filter(({ notes }) => notes.includes(UNSCOPED_RESULT_NOTE)).length;
+  if (count > 0)
+    warn(
+      `${pluralize(count, 'task')} will be sent without custom headers, because a stored result has none. If a header names the tenant, set celeriac_scope_headers.`,
+    );
+  return count > 0;
+}
+
+async function rerunMatching(app: Celeriac, given: TaskFilter, isForced: boolean): Promise<RerunReport> {
+  const { history } = app;
   const { total, tasks } = await history.list({ state: 'FAILURE', ...given, limit: 1 });
   const [latest] = tasks;
   if (latest === undefined) return { sent: [], refused: [] };
   if (latest.state !== 'FAILURE')
     throw new CommandError(EX_USAGE, 'error: only failed tasks can be rerun: omit --state');
+  await warnOfLostHeaders(app, given);
   if (!isForced) await confirm(`This will run ${pluralize(total, 'failed task')} again.`, 'Are you sure?');
   // Rerun only the tasks that failed no later than the newest one counted above. More tasks may have failed while the
   // prompt was open, and the user has not confirmed those.

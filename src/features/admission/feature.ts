@@ -7,6 +7,9 @@ import { sendDebounced } from './debounce/sending.ts';
 import { uniqueReader } from './unique/key.ts';
 import { uniqueSending, uniqueSends } from './unique/sending.ts';
 import { ADMISSION_OPTIONS } from './options.ts';
+import { isSameScope } from '../../protocol/scope.ts';
+import { withPassedHeaders } from '../../tasks/context/passed-headers.ts';
+import { ConfigError } from '../../errors.ts';
 
 export const admission: Feature = {
   options: ADMISSION_OPTIONS,
@@ -26,12 +29,23 @@ export const admission: Feature = {
       pushFor: (headers) => findUnique(headers)?.push,
       send(taskName, options, next) {
         if (options.debounce === undefined) return undefined;
-        return sendDebounced(taskName, options, {
+        const { config } = app;
+        // The key needs the scope before the message is built.
+        const headers =
+          config.celeriacScopeHeaders.length === 0
+            ? undefined
+            : withPassedHeaders(config, app.sender.routed(taskName, options).headers);
+        return sendDebounced(taskName, headers === undefined ? options : { ...options, headers }, {
+          config,
           debounced,
           destination: app.sender.destinationOf(taskName, options),
           revoked: parts.revoked,
           send: (call, place) =>
             next(taskName, call, async (envelope) => {
+              if (!isSameScope(config, envelope.headers, headers))
+                throw new ConfigError(
+                  `task "${taskName}": debounce needs the scope before beforeTaskPublish. Set it with app.withScope()`,
+                );
               await findUnique(envelope.headers)?.stamp(envelope.headers);
               return debounced().park(envelope, place);
             }),
@@ -40,8 +54,9 @@ export const admission: Feature = {
     };
   },
 
-  replacementHeaders({ id, headers, args, kwargs }, definition) {
-    const key = definition?.options.unique === undefined ? null : uniqueReader(definition)(args, kwargs);
+  replacementHeaders({ id, headers, args, kwargs }, definition, config) {
+    const key =
+      definition?.options.unique === undefined ? null : uniqueReader(definition, config)(args, kwargs, headers);
     const keys = replacedKeysAfter(headers, id, typeof key === 'string' ? key : null);
     return keys.length === 0 ? undefined : { [REPLACED_KEYS_HEADER]: keys };
   },

@@ -19,6 +19,7 @@ const FIELDS = Object.entries({
   withoutMessage: isText,
   args: isText,
   kwargs: isText,
+  scope: (value) => isObjectNotArray(value) && Object.values(value).every(isText),
   result: isText,
   exception: isText,
   traceback: isText,

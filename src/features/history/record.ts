@@ -51,6 +51,8 @@ export interface TaskFacts {
   args?: string;
   /** The keyword arguments, such as `{'width': 200}`. */
   kwargs?: string;
+  /** Its values for `celeriac_scope_headers`. Events have no headers, so only a kept failure provides them. */
+  scope?: Readonly<Record<string, string>>;
   /** The return value of a successful task. */
   result?: string;
   /** The error of the latest failure or retry, such as `KeyError('id')`. */

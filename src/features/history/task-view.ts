@@ -50,7 +50,12 @@ export function withFailure(
     const later = findings.filter(({ foundAtMs }) => foundAtMs > atMs);
     const isOutdated = later.length > 0 || (recorded.recordedAtMs ?? recorded.atMs) > atMs + RECORDING_DELAY_MS;
     if (recorded.state === 'FAILURE' || isOutdated)
-      return { queue: facts.queue, name: facts.name, ...withFindings(recorded, later) };
+      return {
+        queue: facts.queue,
+        name: facts.name,
+        ...(facts.scope && { scope: facts.scope }),
+        ...withFindings(recorded, later),
+      };
   }
   const step = {
     state: 'FAILURE',

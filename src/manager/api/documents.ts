@@ -16,6 +16,10 @@ export const anyObject = z.record(z.string(), z.unknown());
 const nullableString = z.string().nullable();
 const state = z.enum(HISTORY_STATES);
 const note = nullableString.describe('How the state is known, unless an event has reported it');
+const scope = z
+  .record(z.string(), z.string())
+  .optional()
+  .describe('Its values for celeriac_scope_headers. Absent if it has none, or if its message is not available');
 
 export const JobDocument = z
   .object({
@@ -47,6 +51,7 @@ export const JobDocument = z
       .describe('In lists: the result or error is larger than 64 KiB and left out. GET /jobs/{id} has it'),
     error: z.object({ type: z.string(), message: z.string(), traceback: nullableString }).nullable(),
     metadata: anyObject,
+    scope: scope.describe('In GET /jobs/{id}: its values for celeriac_scope_headers, if it has any'),
     original_job_id: nullableString,
     resumed_from: nullableString,
     resumed_at: nullableString,
@@ -156,6 +161,7 @@ export const WhereaboutsDocument = z
   .object({
     task_id: z.string(),
     task_name: nullableString,
+    scope,
     place: z.enum(TASK_PLACES),
     summary: z.string().describe('Where the task is and what it waits for, in a sentence'),
     counts,
@@ -269,6 +275,7 @@ const PastTask = z
     worker: nullableString,
     args: nullableString.describe("Python's repr, with secrets hidden"),
     kwargs: nullableString,
+    scope,
     result: nullableString,
     exception: nullableString,
     traceback: nullableString.describe('Null in lists'),
@@ -443,7 +450,13 @@ export const QueueStatistics = z.object({
 
 export const RerunResult = ActionResult.extend({
   sent: z.array(z.object({ id: z.string(), notes: z.array(z.string()) })),
-  refused: z.array(z.object({ id: z.string(), reason: z.string() })),
+  refused: z.array(
+    z.object({
+      id: z.string(),
+      reason: z.string(),
+      needs_scope: z.array(z.string()).optional().describe('The headers to give as `scope`, if that is the reason'),
+    }),
+  ),
 });
 
 export const RevokeResult = ActionResult.extend({ ids: z.array(z.string()).describe('The revoked tasks') });
@@ -472,6 +485,7 @@ const WaitingTask = z
     state: z.enum(WAITING_STATES).describe('reserved: taken by a worker, but not started'),
     args: nullableString.describe("Python's repr, with secrets hidden. Null if it is hidden or the sender gave none"),
     kwargs: nullableString,
+    scope,
     is_truncated: z.boolean().describe('args or kwargs shows only a part of the arguments'),
     eta: nullableString,
     sent_at: nullableString.describe('Null for messages from Python'),
@@ -641,6 +655,7 @@ export const Letter = z.object({
   reason: z.string(),
   task: nullableString,
   task_id: nullableString,
+  scope,
   size: z.int(),
   message: nullableString.describe('Its arguments with secrets hidden, or its beginning if it cannot be read'),
 });

@@ -25,6 +25,9 @@ const wholeNumber = z
  */
 const name = z.string().min(1, { abort: true }).max(255).regex(/\S/, 'must not be blank').trim();
 
+/** A scope that an operator gives. Null stands for a header that the task does not have. */
+export const GivenScope = z.record(z.string(), z.union([z.string().max(1000), z.number(), z.boolean()]).nullable());
+
 /** Body of `POST /jobs`. A null field is treated as omitted, because many clients serialize unset fields as null. */
 export const CreateJob = z
   .strictObject({

@@ -20,12 +20,12 @@ const digestOf = (key: string): string => createHmac('sha256', DIGEST_KEY).updat
 export function keyMaskOf(config: Config, tasks: Iterable<TaskDefinition>): KeyMask {
   const secret = new Set<string>();
   const add = (name: string, by: unknown): void => {
-    const parts = [by].flat().flatMap((path) => (typeof path === 'string' ? path.split('.') : []));
+    const parts = [by].flat().flatMap((path) => (typeof path === 'string' ? path.split(/[.:]/u) : []));
     if (parts.some((part) => isSecretKey(part, config.celeriacSecretNames))) secret.add(name);
   };
   for (const { name, options } of tasks) {
     add(options.limits?.name ?? name, options.limits?.by);
-    add(`unique/${name}`, options.unique?.by);
+    add(`unique/${name}`, [options.unique?.by, config.celeriacScopeHeaders].flat());
   }
   for (const [queue, options] of Object.entries(config.celeriacQueueLimits)) {
     if (!isObjectNotArray(options)) continue;

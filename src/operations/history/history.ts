@@ -45,6 +45,8 @@ import { storedResult, type HistoryPorts } from '../rerun/ports.ts';
 import type { Rerun, RerunOptions } from '../rerun/rerun.ts';
 import { SourceQueues } from '../rerun/source-queues.ts';
 import { TaskStates, type WatchPorts } from './task-states.ts';
+import { checkScope } from '../../tasks/context/passed-headers.ts';
+import { isMissingScope } from '../rerun/rerun-scope.ts';
 
 /** A task in the history, with its state, details and state changes. */
 export type PastTask = Readonly<TaskRecord>;
@@ -79,6 +81,8 @@ export interface RerunReport {
   readonly sent: readonly Rerun[];
   /** The tasks that were not sent, each with the reason. */
   readonly refused: readonly { readonly taskId: string; readonly reason: string }[];
+  /** The ids of the refused tasks that need the option `scope`. Absent if there are none. */
+  readonly needScope?: readonly string[];
 }
 
 interface Sources {
@@ -97,7 +101,7 @@ const SAME_FAILURE_MS = 5000;
 const DRY_RUNS_AT_ONCE = 10;
 /** An excerpt transfers all events again, so a process that needs more than this is better off with a whole copy. */
 const EXCERPTS_PER_MINUTE = 10;
-const RERUN_OPTIONS = ['args', 'kwargs', 'check', 'dryRun'];
+const RERUN_OPTIONS = ['args', 'kwargs', 'check', 'dryRun', 'scope'];
 const FILTER_FIELDS = Object.keys({
   state: true,
   step: true,
@@ -302,6 +306,7 @@ export class TaskHistory {
    */
   async rerun(taskId: string, options: RerunOptions = {}): Promise<Rerun> {
     checkNames('rerun', arguments, RERUN_OPTIONS, 1);
+    if (options.scope !== undefined) checkScope(this.#ports().config, options.scope);
     await this.#refresh();
     return this.#rerun(taskId, options, new SourceQueues(this.#ports()));
   }
@@ -310,14 +315,21 @@ export class TaskHistory {
   async rerunAll(choice: readonly string[] | TaskFilter, options: RerunOptions = {}): Promise<RerunReport> {
     checkNames('rerunAll', arguments, RERUN_OPTIONS, 1);
     if (!Array.isArray(choice)) checkFilter(choice);
+    if (options.scope !== undefined) {
+      if (!Array.isArray(choice))
+        throw new InputError('a scope requires ids, because a filter matches tasks of any scope');
+      checkScope(this.#ports().config, options.scope);
+    }
     const ids = Array.isArray(choice) ? (choice as string[]) : await this.#failedIds(choice as TaskFilter);
     await this.#refresh();
     const sent: Rerun[] = [];
     const refused: { taskId: string; reason: string }[] = [];
+    const needScope: string[] = [];
     const sourceQueues = new SourceQueues(this.#ports());
     const attempt = (taskId: string): Promise<Rerun | (typeof refused)[number]> =>
       this.#rerun(taskId, options, sourceQueues).catch((error: unknown) => {
         if (!(error instanceof InputError)) throw error;
+        if (isMissingScope(error)) needScope.push(taskId);
         return { taskId, reason: error.message };
       });
     const atOnce = options.dryRun === true ? DRY_RUNS_AT_ONCE : 1;
@@ -327,7 +339,7 @@ export class TaskHistory {
         else sent.push(outcome);
       }
     }
-    return { sent, refused };
+    return { sent, refused, ...(needScope.length > 0 && { needScope }) };
   }
 
   /**

@@ -13,6 +13,7 @@ export interface TaskDocument {
   readonly worker: string | null;
   readonly args: string | null;
   readonly kwargs: string | null;
+  readonly scope?: Readonly<Record<string, string>>;
   readonly result: string | null;
   readonly exception: string | null;
   readonly traceback: string | null;
@@ -42,6 +43,7 @@ export function taskDocument(task: PastTask): TaskDocument {
     worker: task.worker,
     args: task.args ?? null,
     kwargs: task.kwargs ?? null,
+    ...(task.scope && { scope: task.scope }),
     result: task.result ?? null,
     exception: task.exception ?? null,
     traceback: task.traceback ?? null,

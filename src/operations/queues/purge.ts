@@ -37,7 +37,7 @@ export async function purge(ports: OperationsPorts, queues: readonly string[]): 
       const { id, group: groupId, groupIndex } = readHeaders(envelope);
       const followUps = await ports.followUps();
       if (followUps.backend.isEnabled)
-        await followCancelled({ id, groupId, groupIndex, ...embed }, exception, followUps);
+        await followCancelled({ id, groupId, groupIndex, headers: envelope.headers, ...embed }, exception, followUps);
     } catch (error) {
       // An invalid message affects only itself. Any other error probably means that the result backend is unreachable.
       // Remember it, so that the remaining messages are purged without updating their chords and chains, instead of

@@ -15,6 +15,7 @@ export type LostRun =
   | {
       readonly kind: 'held';
       readonly taskName: string;
+      readonly headers: Readonly<Record<string, unknown>>;
       readonly isDue: boolean;
       readonly requeue: () => Promise<boolean>;
     };
@@ -35,6 +36,7 @@ export async function lostRunOf(ports: OperationsPorts, id: string): Promise<Los
   return {
     kind: 'held',
     taskName: message.taskName,
+    headers: message.envelope.headers,
     isDue,
     requeue: () => requeueHeld(ports.redis, ports.settings, message),
   };

@@ -35,6 +35,8 @@ import {
   type ArgumentChanges,
 } from './rerun-arguments.ts';
 import type { SourceQueues } from './source-queues.ts';
+import { sendingWith } from '../../tasks/context/passed-headers.ts';
+import { rejectOtherScope, requireScope, resultNote } from './rerun-scope.ts';
 
 export interface RerunPorts extends NeverRanPorts {
   readonly historyKeys: HistoryKeys;
@@ -64,6 +66,10 @@ export interface RequeuePlan extends Pick<RerunPlan, 'taskName' | 'notes'> {
   readonly requeue: () => Promise<boolean>;
 }
 
+interface Changes extends ArgumentChanges {
+  readonly scope?: Readonly<Record<string, unknown>> | undefined;
+}
+
 /** A call, as a result stored with `result_extended` has it. */
 interface StoredCall extends Pick<TaskBody, 'args' | 'kwargs'>, Pick<TaskMeta, 'groupId' | 'parentId'> {
   readonly taskName: string;
@@ -88,14 +94,9 @@ const HELD_NOTE =
   'Its worker died, and may have begun its work. Its message is requeued now, as it would be later anyway.';
 const SCHEDULED_NOTE = 'Its worker died before it was due. Its message is requeued now, and still waits for its ETA.';
 const EARLIER_NOTE = 'Its arguments are those of an earlier attempt. If the last attempt had others, they are lost.';
-const RESULT_NOTE = 'It is sent from its stored result, which has no chain, chord or callbacks: these will not run.';
 
 /** @throws InputError with the reason if the task cannot be rerun */
-export async function planRerun(
-  ports: RerunPorts,
-  taskId: string,
-  changes: ArgumentChanges,
-): Promise<RerunPlan | RequeuePlan> {
+export async function planRerun(ports: RerunPorts, taskId: string, changes: Changes): Promise<RerunPlan | RequeuePlan> {
   const [kept, stored] = await Promise.all([ports.failures.read(taskId), storedResult(ports, taskId)]);
   const state = stored?.status ?? PENDING;
   // The state is PENDING if the task's result was ignored or has expired, or if a client died during a rerun.
@@ -122,6 +123,7 @@ export async function planRerun(
   const lost = await lostRun(ports, taskId);
   if (lost === null) return mayHaveFailed ? refuse(taskId, 'no failure of it is stored') : refuseState(taskId, state);
   if (lost.kind === 'held') {
+    rejectOtherScope(ports.config, taskId, lost.headers, changes.scope);
     if (isChanged(changes)) refuse(taskId, 'its arguments cannot be changed, since its message is requeued as it is');
     return { taskName: lost.taskName, notes: [lost.isDue ? HELD_NOTE : SCHEDULED_NOTE], requeue: lost.requeue };
   }
@@ -188,8 +190,9 @@ async function fromMessage(
   ports: RerunPorts,
   taskId: string,
   { taskName, envelope, queues, source }: KeptMessage,
-  changes: ArgumentChanges,
+  changes: Changes,
 ): Promise<RerunPlan> {
+  rejectOtherScope(ports.config, taskId, envelope.headers, changes.scope);
   const body = await bodyOf(ports, envelope);
   const notes = isChanged(changes) ? encodingNotes(envelope.headers, changes) : [];
   if (isChanged(changes)) {
@@ -258,8 +261,11 @@ async function fromResult(
   taskId: string,
   { taskName, args, kwargs, routingKey, groupId, parentId }: StoredCall,
   failure: Failure | undefined,
-  changes: ArgumentChanges,
+  changes: Changes,
 ): Promise<RerunPlan> {
+  const { scope } = changes;
+  requireScope(ports.config, taskId, scope);
+  if (failure?.scope !== undefined) rejectOtherScope(ports.config, taskId, failure.scope, scope);
   // Logs and events show a task's arguments as `argsrepr`, which the original sender may have customized to mask
   // secrets. A stored result lacks that text, so take it from the task history instead of printing the real arguments.
   const recorded = await ports.recorded(taskId);
@@ -277,7 +283,7 @@ async function fromResult(
     ...(queue === undefined ? {} : { queue }),
   };
   const source = { kind: 'result', failedAtMs: failure?.failedAtMs } as const;
-  const publish: RerunPlan['publish'] = (push) =>
+  const send: RerunPlan['publish'] = (push) =>
     ports.app.sender.sendThrough(taskName, options, async (envelope, targets) => {
       const queues = queue === undefined ? targets.map((target) => target.queue) : [queue];
       if (queues.length === 0) refuse(taskId, 'its route leads to no queue');
@@ -286,7 +292,9 @@ async function fromResult(
       await push(rerunMessage(ports, envelope, queues, source));
       return true;
     });
-  return { taskName, source, notes: [RESULT_NOTE, ...encodingNotes(reprs, changes)], following: [], publish };
+  // The code that asks for the rerun may have a scope of its own, which the task must not inherit.
+  const publish: typeof send = (push) => sendingWith(ports.config, scope ?? {}, () => send(push));
+  return { taskName, source, notes: [resultNote(scope), ...encodingNotes(reprs, changes)], following: [], publish };
 }
 
 /**

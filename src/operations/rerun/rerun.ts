@@ -23,6 +23,11 @@ import { jobKeys } from '../../features/jobs/store/keys.ts';
 export interface RerunOptions extends ArgumentChanges {
   /** Called with the task's name before anything is changed. Throw an error to cancel the rerun. */
   readonly check?: ((taskName: string) => void) | undefined;
+  /**
+   * The task's value for each header in `celeriac_scope_headers`, or null for one that it did not have. Required if only
+   * its result is stored. A task that is known to have another scope is refused.
+   */
+  readonly scope?: Readonly<Record<string, unknown>> | undefined;
   /** If true, only checks that the task can be rerun and returns the notes. Nothing is changed or sent. */
   readonly dryRun?: boolean | undefined;
 }

@@ -122,6 +122,8 @@ export interface Whereabouts {
   readonly taskId: string;
   /** The task's registered name, if it is known. */
   readonly taskName: string | null;
+  /** Its values for `celeriac_scope_headers`, if its message was found and has any. */
+  readonly scope?: Readonly<Record<string, string>>;
   /** Where the task is, such as `queued` or `running`. */
   readonly place: TaskPlace;
   /** One sentence that says where the task is and what it is waiting for. */

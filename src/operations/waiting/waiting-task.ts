@@ -9,6 +9,7 @@ import { parseIso8601 } from '../../protocol/values/iso8601.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
 import type { ArgumentMask } from '../base/secret-arguments.ts';
 import type { WAITING_STATES } from '../base/task-places.ts';
+import { scopeField } from '../../protocol/scope.ts';
 
 export type WaitingState = (typeof WAITING_STATES)[number];
 
@@ -25,6 +26,8 @@ export interface WaitingTask {
   /** The sender's `argsrepr`, with secrets masked. Null if there is none, or with `celeriac_hide_arguments`. */
   readonly args: string | null;
   readonly kwargs: string | null;
+  /** Its values for `celeriac_scope_headers`, if it has any. */
+  readonly scope?: Readonly<Record<string, string>>;
   /** True if `args` or `kwargs` shows only a part of the arguments. */
   readonly isTruncated: boolean;
   readonly eta: Date | null;
@@ -80,6 +83,7 @@ export function describeWaiting(message: Browsed['message'], config: Config, mas
     state: states[message.place],
     args: args && mask(message.taskName, args),
     kwargs,
+    ...scopeField(config, headers),
     isTruncated: reprs.some((text) => text !== null && (text.length > MAX_TEXT_LENGTH || CUT.test(text))),
     // A debounced task with `maxWait` is due before the ETA in its message.
     eta: etaMs === null ? null : new Date(canStart ? Math.min(etaMs, message.dueAt * 1000) : etaMs),

@@ -26,6 +26,7 @@ import { deriveState, type Verdict } from '../state/derive.ts';
 import type { Facts, WaitsFor, Whereabouts, WhyOptions } from '../state/task-location.ts';
 import { slotOrToken, waitReason, type Waiting } from './wait-reason.ts';
 import { hasExpired } from '../base/expiry.ts';
+import { scopeField } from '../../protocol/scope.ts';
 
 type Located = Pick<Facts, 'place'> & Partial<Facts>;
 
@@ -105,7 +106,15 @@ class TaskLocator {
         (isTaken(message)
           ? await this.#taken(message, evidence, isLast)
           : await this.#withoutMessage(evidence, verdict, isLast)));
-    return located && { ...factsIn(evidence, verdict), ...located, gaveUp: located.place === 'unknown' ? gaveUp : [] };
+    const scope = scopeField(this.#ports.config, message?.envelope.headers ?? evidence.task?.scope);
+    return (
+      located && {
+        ...factsIn(evidence, verdict),
+        ...scope,
+        ...located,
+        gaveUp: located.place === 'unknown' ? gaveUp : [],
+      }
+    );
   }
 
   /** Describes a task whose message is waiting in Redis and has not been taken by a worker. */

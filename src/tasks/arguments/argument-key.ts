@@ -5,6 +5,7 @@
  * A string names a parameter, whether it was passed by keyword or by position. A path such as `order.customer.id` reads
  * a nested value. A number is an index: `0` is the first argument, and `items.0` is the first item. A list of names
  * forms one combined key. For an omitted argument, its default value is used if that is a literal.
+ * `header:tenant` names a header of the message instead of an argument.
  */
 import { ConfigError } from '../../errors.ts';
 import { DateTime, Decimal, PlainDate, PlainTime, Uuid } from '../../protocol/values/typed-values.ts';
@@ -13,6 +14,7 @@ import { isObjectNotArray } from '../../util/values/objects.ts';
 import { snakeCase } from '../../util/values/snake-case.ts';
 import type { Args, Kwargs } from './binding.ts';
 import { orderedNames, type Parameter } from './parameters.ts';
+import { headerValue } from '../../protocol/scope.ts';
 
 export type KeyNames = string | number | readonly (string | number)[];
 
@@ -32,7 +34,7 @@ export class BadKey {
  * Reads the key from a task's arguments. Equivalent values, such as `7` and `'7'` or a UUID and its string, give the
  * same key. Never throws.
  */
-export type KeyReader = (args: Args, kwargs: Kwargs) => string | BadKey;
+export type KeyReader = (args: Args, kwargs: Kwargs, headers?: Kwargs) => string | BadKey;
 
 /** The part of a task definition that describes its parameters. */
 interface Signature {
@@ -47,13 +49,15 @@ export const MAX_KEY_LENGTH = 256;
 
 const INDEX_PATTERN = /^\d{1,4}$/u;
 
+const HEADER_PREFIX = 'header:';
+
 const namesOf = (by: KeyNames): string[] => [by].flat().map(String);
 
 export function isKeyNames(value: unknown): value is KeyNames {
   const isName = (name: unknown): boolean =>
     typeof name === 'number'
       ? INDEX_PATTERN.test(String(name))
-      : typeof name === 'string' && /^[^.]+(?:\.[^.]+)*$/u.test(name);
+      : typeof name === 'string' && name !== HEADER_PREFIX && /^[^.]+(?:\.[^.]+)*$/u.test(name);
   return isName(value) || (Array.isArray(value) && value.length > 0 && value.every(isName));
 }
 
@@ -74,7 +78,12 @@ export function keyReader(by: KeyNames, definition?: Signature): KeyReader {
     { name, spellings, place: position, rest, literal }: (typeof paths)[number],
     args: Args,
     kwargs: Kwargs,
+    headers: Kwargs | undefined,
   ): string | BadKey => {
+    if (name.startsWith(HEADER_PREFIX)) {
+      const header = name.slice(HEADER_PREFIX.length);
+      return toKey(header, headerValue(headers, header), 'header');
+    }
     const given = isSchema && isArgumentsObject(args, spellings) ? args[0] : kwargs;
     const spelling = spellings.find((each) => Object.hasOwn(given, each));
     let value = spelling === undefined ? args[position] : given[spelling];
@@ -88,11 +97,11 @@ export function keyReader(by: KeyNames, definition?: Signature): KeyReader {
     return toKey(name, value);
   };
   const [only] = paths;
-  if (paths.length === 1 && only !== undefined) return (args, kwargs) => read(only, args, kwargs);
-  return (args, kwargs) => {
+  if (paths.length === 1 && only !== undefined) return (args, kwargs, headers) => read(only, args, kwargs, headers);
+  return (args, kwargs, headers) => {
     const parts: string[] = [];
     for (const path of paths) {
-      const part = read(path, args, kwargs);
+      const part = read(path, args, kwargs, headers);
       if (part instanceof BadKey) return part;
       // The parts are joined with commas, so percent-encode `,` and `%` inside them. Otherwise ['a,b', 'c'] and ['a',
       // 'b,c'] would give the same key.
@@ -111,6 +120,7 @@ export function checkKeyNames(taskName: string, where: string, by: KeyNames, { p
   const known = orderedNames(parameters);
   if (known.length < parameters.length) return;
   for (const name of namesOf(by)) {
+    if (name.startsWith(HEADER_PREFIX)) continue;
     const [first = ''] = name.split('.');
     const position = positionOf(first, known);
     if (position !== -1 && position < known.length) continue;
@@ -132,7 +142,7 @@ function isArgumentsObject(args: Args, spellings: readonly string[]): args is [K
   return args.length === 1 && isObjectNotArray(only) && spellings.some((each) => Object.hasOwn(only, each));
 }
 
-function toKey(name: string, value: unknown): string | BadKey {
+function toKey(name: string, value: unknown, kind = 'argument'): string | BadKey {
   if (typeof value === 'string') {
     if (value.length > MAX_KEY_LENGTH) return tooLong(name, value);
     // Replace lone UTF-16 surrogates with U+FFFD. The key is stored in Redis as UTF-8, which cannot encode them, so the
@@ -140,14 +150,14 @@ function toKey(name: string, value: unknown): string | BadKey {
     return value.toWellFormed();
   }
   if (typeof value === 'number' || typeof value === 'boolean' || typeof value === 'bigint') return String(value);
-  if (value === undefined) return new BadKey(`has no argument ${name}`);
+  if (value === undefined) return new BadKey(`has no ${kind} ${name}`);
   if (value === null) return new BadKey(`has null in its argument ${name}`);
   if (value instanceof Uuid || value instanceof Decimal || value instanceof PlainDate || value instanceof PlainTime)
     return String(value);
   const timestamp = value instanceof DateTime ? value.isoformat() : value instanceof Date ? value.toJSON() : null;
   if (timestamp !== null) return timestamp;
   return new BadKey(
-    `has ${Array.isArray(value) ? 'a list' : 'an object'} as its argument ${name}, which cannot be a key`,
+    `has ${Array.isArray(value) ? 'a list' : 'an object'} as its ${kind} ${name}, which cannot be a key`,
   );
 }
 

@@ -8,6 +8,8 @@ import { ConfigError } from '../../errors.ts';
 import { dumps, loads } from '../../protocol/serializers/json.ts';
 import type { Args } from '../arguments/binding.ts';
 import type { TaskContext } from './context.ts';
+import { scopedKey } from '../../protocol/scope.ts';
+import { headerConfigOf } from './passed-headers.ts';
 
 /** Under which key, and for how long, a task's result is cached. */
 export interface CacheOptions {
@@ -42,7 +44,7 @@ export function cachedRun(
   return async (context, bound) => {
     const values = read(bound);
     const filled = key.replace(/\{(\w+)\}/gu, (_match, field: string) => toKeyPart(values[field]));
-    const cacheKey = `celeriac:cache:${taskName}:${filled}`;
+    const cacheKey = `celeriac:cache:${taskName}:${scopedKey(headerConfigOf(context.app), context.request.headers, filled)}`;
     let store: KeyValue | undefined;
     try {
       store = await context.values();

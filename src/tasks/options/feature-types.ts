@@ -12,8 +12,8 @@ export interface LimitOptions {
   /** Maximum number of tasks that run at the same time. @defaultValue no limit */
   readonly concurrency?: number;
   /**
-   * Applies the limit separately to each value of this argument. Accepts a name, a path such as `order.customer_id`, or
-   * a list of them.
+   * Applies the limit separately to each value of this argument. Accepts a name, a path such as `order.customer_id`, a
+   * header such as `header:tenant`, or a list of them.
    * @defaultValue one limit for all calls
    */
   readonly by?: KeyNames;

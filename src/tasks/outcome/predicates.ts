@@ -83,6 +83,8 @@ export interface NextCall {
   readonly args: readonly unknown[];
   readonly kwargs: Readonly<Record<string, unknown>>;
   readonly queue: string;
+  /** Its custom headers, which may lack those that it inherits. */
+  readonly headers?: Readonly<Record<string, unknown>>;
 }
 
 /** Describes what `task.replace()` has sent. */

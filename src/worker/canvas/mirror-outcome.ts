@@ -39,5 +39,5 @@ export async function mirrorOutcome(
   const exception = readWireException(result) ?? toWireException(new TaskRevokedError('revoked'));
   if (hasFailed) return followUps.fail(request, { exception, traceback }, ids.length > 0, children);
   const { chord, chain } = body.embed;
-  await followUps.followCancelled({ id, groupId, groupIndex, chord, chain }, exception);
+  await followUps.followCancelled({ id, groupId, groupIndex, chord, chain, headers: headers.custom }, exception);
 }

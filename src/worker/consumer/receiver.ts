@@ -32,6 +32,7 @@ import { textOrNull } from '../../util/values/text-or-null.ts';
 
 /** The message fields that are needed to store a failure for an unregistered task. */
 export interface TaskIdentity extends Pick<TaskHeaders, 'id' | 'task' | 'group' | 'groupIndex' | 'parentId'> {
+  readonly headers: Readonly<Record<string, unknown>>;
   /** Reads the task's callbacks, chain and chord from the body. Resolves to null if the body cannot be decoded. */
   readonly readEmbed: () => Promise<TaskEmbed | null>;
 }
@@ -137,6 +138,7 @@ export class Receiver {
       group: textOrNull(group),
       groupIndex: typeof groupIndex === 'number' ? groupIndex : null,
       parentId: textOrNull(parentId),
+      headers: delivery.decode().headers,
       readEmbed: async () => {
         try {
           return (await readBody()).embed;

@@ -25,7 +25,7 @@ export async function failUnknownTask(
   resultExtended: boolean,
   { backend, followUps, features, events, observer, hidesArguments, logger }: SettlementPorts,
 ): Promise<void> {
-  const { id, task: name, group: groupId, groupIndex } = task;
+  const { id, task: name, group: groupId, groupIndex, headers } = task;
   const exception = toWireException(error);
   logger.error(sentences.unknownTask(name, hidesArguments ? HIDDEN : delivery.raw), { task_id: id, task_name: name });
   for (const feature of features.all) await feature.failing?.(delivery, id);
@@ -39,7 +39,8 @@ export async function failUnknownTask(
   });
   events.unknown(id, `NotRegistered(${pyRepr(name)})`);
   const embed = await task.readEmbed();
-  if (embed !== null) await followUps.followCancelled({ id, groupId, groupIndex, ...embed }, exception, FAILURE);
+  if (embed !== null)
+    await followUps.followCancelled({ id, groupId, groupIndex, headers, ...embed }, exception, FAILURE);
   await delivery.deadLetter(error.message);
   for (const feature of features.all) feature.settled?.(delivery);
   observer?.unknown();

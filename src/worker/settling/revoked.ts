@@ -47,7 +47,7 @@ export async function revoke(
     }
     // Fail the chord or the rest of the chain, which would otherwise keep waiting for this task.
     const { chord, chain } = body.embed;
-    await followUps.followCancelled({ id, groupId, groupIndex, chord, chain }, exception);
+    await followUps.followCancelled({ id, groupId, groupIndex, chord, chain, headers: headers.custom }, exception);
   });
   await endHold(request, 'ack', ports);
   await emitRevoked(headers, reason, signum, logger);

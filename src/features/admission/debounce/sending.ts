@@ -9,6 +9,7 @@ import type { SendOptions } from '../../../tasks/options/send-options.ts';
 import { isObjectNotArray } from '../../../util/values/objects.ts';
 import type { Revoked } from '../../../client/control/revoked.ts';
 import type { Destination } from '../../../client/destination.ts';
+import { scopedKey, type ScopeConfig } from '../../../protocol/scope.ts';
 
 type Debounce = NonNullable<SendOptions['debounce']>;
 
@@ -18,6 +19,7 @@ const CONFLICTING_OPTIONS = ['countdown', 'eta', 'taskId'] as const satisfies re
 const MAX_KEY_LENGTH = 256;
 
 export interface DebouncePorts {
+  readonly config: ScopeConfig;
   readonly debounced: () => Debounced;
   readonly destination: Destination;
   /** The tasks that this process revoked, even if the workers have not received the revoke yet. */
@@ -36,7 +38,8 @@ export async function sendDebounced(taskName: string, options: SendOptions, port
     throw new ConfigError(`task "${taskName}": debounce needs a queue, and this task goes to exchange "${exchange}"`);
   const { debounce, ...call } = options;
   const { key, wait, maxWait } = validateDebounce(taskName, debounce as Debounce, call);
-  return ports.debounced().call({ name: `${taskName}:${key}`, queue, wait, maxWait }, (request) => {
+  const name = `${taskName}:${scopedKey(ports.config, call.headers, String(key))}`;
+  return ports.debounced().call({ name, queue, wait, maxWait }, (request) => {
     const { waiting, secondsLeft } = request;
     if (waiting === null || ports.revoked.has(waiting.id)) {
       const anew = { ...request, waiting: waiting && { ...waiting, turn: undefined } };

@@ -13,7 +13,7 @@ import { checkOptionNames } from '../../../tasks/options/row.ts';
 
 /** The options of one queue in the `celeriac_queue_limits` setting. */
 export interface QueueLimitOptions extends Omit<LimitOptions, 'name'> {
-  /** Schedules tasks round-robin across the values of this argument. @defaultValue first come, first served */
+  /** Schedules tasks round-robin across the values of this argument or header. @defaultValue first come, first served */
   readonly fairBy?: KeyNames;
 }
 

@@ -2,18 +2,20 @@
 import { BadKey, keyReader, type KeyReader } from '../../../tasks/arguments/argument-key.ts';
 import { limitName } from '../limits/options.ts';
 import type { TaskDefinition } from '../../../tasks/task.ts';
+import { scopedKey, type ScopeConfig } from '../../../protocol/scope.ts';
 
 /**
  * Returns a function that computes, from a call's arguments, the string by which the `unique` option detects
  * duplicates: `<task name>:<value of the unique.by argument>`, or only the task name if `unique.by` is not set.
+ * The scope precedes the value.
  */
-export function uniqueReader(definition: TaskDefinition): KeyReader {
+export function uniqueReader(definition: TaskDefinition, config: ScopeConfig): KeyReader {
   const { by } = definition.options.unique ?? {};
   const name = limitName(definition.name);
-  if (by === undefined) return () => name;
-  const read = keyReader(by, definition);
-  return (args, kwargs) => {
-    const key = read(args, kwargs);
-    return key instanceof BadKey ? key : `${name}:${key}`;
+  if (by === undefined && config.celeriacScopeHeaders.length === 0) return () => name;
+  const read: KeyReader = by === undefined ? () => '' : keyReader(by, definition);
+  return (args, kwargs, headers) => {
+    const key = read(args, kwargs, headers);
+    return key instanceof BadKey ? key : `${name}:${scopedKey(config, headers, key)}`;
   };
 }

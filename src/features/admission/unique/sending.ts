@@ -20,6 +20,7 @@ import type { FeatureApp, SendingParts } from '../../../client/feature.ts';
 import { Batcher } from '../../../util/async/batcher.ts';
 import type { BrokerKeys } from '../../../broker/base/keys.ts';
 import { markOf, sendInParts, type SendMark, type SendMarks } from '../../../broker/routing/send-marks.ts';
+import type { Config } from '../../../config/config.ts';
 
 type Headers = TaskMessage['headers'];
 
@@ -70,7 +71,7 @@ export function uniqueSending(
   { broker, configured }: SendingParts,
   sends: () => UniqueSends,
 ): FindUnique {
-  const known = new WeakMap<TaskDefinition, UniqueSending>();
+  const known = new WeakMap<TaskDefinition, UniqueSending & { readonly config: Config }>();
   const stamp = async (headers: Headers): Promise<void> => {
     if (inheritsKey(headers)) return;
     const [seconds, microseconds] = (await broker().redis.command('TIME')) as [string, string];
@@ -105,8 +106,9 @@ export function uniqueSending(
     const annotated = configured.annotate(definition);
     if (annotated.options.unique === undefined) return undefined;
     let sending = known.get(annotated);
-    if (sending === undefined) {
-      sending = { push: pushWith(uniqueReader(annotated)), stamp };
+    const { config } = app;
+    if (sending?.config !== config) {
+      sending = { push: pushWith(uniqueReader(annotated, config)), stamp, config };
       known.set(annotated, sending);
     }
     return sending;
@@ -122,7 +124,8 @@ function replacesSameKey(headers: Headers, key: string, read: KeyReader): boolea
   const request = findCurrentTask()?.request;
   if (request === undefined || request.id !== headers['id'] || request.task !== headers['task']) return false;
   return (
-    Number(headers['replaced_task_nesting']) > request.replacedTaskNesting && read(request.args, request.kwargs) === key
+    Number(headers['replaced_task_nesting']) > request.replacedTaskNesting &&
+    read(request.args, request.kwargs, request.headers) === key
   );
 }
 
@@ -148,7 +151,7 @@ async function keyOf(envelope: Envelope, read: KeyReader): Promise<string | null
   const accept = new Set([String(envelope.contentType)]);
   try {
     const { args, kwargs } = readTaskBody(await readBody(envelope, { accept, maxBytes: MAX_STRING_BYTES }));
-    const key = read(args, kwargs);
+    const key = read(args, kwargs, envelope.headers);
     return typeof key === 'string' ? key : null;
   } catch {
     return null;

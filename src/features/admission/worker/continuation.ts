@@ -40,11 +40,18 @@ export type Continuation =
 export function continuationOf(request: Request): Continuation | null {
   const { end, type, headers, args, kwargs } = request;
   if (request.isShelved) return { kind: 'pause', next: null };
-  const same = { task: headers.task, args, kwargs, queue: request.delivery.queue };
+  const same = { task: headers.task, args, kwargs, queue: request.delivery.queue, headers: headers.custom };
   switch (end?.kind) {
     case 'retry': {
       const changed = nextArguments(end.plan, request, type.definition.parameters);
-      return { kind: 'retry', next: { ...same, ...changed, queue: end.plan.options.queue ?? same.queue } };
+      const { options } = end.plan;
+      const next = {
+        ...same,
+        ...changed,
+        queue: options.queue ?? same.queue,
+        headers: options.headers ?? same.headers,
+      };
+      return { kind: 'retry', next };
     }
     case 'lost':
       return type.retryOnWorkerLost && request.hasRetriesLeft ? { kind: 'retry', next: same } : null;

@@ -20,6 +20,7 @@ import { LATER, type GateResult } from '../../../worker/request/gate-result.ts';
 import type { Request } from '../../../worker/request/request.ts';
 import type { Parts } from '../../../worker/parts.ts';
 import { WorkerShutdownError } from '../../../errors.ts';
+import { withPassedHeaders } from '../../../tasks/context/passed-headers.ts';
 
 /** A limit or a `fairBy` rule, as it applies to one task type in one queue. */
 interface Rule {
@@ -121,8 +122,9 @@ export class LimitGate {
     if (permit === null || permit === '' || !this.#keepsOrder(request)) return undefined;
     const next = continuationOf(request)?.next ?? null;
     if (next === null) return undefined;
-    if (this.#orderedKeyOf(next) !== this.#orderedKeyOf({ task: type.definition.name, args, kwargs, queue }))
-      return undefined;
+    const own = { task: type.definition.name, args, kwargs, queue, headers: request.headers.custom };
+    const headers = withPassedHeaders(this.#parts.config, next.headers ?? {}, own.headers);
+    if (this.#orderedKeyOf({ ...next, headers }) !== this.#orderedKeyOf(own)) return undefined;
     delivery.permit = null;
     return this.waitLists.permits.releaseAndWait(permit, { hasRun: true, comesAgain: true, queue: next.queue });
   }
@@ -184,7 +186,7 @@ export class LimitGate {
     };
     let ordered: string | null = null;
     for (const { name, read, keepsOrder } of definition === undefined ? [] : this.#rulesIn(queue, definition)) {
-      const key = read === null ? null : read(args, kwargs);
+      const key = read === null ? null : read(args, kwargs, call.headers);
       if (keepsOrder && !(key instanceof BadKey)) ordered = limitKeyOf(name, key);
     }
     return ordered;
@@ -219,7 +221,7 @@ export class LimitGate {
     const limitKeys: string[] = [];
     let ordered: string | null = null;
     for (const { name, read, failsWithoutKey, keepsOrder, isFairBy } of rules) {
-      const key = read === null ? null : read(args, kwargs);
+      const key = read === null ? null : read(args, kwargs, request.headers.custom);
       if (key instanceof BadKey) {
         if (failsWithoutKey)
           return new PythonError('ValueError', [`the message ${key.reason}, by which it is limited`]);

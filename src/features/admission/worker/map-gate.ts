@@ -16,7 +16,8 @@ export function planMapStep(request: Request, { types, channel, broker, config, 
   const definition = map === null ? undefined : types.get(map.task)?.definition;
   if (map === null || definition === undefined) return true;
   const { rate, by, keepOrder } = definition.options.limits ?? {};
-  const read = by === undefined ? null : keyReader(by, definition);
+  const reader = by === undefined ? null : keyReader(by, definition);
+  const read: KeyReader | null = reader && ((item) => reader(item, {}, request.headers.custom));
   const first = map.done.length;
   // A rate counts each item. A concurrency permit covers the items up to the next one with another key.
   const end = endOfKey(map, read, rate === undefined ? map.count : first + 1);

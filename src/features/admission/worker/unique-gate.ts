@@ -286,11 +286,11 @@ export class UniqueGate {
   }
 
   /** Computes the request's unique key. Returns null for a broadcast, which every worker runs. */
-  #keyOf({ delivery, type: { definition }, args, kwargs }: Request): string | BadKey | null {
+  #keyOf({ delivery, type: { definition }, args, kwargs, headers }: Request): string | BadKey | null {
     if (this.#parts.channel.isBroadcast(delivery)) return null;
-    const reader = this.#readers.get(definition) ?? uniqueReader(definition);
+    const reader = this.#readers.get(definition) ?? uniqueReader(definition, this.#parts.config);
     this.#readers.set(definition, reader);
-    return reader(args, kwargs);
+    return reader(args, kwargs, headers.custom);
   }
 
   /** Returns true if an outcome will be stored under the request's id. A run that has not ended is assumed to succeed. */

@@ -18,6 +18,7 @@ import { failureBounds, storeFailure, type FailureFacts } from '../failures.ts';
 import { HistoryKeys } from '../keys.ts';
 import { maskedText } from '../masking.ts';
 import { RerunLock } from '../rerun-lock.ts';
+import { scopeField } from '../../../protocol/scope.ts';
 
 /** An outage of the broker must not keep a failure out of the result backend. No rerun can be sent then anyway. */
 const MAX_LOCK_WAIT_MS = 2000;
@@ -83,6 +84,7 @@ function factsOf(request: Request, { exception, traceback }: Failure, config: Co
     worker: hostname,
     exception: masked(exceptionRepr(exception)),
     ...(config.celeriacHideArguments ? {} : { args: masked(argsrepr), kwargs: masked(kwargsrepr) }),
+    ...scopeField(config, request.headers.custom),
     ...(retries > 0 && { retries }),
     ...(rootId !== null && rootId !== id && { rootId }),
     ...(parentId !== null && { parentId }),

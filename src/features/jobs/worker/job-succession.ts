@@ -35,6 +35,8 @@ import { FAILURE, PENDING, REVOKED } from '../../../protocol/states.ts';
 import type { Request } from '../../../worker/request/request.ts';
 import type { TaskEmbed, WireSignature } from '../../../protocol/task-message.ts';
 import type { MessageRecord } from '../store/record.ts';
+import { isSameScope } from '../../../protocol/scope.ts';
+import { withPassedHeaders, type HeaderConfig } from '../../../tasks/context/passed-headers.ts';
 
 export type Succession =
   /** The job starts. `continues` lists the earlier jobs that also receive its outcome. */
@@ -44,6 +46,7 @@ export type Succession =
   | { readonly kind: 'ended'; readonly outcome: TaskMeta; readonly continues: readonly string[] };
 
 export interface JobSuccessionPorts {
+  readonly config: HeaderConfig;
   readonly store: JobStore;
   readonly backend: Backend;
   readonly members: () => Members;
@@ -91,7 +94,17 @@ export class JobSuccession {
     if (old === null) return INDEPENDENT;
     if (old.stored.record?.resumedAs === id) return this.#takeOverAgain(request, old);
     const isResume = named.isResume || (old.status === 'paused' && own.record?.startedAt == null);
-    return isResume ? this.#resume(request, own, old) : INDEPENDENT;
+    return isResume && (await this.#sharesScope(request, old)) ? this.#resume(request, own, old) : INDEPENDENT;
+  }
+
+  /** Returns false if the request is in another scope than the old job. It inherits the scope headers that it lacks. */
+  async #sharesScope({ id, headers }: Request, { stored }: OldJob): Promise<boolean> {
+    const { config, store, logger } = this.#ports;
+    const old = config.celeriacScopeHeaders.length === 0 ? null : await store.messageIfValid(stored.id);
+    if (old === null || isSameScope(config, withPassedHeaders(config, headers.custom, old.headers), old.headers))
+      return true;
+    logger.warn(`Job ${id} names ${stored.id}, which has another scope: that job is not resumed`);
+    return false;
   }
 
   /**
@@ -211,7 +224,8 @@ export class JobSuccession {
     }
     await this.#refreshCheckpoint(request);
     if (first !== null && !hasEnded) inherit(request, first);
-    request.headers = { ...request.headers, custom: { ...request.headers.custom, [RESUMES_HEADER]: continues } };
+    const custom = withPassedHeaders(this.#ports.config, request.headers.custom, first?.headers ?? {});
+    request.headers = { ...request.headers, custom: { ...custom, [RESUMES_HEADER]: continues } };
     return { kind: 'starts', continues };
   }
 

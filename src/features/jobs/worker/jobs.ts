@@ -124,6 +124,7 @@ function openJobGate(parts: Parts): JobGate | undefined {
   const store = new JobStore(backend.redis, jobKeys(config, backend.redis.clusterPrefix ?? ''));
   let members: Members | undefined;
   const succession = new JobSuccession({
+    config: parts.config,
     store,
     backend,
     logger,

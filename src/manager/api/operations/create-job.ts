@@ -18,6 +18,8 @@ import { rejectReservedFields } from '../reserved.ts';
 import { toJson, type CreateJob } from '../schemas.ts';
 import type { Call } from './operation.ts';
 import { Reply } from './reply.ts';
+import { scopedKey } from '../../../protocol/scope.ts';
+import { currentHeaders } from '../../../tasks/context/passed-headers.ts';
 
 type RawBody = z.output<typeof CreateJob>;
 /** The request body with its null fields removed. */
@@ -29,11 +31,13 @@ export async function create(context: Call<RawBody>): Promise<JobReply> {
   const principal = principalOf(request);
   const body = Object.fromEntries(Object.entries(rawBody).filter(([, value]) => value !== null)) as Body;
   const key = request.get('idempotency-key');
+  // An application that mounts the API can handle each request in a scope.
+  const scope = scopedKey(context.app.config, currentHeaders(), '');
   const { store } = await manager.parts();
   // If an earlier request with the same `Idempotency-Key` header created a job, return that job. Do this before the
   // checks below, which could fail for a retry although they passed the first time: `expires` may have passed, or the
   // workers may have stopped.
-  const earlier = key === undefined ? null : await findClaim(store, { principal, key, body: rawBody });
+  const earlier = key === undefined ? null : await findClaim(store, { principal, key, scope, body: rawBody });
   if (earlier !== null && (await manager.findJob(earlier.jobId)) !== null)
     return replayCreation(context, earlier.jobId, body);
   // An earlier request with this `Idempotency-Key` created a job that has since been deleted. Remove the job id stored
@@ -55,7 +59,7 @@ export async function create(context: Call<RawBody>): Promise<JobReply> {
   if (body.strict === true && warning !== undefined)
     throw new InputError(warning, [{ path: 'task_name', message: warning }]);
   if (key === undefined) return created(context, await manager.createJob(body.task_name, options), warnings);
-  const claim = await claimKey(store, { principal, key, body: rawBody });
+  const claim = await claimKey(store, { principal, key, scope, body: rawBody });
   try {
     await manager.createJob(body.task_name, { ...options, jobId: claim.jobId });
   } catch (error) {

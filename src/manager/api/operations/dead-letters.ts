@@ -7,6 +7,7 @@ import type { Config } from '../../../config/config.ts';
 import { maskedText } from '../../../features/history/masking.ts';
 import * as documents from '../documents.ts';
 import { operation, pluralize } from './operation.ts';
+import { scopeField } from '../../../protocol/scope.ts';
 
 const MAX_PREVIEW_LENGTH = 2000;
 
@@ -85,6 +86,8 @@ function documentOf(
       task: taskName,
       task_id: taskId,
     },
+    ...(config.celeriacScopeHeaders.length > 0 &&
+      scopeField(config, readMessage(message.toString())?.envelope.headers)),
     size: message.length,
     message: config.celeriacHideArguments
       ? null

@@ -12,6 +12,7 @@ import * as documents from '../documents.ts';
 import { rejectReservedFields } from '../reserved.ts';
 import { Filter, filterOf, text } from './history-filter.ts';
 import { NoInput, operation, pluralize } from './operation.ts';
+import { GivenScope } from '../schemas.ts';
 
 /** Maximum number of tasks that one request can rerun or revoke, so that it finishes before a proxy times out. */
 const MAX_BULK_TASKS = 5000;
@@ -78,15 +79,17 @@ export const HISTORY_OPERATIONS = [
     input: TaskSelection.extend({
       args: z.array(z.unknown()).optional().describe('With one id: other positional arguments'),
       kwargs: z.record(z.string(), z.unknown()).optional().describe('With one id: keyword arguments to change'),
+      scope: GivenScope.optional().describe('With ids: the values of the headers that `needs_scope` names'),
       dry_run: z
         .boolean()
         .default(false)
         .describe(`Only report what would happen to the first ${MAX_DRY_RUN_TASKS} tasks`),
     }),
     output: documents.RerunResult,
-    async handle({ app, input: { args, kwargs, dry_run: dryRun, ...selection }, maySend }) {
+    async handle({ app, input: { args, kwargs, scope, dry_run: dryRun, ...selection }, maySend }) {
       if ((args ?? kwargs) !== undefined && selection.ids?.length !== 1)
         throw new InputError('args and kwargs require exactly one id');
+      if (scope !== undefined && selection.ids === undefined) throw new InputError('scope requires ids');
       rejectReservedFields({ kwargs });
       const ids = await selectTaskIds(app, selection, (taskState) => taskState === 'FAILURE');
       // `maySend` throws ForbiddenError for a task that `celeriac_manager_tasks` does not allow, which would fail the
@@ -99,16 +102,21 @@ export const HISTORY_OPERATIONS = [
           throw error instanceof ForbiddenError && ids.length > 1 ? new InputError(error.message) : error;
         }
       };
-      const { sent, refused } = await app.history.rerunAll(dryRun ? ids.slice(0, MAX_DRY_RUN_TASKS) : ids, {
+      const { sent, refused, needScope } = await app.history.rerunAll(dryRun ? ids.slice(0, MAX_DRY_RUN_TASKS) : ids, {
         args,
         kwargs,
+        scope,
         check,
         dryRun,
       });
       return {
         message: `${pluralize(sent.length, 'task')} ${dryRun ? 'would be ' : ''}sent again${refused.length === 0 ? '' : `, ${refused.length} refused`}.`,
         sent: sent.map(({ taskId: id, notes }) => ({ id, notes })),
-        refused: refused.map(({ taskId: id, reason }) => ({ id, reason: withoutCommands(reason) })),
+        refused: refused.map(({ taskId: id, reason }) => ({
+          id,
+          reason: withoutCommands(reason),
+          ...(needScope?.includes(id) === true && { needs_scope: app.config.celeriacScopeHeaders }),
+        })),
       };
     },
   }),

@@ -11,6 +11,7 @@ import { takeOver } from '../upgrade.ts';
 import { create } from './create-job.ts';
 import { operation, type Call, type JobCall } from './operation.ts';
 import { Reply, type Stream } from './reply.ts';
+import { scopeField } from '../../../protocol/scope.ts';
 
 const ACTIONS = {
   pause: 'Pause a job. A running job stops at its next pause point',
@@ -57,7 +58,11 @@ export const JOB_OPERATIONS = [
       access: 'owner',
       output: JobDocument,
       docs: { responses: { 200: 'The job', 304: 'The job has not changed' } },
-      handle: async ({ job }) => new Reply(toJson(job), { isConditional: true }),
+      async handle({ app: { config }, manager, job }) {
+        const { store } = await manager.parts();
+        const message = config.celeriacScopeHeaders.length === 0 ? null : await store.messageIfValid(job.jobId);
+        return new Reply({ ...toJson(job), ...scopeField(config, message?.headers) }, { isConditional: true });
+      },
     }),
   ),
   ...(['pause', 'resume', 'restart', 'cancel'] as const).map((verb) =>

@@ -7,6 +7,7 @@ import { snakeCaseKeys } from '../../../util/values/snake-case.ts';
 import * as documents from '../documents.ts';
 import { rejectReservedFields } from '../reserved.ts';
 import { NoInput, operation } from './operation.ts';
+import { GivenScope } from '../schemas.ts';
 
 const text = z.string().min(1).max(1000);
 const queueHint = text.optional().describe('The queue, if it is known. It shortens the search');
@@ -109,9 +110,10 @@ export const WAITING_OPERATIONS = [
       kwargs: z.record(z.string(), z.unknown()).default({}),
       queue: z.string().min(1).max(255).optional().describe("By default, as the task's options or task_routes say"),
       countdown: z.number().min(0).max(YEAR_SECONDS).optional().describe('Seconds until the task may start'),
+      scope: GivenScope.optional().describe('Values for the headers in celeriac_scope_headers'),
     }),
     output: documents.SendResult,
-    async handle({ app, system, input: { name, args, kwargs, queue, countdown }, maySend }) {
+    async handle({ app, system, input: { name, args, kwargs, queue, countdown, scope }, maySend }) {
       maySend(name);
       rejectReservedFields({ kwargs });
       const definition = app.registry.find(name);
@@ -125,7 +127,8 @@ export const WAITING_OPERATIONS = [
       // A debounced call gets its id when it is sent, and its wait is measured from its ETA.
       const taskId = options.debounce === undefined ? randomUUID() : undefined;
       if (taskId !== undefined) await app.history.announceSend(taskId, app.sender.queueOf(name, options));
-      const result = await app.sendTask(name, { ...options, ...(taskId !== undefined && { taskId }) });
+      const send = () => app.sendTask(name, { ...options, ...(taskId !== undefined && { taskId }) });
+      const result = await (scope === undefined ? send() : app.withScope(scope, send));
       // The task has been sent, so a failure of these checks must not fail the request.
       const checks = await Promise.allSettled([
         system.workers.warningFor(name),

@@ -29,9 +29,9 @@ test("onDuplicate: 'join' cannot be combined with ignoreResult", () => {
 });
 
 test('a unique key starts with the task name, and task_annotations can choose its arguments', () => {
-  expect(uniqueReader(define({ unique: {} }))(['a', 'b'], {})).toBe('imports.run');
+  expect(uniqueReader(define({ unique: {} }), { celeriacScopeHeaders: [] })(['a', 'b'], {})).toBe('imports.run');
   const setting = { 'imports.run': { unique: { by: ['shopId', 'since'] } } };
-  const read = uniqueReader(annotated(define({}), setting));
+  const read = uniqueReader(annotated(define({}), setting), { celeriacScopeHeaders: [] });
   expect(read(['a'], { since: 'b' })).toBe('imports.run:a,b');
   expect(read([], { shop_id: 'a', since: 'b' })).toBe('imports.run:a,b');
   expect(read(['a'], {})).toBeInstanceOf(BadKey);

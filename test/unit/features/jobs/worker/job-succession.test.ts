@@ -49,7 +49,8 @@ function successionOf(known: Readonly<Record<string, Known>>) {
   });
   const backend = { metas: { key: (id: string) => id, read: metaOf }, fetch: metaOf };
   const members = (): Members => ({ liveInstances: async () => new Set(['alive']) }) as unknown as Members;
-  const ports = { store, backend, members, logger: keepingLogger() } as unknown as JobSuccessionPorts;
+  const config = { celeriacScopeHeaders: ['tenant'], celeriacPassedHeaders: [] };
+  const ports = { config, store, backend, members, logger: keepingLogger() } as unknown as JobSuccessionPorts;
   return { succession: new JobSuccession(ports), done };
 }
 
@@ -78,6 +79,17 @@ test('a job that resumes a paused job inherits its arguments and the rest of its
   expect(done).toEqual(['claimed old']);
   expect(request.args).toEqual([1, 2]);
   expect(request.body.embed.chain).toEqual([{ task: 'after' }]);
+});
+
+test.each([
+  [{}, ['old'], 'a'],
+  [{ tenant: 'a' }, ['old'], 'a'],
+  [{ tenant: 'b' }, [], 'b'],
+])('a message with the headers %j resumes a job only within its scope', async (headers, continues, tenant) => {
+  const { succession } = successionOf({ old: { ...HELD, message: { ...HELD.message, headers: { tenant: 'a' } } } });
+  const { request } = makeRequest({ message: { id: 'next', headers, kwargs: resuming().kwargs } });
+  expect(await succession.of(request, NOTHING)).toEqual({ kind: 'starts', continues });
+  expect(request.toTaskRequest().headers['tenant']).toBe(tenant);
 });
 
 test("a job cannot resume another user's job, even if its message claims to be from that user", async () => {

@@ -1,0 +1,234 @@
+/** Tasks of different scopes share nothing, and every message for a task stays in that task's scope. */
+import { execFile } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { expect, test } from '@jest/globals';
+import { Celeriac, chain, chord, currentTask, signals } from '../../../src/index.ts';
+import { startTestWorker } from '../../../src/testing/index.ts';
+import { deferred } from '../../../src/util/async/deferred.ts';
+import { autoClose, onCleanup, tempFolder, useRedis } from '../../support/fixture.ts';
+import { keyOf, startJobApi } from '../../support/job-api.ts';
+import { until } from '../../support/until.ts';
+
+const server = useRedis();
+const WAIT = { timeout: 60 };
+const ONLY_RESULTS = { resultExtended: true, celeriacKeepFailed: false };
+const tenant = (): string => (currentTask().request.headers['Tenant'] as string | undefined) ?? 'none';
+
+async function shop(settings: Record<string, unknown> = {}) {
+  const url = server.freshDb();
+  const api = await startJobApi(url, { celeriacScopeHeaders: ['Tenant'], celeriacManagerTasks: ['*'], ...settings });
+  const { app, manager } = api;
+  const runs: string[] = [];
+  const note = (label: string): string => {
+    runs.push(`${label} ${tenant()}`);
+    return tenant();
+  };
+  const fails = app.task('fails', () => {
+    throw new Error(note('fails'));
+  });
+  return {
+    ...{ url, app, manager, runs, note, fails },
+    step: app.task('step', note),
+    as: <T>(name: string, work: () => T): T => app.withScope({ Tenant: name }, work),
+    start: async (concurrency = 10) => autoClose(await startTestWorker(app, { concurrency })),
+    ask: async (path: string, body?: object) => (await api.ask(keyOf('root'), body ? 'POST' : 'GET', path, body)).body,
+    failFor: async (name: string): Promise<string> => {
+      const result = await fails.applyAsync({ headers: { Tenant: name } });
+      await expect(result.get(WAIT)).rejects.toThrow(name);
+      return result.id;
+    },
+  };
+}
+
+/** Sends a call as Python does, which acquires no unique key, and as Sentry does, which nests the headers. */
+const sendNested = (app: Celeriac, task: string, name: string) =>
+  app.sendTask(task, { args: [7], headers: { headers: { Tenant: name } } });
+
+test('cache, unique and debounce merge the calls of one scope only', async () => {
+  const { app, runs, note, as, start } = await shop();
+  const cached = app.task('cached', { cache: { key: '{id}' } }, (id: number) => note(`cached${id}`));
+  const unique = app.task('unique', { unique: { by: 'id' } }, (id: number) => note(`unique${id}`));
+  const single = app.task('single', { unique: {} }, () => note('single'));
+  const calls = async (): Promise<void> => {
+    await Promise.all([cached.delay(7), unique.delay(7), single.delay()]);
+    await app.sendTask('step', { args: ['debounced'], debounce: { key: 7, wait: 0.1 } });
+  };
+  await Promise.all([as('a', calls), as('b', calls), as('a', calls), calls()]);
+  await (await start(1)).idle({ ...WAIT, scheduled: true });
+  const each = ['cached7', 'debounced', 'single', 'unique7'].flatMap((task) =>
+    ['a', 'b', 'none'].map((name) => `${task} ${name}`),
+  );
+  expect(runs.sort()).toEqual(each);
+});
+
+test('a worker reads the scope of a unique call whose sender has acquired no key', async () => {
+  const { url, app, runs, note, as, start } = await shop();
+  const gate = deferred<void>();
+  const unique = app.task('unique', { unique: { by: 'id' } }, (id: number) => (note(String(id)), gate.promise));
+  await as('a', () => unique.delay(7));
+  await start();
+  onCleanup(() => gate.resolve());
+  const other = autoClose(new Celeriac('other', { brokerUrl: url, resultBackend: url }));
+  await expect((await sendNested(other, 'unique', 'a')).get(WAIT)).rejects.toThrow('duplicate');
+  await sendNested(other, 'unique', 'b');
+  await until('both tenants run', () => runs.length === 2);
+  expect(runs.sort()).toEqual(['7 a', '7 b']);
+});
+
+test('debounce refuses a scope that a signal sets after the key was chosen', async () => {
+  const { step } = await shop();
+  onCleanup(signals.beforeTaskPublish.connect(({ headers }) => void (headers['Tenant'] = 'a')));
+  await expect(step.applyAsync({ args: ['x'], debounce: { key: 7, wait: 1 } })).rejects.toThrow('withScope');
+});
+
+test('a limit by a header is a quota for each tenant, and a limit without by is shared', async () => {
+  const { app, runs, note, as, start } = await shop();
+  const gate = deferred<void>();
+  const hold = () => (note(currentTask().name), gate.promise);
+  const own = app.task('own', { limits: { concurrency: 1, by: 'header:Tenant', onBadKey: 'fail' } }, hold);
+  const shared = app.task('shared', { limits: { concurrency: 1 } }, hold);
+  for (const name of ['a', 'a', 'b']) await as(name, () => Promise.all([own.delay(), shared.delay()]));
+  await start();
+  onCleanup(() => gate.resolve());
+  await expect((await own.delay()).get(WAIT)).rejects.toThrow('has no header Tenant');
+  const limited = async () => (await app.control.listWaiting({ state: 'limited' })).tasks.length;
+  await until('three run and three wait', async () => runs.length === 3 && (await limited()) === 3);
+  expect(runs.sort()).toEqual(['own a', 'own b', 'shared a']);
+});
+
+test('fairBy a header lets a tenant overtake the backlog of another', async () => {
+  const { app, runs, step, as, start } = await shop({ celeriacQueueLimits: { celery: { fairBy: 'header:Tenant' } } });
+  const gate = deferred<void>();
+  const blocks = app.task('blocks', () => gate.promise);
+  await as('a', () => blocks.delay());
+  for (const name of `${'a'.repeat(20)}b`) await as(name, () => step.delay('run'));
+  const worker = await start(1);
+  onCleanup(() => gate.resolve());
+  await until('b waits for its turn', async () =>
+    (await app.control.listWaiting({ state: 'limited' })).tasks.some(({ scope }) => scope?.['Tenant'] === 'b'),
+  );
+  gate.resolve();
+  await worker.idle(WAIT);
+  expect(runs.slice(0, 10)).toContain('run b');
+});
+
+test('keepOrder by a header holds across a retry with other headers, and across a replacement', async () => {
+  const { app, runs, note, as, start } = await shop();
+  const limits = { concurrency: 1, by: 'header:Tenant', keepOrder: true };
+  const ordered = app.task('ordered', { bind: true, limits }, async (task, label: string) => {
+    note(label);
+    if (label === 'first') throw task.retry({ args: ['retry'], countdown: 0.1, headers: { other: 1 } });
+    if (label === 'retry') await task.replace(app.signature('ordered', { args: ['heir'] }));
+  });
+  for (const label of ['first', 'second']) await as('a', () => ordered.delay(label));
+  await start();
+  await until('all have run', () => runs.length === 4);
+  expect(runs).toEqual(['first a', 'retry a', 'heir a', 'second a']);
+});
+
+test('chains, chords and chunks stay in their scope, even on a worker that was started in another', async () => {
+  const { runs, step, as, start } = await shop();
+  await as('a', () => chain(step.si('1'), chord([step.si('2'), step.si('3')], step.si('4'))).applyAsync());
+  await as('b', () => step.chunks([['5'], ['6']], 1).applyAsync());
+  await chain(step.si('7'), step.si('8')).applyAsync();
+  await as('c', start);
+  await until('all have run', () => runs.length === 8);
+  expect(runs.sort()).toEqual(['1 a', '2 a', '3 a', '4 a', '5 b', '6 b', '7 none', '8 none']);
+});
+
+test("a chord's unlock task passes on the scope of the parts", async () => {
+  const { app, step } = await shop();
+  Object.assign((await app.backend()).chords, { needsUnlockTask: true });
+  await chord([step.si('part').set({ headers: { Tenant: 'a' } })], step.si('body')).applyAsync();
+  const { tasks } = await app.control.listWaiting({ name: 'celery.chord_unlock' });
+  expect(tasks).toMatchObject([{ scope: { Tenant: 'a' } }]);
+});
+
+test("a chord's errbacks get its scope, however its part ends", async () => {
+  const { app, runs, note, step, fails, as, start } = await shop();
+  const direct = app.task('direct', (_request: unknown, _error: unknown, _traceback: unknown) => note('direct'));
+  const parts = {
+    purged: step.si('part'),
+    failed: fails.si(),
+    expired: step.si('part').set({ expires: new Date(1000) }),
+    unknown: app.signature('unknown'),
+  };
+  for (const [name, part] of Object.entries(parts)) {
+    const body = step.si('body');
+    body.linkError(step.si('sent'));
+    body.linkError(app.signature(direct.name));
+    await as(name, () => chord([part], body).applyAsync());
+    if (name === 'purged') await as('operator', () => app.control.purge());
+  }
+  await start();
+  await until('all errbacks have run', () => runs.length === 9);
+  const expected = Object.keys(parts).flatMap((name) => [`direct ${name}`, `sent ${name}`]);
+  expect(runs.sort()).toEqual([...expected, 'fails failed'].sort());
+});
+
+test('the API shows the scope of a message, and a rerun or requeue keeps it', async () => {
+  const { app, runs, as, ask, start } = await shop({ taskDeadLetterQueue: 'failed' });
+  const scope = { Tenant: 'a' };
+  const id = String((await ask('/cluster/send-task', { name: 'fails', scope }))['task_id']);
+  expect(await ask('/waiting')).toMatchObject({ tasks: [{ scope }] });
+  expect(await app.why(id, { timeout: 0.1 })).toMatchObject({ scope });
+  const worker = await start();
+  await worker.idle(WAIT);
+  await until('it is a dead letter', () => app.deadLetters.get(id));
+  expect(await ask('/dead-letters')).toMatchObject({ dead_letters: [{ scope }] });
+  expect(await ask(`/history/tasks/${id}`)).toMatchObject({ task: { scope } });
+  await expect(app.history.rerun(id, { scope: { Tenant: 'b' } })).rejects.toThrow('cannot change');
+  await as('b', () => app.history.rerun(id));
+  await until('it is a dead letter again', () => app.deadLetters.get(id));
+  await as('b', () => app.deadLetters.requeue([id]));
+  await until('it has run three times', () => runs.length === 3);
+  expect(runs).toEqual(['fails a', 'fails a', 'fails a']);
+});
+
+test('a rerun from a stored result is refused until the operator gives the scope', async () => {
+  const { app, manager, as, ask, start, failFor } = await shop(ONLY_RESULTS);
+  await start();
+  const id = await failFor('a');
+  await expect(as('b', () => app.history.rerun(id))).rejects.toThrow('--scope');
+  await expect(manager.restartJob(id)).rejects.toThrow('does not have its scope');
+  await expect(app.history.rerunAll({}, { scope: { Tenant: 'a' } })).rejects.toThrow('requires ids');
+  expect(await ask('/history/rerun', { ids: [id], dry_run: true })).toMatchObject({
+    sent: [],
+    refused: [{ id, needs_scope: ['Tenant'] }],
+  });
+  expect(await ask('/history/rerun', { ids: [id], scope: { task: 'other' } })).toMatchObject({
+    code: 'CELERIAC_INPUT',
+  });
+  for (const name of ['acme', null]) {
+    expect(await ask('/history/rerun', { ids: [id], scope: { Tenant: name } })).toMatchObject({ sent: [{ id }] });
+    await expect(app.asyncResult(id).get(WAIT)).rejects.toThrow(name ?? 'none');
+  }
+});
+
+test('the rerun command takes a scope, and warns of lost headers if none is configured', async () => {
+  const { url, app, start, failFor } = await shop(ONLY_RESULTS);
+  await start();
+  const id = await failFor('a');
+  const main = join(import.meta.dirname, '..', '..', '..', 'dist', 'cli', 'main.js');
+  const rerun = (names: string[], ...flags: string[]) => {
+    const file = join(tempFolder(), 'settings.json');
+    writeFileSync(file, JSON.stringify({ broker_url: url, result_backend: url, celeriac_scope_headers: names }));
+    return promisify(execFile)(process.execPath, [main, '--config', file, 'tasks', 'rerun', id, ...flags]);
+  };
+  await rerun(['Tenant'], '--scope', '{"Tenant": "acme"}');
+  await expect(app.asyncResult(id).get(WAIT)).rejects.toThrow('acme');
+  expect((await rerun([])).stderr).toContain('1 task will be sent without custom headers');
+});
+
+test('a job keeps the scope in which it was created when it is resumed or restarted', async () => {
+  const { app, manager, as, ask, start } = await shop();
+  const id = await as('a', () => manager.createJob('step', { args: ['job'] }));
+  expect(await ask(`/jobs/${id}`)).toMatchObject({ scope: { Tenant: 'a' } });
+  await manager.pauseJob(id);
+  const resumed = await as('b', () => manager.resumeJob(id));
+  await start();
+  expect(await app.asyncResult(resumed).get(WAIT)).toBe('a');
+  expect(await app.asyncResult(await as('b', () => manager.restartJob(resumed))).get(WAIT)).toBe('a');
+});
