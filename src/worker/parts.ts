@@ -344,7 +344,7 @@ export class Parts {
       maxCrashes: config.celeriacMaxCrashes,
       stopSignal: this.signal,
       successful: this.state.successful,
-      report: (request, settled) => runInTaskContext(request, runtime, async (task) => reportSettled(task, settled)),
+      report: (request, settled) => runInTaskContext(request, runtime, (task) => reportSettled(task, settled)),
       finish: (request, ending) => hooks.finish(request, ending),
       sendRetry: (request, outcome) =>
         runInTaskContext(request, runtime, () => sendRetry(app.sender, config, request, outcome)),

@@ -24,6 +24,8 @@ export interface Settled {
   readonly status: 'succeeded' | 'failed' | 'other';
   /** An error that was not reported to `Instrument.run`, such as the death of the task's process. */
   readonly error?: Error;
+  /** Set if `Instrument.run` has reported no end of this attempt, because it was killed or never started. */
+  readonly unreported?: { readonly kind: string; readonly startedAtMs: number | null };
 }
 
 /** A periodic task entry that beat is about to send. */

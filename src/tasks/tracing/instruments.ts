@@ -72,11 +72,11 @@ export async function inTrace<Result>(headers: Readonly<Headers>, work: () => Pr
 }
 
 /**
- * Reports a task's final status to the registered tracers and error reporters. Logs their errors instead of throwing.
+ * Reports a task's final status to the tracers and error reporters. Logs their errors instead of throwing.
  */
-export function reportSettled(task: TaskContext, settled: Settled): void {
+export async function reportSettled(task: TaskContext, settled: Settled): Promise<void> {
   try {
-    for (const instrument of registeredInstruments.values()) instrument.settled?.(task, settled);
+    for (const instrument of await findInstruments()) instrument.settled?.(task, settled);
   } catch (error) {
     task.logger.error('The outcome of this task could not be reported', { error });
   }

@@ -7,10 +7,11 @@
  * overhead per task is checking that symbol.
  */
 import type * as Api from '@opentelemetry/api';
+import { pyStr } from '../../protocol/exceptions.ts';
 import { importShared } from '../../util/system/shared-packages.ts';
 import { errorMessage } from '../../util/values/error-message.ts';
 import type { TaskContext } from '../context/context.ts';
-import type { Headers, Instrument, RunEnd } from './instrument.ts';
+import type { Headers, Instrument, RunEnd, Settled } from './instrument.ts';
 
 const API_SYMBOL = Symbol.for('opentelemetry.js.api.1');
 const NAME = 'celeriac';
@@ -70,23 +71,29 @@ class OpenTelemetry implements Instrument {
   /** Runs a task in a span whose parent comes from the message headers. */
   run(context: TaskContext, run: () => Promise<RunEnd>): Promise<RunEnd> {
     const { context: contexts, propagation, SpanKind, trace } = this.#api;
-    const { id, headers, deliveryInfo, retries } = context.request;
-    const attributes = {
-      'messaging.system': 'redis',
-      'messaging.operation.type': 'process',
-      'messaging.operation.name': 'run',
-      'messaging.destination.name': deliveryInfo.routingKey,
-      'messaging.message.id': id,
-      'celery.task_name': context.name,
-      'celery.retries': retries,
-    };
-    const parent = propagation.extract(contexts.active(), headers);
-    const options = { kind: SpanKind.CONSUMER, attributes };
+    const parent = propagation.extract(contexts.active(), context.request.headers);
+    const options = { kind: SpanKind.CONSUMER, attributes: attributesOf(context) };
     return trace.getTracer(NAME).startActiveSpan(`run ${context.name}`, options, parent, async (span) => {
       const end = await run();
       this.#end(span, end);
       return end;
     });
+  }
+
+  /** Emits the span of a failed attempt that has none, because a killed process cannot export its own. */
+  settled(context: TaskContext, { error, unreported }: Settled): void {
+    if (error === undefined || unreported === undefined) return;
+    const { propagation, ROOT_CONTEXT, SpanKind, trace } = this.#api;
+    const options = {
+      kind: SpanKind.CONSUMER,
+      attributes: { ...attributesOf(context), 'celery.state': unreported.kind, 'error.type': error.name },
+      startTime: new Date(unreported.startedAtMs ?? Date.now()),
+    };
+    const parent = propagation.extract(ROOT_CONTEXT, context.request.headers);
+    const span = trace.getTracer(NAME).startSpan(`run ${context.name}`, options, parent);
+    // The error's stack is that of the worker, not of the task.
+    this.#fail(span, error.name, error.message);
+    span.end();
   }
 
   /** Sends a message in a span, and writes the span's context into the message headers. */
@@ -111,7 +118,7 @@ class OpenTelemetry implements Instrument {
           this.inject(headers);
           return await publish();
         } catch (error) {
-          this.#fail(span, codes.ERROR, errorMessage(error));
+          span.setStatus({ code: codes.ERROR, message: errorMessage(error) });
           throw error;
         } finally {
           span.end();
@@ -139,17 +146,36 @@ class OpenTelemetry implements Instrument {
     return Promise.allSettled(providers.map(async (provider) => (provider.getDelegate?.() ?? provider).forceFlush?.()));
   }
 
-  #end(span: Api.Span, { outcome }: RunEnd): void {
+  #end(span: Api.Span, { outcome, error }: RunEnd): void {
     span.setAttribute('celery.state', outcome.kind);
-    if (outcome.kind === 'failure' || outcome.kind === 'timeout') {
-      const excType = outcome.kind === 'failure' ? outcome.exception.excType : 'TimeLimitExceeded';
+    if (outcome.kind === 'retry') span.setAttribute('celery.retry.reason', outcome.message);
+    if (outcome.kind === 'timeout') {
+      span.setAttribute('error.type', 'TimeLimitExceeded');
+      this.#fail(span, 'TimeLimitExceeded', errorMessage(error));
+    }
+    if (outcome.kind === 'failure') {
+      const { excType, excArgs } = outcome.exception;
       span.setAttribute('error.type', excType);
-      if (outcome.kind === 'timeout' || !outcome.isExpected) this.#fail(span, this.#api.SpanStatusCode.ERROR, excType);
+      if (!outcome.isExpected) this.#fail(span, excType, pyStr(excArgs), outcome.traceback);
     }
     span.end();
   }
 
-  #fail(span: Api.Span, code: Api.SpanStatusCode, message: string): void {
-    span.setStatus({ code, message });
+  /** Counterpart: `_trace_failure` in opentelemetry-instrumentation-celery. */
+  #fail(span: Api.Span, name: string, message: string, stack: string | null = null): void {
+    span.recordException({ name, message, ...(stack !== null && { stack }) });
+    span.setStatus({ code: this.#api.SpanStatusCode.ERROR, message: message || name });
   }
+}
+
+function attributesOf({ name, request }: TaskContext): Api.Attributes {
+  return {
+    'messaging.system': 'redis',
+    'messaging.operation.type': 'process',
+    'messaging.operation.name': 'run',
+    'messaging.destination.name': request.deliveryInfo.routingKey,
+    'messaging.message.id': request.id,
+    'celery.task_name': name,
+    'celery.retries': request.retries,
+  };
 }

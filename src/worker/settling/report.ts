@@ -10,8 +10,14 @@ import type { Request } from '../request/request.ts';
 import { workerLost } from './terminated.ts';
 import { poisonError } from './poison.ts';
 
-export function settledOf({ lateError }: Request, end: RequestOutcome, maxCrashes: number): Settled {
+export function settledOf({ lateError, startedAt }: Request, end: RequestOutcome, maxCrashes: number): Settled {
   if (lateError instanceof Error) return { status: 'failed', error: lateError };
+  const settled = statusOf(end, maxCrashes);
+  if (settled.error === undefined) return settled;
+  return { ...settled, unreported: { kind: end.kind, startedAtMs: startedAt === null ? null : startedAt * 1000 } };
+}
+
+function statusOf(end: RequestOutcome, maxCrashes: number): Settled {
   switch (end.kind) {
     case 'success':
       return { status: 'succeeded' };

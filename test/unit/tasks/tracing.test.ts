@@ -23,6 +23,7 @@ interface Written {
   readonly parentId: string | undefined;
   readonly spanId: string;
   status?: unknown;
+  exception?: unknown;
   isEnded: boolean;
 }
 
@@ -40,6 +41,7 @@ function start(name: string, options: SpanOptions = {}, parent: Context = contex
   const span: Partial<Span> = {
     spanContext: () => ({ traceId, spanId, traceFlags: TraceFlags.SAMPLED }),
     setAttribute: () => span as Span,
+    recordException: (exception) => void (written.exception = exception),
     setStatus: (status) => {
       written.status = status;
       return span as Span;
@@ -139,6 +141,7 @@ test('a failure marks the span as an error, unless the throws option lists it', 
     [true, true],
     [false, true],
   ]);
+  expect(spans.map(({ exception }) => exception)).toEqual([expect.objectContaining({ message: 'no' }), undefined]);
 });
 
 test('a failed send ends its span with the error and rethrows it', async () => {
