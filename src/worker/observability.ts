@@ -38,6 +38,7 @@ export async function startProbes(
           taskNames: () => registry.names(),
           figures: () => worker.stats(),
           queues: () => worker.queueStats(),
+          refresh: () => worker.refreshEviction(),
         });
   const probes = new ProbeServer({
     healthPort,

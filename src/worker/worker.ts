@@ -34,6 +34,7 @@ import { emitHeartbeat, emitLifecycle, emitSetup, emitShuttingDown } from './rep
 import { ExitReport } from './reporting/exit-report.ts';
 import { type RateLimits } from './gates/rate-limits.ts';
 import { workerSnapshot, type WorkerSnapshot } from './metrics/snapshot.ts';
+import { EvictionWatch } from './metrics/eviction-watch.ts';
 import { QueueWatch, type QueueStats } from './metrics/queue-watch.ts';
 import { type WorkerState } from './request/state.ts';
 import type { WorkerOptions } from './options.ts';
@@ -72,6 +73,7 @@ export abstract class CoreWorker {
   #stopping: Promise<void> | undefined;
   #hasStarted = false;
   #queueWatch: QueueWatch | undefined;
+  readonly #evictionWatch = new EvictionWatch();
   readonly #failure = deferred<Error>();
   /** Resolves when a shutdown must stop waiting for running tasks: on a cold stop, or when a soft stop times out. */
   readonly #forceStop = deferred<unknown>();
@@ -132,8 +134,15 @@ export abstract class CoreWorker {
       pool: this.#parts.pool,
       reconnects: this.#parts.channel.reconnects,
       leaseLosses: this.#parts.channel.leaseLosses,
-      mayEvict: this.brokerWarning !== undefined,
+      mayEvict: this.#evictionWatch.mayEvict ?? this.brokerWarning !== undefined,
     });
+  }
+
+  /** Updates `stats().mayEvict` from the broker and the result server. Does not wait for the end of an outage. */
+  async refreshEviction(): Promise<void> {
+    if (!this.isConsuming) return;
+    const servers = [this.#parts.channel.redis, this.#parts.backend.redis].filter((redis) => redis !== null);
+    await Promise.race([this.#evictionWatch.refresh(servers), sleep(QUEUE_STATS_TIMEOUT_MS)]);
   }
 
   /** Returns the lengths of the consumed queues, or undefined while Redis is unreachable. */

@@ -634,6 +634,9 @@ export const WarningList = z.object({
     .describe('The memory of the broker, and of the result backend if that is another Redis server'),
 });
 
+/** Metrics in the text format of Prometheus. */
+export const MetricsText = z.string();
+
 /** The content of the console's file settings.json. */
 export const SettingReference = z.object({
   settings: z.array(

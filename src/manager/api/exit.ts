@@ -9,7 +9,7 @@ import type { Request } from 'express';
 import { z } from 'zod';
 import { maskedText, STARS } from '../../features/history/masking.ts';
 import { isSecretKey, isSecretLabel, type SecretNames } from '../../features/history/secret-names.ts';
-import { JobDocument } from './documents.ts';
+import { JobDocument, MetricsText } from './documents.ts';
 import { seesSecretsOf, type Principal } from './principal.ts';
 import { jsonReplacer } from './schemas.ts';
 
@@ -46,6 +46,7 @@ export function outgoingText(request: Request, body: unknown, schema: Schema): s
 
 function masked(value: unknown, declared: Schema, audience: Audience, isIdentifier: boolean, depth: number): unknown {
   const { principal, secretNames } = audience;
+  if (declared === MetricsText) return maskedLabels(String(value), audience);
   if (typeof value === 'string')
     return isIdentifier && IDENTIFIER.test(value) ? value : maskedText(value, Infinity, secretNames);
   if (typeof value !== 'object' || value === null) return value;
@@ -72,6 +73,13 @@ function masked(value: unknown, declared: Schema, audience: Audience, isIdentifi
         isSecretKey(name, secretNames) || (/^value$/iu.test(name) && Object.values(fields).some(isLabel));
       return [inner(name), isSecret && item != null ? STARS : inner(item, undefined, isIdentifier)];
     }),
+  );
+}
+
+/** Masks each label's value separately, because a single malformed line makes Prometheus discard the whole scrape. */
+function maskedLabels(text: string, audience: Audience): string {
+  return text.replaceAll(/="((?:[^"\\]|\\.)*)"/gu, (label, value: string) =>
+    masked(value, undefined, audience, true, 0) === value ? label : `="${STARS}"`,
   );
 }
 

@@ -34,7 +34,10 @@ export class ApiMetrics {
       labelNames: ['queue'],
       registers: [this.#registry],
       async collect() {
-        for (const { name, waiting } of await system.queues()) this.set({ queue: name }, waiting);
+        const queues = await system.queues();
+        // An empty queue without a consumer is not listed, and must not keep its last length.
+        this.reset();
+        for (const { name, waiting } of queues) this.set({ queue: name }, waiting);
       },
     });
   }

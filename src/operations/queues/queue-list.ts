@@ -1,9 +1,7 @@
 /** Lists the queues with their message counts, the age of their oldest message, and their consumers. */
-import { sentAtMs } from '../../broker/base/delivery-tag.ts';
+import { oldestIn } from '../../broker/places/oldest.ts';
 import { PausedQueues } from '../../broker/places/paused-queues.ts';
-import { readMessage } from '../../broker/places/place.ts';
 import { Places } from '../../broker/places/places.ts';
-import { parseIso8601 } from '../../protocol/values/iso8601.ts';
 import { Fleet } from '../base/fleet.ts';
 import type { OperationsPorts } from '../base/ports.ts';
 
@@ -47,9 +45,6 @@ export interface ListQueuesOptions {
   readonly timeout?: number | undefined;
 }
 
-/** TTL of the key that records when a message was first seen at the front of its queue. */
-const FIRST_SEEN_SECONDS = 86_400;
-
 /** Returns the status of every queue that is configured, consumed, paused or not empty, sorted by name. */
 export async function listQueues(
   ports: OperationsPorts,
@@ -71,7 +66,7 @@ export async function listQueues(
       limited,
       reserved: taken.get(name) ?? 0,
       deadLetters: deadLetters.get(name) ?? 0,
-      oldest: queued + limited === 0 ? null : await oldestIn(ports, places, name),
+      oldest: queued + limited === 0 ? null : await oldestIn(redis, settings, name),
       consumers: await fleet.consumersOf(name),
       pausedSince: pause === undefined ? null : new Date(pause.since * 1000),
     };
@@ -81,31 +76,4 @@ export async function listQueues(
 
 function isInUse({ queued, scheduled, limited, reserved, deadLetters, consumers, pausedSince }: QueueStatus): boolean {
   return queued + scheduled + limited + reserved + deadLetters + consumers.length > 0 || pausedSince !== null;
-}
-
-async function oldestIn(ports: OperationsPorts, places: Places, queue: string): Promise<QueueStatus['oldest']> {
-  const texts = [...(await places.heads(queue)).map(({ raw }) => raw), await places.firstLimited(queue)];
-  const envelopes = texts.flatMap((raw) => (raw === null ? [] : (readMessage(raw)?.envelope ?? [])));
-  if (envelopes.length === 0) return null;
-  let [sinceMs, isExact] = [Infinity, true];
-  for (const { headers, properties } of envelopes) {
-    const tag = String(properties['delivery_tag']);
-    const sentMs = sentAtMs(tag);
-    // Count a message's age from its ETA if that is later than its send time, because it was not meant to run earlier.
-    const etaMs = typeof headers['eta'] === 'string' ? (parseIso8601(headers['eta'])?.epochMs ?? 0) : 0;
-    sinceMs = Math.min(sinceMs, Math.max(sentMs ?? (await firstSeenMs(ports, tag)), etaMs));
-    isExact &&= sentMs !== null;
-  }
-  return { seconds: Math.max(0, Math.round((Date.now() - sinceMs) / 1000)), isExact };
-}
-
-async function firstSeenMs({ redis, settings }: OperationsPorts, tag: string): Promise<number> {
-  const key = settings.keys.firstSeen(tag);
-  // Store the current time unless one is stored already, then read the stored time. If Redis is full or read-only, the
-  // SET fails and the GET may find nothing; the message then counts as first seen now, with age 0.
-  const [, seen] = await redis.pipeline([
-    ['SET', key, Date.now(), 'NX', 'EX', FIRST_SEEN_SECONDS],
-    ['GET', key],
-  ]);
-  return Number(seen) || Date.now();
 }

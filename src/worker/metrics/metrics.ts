@@ -15,6 +15,8 @@ export interface MetricsPorts {
   /** Returns the names of the currently registered tasks. */
   readonly taskNames: () => readonly string[];
   readonly figures: () => WorkerSnapshot;
+  /** Updates the figures that come from Redis, before each scrape. */
+  readonly refresh?: () => Promise<void>;
   /** Returns the statistics of each queue, or undefined while Redis is unreachable. */
   readonly queues: () => Promise<ReadonlyMap<string, QueueStats> | undefined>;
 }
@@ -31,7 +33,7 @@ export class WorkerMetrics {
     seeds: this.#queueGauge('redis_queue_length', 'The same as celery_queue_length.'),
     oldest: this.#queueGauge(
       'celery_queue_oldest_message_age_seconds',
-      'How long the message at the head of the queue has been seen there.',
+      'How long the oldest message of the queue has waited.',
     ),
   };
   readonly #loop = new LoopDelayMeter();
@@ -53,7 +55,7 @@ export class WorkerMetrics {
     this.#ports.tally.initCounters(this.#ports.taskNames());
     // The queue gauges are set here instead of in their own `collect` callbacks, so that one Redis query serves all of
     // them.
-    await this.#updateQueueGauges();
+    await Promise.all([this.#updateQueueGauges(), this.#ports.refresh?.()]);
     return (await this.#registry.metrics()) + (await appMetricsText(this.#registry));
   }
 

@@ -4,13 +4,11 @@
  * Only one consumer of a queue reports it, so that a sum over all workers is correct. That is the worker that joined
  * first, among those whose metrics are being scraped. Each worker therefore stores the time of its last scrape in
  * Redis.
- *
- * Messages have no send timestamp. The age is therefore the time for which this worker has seen the same message at the
- * head of the queue. It starts at 0 on the first scrape and is never an overestimate.
  */
 import { Leases } from '../../broker/leases/leases.ts';
 import type { BrokerKeys } from '../../broker/base/keys.ts';
 import { SET_MEMBER_FIELD } from '../../broker/leases/scripts.ts';
+import { oldestIn } from '../../broker/places/oldest.ts';
 import { Places } from '../../broker/places/places.ts';
 import type { RedisCommand, RedisPort } from '../../redis/base/port.ts';
 
@@ -32,11 +30,6 @@ export interface QueueStats {
   readonly oldestSeconds: number;
 }
 
-interface Head {
-  readonly tag: string;
-  readonly since: number;
-}
-
 /** The field in a worker's Redis hash that stores the time of its last metrics scrape, in Unix seconds. */
 const SCRAPED_AT_FIELD = 'metrics_at';
 /**
@@ -45,14 +38,9 @@ const SCRAPED_AT_FIELD = 'metrics_at';
  */
 const MAX_SCRAPE_AGE_SECONDS = 300;
 
-/** Extracts the delivery tag, which identifies a message, from its raw JSON. */
-const TAG = /"delivery_tag": ?"([^"]+)"/u;
-
 export class QueueWatch {
   readonly #options: QueueWatchOptions;
   readonly #places: Places;
-  /** The message last seen at the head of each Redis list, by queue and then by list key. */
-  readonly #heads = new Map<string, ReadonlyMap<string, Head>>();
 
   constructor(options: QueueWatchOptions) {
     this.#options = options;
@@ -63,11 +51,11 @@ export class QueueWatch {
    * Returns the statistics of each queue, except for queues that another worker reports. A key that is not a list
    * counts as an empty queue. Rejects while Redis is unreachable.
    */
-  async collect(consumed: readonly string[], now: number = Date.now() / 1000): Promise<Map<string, QueueStats>> {
+  async collect(consumed: readonly string[]): Promise<Map<string, QueueStats>> {
     const counts = await this.#places.count(await this.#queuesToReport(consumed));
     const figures = [...counts].map(async ([queue, { queued, limited }]) => {
-      const oldestSeconds = await this.#oldestSeconds(queue, now);
-      return [queue, { length: queued + limited, limited, oldestSeconds }] as const;
+      const oldest = queued + limited === 0 ? null : await oldestIn(this.#options.redis, this.#options, queue);
+      return [queue, { length: queued + limited, limited, oldestSeconds: oldest?.seconds ?? 0 }] as const;
     });
     return new Map(await Promise.all(figures));
   }
@@ -95,16 +83,5 @@ export class QueueWatch {
     ]);
     const reporters = new Set(before.filter((_, i) => Number(scrapedAt[i] ?? 0) > now - MAX_SCRAPE_AGE_SECONDS));
     return queues.filter((_, i) => liveConsumers[i]?.some((other) => reporters.has(other)) !== true);
-  }
-
-  async #oldestSeconds(queue: string, now: number): Promise<number> {
-    const heads = new Map<string, Head>();
-    for (const { list, raw } of await this.#places.heads(queue)) {
-      const tag = TAG.exec(raw)?.[1] ?? raw;
-      const known = this.#heads.get(queue)?.get(list);
-      heads.set(list, known?.tag === tag ? known : { tag, since: now });
-    }
-    this.#heads.set(queue, heads);
-    return Math.max(0, ...[...heads.values()].map(({ since }) => now - since));
   }
 }

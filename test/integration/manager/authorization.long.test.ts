@@ -76,7 +76,7 @@ const RULES: Readonly<Record<string, Rule>> = {
   runSchedule: 'admin',
   enableSchedule: 'admin',
   disableSchedule: 'admin',
-  getMetrics: 'admin',
+  getMetrics: 'viewer',
   checkCelery: 'all',
   checkRedis: 'all',
 };

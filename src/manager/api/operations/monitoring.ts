@@ -2,8 +2,7 @@
  * Routes for metrics and health checks. Health checks need no authentication, so they reveal only whether the service
  * works. Their fields for URLs and worker names exist for clients that expect them, but the values are masked.
  */
-import { z } from 'zod';
-import { HealthDocument } from '../documents.ts';
+import { HealthDocument, MetricsText } from '../documents.ts';
 import { httpError } from '../problem.ts';
 import { operation } from './operation.ts';
 import { Reply } from './reply.ts';
@@ -18,9 +17,8 @@ export const MONITORING_OPERATIONS = [
     method: 'get',
     path: '/metrics',
     summary: 'Get metrics for Prometheus',
-    access: 'admins',
     subject: 'reading metrics',
-    output: z.string(),
+    output: MetricsText,
     docs: { contentType: 'text/plain', responses: { 200: 'Metrics' } },
     handle: async ({ metrics }) =>
       new Reply(await metrics.text(), { headers: { 'Content-Type': metrics.contentType } }),

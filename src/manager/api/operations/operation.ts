@@ -45,7 +45,7 @@ export interface Operation<
   /** @defaultValue `viewers` for GET, otherwise `admins` */
   readonly access?: Callers;
   /**
-   * Names the operation in the 403 error, as in "reading metrics is for admins".
+   * Names the operation in the 403 error, as in "reading metrics is for admins and viewers".
    * @defaultValue "this view" or "this change"
    */
   readonly subject?: string;
