@@ -1,9 +1,8 @@
 # Redis, two celeriac workers with separate queues, a beat, Flower, and a Python producer that uses plain Celery.
 #
 #   cp .env.example .env                         # and fill in its three secrets
-#   docker compose up -d --build
+#   docker compose up -d --build                 # Flower is at http://localhost:5555
 #   docker compose run --rm producer             # add.delay(2, 2).get() and friends, answered by the worker
-#   open http://localhost:5555                   # Flower
 #   docker compose --profile insight up -d       # adds Redis Insight at http://localhost:5540
 #
 # CELERIAC_MODULE is your task module, in JavaScript or TypeScript. Mount it as a volume in any folder, or build your
@@ -121,7 +120,7 @@ services:
     logging: *logging
 
   # The console: http://localhost:8000/, with $MANAGER_API_KEY to log in.
-  # Jobs over HTTP: curl -H "X-API-Key: $MANAGER_API_KEY" http://localhost:8000/api/v1/jobs
+  # Jobs over HTTP: . ./.env && curl -H "X-API-Key: $MANAGER_API_KEY" http://localhost:8000/api/v1/jobs
   manager:
     <<: *worker
     command: celeriac manager --host 0.0.0.0 --port 8000

@@ -1,4 +1,4 @@
-# Flower, in the image of flower.Dockerfile. Open it with `kubectl port-forward service/flower 5555:80`.
+# Flower, in the image of flower.Dockerfile. Open it with `kubectl -n shop port-forward service/flower 5555:80`.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -22,6 +22,8 @@ spec:
       containers:
         - name: flower
           image: celeriac-flower
+          # An empty login would turn authentication off.
+          command: [sh, -c, ': "${FLOWER_BASIC_AUTH:?set it in secret.yaml}"; exec "$@"', sh]
           args: [celery, flower, --address=0.0.0.0, --port=5555]
           # Pass only the variables that Flower needs. The shared CELERY_APP names a module that Python cannot import.
           env:

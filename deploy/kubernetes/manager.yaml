@@ -1,5 +1,7 @@
-# The HTTP API for jobs. Leave it out if you have none.
-# The console: kubectl port-forward service/manager 8000, then http://localhost:8000/
+# The console, the HTTP API for jobs, and the metrics that see a queue without workers.
+# Open the console with `kubectl -n shop port-forward service/manager 8000:80`, at http://localhost:8000/.
+# Its metrics need a key, which no annotation can give. Copy the job celeriac-manager from ../prometheus/prometheus.yml,
+# with the target manager.shop.svc:80.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

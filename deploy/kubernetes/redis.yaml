@@ -22,6 +22,8 @@ spec:
       containers:
         - name: redis
           image: redis
+          # An empty password would turn authentication off.
+          command: [sh, -c, ': "${REDISCLI_AUTH:?set REDIS_PASSWORD in secret.yaml}"; exec "$@"', sh]
           args:
             - redis-server
             - --requirepass

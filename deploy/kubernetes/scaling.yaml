@@ -18,6 +18,8 @@ spec:
     - type: prometheus
       metadata:
         serverAddress: http://prometheus.monitoring:9090
-        query: max(celery_queue_length{queue="celery"})
+        # More workers do not help tasks that wait for a limit. Tasks that wait for their turn (`fairBy`) count as limited
+        # too, so for a queue that has only those, remove the subtraction.
+        query: max(celery_queue_length{queue="celery"} - celery_queue_limited{queue="celery"})
         # Queued messages per worker: about as many as one worker finishes in ten seconds.
         threshold: '1000'

@@ -132,3 +132,61 @@ tests:
             exp_annotations:
               summary: Redis may evict tasks or results when its memory is full
               description: Set maxmemory-policy to noeviction.
+
+  - name: a queue that grows after its last worker has gone
+    interval: 1m
+    input_series:
+      - { series: 'celery_queue_length{queue="reports",instance="a"}', values: '0 stale' }
+      - { series: 'celeriac_queue_length{queue="reports",instance="m"}', values: '0+500x20' }
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: CeleryQueueBacklog
+        exp_alerts:
+          - exp_labels: { severity: warning, queue: reports }
+            exp_annotations:
+              summary: Queue reports has 10000 waiting tasks
+      - eval_time: 20m
+        alertname: CeleryBacklogGrows
+        exp_alerts:
+          - exp_labels: { severity: warning, queue: reports }
+            exp_annotations:
+              summary: Queue reports is growing, 10000 tasks are waiting
+              description: Tasks arrive faster than workers finish them. Add workers, or check for a task that has become slow.
+
+  - name: a condition that two managers report, one without a subject, and one that is no incident
+    interval: 1m
+    input_series:
+      - series: 'celeriac_condition{kind="stalled-queue",severity="critical",subject="mails",instance="m"}'
+        values: '1x3 stale'
+      - series: 'celeriac_condition{kind="stalled-queue",severity="critical",subject="mails",instance="n"}'
+        values: '1x3 stale'
+      - { series: 'celeriac_condition{kind="no-beat",severity="warning",instance="m"}', values: '1x3 stale' }
+      - { series: 'celeriac_condition{kind="other",severity="info",instance="m"}', values: '1x5' }
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: CeleryCondition
+        exp_alerts:
+          - exp_labels: { severity: critical, kind: stalled-queue, subject: mails }
+            exp_annotations:
+              summary: 'stalled-queue: mails'
+              description: The console's overview has the details and the next step.
+          - exp_labels: { severity: warning, kind: no-beat }
+            exp_annotations:
+              summary: no-beat
+              description: The console's overview has the details and the next step.
+      - { eval_time: 5m, alertname: CeleryCondition, exp_alerts: [] }
+
+  - name: one manager is down, and then both
+    interval: 1m
+    input_series:
+      - { series: 'up{job="celeriac-manager",instance="m"}', values: '0x15' }
+      - { series: 'up{job="celeriac-manager",instance="n"}', values: '1x7 0x7' }
+    alert_rule_test:
+      - { eval_time: 7m, alertname: CeleryManagerDown, exp_alerts: [] }
+      - eval_time: 14m
+        alertname: CeleryManagerDown
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations:
+              summary: No manager reports metrics, so conditions and queues without workers raise no alert
+              description: The manager is stopped, cannot reach Redis, or rejects the key in prometheus.yml.

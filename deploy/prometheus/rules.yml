@@ -1,4 +1,4 @@
-# Alerts for celeriac workers. rules.test.yml shows when each one fires: promtool test rules rules.test.yml
+# Alerts for celeriac. rules.test.yml shows when each one fires: promtool test rules rules.test.yml
 groups:
   - name: celery
     rules:
@@ -19,14 +19,17 @@ groups:
           summary: Worker {{ $labels.instance }} is unreachable
 
       - alert: CeleryQueueBacklog
-        expr: max by (queue) (celery_queue_length) > 1000
+        # Workers export celery_*. The manager exports celeriac_*, also for a queue whose last worker has gone.
+        expr: max by (queue) (celery_queue_length or celeriac_queue_length) > 1000
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: Queue {{ $labels.queue }} has {{ $value }} waiting tasks
 
       - alert: CeleryBacklogGrows
-        expr: max by (queue) (celery_queue_length) > 1000 and max by (queue) (deriv(celery_queue_length[15m])) > 0
+        expr: |
+          max by (queue) (celery_queue_length or celeriac_queue_length) > 1000
+          and max by (queue) (deriv(celery_queue_length[15m]) or deriv(celeriac_queue_length[15m])) > 0
         for: 15m
         labels: { severity: warning }
         annotations:
@@ -73,3 +76,19 @@ groups:
         annotations:
           summary: Redis may evict tasks or results when its memory is full
           description: Set maxmemory-policy to noeviction.
+
+      - alert: CeleryCondition
+        # The incidents of the console's overview, each with its own severity. The manager has applied the thresholds.
+        expr: max by (kind, severity, subject) (celeriac_condition{severity=~"critical|warning"})
+        for: 1m
+        annotations:
+          summary: '{{ $labels.kind }}{{ with $labels.subject }}: {{ . }}{{ end }}'
+          description: The console's overview has the details and the next step.
+
+      - alert: CeleryManagerDown
+        expr: max(up{job="celeriac-manager"}) == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: No manager reports metrics, so conditions and queues without workers raise no alert
+          description: The manager is stopped, cannot reach Redis, or rejects the key in prometheus.yml.

@@ -4,6 +4,7 @@
  */
 import { beforeAll, describe, expect, test } from '@jest/globals';
 import { execFile, spawnSync } from 'node:child_process';
+import { randomUUID } from 'node:crypto';
 import { chmodSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -25,6 +26,7 @@ interface Probe {
 interface Container {
   readonly name: string;
   readonly image: string;
+  readonly command?: readonly string[];
   readonly args: readonly string[];
   readonly ports?: readonly { readonly name: string; readonly containerPort: number }[];
   readonly livenessProbe?: Probe;
@@ -37,6 +39,7 @@ interface Manifest {
   readonly data?: Readonly<Record<string, string>>;
   readonly stringData?: Readonly<Record<string, string>>;
   readonly spec?: {
+    readonly ports?: readonly { readonly port: number }[];
     readonly template?: {
       readonly spec: { readonly terminationGracePeriodSeconds?: number; readonly containers: readonly [Container] };
     };
@@ -108,7 +111,33 @@ for manifest in json.loads(sys.argv[2]):
     expect(named('Deployment', 'worker').spec?.template?.spec.terminationGracePeriodSeconds).toBeGreaterThan(softLimit);
   });
 
+  test('each port-forward in a comment names the namespace, and a port of its service', () => {
+    const text = files.map((name) => readFileSync(join(kubernetes, name), 'utf8')).join('');
+    const commands = text.match(/kubectl [^`\n]*port-forward[^`\n]*/gu) ?? [];
+    expect(commands).toHaveLength(2);
+    for (const command of commands) {
+      const [, given, service = '', port] = /-n (\S+) port-forward service\/(\S+) \d+:(\d+)$/u.exec(command) ?? [];
+      expect([given, Number(port)]).toEqual([namespace, named('Service', service).spec?.ports?.[0]?.port]);
+    }
+  });
+
+  test.each([
+    ['redis', 'StatefulSet', 'REDISCLI_AUTH', 'REDIS_PASSWORD'],
+    ['flower', 'Deployment', 'FLOWER_BASIC_AUTH', 'FLOWER_BASIC_AUTH'],
+  ])('%s starts only if its secret is filled in', (name, kind, variable, key) => {
+    const [shell = '', ...words] = named(kind, name).spec?.template?.spec.containers[0].command ?? [];
+    const start = (value: string | undefined): unknown =>
+      spawnSync(shell, [...words, 'echo', 'started'], {
+        env: { PATH: process.env['PATH'], [variable]: value },
+        encoding: 'utf8',
+      });
+    const example = named('Secret', 'celeriac').stringData?.[key];
+    expect(start(example)).toMatchObject({ stdout: '', stderr: expect.stringContaining('secret.yaml') });
+    expect(start('filled')).toMatchObject({ status: 0, stdout: 'started\n' });
+  });
+
   describe('container commands', () => {
+    const exampleKeys = named('Secret', 'celeriac').stringData?.['CELERIAC_MANAGER_API_KEYS'] ?? '';
     const server = useRedis();
     let url: string;
     const project = tempFolder();
@@ -121,6 +150,13 @@ for manifest in json.loads(sys.argv[2]):
         export const app = new Celeriac('shop', { beat_schedule: { often: { task: 'tasks.add', schedule: 60 } } });
         app.task('tasks.add', (x, y) => x + y);`,
       );
+    });
+
+    test("the manager refuses to start with the example's keys", async () => {
+      const args = [main, '-b', url, 'manager', '--port', '0'];
+      const manager = await launch(process.execPath, args, { CELERIAC_MANAGER_API_KEYS: exampleKeys }, null);
+      expect(await manager.ended).toBeGreaterThan(0);
+      expect(manager.output()).toContain('16 characters');
     });
 
     test.each(['worker', 'beat', 'manager'])(
@@ -141,6 +177,7 @@ for manifest in json.loads(sys.argv[2]):
             PATH: process.env['PATH'],
             ...named('ConfigMap', 'celeriac').data,
             ...named('Secret', 'celeriac').stringData,
+            CELERIAC_MANAGER_API_KEYS: exampleKeys.replaceAll('""', () => `"${randomUUID()}"`),
             CELERY_APP: join(project, 'tasks.mjs'),
             CELERY_BROKER_URL: url,
             CELERY_RESULT_BACKEND: url,
