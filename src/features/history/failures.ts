@@ -4,6 +4,7 @@
  */
 import type { Config } from '../../config/config.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
+import { transactionEvenIfFull } from '../../redis/memory/forced-writes.ts';
 import { parseFailureFacts, type FailureFacts } from './failure-facts.ts';
 import type { HistoryKeys } from './keys.ts';
 import { maskFacts } from './masking.ts';
@@ -119,9 +120,10 @@ export class Failures {
   async #isCurrent(sinceMs: number): Promise<boolean> {
     const [key, index] = [this.#keys.failedIndex, this.#index];
     if (index.length === 0) return (await this.#redis.command('ZCOUNT', key, sinceMs, '+inf')) === 0;
-    const [count, end] = (await this.#redis.transaction([
-      ['ZCOUNT', key, sinceMs, '+inf'],
-      ['ZRANGEBYSCORE', key, index.at(-1) as string, '+inf', 'WITHSCORES'],
+    // The end is read last, so a failure between the two commands is noticed.
+    const [count, end] = (await Promise.all([
+      this.#redis.command('ZCOUNT', key, sinceMs, '+inf'),
+      this.#redis.command('ZRANGEBYSCORE', key, index.at(-1) as string, '+inf', 'WITHSCORES'),
     ])) as [number, string[]];
     return 2 * count === index.length && end.length > 0 && end.every((each, i) => each === index.at(i - end.length));
   }
@@ -137,7 +139,7 @@ export class Failures {
 
   /** Reads one failure and its message from Redis, bypassing the cache. Returns null if it is missing or corrupt. */
   async read(id: string): Promise<{ failure: Failure; message: string | null } | null> {
-    const [time, [text, message]] = (await this.#redis.transaction([
+    const [time, [text, message]] = (await transactionEvenIfFull(this.#redis, [
       ['ZSCORE', this.#keys.failedIndex, id],
       ['HMGET', this.#keys.failed, `f:${id}`, `m:${id}`],
     ])) as [string | null, [string | null, string | null]];

@@ -1,5 +1,6 @@
 /** Stores the worker processes that run or have recently left. The manager writes them, so that they outlast it. */
 import type { RedisPort } from '../../redis/base/port.ts';
+import { transactionEvenIfFull } from '../../redis/memory/forced-writes.ts';
 import type { HistoryKeys } from './keys.ts';
 import type { HistoryState } from './record.ts';
 import { reasonOfNote, type StateReason } from './verdict.ts';
@@ -85,7 +86,7 @@ export class Roster {
 
   async write(processes: readonly WorkerProcess[]): Promise<void> {
     if (processes.length === 0) return;
-    await this.#redis.transaction([
+    await transactionEvenIfFull(this.#redis, [
       ['HSET', this.#key, ...processes.flatMap((process) => [process.id, JSON.stringify(process)])],
       ['PEXPIRE', this.#key, ROSTER_MAX_AGE_MS],
     ]);

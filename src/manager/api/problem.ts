@@ -1,8 +1,6 @@
 /** Maps errors to HTTP status codes and RFC 9457 problem documents, and provides the final Express error handler. */
 import type { ErrorRequestHandler, Response } from 'express';
 import {
-  BackendError,
-  BrokerConnectionError,
   CeleriacError,
   ConfigError,
   DecodeError,
@@ -11,13 +9,16 @@ import {
   InputError,
   JobConflictError,
   JobNotFoundError,
+  RedisReplyError,
   UnauthenticatedError,
 } from '../../errors.ts';
 import type { Logger } from '../../log.ts';
+import { isOutage } from '../../redis/base/classify-error.ts';
 import { withoutCommands } from '../../util/values/command-advice.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import { ProblemDocument } from './documents.ts';
 import { outgoingText } from './exit.ts';
+import { explainRedisFailure } from './redis-failures.ts';
 
 export interface Problem {
   readonly type: string;
@@ -85,6 +86,8 @@ export function problemOf(error: unknown, conflictsAs400 = false): Problem | nul
   }
   if (error instanceof InputError) return problem(400, error.message, { code: error.code, errors: error.issues });
   if (!(error instanceof CeleriacError)) return fromHttpError(error);
+  const failure = explainRedisFailure(error);
+  if (failure !== null) return problem(503, failure, { code: error.code });
   const status =
     error instanceof JobNotFoundError
       ? 404
@@ -92,15 +95,10 @@ export function problemOf(error: unknown, conflictsAs400 = false): Problem | nul
         ? 401
         : error instanceof ForbiddenError
           ? 403
-          : error instanceof BrokerConnectionError || error instanceof BackendError
-            ? 503
-            : error instanceof ConfigError || error instanceof EncodeError || error instanceof DecodeError
-              ? 400
-              : null;
-  // Status 503 means that Redis is unreachable. The message of such an error contains the server's address, which API
-  // clients must not see, so send a fixed text.
-  const detail = status === 503 ? 'Redis cannot be reached now' : error.message;
-  return status === null ? null : problem(status, detail, { code: error.code });
+          : error instanceof ConfigError || error instanceof EncodeError || error instanceof DecodeError
+            ? 400
+            : null;
+  return status === null ? null : problem(status, error.message, { code: error.code });
 }
 
 /** Converts errors that have an HTTP `status` property, as thrown by Express, the body parser and JWT verification. */
@@ -115,7 +113,9 @@ function fromHttpError(error: unknown): Problem | null {
 export function problemHandler({ logger, conflictsAs400 }: ProblemOptions): ErrorRequestHandler {
   return (error: unknown, request, response, next) => {
     const document = problemOf(error, conflictsAs400);
-    if (document === null) logger.error(`${request.method} ${request.path} failed`, { error });
+    // The document omits the command or key that an operator has to correct.
+    const needsDetails = error instanceof RedisReplyError && !isOutage(error);
+    if (document === null || needsDetails) logger.error(`${request.method} ${request.path} failed`, { error });
     if (response.headersSent) {
       next(error);
       return;

@@ -2,7 +2,7 @@
  * Tracks whether Redis is reachable, so that HTTP requests fail fast during an outage. No new work starts while Redis
  * is down. Work that is already in progress completes when Redis is back, even though its client has received an error.
  */
-import { BackendError } from '../../errors.ts';
+import { BackendError, RedisReplyError } from '../../errors.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import { sleep } from '../../util/async/sleep.ts';
 import { setInterval, setTimeout } from '../../util/async/timers.ts';
@@ -47,6 +47,8 @@ export class RedisHealth {
    * enough.
    */
   #pendingPing: Ping | undefined;
+  /** The error of the latest PING, if it was refused. */
+  #refusal: unknown;
 
   constructor(ports: readonly RedisPort[]) {
     this.#ports = ports;
@@ -67,7 +69,8 @@ export class RedisHealth {
    */
   async assertAvailable(): Promise<void> {
     const isKnownUp = this.#isConnected && this.#pendingPing === undefined;
-    if (!isKnownUp && !(await this.isAvailable())) throw new BackendError('Redis is not responding');
+    if (!isKnownUp && !(await this.isAvailable()))
+      throw new BackendError('Redis is not responding', { cause: this.#refusal });
   }
 
   /**
@@ -81,7 +84,10 @@ export class RedisHealth {
         const isUp = await this.isAvailable();
         if (timer === undefined) return;
         if (isUp) timer = setTimeout(() => void check(), CHECK_INTERVAL_MS);
-        else reject(new BackendError('Redis is not responding; the operation may still complete'));
+        else
+          reject(
+            new BackendError('Redis is not responding; the operation may still complete', { cause: this.#refusal }),
+          );
       };
       timer = setTimeout(() => void check(), CHECK_INTERVAL_MS);
       const end = (): void => {
@@ -97,7 +103,8 @@ export class RedisHealth {
   }
 
   #sendPing(): Ping {
-    const sent = Promise.all(this.#ports.map((port) => port.command('PING')));
+    this.#refusal = undefined;
+    const sent = Promise.all(this.#ports.map((port) => port.command('PING').catch(ignoreDiskFailure)));
     let lastTickAt = performance.now();
     const ticker = setInterval(() => {
       const now = performance.now();
@@ -118,11 +125,19 @@ export class RedisHealth {
       waitedMs: 0,
       ended: sent.then(
         () => end(true),
-        () => end(false),
+        (error: unknown) => {
+          this.#refusal = error;
+          end(false);
+        },
       ),
     };
     return ping;
   }
+}
+
+/** A server that cannot write to its disk refuses PING, but still serves reads. */
+function ignoreDiskFailure(error: unknown): void {
+  if (!(error instanceof RedisReplyError && error.reply === 'MISCONF')) throw error;
 }
 
 /** Returns true if the PING gets a reply before its total waiting time reaches `ms`. */

@@ -37,3 +37,11 @@ export function commandEvenIfFull(redis: RedisPort, ...command: RedisCommand): P
     return forceCommand(redis, command);
   });
 }
+
+/** Like `commandEvenIfFull`, for a transaction. A full server refuses even one that only reads. */
+export function transactionEvenIfFull(redis: RedisPort, commands: readonly RedisCommand[]): Promise<unknown[]> {
+  return redis.transaction(commands).catch((error: unknown) => {
+    if (!isOutOfMemory(error)) throw error;
+    return FORCE_COMMANDS.run(redis, commands);
+  });
+}
