@@ -4,7 +4,7 @@
  */
 import type { Backend } from '../backend/backend.ts';
 import { FIRST_CURSOR, type IndexPage, type IndexPlace } from '../features/jobs/store/job-index.ts';
-import { keysWithPrefix, PAGE_SIZE, pruneIndex } from '../features/jobs/store/pruning.ts';
+import { keysWithPrefixes, PAGE_SIZE, pruneIndex } from '../features/jobs/store/pruning.ts';
 import type { JobStore } from '../features/jobs/store/store.ts';
 import { textOrNull } from '../util/values/text-or-null.ts';
 import { isJobId, indexEntryOf } from './job.ts';
@@ -25,17 +25,26 @@ export class IndexWalk {
     this.#ports = ports;
   }
 
-  /** Performs one full scan of the job keys and the index. */
-  async run(signal?: AbortSignal): Promise<void> {
-    const { store, backend } = this.#ports;
-    const { metaPrefix, legacyMetaPrefix } = store.keys.settings;
-    for (const prefix of new Set([metaPrefix, legacyMetaPrefix])) {
-      for await (const found of keysWithPrefix(store, prefix, signal)) {
-        await this.#addMissing(found.map((key) => key.slice(prefix.length)).filter(isJobId));
-      }
+  /** Scans all keys, and adds the jobs that the index lacks. Returns the number of commands that the search took. */
+  async discover(signal?: AbortSignal): Promise<number> {
+    const { store } = this.#ports;
+    const prefixes = [store.keys.settings.metaPrefix, store.keys.settings.legacyMetaPrefix];
+    let commands = 0;
+    for await (const found of keysWithPrefixes(store, prefixes, signal)) {
+      const ids = prefixes.flatMap((prefix) =>
+        found.filter((key) => key.startsWith(prefix)).map((key) => key.slice(prefix.length)),
+      );
+      await this.#addMissing([...new Set(ids)].filter(isJobId));
+      commands += ids.length === 0 ? 1 : 2;
     }
-    await pruneIndex(store, backend, signal);
+    return commands;
+  }
+
+  /** Removes the expired jobs from the index. Returns the number of commands that the search took. */
+  async prune(signal?: AbortSignal): Promise<number> {
+    const commands = await pruneIndex(this.#ports.store, this.#ports.backend, signal);
     await this.#backfillTaskSets(signal);
+    return commands + 1;
   }
 
   async #addMissing(ids: readonly string[]): Promise<void> {

@@ -4,10 +4,11 @@
  * of truth. If the index is stale, the job is omitted and its index entry is corrected, or removed if the job no longer
  * exists.
  */
-import { InputError } from '../errors.ts';
+import { InputError, RedisReplyError } from '../errors.ts';
 import { FIRST_CURSOR, type IndexPlace } from '../features/jobs/store/job-index.ts';
 import { JOB_STATUSES, type JobStatus } from '../features/jobs/store/status.ts';
 import type { JobStore } from '../features/jobs/store/store.ts';
+import { isOutage } from '../redis/base/classify-error.ts';
 import { indexEntryOf, type Job } from './job.ts';
 import type { JobReader } from './reader.ts';
 import type { Repair } from './repair.ts';
@@ -85,7 +86,8 @@ export class JobList {
     const { reader, repair, store } = this.#ports;
     const limit = Math.min(MAX_PAGE_SIZE, Math.max(1, Math.trunc(query.limit ?? 100)));
     let behind = startOf(query);
-    if (query.status !== undefined) await repair.refreshUnfinished();
+    if (query.cursor == null) await repair.requestScan();
+    if (query.status !== undefined) await repair.refreshUnfinished().catch(ignoreRefusal);
     const sets = await this.#sets(query);
     const lowest = query.since?.getTime() ?? MIN_DATE_MS;
     const jobs: Job[] = [];
@@ -97,13 +99,15 @@ export class JobList {
         const ids = found.slice(at).map(({ id }) => id);
         const read = await reader.first(ids);
         const first = ids.slice(0, read.jobs.length);
-        await store.index.drop(
-          first.filter((_, i) => read.jobs[i] === null),
-          sets,
-        );
+        await store.index
+          .drop(
+            first.filter((_, i) => read.jobs[i] === null),
+            sets,
+          )
+          .catch(ignoreRefusal);
         const existing = read.jobs.filter((job) => job !== null);
         const stale = existing.filter((job) => query.status !== undefined && job.status !== query.status);
-        await store.index.put(stale.map((job) => indexEntryOf(job)));
+        await store.index.put(stale.map((job) => indexEntryOf(job))).catch(ignoreRefusal);
         jobs.push(...existing.filter((job) => matches(job, query)));
         at += first.length;
         bytes += read.bytes;
@@ -161,6 +165,11 @@ export class JobList {
       .sort((a, b) => a.size - b.size)
       .map(({ set }) => set);
   }
+}
+
+/** A list corrects the index in passing, which can wait while Redis refuses writes. */
+function ignoreRefusal(error: unknown): void {
+  if (!(error instanceof RedisReplyError && isOutage(error))) throw error;
 }
 
 function matches(job: Job, { status, jobType, userId, taskName, isRestarted }: JobQuery): boolean {

@@ -3,20 +3,22 @@
  * fast.
  */
 import { brokerSettings } from '../broker/base/settings.ts';
-import { readMembers } from '../broker/places/members.ts';
+import { readMembers, type Member } from '../broker/places/members.ts';
 import type { Celeriac } from '../app/app.ts';
 import { HistoryKeys } from '../features/history/keys.ts';
 import { Recorder } from '../features/history/recorder.ts';
 import { periodic } from '../util/async/periodic.ts';
 import { withTimeout } from '../util/async/with-timeout.ts';
+import { CommandBudget, PACES } from './command-budget.ts';
+import { newEventsCheck } from './watching/new-events.ts';
 import { Watcher } from './watching/watcher.ts';
 import { BoundQueues } from './api/bound-queues.ts';
 import type { EventSenders } from './api/event-senders.ts';
 
 const REFRESH_SECONDS = 5;
 const STOP_MS = 2000;
-/** Caches the scan for bound queues for this multiple of its duration, so that it uses at most 0.2% of Redis' time. */
-const SCAN_CACHE_FACTOR = 500;
+/** Without new events, the history changes only by expiry, by findings, and by failures on workers without events. */
+const IDLE_REFRESH_MS = 60_000;
 
 /** Starts recording task events. Returns a function that stops the recording. */
 export function startRecording(app: Celeriac, eventSenders: EventSenders): () => Promise<void> {
@@ -48,11 +50,7 @@ export function startRecording(app: Celeriac, eventSenders: EventSenders): () =>
   recorder.start();
 
   const stopping = new AbortController();
-  // Querying the history loads the newly recorded events into its in-memory copy, so that API requests have little left
-  // to load. Errors can be ignored: an API request would run into the same error and report it.
-  const refresh = (): Promise<unknown> => app.history.coverage().catch(() => undefined);
-  if (config.celeriacHistoryMaxBytes > 0)
-    void refresh().then(() => periodic(REFRESH_SECONDS, stopping.signal, refresh, () => undefined));
+  if (config.celeriacHistoryMaxBytes > 0) void keepHistoryLoaded(app, new HistoryKeys(places.keys), stopping.signal);
   const watching =
     config.celeriacHistoryMaxBytes > 0 &&
     new Watcher({
@@ -68,13 +66,38 @@ export function startRecording(app: Celeriac, eventSenders: EventSenders): () =>
   };
 }
 
+/**
+ * Loads newly recorded events into the history's in-memory copy, so that API requests have little left to load. Errors
+ * are ignored: an API request would run into the same error and report it.
+ */
+async function keepHistoryLoaded(app: Celeriac, keys: HistoryKeys, signal: AbortSignal): Promise<void> {
+  const hasNewEvents = newEventsCheck(app.broker, keys);
+  let refreshedAt = -Infinity;
+  const refresh = async (): Promise<void> => {
+    const isDue = performance.now() - refreshedAt > IDLE_REFRESH_MS || (await hasNewEvents());
+    if (!isDue || signal.aborted) return;
+    await app.history.recorded();
+    refreshedAt = performance.now();
+  };
+  await refresh().catch(() => undefined);
+  await periodic(REFRESH_SECONDS, signal, refresh, () => undefined);
+}
+
 /** Returns a function that lists the queues that are configured, bound, or consumed by a celeriac worker. */
 function queueFinder({ broker, config, queues }: Celeriac): () => Promise<string[]> {
   const { keys } = brokerSettings(config, 'write');
-  const bound = new BoundQueues(broker, config, SCAN_CACHE_FACTOR);
+  const bound = new BoundQueues(broker, config, PACES.queueScan);
+  const budget = new CommandBudget();
+  let members: readonly Member[] = [];
+  const cachedMembers = async (): Promise<readonly Member[]> => {
+    if (!budget.allows(PACES.members)) return members;
+    members = await readMembers(broker, keys);
+    budget.spend(2 + members.length);
+    return members;
+  };
   return async () => [
     ...queues.select({ nodename: '' }).map(({ name }) => name),
-    ...(await readMembers(broker, keys)).flatMap((member) => member.queues),
+    ...(await cachedMembers()).flatMap((member) => member.queues),
     // The Redis user may not be allowed to run SCAN.
     ...(await bound.names().catch(() => [])),
   ];

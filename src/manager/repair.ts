@@ -4,24 +4,31 @@
  */
 import type { Logger } from '../log.ts';
 import { sleep } from '../util/async/sleep.ts';
+import { withTimeout } from '../util/async/with-timeout.ts';
+import { CommandBudget, PACES } from './command-budget.ts';
 import { IndexWalk, type IndexWalkPorts } from './index-walk.ts';
 import { UnfinishedJobs, type UnfinishedPorts } from './unfinished.ts';
 
 export type RepairPorts = IndexWalkPorts & UnfinishedPorts;
 
 const CHECK_INTERVAL_MS = 1000;
+const IDLE_CHECK_INTERVAL_MS = 2000;
 const STOP_MS = 1000;
-/**
- * Minimum pause between two full scans of the job keys. After a slow scan the pause is longer: `SCAN_PAUSE_FACTOR`
- * times the scan's duration.
- */
-const MIN_SCAN_PAUSE_MS = 2000;
-const SCAN_PAUSE_FACTOR = 20;
+/** Maximum time that a list of jobs waits for the scan that it has started. */
+const SCAN_WAIT_MS = 100;
+/** A scan that fails midway is charged this many commands, so that it is not repeated at once. */
+const FAILED_SCAN_COMMANDS = 12;
 
 export class Repair {
   readonly #unfinished: UnfinishedJobs;
   readonly #index: IndexWalk;
   readonly #logger: Logger;
+  readonly #scanBudget = new CommandBudget();
+  readonly #pruningBudget = new CommandBudget();
+  /** The kinds of work whose last attempt has failed. */
+  readonly #failing = new Set<object>();
+  #isScanRequested = false;
+  #isScanning = false;
   #stopping: AbortController | undefined;
   #running: Promise<unknown> | undefined;
 
@@ -37,13 +44,15 @@ export class Repair {
     this.#stopping = stopping;
     this.#running = Promise.all([
       this.#repeat(stopping.signal, async () => {
+        if (!(await this.#unfinished.hasAny())) return IDLE_CHECK_INTERVAL_MS;
         await this.refreshUnfinished();
         return CHECK_INTERVAL_MS;
       }),
       this.#repeat(stopping.signal, async () => {
-        const startedAt = performance.now();
-        await this.walk(stopping.signal);
-        return Math.max(MIN_SCAN_PAUSE_MS, (performance.now() - startedAt) * SCAN_PAUSE_FACTOR);
+        await this.#scanIfDue(stopping.signal);
+        if (this.#pruningBudget.allows(PACES.jobPruning))
+          await this.#charge(this.#pruningBudget, this.#index.prune(stopping.signal));
+        return CHECK_INTERVAL_MS;
       }),
     ]);
   }
@@ -63,23 +72,52 @@ export class Repair {
   }
 
   /** Scans all job keys. Adds jobs that are missing from the index and removes the entries of expired jobs. */
-  walk(signal?: AbortSignal): Promise<void> {
-    return this.#index.run(signal);
+  async walk(): Promise<void> {
+    await this.#index.discover();
+    await this.#index.prune();
+  }
+
+  /** Makes the running maintenance scan for unlisted jobs as soon as its budget allows. Never rejects. */
+  async requestScan(): Promise<void> {
+    if (this.#stopping === undefined) return;
+    this.#isScanRequested = true;
+    await withTimeout(SCAN_WAIT_MS, this.#scanIfDue(this.#stopping.signal));
+  }
+
+  async #scanIfDue(signal: AbortSignal): Promise<void> {
+    const pace = this.#isScanRequested ? PACES.requestedJobScan : PACES.jobScan;
+    if (this.#isScanning || !this.#scanBudget.allows(pace)) return;
+    [this.#isScanning, this.#isScanRequested] = [true, false];
+    await this.#charge(this.#scanBudget, this.#index.discover(signal));
+    this.#isScanning = false;
+  }
+
+  /** Waits for a scan, and charges its commands to the budget. Never rejects. */
+  async #charge(budget: CommandBudget, scan: Promise<number>): Promise<void> {
+    try {
+      budget.spend(await scan);
+      this.#failing.delete(budget);
+    } catch (error) {
+      budget.spend(FAILED_SCAN_COMMANDS);
+      this.#logFailure(budget, error);
+    }
+  }
+
+  /** Logs the first error of a series. After `stop` it logs nothing, because closing the connection fails the work. */
+  #logFailure(work: object, error: unknown): void {
+    if (!this.#failing.has(work) && this.#stopping !== undefined)
+      this.#logger.warn('maintenance of the job index failed', { error });
+    this.#failing.add(work);
   }
 
   async #repeat(signal: AbortSignal, work: () => Promise<number>): Promise<void> {
-    const failure = { isLogged: false };
     while (!signal.aborted) {
       let pauseMs = CHECK_INTERVAL_MS;
       try {
         pauseMs = await work();
-        failure.isLogged = false;
+        this.#failing.delete(work);
       } catch (error) {
-        // The work is retried every second, so log only the first error of a series. Log nothing after `stop`
-        // (`#stopping` is then undefined), because closing the Redis connection makes the work in progress fail.
-        if (!failure.isLogged && this.#stopping !== undefined)
-          this.#logger.warn('maintenance of the job index failed', { error });
-        failure.isLogged = true;
+        this.#logFailure(work, error);
       }
       await sleep(pauseMs, signal);
     }

@@ -57,6 +57,11 @@ export class UnfinishedJobs {
     this.#ports = ports;
   }
 
+  /** Returns true if the index has a job to check. It takes one command. */
+  async hasAny(): Promise<boolean> {
+    return (await this.#ports.store.redis.command('EXISTS', ...this.#sets().map(({ set }) => set))) !== 0;
+  }
+
   async check(): Promise<void> {
     if (performance.now() - this.#checkedAt < MIN_CHECK_INTERVAL_MS) return;
     this.#checking ??= this.#checkNow().finally(() => {
@@ -66,11 +71,15 @@ export class UnfinishedJobs {
     await this.#checking;
   }
 
+  #sets(): { readonly status: string | null; readonly set: string }[] {
+    const { keys } = this.#ports.store;
+    const byStatus = UNFINISHED.map((status) => ({ status, set: keys.index('status', status) }));
+    return [...byStatus, { status: null, set: keys.index('stopping') }];
+  }
+
   async #checkNow(): Promise<void> {
     const { store, reader, finishResume, ensureSent } = this.#ports;
-    const { keys } = store;
-    const byStatus = UNFINISHED.map((status) => ({ status, set: keys.index('status', status) }));
-    for (const { status, set } of [...byStatus, { status: null, set: keys.index('stopping') }]) {
+    for (const { status, set } of this.#sets()) {
       const from = this.#offsets.get(set) ?? 0;
       const ids = (await store.redis.command('ZREVRANGE', set, from, from + MAX_JOBS_PER_CHECK - 1)) as string[];
       this.#offsets.set(set, ids.length < MAX_JOBS_PER_CHECK ? 0 : from + MAX_JOBS_PER_CHECK);

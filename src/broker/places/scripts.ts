@@ -7,7 +7,7 @@ import { indexes } from '../holding/scripts.ts';
 import { deferredKey, type DeferredPlace } from './place.ts';
 
 /** A key, with the Redis command that returns its size. */
-export type Size = readonly [command: 'LLEN' | 'ZCARD' | 'HLEN' | 'XLEN', key: string];
+export type Size = readonly [command: 'LLEN' | 'ZCARD' | 'HLEN' | 'XLEN' | 'EXISTS', key: string];
 
 export const SIZES = defineScript({
   file: 'broker/places/lua/sizes.lua',

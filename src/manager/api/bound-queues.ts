@@ -5,40 +5,49 @@ import { boundQueues } from '../../broker/admin/bound-queues.ts';
 import { brokerSettings } from '../../broker/base/settings.ts';
 import type { Config } from '../../config/config.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
-
-const MIN_CACHE_MS = 5000;
-/** By default, the result of a scan is cached for this multiple of the scan's duration. */
-const CACHE_FACTOR = 50;
+import { wrapPort } from '../../redis/base/wrap-port.ts';
+import { CommandBudget, PACES, type Pace } from '../command-budget.ts';
 
 export class BoundQueues {
   readonly #redis: RedisPort;
   readonly #config: Config;
-  readonly #cacheFactor: number;
+  readonly #pace: Pace;
+  readonly #budget = new CommandBudget();
   #cached: Promise<readonly string[]> | undefined;
-  #freshUntil = -Infinity;
+  #isScanning = false;
 
-  constructor(redis: RedisPort, config: Config, cacheFactor = CACHE_FACTOR) {
-    this.#cacheFactor = cacheFactor;
+  constructor(redis: RedisPort, config: Config, pace: Pace = PACES.requestedQueueScan) {
+    this.#pace = pace;
     this.#redis = redis;
     this.#config = config;
   }
 
-  /** Returns the names of the bound queues, from the cache unless it has expired. */
+  /** Returns the names of the bound queues, from the cache unless the budget allows another scan. */
   names(): Promise<readonly string[]> {
-    if (this.#cached === undefined || performance.now() > this.#freshUntil) {
-      this.#freshUntil = Infinity;
-      this.#cached = this.#scan();
+    if (this.#cached === undefined || (!this.#isScanning && this.#budget.allows(this.#pace))) {
+      this.#isScanning = true;
+      this.#cached = this.#scan().finally(() => (this.#isScanning = false));
       this.#cached.catch(() => (this.#cached = undefined));
     }
     return this.#cached;
   }
 
   async #scan(): Promise<readonly string[]> {
-    const startedAt = performance.now();
-    const { keys } = brokerSettings(this.#config, 'read');
-    const queues = await boundQueues(this.#redis, keys, this.#config);
-    const now = performance.now();
-    this.#freshUntil = now + Math.max(MIN_CACHE_MS, (now - startedAt) * this.#cacheFactor);
+    const redis = this.#redis;
+    let count = 0;
+    const counted = <T>(commands: number, reply: T): T => {
+      count += commands;
+      return reply;
+    };
+    const counting = wrapPort(redis, {
+      command: (...command) => counted(1, redis.command(...command)),
+      run: (...call) => counted(1, redis.run(...call)),
+      runBuffers: (...call) => counted(1, redis.runBuffers(...call)),
+      pipeline: (commands) => counted(commands.length, redis.pipeline(commands)),
+      transaction: (commands) => counted(commands.length, redis.transaction(commands)),
+    });
+    const queues = await boundQueues(counting, brokerSettings(this.#config, 'read').keys, this.#config);
+    this.#budget.spend(count);
     return queues;
   }
 }

@@ -6,7 +6,7 @@
 import { randomUUID } from 'node:crypto';
 import type { EventReceiver, ReceivedEvent } from '../../events/receiver.ts';
 import { Roster, type WorkerProcess } from '../../features/history/roster.ts';
-import { RELEASE_LOCK } from '../../redis/scripting/lock.ts';
+import { HOLD_LOCK, RELEASE_LOCK } from '../../redis/scripting/lock.ts';
 import { periodic } from '../../util/async/periodic.ts';
 import { sleep } from '../../util/async/sleep.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
@@ -14,6 +14,8 @@ import { Fleet } from '../../operations/base/fleet.ts';
 import type { WatchPorts } from '../../operations/history/task-states.ts';
 import { unfinishedTasks } from '../../operations/history/departed-workers.ts';
 import { QUIET_MS, StateChecker } from '../../operations/state/reconcile.ts';
+import { CommandBudget, PACES } from '../command-budget.ts';
+import { newEventsCheck } from './new-events.ts';
 import { WorkerTracker, type Identity } from './worker-tracker.ts';
 
 /** Creates a receiver of worker events. `onListening` is called whenever the subscription starts. */
@@ -26,6 +28,7 @@ export interface WatcherPorts extends WatchPorts {
 const ROUND_SECONDS = 1;
 const REPLY_SECONDS = 1;
 const LOCK_MS = 10_000;
+const RENEW_LOCK_MS = 3000;
 /** Interval at which the time of a worker's last sign of life is stored. Other changes are stored at once. */
 const STORE_EVERY_MS = 10_000;
 const WARN_EVERY_MS = 60_000;
@@ -45,6 +48,12 @@ export class Watcher {
   readonly #stored = new WeakMap<WorkerProcess, string>();
   #storedAllAt = -Infinity;
   #roundAt = 0;
+  #lockedAt = -Infinity;
+  #fleet: Fleet | undefined;
+  readonly #fleetBudget = new CommandBudget();
+  readonly #hasNewEvents: () => Promise<boolean>;
+  /** The revision of the history from which the tasks of departed workers were last derived. */
+  #revision: number | undefined;
   /** True while the subscription to worker events is refused. */
   #isUnsubscribed = false;
   #warnedAt = -Infinity;
@@ -53,6 +62,7 @@ export class Watcher {
     this.#ports = ports;
     this.#checker = new StateChecker(ports);
     this.#roster = new Roster(ports.operations.redis, ports.keys);
+    this.#hasNewEvents = newEventsCheck(ports.operations.redis, ports.keys);
   }
 
   /** Watches until the signal aborts. Never rejects. */
@@ -103,18 +113,22 @@ export class Watcher {
   }
 
   async #trackWorkers(): Promise<void> {
-    if (!(await this.#lock())) {
+    if (performance.now() - this.#lockedAt > RENEW_LOCK_MS && !(await this.#lock())) {
       [this.#tracker, this.#events] = [null, []];
       return;
     }
     const tracker = (this.#tracker ??= new WorkerTracker(await this.#roster.read(), Date.now()));
-    const fleet = await Fleet.open(this.#ports.operations, REPLY_SECONDS);
+    const cached = this.#fleetBudget.allows(PACES.members) ? undefined : this.#fleet;
+    let fleet = cached ?? (await this.#readFleet());
     // If Redis was unreachable or this process was stopped, the silence was not the workers'.
     if (this.#roundAt > 0 && Date.now() - this.#roundAt > LOCK_MS) tracker.resume(Date.now());
     this.#roundAt = Date.now();
     if (this.#isUnsubscribed) for (const process of tracker.processes) process.heartbeatSeconds = null;
     const events = [...this.#events];
-    const replies = await this.#identify(tracker.namesToAsk(events, fleet, Date.now()));
+    const names = tracker.namesToAsk(events, fleet, Date.now());
+    // Only workers that are asked can be judged by their lease and mailbox, which must then be current.
+    if (names.length > 0 && fleet === cached) fleet = await this.#readFleet();
+    const replies = await this.#identify(names);
     this.#events.splice(0, events.length);
     const departed = tracker.processes.filter(({ status, tasks }) => status !== 'online' && tasks !== null);
     const theirTasks = new Map(departed.map((process) => [process, process.tasks ?? []]));
@@ -128,10 +142,26 @@ export class Watcher {
     await this.#store(tracker, performance.now() - this.#storedAllAt > STORE_EVERY_MS);
   }
 
+  async #readFleet(): Promise<Fleet> {
+    this.#fleet = await Fleet.open(this.#ports.operations, REPLY_SECONDS);
+    this.#fleetBudget.spend(3 + this.#fleet.members.length);
+    return this.#fleet;
+  }
+
   async #checkTasks(): Promise<void> {
     if (this.#tracker === null) return;
     const { processes } = this.#tracker;
+    const hasDeparture = processes.some(({ status, tasks }) => status !== 'online' && tasks === null);
+    // Events may come from a new worker without heartbeats, which only the fleet shows.
+    if ((await this.#hasNewEvents()) || hasDeparture) [this.#revision, this.#fleet] = [undefined, undefined];
+    if (this.#revision !== this.#ports.tasks.revision) await this.#refreshTasks(processes);
+    await this.#checker.checkDue();
+  }
+
+  /** Refreshes the history, and derives from it the unfinished tasks of the workers that have left. */
+  async #refreshTasks(processes: WorkerProcess[]): Promise<void> {
     const past = await this.#ports.operations.past();
+    this.#revision = this.#ports.tasks.revision;
     // Wait for a worker's last events, and until the stored roster, from which states are derived, has its departure.
     const isStored = ({ id, status }: WorkerProcess): boolean =>
       past.workers.some((other) => other.id === id && other.status === status);
@@ -142,7 +172,6 @@ export class Watcher {
       if (process.tasks === null) this.#checker.expedite(tasks.map(({ id }) => id));
       process.tasks = tasks;
     }
-    await this.#checker.checkDue();
   }
 
   async #identify(names: readonly string[]): Promise<Identity[]> {
@@ -168,11 +197,9 @@ export class Watcher {
   }
 
   async #lock(): Promise<boolean> {
-    const { redis } = this.#ports.operations;
-    const { watcher } = this.#ports.keys;
-    await redis.command('SET', watcher, this.#token, 'NX', 'PX', LOCK_MS);
-    const isOurs = (await redis.command('GET', watcher)) === this.#token;
-    if (isOurs) await redis.command('PEXPIRE', watcher, LOCK_MS);
+    const sentAt = performance.now();
+    const isOurs = await HOLD_LOCK.run(this.#ports.operations.redis, this.#ports.keys.watcher, this.#token, LOCK_MS);
+    this.#lockedAt = isOurs ? sentAt : -Infinity;
     return isOurs;
   }
 

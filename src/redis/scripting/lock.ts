@@ -1,6 +1,12 @@
-/** Releases a lock that was acquired with `SET key token NX PX ms`, if it still has the caller's token. */
+/** Scripts for a lock whose key has its owner's token, as after `SET key token NX PX ms`. */
 import * as reply from './reply.ts';
 import { defineScript } from './script.ts';
+
+export const HOLD_LOCK = defineScript({
+  file: 'redis/lua/hold-lock.lua',
+  call: (key: string, token: string, ms: number) => ({ keys: [key], args: [token, ms] }),
+  reply: reply.flag,
+});
 
 export const RELEASE_LOCK = defineScript({
   file: 'redis/lua/release-lock.lua',

@@ -3,18 +3,24 @@
  * workers that run jobs, and by the task `celery.cleanup_completed_jobs`.
  */
 import type { Backend } from '../../../backend/backend.ts';
+import { sizes } from '../../../broker/places/count.ts';
+import type { Size } from '../../../broker/places/scripts.ts';
 import { escapeGlob } from '../../../util/values/glob.ts';
 import type { JobStore } from './store.ts';
 
 /** Number of keys or ids per Redis call. */
 export const PAGE_SIZE = 500;
+const SCAN_COUNT = 1000;
 
-export async function pruneIndex(store: JobStore, backend: Backend, signal?: AbortSignal): Promise<void> {
+/** Returns the number of commands that the search for expired jobs took, without those that removed them. */
+export async function pruneIndex(store: JobStore, backend: Backend, signal?: AbortSignal): Promise<number> {
   const { keys, index } = store;
+  let commands = 0;
   const prune = async (set: string, latestMs: number, pick: (ids: string[]) => Promise<string[]>): Promise<void> => {
     for (let offset = 0; signal?.aborted !== true;) {
       const range = ['-inf', latestMs, 'LIMIT', offset, PAGE_SIZE] as const;
       const ids = (await store.redis.command('ZRANGEBYSCORE', set, ...range)) as string[];
+      commands += ids.length === 0 ? 1 : 2;
       if (ids.length === 0) return;
       const expired = await pick(ids);
       await index.drop(expired, [set]);
@@ -25,24 +31,29 @@ export async function pruneIndex(store: JobStore, backend: Backend, signal?: Abo
   // Now remove the same ids from the sets that list jobs by type, user and task. An expired job's type, user and task
   // are no longer stored anywhere, so scan all these sets for old ids that are missing from the set of all jobs.
   const oldMs = Date.now() - keys.settings.metaSeconds * 1000;
-  for (const by of ['type', 'user', 'task'] as const) {
-    for await (const sets of keysWithPrefix(store, keys.index(by, ''), signal)) {
-      for (const set of sets) await prune(set, oldMs, (ids) => index.unlisted(ids));
-    }
+  const prefixes = (['type', 'user', 'task'] as const).map((by) => keys.index(by, ''));
+  for await (const sets of keysWithPrefixes(store, prefixes, signal)) {
+    commands += 1;
+    for (const set of sets) await prune(set, oldMs, (ids) => index.unlisted(ids));
   }
+  return commands;
 }
 
-export async function* keysWithPrefix(
+/** Scans the database once, and yields for each command the keys that have one of the prefixes. */
+export async function* keysWithPrefixes(
   { redis }: JobStore,
-  prefix: string,
+  prefixes: readonly string[],
   signal?: AbortSignal,
 ): AsyncGenerator<string[], void, undefined> {
+  const common = Array.from(prefixes[0] ?? '');
+  while (!prefixes.every((prefix) => prefix.startsWith(common.join('')))) common.pop();
+  const pattern = `${escapeGlob(common.join(''))}*`;
   let cursor = '0';
   do {
-    const reply = await redis.command('SCAN', cursor, 'MATCH', `${escapeGlob(prefix)}*`, 'COUNT', PAGE_SIZE);
+    const reply = await redis.command('SCAN', cursor, 'MATCH', pattern, 'COUNT', SCAN_COUNT);
     const [next, found] = reply as [string, string[]];
     cursor = next;
-    yield found;
+    yield found.filter((key) => prefixes.some((prefix) => key.startsWith(prefix)));
   } while (cursor !== '0' && signal?.aborted !== true);
 }
 
@@ -52,10 +63,13 @@ export async function* keysWithPrefix(
  */
 async function expiredOf(store: JobStore, backend: Backend, ids: readonly string[]): Promise<string[]> {
   const { keys, redis } = store;
-  const counts = await redis.pipeline(
-    ids.map((id) => ['EXISTS', keys.meta(id), keys.legacyMeta(id), backend.metas.key(id)] as const),
+  const counts = await sizes(
+    redis,
+    ids.flatMap((id) =>
+      [keys.meta(id), keys.legacyMeta(id), backend.metas.key(id)].map((key): Size => ['EXISTS', key]),
+    ),
   );
-  const missing = await store.read(ids.filter((_, i) => counts[i] === 0));
+  const missing = await store.read(ids.filter((_, i) => !counts.slice(3 * i, 3 * i + 3).includes(1)));
   const expired = missing.filter(({ meta, record }) => meta === null && record?.shelvedAt == null);
   const ended = expired.filter(({ record }) => record?.hasEnded === true);
   await store.delete(...ended.flatMap(({ id }) => [keys.record(id), keys.results(id)]));
