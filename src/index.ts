@@ -104,6 +104,7 @@ export {
   type RetryOptions,
   type TaskLogger,
 } from './tasks/context/context.ts';
+export type { BatchContext, BatchOptions } from './features/batches/typing.ts';
 export { Checkpoint } from './features/jobs/run/checkpoint.ts';
 export { TaskHandler } from './app/task-handler.ts';
 export type { Middleware } from './tasks/context/middleware.ts';

@@ -100,6 +100,7 @@ export type {
 } from './signals/signals.ts';
 export type { SentTask } from './tasks/context/context.ts';
 export type { ErrorKind } from './tasks/outcome/failure.ts';
+export type { DefineBatch } from './features/batches/typing.ts';
 export type { RetryMessageOptions, RetryPlan } from './tasks/outcome/predicates.ts';
 export type { CollectOptions } from './features/jobs/run/item-results.ts';
 export type {

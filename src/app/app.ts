@@ -23,6 +23,8 @@ import './context.ts';
 import { Control } from './control.ts';
 import { ReleasedKeys } from '../operations/base/released-keys.ts';
 import { checkScope, passedHeadersOf, sendingWith } from '../tasks/context/passed-headers.ts';
+import { defineBatch } from '../features/batches/define.ts';
+import type { DefineBatch } from '../features/batches/typing.ts';
 
 /**
  * The features that take part in sending and in the runs of tasks. A worker uses this list and not its app's, because
@@ -76,6 +78,23 @@ export class Celeriac extends CoreApp {
     const definition = defineTask(name, options, handler, this.registry.optionTable, this[appParts].middleware);
     this.registry.register(definition);
     return new Task(definition, this[appParts].taskPorts);
+  };
+
+  /**
+   * Defines a task whose handler serves many calls at once. It returns a value or an Error for each item, or nothing.
+   * Callers send ordinary calls. Not in Celery. Example:
+   * `app.batch('double', { size: 50, wait: 1 }, (calls: [n: number][]) => calls.map(([n]) => n * 2))`
+   *
+   * @throws ConfigError if the name, an option or the handler is invalid.
+   */
+  readonly batch: DefineBatch<TaskContext<Celeriac>, ClientTask> = (
+    name: string,
+    options: unknown,
+    handler: unknown,
+  ) => {
+    const definition = defineBatch(this, name, options, handler, this[appParts].middleware);
+    this.registry.register(definition);
+    return new Task(definition, this[appParts].taskPorts) as never;
   };
 
   /**

@@ -149,7 +149,8 @@ export class Parts {
     this.state = new WorkerState(config);
     this.broker = brokerSettings(config, 'read');
     this.credit = Credit.of(config);
-    this.#runtime = workerRuntime({ app, features, backend: () => this.backend, events: () => this.events });
+    const runtime = workerRuntime({ app, features, backend: () => this.backend, events: () => this.events });
+    this.#runtime = { ...runtime, stopping: this.signal };
     this.pool = createPool({
       ...options,
       name: options.pool,

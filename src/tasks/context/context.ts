@@ -41,6 +41,8 @@ export interface TaskRuntime<App = unknown> {
   sendEvent(type: string, fields: Readonly<Record<string, unknown>>): Promise<void>;
   /** Implements `replace` and `addToChord`. If it is missing, both methods throw. */
   readonly canvas?: TaskCanvas;
+  /** Aborted when the worker begins to stop. It is missing for runs without a worker. */
+  readonly stopping?: AbortSignal;
   /** If set, tasks sent by the run are passed to this function instead of the broker. Used in tests. */
   captureSend?(sent: SentTask): void;
 }

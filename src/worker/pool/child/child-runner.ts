@@ -79,6 +79,7 @@ export class ChildRunner {
   readonly #definitions = new Map<string, TaskDefinition>();
   readonly #runs = new Map<number, ChildRun>();
   readonly #scopes = new RunScopes();
+  readonly #stopping = new AbortController();
   /** Lets the handlers' sends pass a full Redis, or wait for memory (src/redis/memory/README.md). */
   readonly #credit: Credit;
 
@@ -87,7 +88,7 @@ export class ChildRunner {
     this.#options = options;
     this.#credit = Credit.of(config);
     this.#credit.open(() => 0);
-    this.#runtime = options.runtime((request) => this.#runOf(request));
+    this.#runtime = { ...options.runtime((request) => this.#runOf(request)), stopping: this.#stopping.signal };
     this.#readOptions = { accept: acceptSet(config.acceptContent), maxBytes: config.celeriacMaxMessageBytes };
     for (const registered of options.app.registry) {
       this.#definitions.set(
@@ -114,6 +115,9 @@ export class ChildRunner {
       }
       case FRAME.finish:
         void this.#finish(frame.seq, JSON.parse(frame.head) as WireEnding);
+        break;
+      case FRAME.stopping:
+        this.#stopping.abort();
         break;
       case FRAME.release:
         this.#runs.delete(frame.seq);

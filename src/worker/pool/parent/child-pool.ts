@@ -128,6 +128,7 @@ export class ChildPool implements Pool {
       limits: this.#limits,
       maxTasksPerChild: options.maxTasksPerChild,
     });
+    options.runtime.stopping?.addEventListener('abort', () => this.#slots.announceStop(this.#runs.values()));
   }
 
   get size(): number {

@@ -23,6 +23,7 @@ export class ChildSlots {
   #occupied = 0;
   /** Runs that are waiting for a child to become ready, in FIFO order. */
   #waiting: Run[] = [];
+  #isStopping = false;
 
   constructor(options: ChildSlotsOptions) {
     this.#options = options;
@@ -91,6 +92,12 @@ export class ChildSlots {
     }
   }
 
+  /** Notifies the children of these runs, and of runs that are sent later, that the worker has begun to stop. */
+  announceStop(runs: Iterable<Run>): void {
+    this.#isStopping = true;
+    for (const { child, isSent } of runs) if (isSent) child?.send({ kind: FRAME.stopping, seq: 0, head: '', body: '' });
+  }
+
   #send(run: Run, child: Child): void {
     const { supervisor, limits, maxTasksPerChild } = this.#options;
     const { request, seq, hasHooks } = run;
@@ -102,6 +109,7 @@ export class ChildSlots {
     child.runCount += 1;
     run.isSent = true;
     child.send({ kind: FRAME.run, seq, head, body: request.delivery.raw });
+    if (this.#isStopping) this.announceStop([run]);
     if (child.role === 'dedicated') child.retire();
     if (maxTasksPerChild !== null && child.runCount >= maxTasksPerChild) supervisor.retire(child);
   }

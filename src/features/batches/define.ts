@@ -1,0 +1,89 @@
+/** Turns the arguments of `app.batch` into an ordinary task, whose runs join batches. */
+import { AsyncResource } from 'node:async_hooks';
+import type { FeatureApp } from '../../client/feature.ts';
+import { ConfigError } from '../../errors.ts';
+import { scopedKey } from '../../protocol/scope.ts';
+import { BadKey, checkKeyNames, isKeyNames, keyReader } from '../../tasks/arguments/argument-key.ts';
+import { currentTask } from '../../tasks/context/context.ts';
+import type { Middleware } from '../../tasks/context/middleware.ts';
+import { checkValue, count, seconds } from '../../tasks/options/row.ts';
+import { defineTask, type TaskDefinition } from '../../tasks/task.ts';
+import { isObjectNotArray } from '../../util/values/objects.ts';
+import { callBatch, type BatchHandler, type BatchTask } from './call.ts';
+import { OPEN_BATCHES, type OpenBatches } from './open-batches.ts';
+import type { BatchOptions } from './typing.ts';
+
+const BATCH_TASK = Symbol.for('celeriac.batchTask');
+
+const REFUSED_OPTIONS = {
+  bind: "its handler serves many runs. Read `requests` and `signal` of the handler's second argument",
+  job: 'its handler cannot pause or save checkpoints',
+  pauseOnProgress: 'its handler cannot pause or report progress',
+  resourceLimits: 'its runs share their memory',
+  circuitBreaker: 'one error would count once for each item. Use the function circuitBreaker() in the handler',
+};
+
+/** Returns undefined for a task that `app.batch` has not defined. */
+export function batchTaskOf(definition: TaskDefinition): BatchTask | undefined {
+  return Reflect.get(definition.handler, BATCH_TASK) as BatchTask | undefined;
+}
+
+/** @throws ConfigError if the name, an option or the handler is invalid. */
+export function defineBatch(
+  app: Pick<FeatureApp, 'config' | 'registry'>,
+  name: string,
+  options: unknown,
+  handler: unknown,
+  middleware: readonly Middleware[],
+): TaskDefinition {
+  if (!isObjectNotArray(options) || typeof handler !== 'function')
+    throw new ConfigError('app.batch() needs a name, options such as { size: 100, wait: 1 }, and a function');
+  const { size, wait, by, ...taskOptions } = readOptions(name, options);
+  const task: BatchTask = { name, size, waitSeconds: wait, handler: outsideRuns(handler as BatchHandler) };
+  const join = (args: unknown[]): Promise<unknown> =>
+    new Promise((resolve, reject) => {
+      const context = currentTask();
+      const { request, signal } = context;
+      signal.throwIfAborted();
+      const member = { item: definition.kind === 'schema' ? args[0] : args, request, signal, resolve, reject };
+      const batches = Reflect.get(context, OPEN_BATCHES) as OpenBatches | undefined;
+      const key = readKey(args, request.kwargs);
+      if (batches === undefined || key instanceof BadKey) void callBatch(task, [member]);
+      else batches.join(task, scopedKey(app.config, request.headers, key), member);
+    });
+  // The function has no name, so that errors about arguments name the task.
+  const run = Object.assign((...args: unknown[]) => join(args), { [BATCH_TASK]: task });
+  const definition = defineTask(name, taskOptions, run, app.registry.optionTable, middleware);
+  if (by !== undefined) checkKeyNames(name, 'by', by, definition);
+  const readKey = by === undefined ? () => '' : keyReader(by, definition);
+  return definition;
+}
+
+function readOptions(name: string, given: Readonly<Record<string, unknown>>): BatchOptions {
+  const options = given as unknown as BatchOptions;
+  const { size, wait, by, params } = options;
+  checkValue(name, 'size', size, count);
+  checkValue(name, 'wait', wait, seconds);
+  if (by !== undefined) {
+    checkValue(name, 'by', by, { expected: "an argument's name or position, or a list of them", fits: isKeyNames });
+    if ((params ?? given['args']) === undefined && [by].flat().some((each) => /^\D/u.test(String(each))))
+      throw new ConfigError(`task "${name}": by names an argument, so give the names with the option params or args`);
+  }
+  for (const [option, reason] of Object.entries(REFUSED_OPTIONS))
+    if (given[option] !== undefined && given[option] !== false)
+      throw new ConfigError(`task "${name}": a batch task cannot have the option ${option}, because ${reason}`);
+  for (const option of ['timeLimit', 'softTimeLimit'] as const)
+    if ((options[option] ?? Infinity) <= wait)
+      throw new ConfigError(`task "${name}": ${option} includes the wait for a batch, so it must be more than wait`);
+  return options;
+}
+
+/**
+ * Gives each call a new async context, derived from the one in which the task is defined. Otherwise the handler would
+ * see the current task and the `AsyncLocalStorage` values of an arbitrary member.
+ */
+function outsideRuns(handler: BatchHandler): BatchHandler {
+  const base = new AsyncResource('CeleriacBatchTask');
+  return (items, batch) =>
+    base.runInAsyncScope(() => new AsyncResource('CeleriacBatch')).runInAsyncScope(() => handler(items, batch));
+}

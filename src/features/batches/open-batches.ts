@@ -1,0 +1,68 @@
+/** Collects runs into batches, in one process or thread of a worker. */
+import { partsOf, type TaskContext } from '../../tasks/context/context.ts';
+import { setTimeout } from '../../util/async/timers.ts';
+import { callBatch, type BatchTask, type Member } from './call.ts';
+
+interface OpenBatch {
+  readonly task: BatchTask;
+  /** The members in the order of their arrival, each with its listener for an abort. */
+  readonly members: Map<Member, () => void>;
+  readonly timer: NodeJS.Timeout;
+}
+
+export class OpenBatches {
+  readonly #stopping: AbortSignal;
+  readonly #open = new Map<string, OpenBatch>();
+
+  constructor(stopping: AbortSignal) {
+    this.#stopping = stopping;
+    stopping.addEventListener('abort', () => {
+      for (const id of this.#open.keys()) this.#close(id);
+    });
+  }
+
+  /** Adds a member to the open batch of its task and key. */
+  join(task: BatchTask, key: string, member: Member): void {
+    const id = JSON.stringify([task.name, key]);
+    const { members } = this.#open.get(id) ?? this.#begin(id, task);
+    const leave = (): void => {
+      members.delete(member);
+      member.reject(member.signal.reason);
+      if (members.size === 0) this.#close(id);
+    };
+    members.set(member, leave);
+    member.signal.addEventListener('abort', leave);
+    if (members.size >= task.size) this.#close(id);
+  }
+
+  #begin(id: string, task: BatchTask): OpenBatch {
+    const timer = setTimeout(() => this.#close(id), this.#stopping.aborted ? 0 : task.waitSeconds * 1000);
+    const batch: OpenBatch = { task, members: new Map(), timer };
+    this.#open.set(id, batch);
+    return batch;
+  }
+
+  #close(id: string): void {
+    const { task, members, timer } = this.#open.get(id) as OpenBatch;
+    this.#open.delete(id);
+    clearTimeout(timer);
+    for (const [{ signal }, leave] of members) signal.removeEventListener('abort', leave);
+    if (members.size > 0) void callBatch(task, [...members.keys()]);
+  }
+}
+
+/**
+ * The key under which a task's context has `openBatches` as a getter. A task cannot call that function itself, because
+ * the worker may come from another installed copy of the package.
+ */
+export const OPEN_BATCHES = Symbol.for('celeriac.openBatches');
+
+const byWorker = new WeakMap<AbortSignal, OpenBatches>();
+
+/** Returns undefined for a run that no other could join: one without a worker, or an item of a `map`. */
+export function openBatches(this: TaskContext): OpenBatches | undefined {
+  const { stopping } = partsOf(this).runtime;
+  if (stopping === undefined || this.request.calledDirectly) return undefined;
+  if (!byWorker.has(stopping)) byWorker.set(stopping, new OpenBatches(stopping));
+  return byWorker.get(stopping);
+}
