@@ -116,7 +116,7 @@ export type { ThrottleOptions } from './tasks/context/throttle.ts';
 export type { JobStep } from './features/jobs/store/journal.ts';
 export type { CursorOptions, CursorResult, CursorSource } from './features/jobs/run/process-cursor.ts';
 export { inBatches, type ProcessOptions, type ProcessResult } from './features/jobs/run/process-items.ts';
-export { Ignore, Pause, Reject, Retry } from './tasks/outcome/predicates.ts';
+export { Ignore, Pause, Reject, Retry, type SnoozeOptions } from './tasks/outcome/predicates.ts';
 export type { TaskRequest } from './tasks/outcome/request.ts';
 export { defineResource, type Resource } from './tasks/context/resources.ts';
 // This empty re-export makes the compiler include types.ts, which provides 'celeriac/types'.

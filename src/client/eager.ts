@@ -30,6 +30,7 @@ import { EagerResult } from './eager-result.ts';
 import { withPassedHeaders } from '../tasks/context/passed-headers.ts';
 import type { SendOptions } from './send.ts';
 import type { RuntimeApp } from './local-runtime.ts';
+import { pause } from '../util/async/sleep.ts';
 
 export interface EagerOptions extends SendOptions {
   /**
@@ -99,6 +100,8 @@ class EagerRun {
         await this.#store('RETRY', outcome.cause === null ? null : toWireException(lastThrown(this.#context)));
         await this.#callHooks({ kind: 'retry' });
         const { plan } = outcome;
+        // Nothing bounds the number of snoozes, so skipping the delay as for a retry would make a busy loop.
+        if (plan.snooze !== undefined) await pause(Number(plan.countdownSeconds) * 1000);
         return {
           ...request,
           ...nextArguments(plan, request, this.#definition.parameters),

@@ -3,6 +3,7 @@
 /** Why a message was sent. */
 export type Origin =
   | 'call'
+  /** A retry or a snooze. */
   | 'retry'
   /**
    * The message is, belongs to or follows a replacement; Celery's headers do not say which. It continues a task only
@@ -19,3 +20,19 @@ export const RERUN_HEADER = 'celeriac_rerun';
 
 /** Header that is true for a replacement that has the same unique key as the task that it replaces. */
 export const SAME_KEY_HEADER = 'celeriac_same_key';
+
+/** Header that is true after `task.snooze()`, which leaves `retries` unchanged. */
+export const SNOOZED_HEADER = 'celeriac_snoozed';
+
+/**
+ * Returns true if an earlier attempt has sent the message, by a retry or a snooze. A snooze always sets an ETA, so its
+ * header has no effect in a message that was reset to a first attempt (first-attempt.ts).
+ *
+ * @param custom - the custom headers, if `headers` does not have them
+ */
+export function isLaterAttempt(
+  headers: { readonly retries?: unknown; readonly eta?: unknown },
+  custom: Readonly<Record<string, unknown>> = headers,
+): boolean {
+  return Number(headers.retries ?? 0) > 0 || (headers.eta != null && custom[SNOOZED_HEADER] === true);
+}

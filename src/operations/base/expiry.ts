@@ -7,6 +7,7 @@ import { jobKeysAt } from '../../features/jobs/store/keys.ts';
 import { JobStore } from '../../features/jobs/store/store.ts';
 import { timeIn } from './message-times.ts';
 import type { OperationsPorts } from './ports.ts';
+import { isLaterAttempt } from '../../protocol/origin.ts';
 
 /** Returns false for an expiry that stands for a revoke, and for a job that has started. */
 export async function hasExpired(ports: OperationsPorts, message: Found): Promise<boolean> {
@@ -19,5 +20,5 @@ export async function hasExpired(ports: OperationsPorts, message: Found): Promis
   const stored = await store.readOne(message.taskId);
   const continues = await continuedJobs(store, stored.id, headers, ownerOf(stored, headers));
   const isJob = stored.record !== null || stored.meta !== null || continues.length > 0;
-  return !isJob || canExpire(store, stored, Number(headers['retries'] ?? 0), continues);
+  return !isJob || canExpire(store, stored, isLaterAttempt(headers), continues);
 }

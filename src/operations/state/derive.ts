@@ -3,6 +3,7 @@ import { OPEN_STATES, type HistoryState } from '../../features/history/record.ts
 import { explained, isRevokeReason, type StateReason } from '../../features/history/verdict.ts';
 import { ABSENT_STATES } from '../base/past.ts';
 import { isTaken, isWaiting, type Evidence } from './evidence.ts';
+import { isLaterAttempt } from '../../protocol/origin.ts';
 
 export interface Verdict {
   readonly state: HistoryState;
@@ -36,7 +37,7 @@ const RULES: readonly (readonly [applies: (evidence: Evidence) => boolean, Concl
   [(e) => !e.report && !isWaiting(e.message) && outcomeOf(e) === 'FAILURE',   asStored],
   [(e) => !e.report && e.message?.place === 'dead-letter',                    is('FAILURE', 'dead-letter', lastWorker)],
   [(e) => !e.report && isTaken(e.message) && e.run?.hasStarted === true,      is('STARTED', 'held', runner)],
-  [(e) => Number(e.message?.envelope.headers['retries']) > 0,                 is('RETRY', 'retry-waits', reporter)],
+  [(e) => isLaterAttempt(e.message?.envelope.headers ?? {}),                  is('RETRY', 'retry-waits', reporter)],
   [(e) => !e.report && e.message?.place === 'queued',                         is('PENDING', 'queued', noWorker)],
   [(e) => e.report !== undefined || e.message !== undefined,                  is('RECEIVED', 'dequeued', reporter)],
 

@@ -12,8 +12,8 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { type KeyValue } from '../../backend/key-value.ts';
 import { IllegalStateError } from '../../errors.ts';
 import { type ResultTuple } from '../../protocol/result-meta.ts';
-import { readRetryOptions, requestRetry, type RetryOptions } from './request-retry.ts';
-import { type Ignore, type Retry } from '../outcome/predicates.ts';
+import { readRetryOptions, requestRetry, snoozeError, type RetryOptions } from './request-retry.ts';
+import { type Ignore, type Retry, type SnoozeOptions } from '../outcome/predicates.ts';
 import { type TaskRequest } from '../outcome/request.ts';
 import { RunResources, type Resource } from './resources.ts';
 import { revokedBy } from './abort-run.ts';
@@ -282,6 +282,16 @@ export class TaskContext<App = unknown> {
     const read = readRetryOptions([options, arguments[1]], (message) => this.logger.warn(message));
     this.#maxRetriesOfCall = read.maxRetries ?? this.#maxRetriesOfCall;
     return requestRetry(this.name, this.#task.options, this.request, read);
+  }
+
+  /**
+   * Runs the task again later, like a retry that leaves `request.retries` unchanged and ignores `maxRetries`:
+   * `throw task.snooze(60)`. This method itself throws, so omitting `throw` is harmless. Not in Celery.
+   *
+   * @throws Retry, or TypeError if `seconds` is not a finite number.
+   */
+  snooze(seconds: number, options: SnoozeOptions = {}): Retry {
+    throw snoozeError(this.request, seconds, options, (message) => this.logger.warn(message));
   }
 
   /**

@@ -1,11 +1,11 @@
 /**
- * Implements `task.retry()`. retry.ts builds the resulting message. Counterpart: Task.retry of celery/app/task.py,
- * 5.6.3.
+ * Implements `task.retry()` and `task.snooze()`. retry.ts builds the resulting message.
+ * Counterpart: Task.retry of celery/app/task.py, 5.6.3.
  */
 import { types } from 'node:util';
 import { MaxRetriesExceededError } from '../../errors.ts';
 import { pyRepr, Tuple } from '../../protocol/values/python-repr.ts';
-import { Retry, type RetryMessageOptions } from '../outcome/predicates.ts';
+import { Retry, type RetryMessageOptions, type SnoozeOptions } from '../outcome/predicates.ts';
 import { type TaskRequest } from '../outcome/request.ts';
 import { nearestOption } from '../../util/values/nearest.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
@@ -104,6 +104,27 @@ export function requestRetry(
   if (request.calledDirectly && hasCause) throw exc; // oxlint-disable-line typescript/only-throw-error -- as above
   if (throws || request.calledDirectly) throw retry;
   return retry;
+}
+
+/** A countdown of 0 would give the message no ETA, by which `isLaterAttempt` recognizes a snooze. */
+const MIN_SNOOZE_SECONDS = 0.001;
+
+/** Creates the Retry error for `TaskContext.snooze`. */
+export function snoozeError(
+  { task, retries }: TaskRequest,
+  seconds: number,
+  options: SnoozeOptions,
+  warn: (message: string) => void,
+): Retry {
+  if (!Number.isFinite(seconds)) throw new TypeError(`task "${task}": snooze() needs a number of seconds`);
+  const { postponeLimit = false, ...unknown } = options;
+  if (typeof options !== 'object' || Object.keys(unknown).length > 0)
+    warn('snooze() ignores an option: it knows only { postponeLimit: true }');
+  const countdownSeconds = Math.max(seconds, MIN_SNOOZE_SECONDS);
+  return new Retry(
+    { retries, countdownSeconds, eta: null, args: null, kwargs: null, options: {}, snooze: { postponeLimit } },
+    `in ${countdownSeconds}s (snoozed)`,
+  );
 }
 
 function checkDelay(taskName: string, countdown: unknown, eta: unknown): void {

@@ -10,7 +10,7 @@ export abstract class TaskPredicate extends CeleriacError {}
 
 /** Describes how the message of the next attempt differs from the current one. */
 export interface RetryPlan {
-  /** The retry count of the next attempt, which is the current count plus one. */
+  /** The retry count of the next attempt, which is the current count plus one, except after a snooze. */
   readonly retries: number;
   /** The delay in seconds, or null if `eta` is set. */
   readonly countdownSeconds: number | null;
@@ -22,6 +22,17 @@ export interface RetryPlan {
   readonly kwargs: Readonly<Record<string, unknown>> | null;
   /** Send options that override those of the current message. */
   readonly options: RetryMessageOptions;
+  /** Set if the task has called `task.snooze()`. */
+  readonly snooze?: SnoozeOptions;
+}
+
+/** Options of `task.snooze()`. */
+export interface SnoozeOptions {
+  /**
+   * If true, no task with the same key of this task's `limits.rate` starts before the snooze is over, on any worker.
+   * @defaultValue false
+   */
+  readonly postponeLimit?: boolean;
 }
 
 /** Send options that a retry can override. */
@@ -48,7 +59,7 @@ export interface RetryMessageOptions {
   readonly ignoreResult?: boolean;
 }
 
-/** Thrown by `task.retry()` to run the task again. */
+/** Thrown by `task.retry()` and `task.snooze()` to run the task again. */
 export class Retry extends TaskPredicate {
   static readonly excType = 'Retry';
   static readonly excModule = 'celery.exceptions';

@@ -13,6 +13,7 @@ import type { TaskEmbed, TaskHeaders } from '../../protocol/task-message.ts';
 import { idToWrite } from '../../protocol/typed-ids.ts';
 import type { Request } from '../request/request.ts';
 import type { TaskType } from '../request/task-type.ts';
+import { isLaterAttempt } from '../../protocol/origin.ts';
 
 /** The headers that a `task-received` event needs. */
 export type ReceivedEventHeaders = Pick<
@@ -31,8 +32,8 @@ export type ReceivedEventHeaders = Pick<
  * Monitors show the state from the last event, and a task waiting for its next attempt must show RETRY. `task-received`
  * must therefore come before `task-retried`, as it does with Celery workers.
  */
-export function isReportedBySender({ lang, retries, eta }: TaskHeaders): boolean {
-  return lang === 'js' && retries > 0 && eta !== null;
+export function isReportedBySender(headers: TaskHeaders): boolean {
+  return headers.lang === 'js' && headers.eta !== null && isLaterAttempt(headers, headers.custom);
 }
 
 const optionalId = (id: string | null): unknown => (id === null ? null : idToWrite(id));

@@ -19,6 +19,7 @@ import type { RetryOutcome } from '../../tasks/outcome/outcome.ts';
 import { nextArguments } from '../../tasks/retry.ts';
 import type { Request } from '../request/request.ts';
 import type { ReceivedEventHeaders } from '../reporting/task-events.ts';
+import { SNOOZED_HEADER } from '../../protocol/origin.ts';
 
 /** @returns the headers of the next attempt that a `task-received` event needs. */
 export async function sendRetry(
@@ -31,6 +32,7 @@ export async function sendRetry(
   const { options } = plan;
   const own = type.definition.options;
   const { args, kwargs } = nextArguments(plan, body, type.definition.parameters);
+  const custom = plan.snooze === undefined ? headers.custom : { ...headers.custom, [SNOOZED_HEADER]: true };
   const message = buildTaskMessage({
     // Producers hide sensitive arguments from logs by setting their own `argsrepr` or `kwargsrepr`. Copy such a value,
     // because null would generate a new one that shows the real arguments.
@@ -45,7 +47,8 @@ export async function sendRetry(
     countdown: plan.countdownSeconds,
     eta: plan.eta,
     expires: options.expires ?? expiresHeader(request),
-    retries: plan.retries,
+    // The plan may come from a task that was called directly, which does not know this message's count.
+    retries: plan.snooze === undefined ? plan.retries : headers.retries,
     groupId: headers.group,
     groupIndex: headers.groupIndex,
     timeLimit: options.timeLimit === undefined ? headers.timelimit.hard : options.timeLimit,
@@ -63,7 +66,7 @@ export async function sendRetry(
     errbacks: body.embed.errbacks,
     chain: body.embed.chain,
     chord: body.embed.chord,
-    headers: options.headers === undefined ? headers.custom : withPassedHeaders(config, options.headers),
+    headers: options.headers === undefined ? custom : withPassedHeaders(config, options.headers),
     replyTo: typeof envelope.properties['reply_to'] === 'string' ? envelope.properties['reply_to'] : '',
     // Celery's retry messages also have `origin` as a message property. Unlike the header above, it stays null if the
     // producer sent no origin, as in protocol 1.

@@ -10,7 +10,7 @@ import type { PlaceSettings } from '../../../broker/places/place.ts';
 import type { RedisPort } from '../../../redis/base/port.ts';
 import { Coalescer } from '../../../util/async/coalescer.ts';
 import { abandonedPermits, type JobLookup } from './retained-permits.ts';
-import { PERMIT_COVERS, RELEASE_RETAINED, RELEASE_PERMITS, type PermitRelease } from './scripts.ts';
+import { PERMIT_COVERS, POSTPONE_RATE, RELEASE_RETAINED, RELEASE_PERMITS, type PermitRelease } from './scripts.ts';
 import { admissionKeys } from '../keys.ts';
 
 export interface PermitsOptions {
@@ -60,6 +60,12 @@ export class Permits {
     const { redis, settings, calls } = this.#options;
     const [instance = '', name = ''] = permit.split('/');
     return calls.retry('check a permit', () => PERMIT_COVERS.run(redis, settings.keys, instance, name, limitKeys));
+  }
+
+  /** Postpones the next permit of the last of these limit keys that has a rate. Returns false if none has one. */
+  postpone(limitKeys: readonly string[], seconds: number): Promise<boolean> {
+    const { redis, settings, calls } = this.#options;
+    return calls.retry('postpone a limit', () => POSTPONE_RATE.run(redis, settings.keys, limitKeys, seconds));
   }
 
   release(permit: string, use: PermitUsage, done?: () => void): void {

@@ -138,6 +138,15 @@ export const PERMIT_COVERS = defineScript({
   reply: reply.flag,
 });
 
+export const POSTPONE_RATE = defineScript({
+  file: 'features/admission/limits/lua/postpone-rate.lua',
+  call: (keys: BrokerKeys, limitKeys: readonly string[], seconds: number) => ({
+    keys: [admissionKeys.limits(keys)],
+    args: [keys.own, seconds, ...limitKeys],
+  }),
+  reply: reply.flag,
+});
+
 export const START_WAITING = defineScript({
   file: 'features/admission/limits/lua/start-waiting.lua',
   call: (keys: BrokerKeys, worker: StartingWorker, queues: readonly string[], ended: readonly string[]) => ({

@@ -7,7 +7,7 @@ import type { Push } from '../../../broker/routing/producer.ts';
 import { SEND_UNIQUE, type OutgoingMessage } from './scripts.ts';
 import { encodeEnvelope, readBody, type Envelope } from '../../../protocol/envelope.ts';
 import { parseIso8601 } from '../../../protocol/values/iso8601.ts';
-import { SAME_KEY_HEADER } from '../../../protocol/origin.ts';
+import { isLaterAttempt, SAME_KEY_HEADER } from '../../../protocol/origin.ts';
 import { isIntermediateStep } from '../../../protocol/replaced-keys.ts';
 import { SENT_AT } from '../../../protocol/sent-at.ts';
 import { readTaskBody } from '../../../protocol/task-message.ts';
@@ -116,7 +116,7 @@ export function uniqueSending(
 }
 
 function inheritsKey(headers: Headers): boolean {
-  return Number(headers['retries'] ?? 0) > 0 || headers[SAME_KEY_HEADER] === true;
+  return isLaterAttempt(headers) || headers[SAME_KEY_HEADER] === true;
 }
 
 /** Returns true if the message replaces the running task, and that task has the same key. */

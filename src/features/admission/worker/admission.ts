@@ -52,6 +52,24 @@ export class Admission implements WorkerFeature, Resources {
   }
 
   ending(request: Request, end: RequestOutcome): Promise<unknown> | undefined {
+    if (end.kind !== 'retry' || end.plan.snooze?.postponeLimit !== true) return this.#release(request, end);
+    // Postpone first, because a released permit lets the next task start.
+    return this.#postponeLimit(request, Number(end.plan.countdownSeconds)).then(() => this.#release(request, end));
+  }
+
+  /** Never rejects, because the task must be sent again in any case. */
+  async #postponeLimit(request: Request, seconds: number): Promise<void> {
+    const { logger } = this.#parts;
+    const { name, id, logFields } = request;
+    try {
+      if ((await this.limits?.postpone(request, seconds)) !== true)
+        logger.warn(`Task ${name}[${id}] snoozes with postponeLimit, but no limits.rate applies to it`, logFields);
+    } catch (error) {
+      logger.error(`Task ${name}[${id}] could not postpone its limit`, { ...logFields, error });
+    }
+  }
+
+  #release(request: Request, end: RequestOutcome): Promise<unknown> | undefined {
     const unlocking = this.pythonLocks.ending(request, end);
     return both(unlocking, both(this.limits?.ending(request), this.unique?.ending(request, end)));
   }

@@ -3,7 +3,7 @@
  * and unique keys all use this definition, in their gates (`originOf`) and hooks (`continuationOf`).
  *
  *   event                 continues  next message's id           what it inherits
- *   retry                 yes        the same                    position and unique key, if its key is the same
+ *   retry, snooze         yes        the same                    position and unique key, if its key is the same
  *   replace, by one task  yes        the same                    the same, and the permit
  *   replace, by a canvas  yes        the same, in the last step  the callers that wait for the outcome. A step with the
  *                                                                same unique key is next in line for that key
@@ -16,7 +16,7 @@
  *
  * A redelivery is not a continuation, because it is the same message again.
  */
-import { RERUN_HEADER, type Origin } from '../../../protocol/origin.ts';
+import { isLaterAttempt, RERUN_HEADER, type Origin } from '../../../protocol/origin.ts';
 import type { NextCall } from '../../../tasks/outcome/predicates.ts';
 import { nextArguments } from '../../../tasks/retry.ts';
 import type { Request } from '../../../worker/request/request.ts';
@@ -63,7 +63,7 @@ export function continuationOf(request: Request): Continuation | null {
 }
 
 export function originOf({ headers, continues }: Request): Origin {
-  if (headers.retries > 0) return 'retry';
+  if (isLaterAttempt(headers, headers.custom)) return 'retry';
   if (headers.custom[RERUN_HEADER] === true) return 'rerun';
   if (headers.replacedTaskNesting > 0) return 'replacement';
   return continues === null ? 'call' : 'resume';

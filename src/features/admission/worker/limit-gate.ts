@@ -129,6 +129,12 @@ export class LimitGate {
     return this.waitLists.permits.releaseAndWait(permit, { hasRun: true, comesAgain: true, queue: next.queue });
   }
 
+  /** Postpones the rate limit of the request's task, or else of its queue. Returns false if neither applies to it. */
+  async postpone(request: Request, seconds: number): Promise<boolean> {
+    const keys = this.#readKeys(request, this.#rulesOf(request));
+    return !(keys instanceof Error) && this.waitLists.permits.postpone(keys.limitKeys, seconds);
+  }
+
   left(request: Request): void {
     const { delivery, end, startedAt } = request;
     const { permit } = delivery;

@@ -21,6 +21,7 @@ import { snakeCase } from '../../../util/values/snake-case.ts';
 import type { RequestOutcome } from '../../../worker/request/end.ts';
 import type { GateResult } from '../../../worker/request/gate-result.ts';
 import type { Request } from '../../../worker/request/request.ts';
+import { isLaterAttempt } from '../../../protocol/origin.ts';
 
 export interface PythonLocksApp {
   readonly config: Config;
@@ -72,7 +73,9 @@ export class PythonLocks {
     if (lock === undefined || !isFinal(request, end)) return undefined;
     // With `unlockBeforeRun`, the lock was already deleted when this attempt or an earlier one started. A later call
     // may have acquired it since, so do not delete it again.
-    const wasReleased = lock.unlockBeforeRun === true && (request.startedAt !== null || request.headers.retries > 0);
+    const wasReleased =
+      lock.unlockBeforeRun === true &&
+      (request.startedAt !== null || isLaterAttempt(request.headers, request.headers.custom));
     return wasReleased ? undefined : this.#release(request, lock);
   }
 

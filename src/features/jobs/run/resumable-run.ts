@@ -11,6 +11,7 @@ import { isListCheckpoint } from './done-items.ts';
 import type { LoopStore } from './item-loop.ts';
 import { Journal } from './journal.ts';
 import { Steps } from './steps.ts';
+import { isLaterAttempt } from '../../../protocol/origin.ts';
 
 export class ResumableRun {
   readonly checkpoint: Checkpoint;
@@ -72,13 +73,13 @@ export class ResumableRun {
   /** Clears the steps and calls `send`. The replacement has the same id, and may start before this run has ended. */
   async replace(send: () => Promise<never>): Promise<never> {
     const task = this.#task;
-    const { id, retries, deliveryInfo } = task.request;
+    const { id, headers, deliveryInfo } = task.request;
     try {
       if (this.#hasOwnProgress) {
         const clearing = this.checkpoint.clear();
         this.#isReplaced = true;
         await clearing;
-      } else if (retries > 0 || deliveryInfo.redelivered || task.job.isJob) {
+      } else if (isLaterAttempt(task.request, headers) || deliveryInfo.redelivered || task.job.isJob) {
         // Only an earlier run can have stored steps. This fails without a result backend, which `replace` does not need.
         await guardWrite(task, async () => discardJournal(await task.values(), this.#keys, id)).catch(
           (error: unknown) => task.logger.debug('the steps of earlier runs were not deleted', { error }),

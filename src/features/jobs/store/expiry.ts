@@ -8,10 +8,10 @@ import type { JobStore, StoredJob } from './store.ts';
 export async function canExpire(
   store: JobStore,
   stored: StoredJob,
-  retries: number,
+  isLaterAttempt: boolean,
   continues: readonly string[],
 ): Promise<boolean> {
-  if (retries > 0) return false;
+  if (isLaterAttempt) return false;
   const jobs = [stored, ...(await store.read(continues))];
   // A record that has ended belongs to an earlier call with the same id.
   return !jobs.some(({ record }) => record?.startedAt != null && !record.hasEnded);

@@ -28,6 +28,7 @@ import { closeIfFailed, closeSucceededJob } from './job-closing.ts';
 import { liftExpiry, liftExpiryIfStarted } from './job-expiry.ts';
 import type { JobSuccession } from './job-succession.ts';
 import { jobStopMessage } from './job-log-messages.ts';
+import { isLaterAttempt } from '../../../protocol/origin.ts';
 
 export interface JobAdmissionPorts {
   readonly store: JobStore;
@@ -191,7 +192,7 @@ export class JobAdmission {
     const { id, headers, body, deliveryInfo, etaMs } = request;
     if (record?.startedAt != null) return;
     const message = recordOf(headers, body, deliveryInfo);
-    const eta = request.hasFutureEta && headers.retries === 0 ? etaMs : null;
+    const eta = request.hasFutureEta && !isLaterAttempt(headers, headers.custom) ? etaMs : null;
     // The records of prefetched jobs would use up the memory that jobs need to start and finish. A start writes them too.
     if (eta === null && headers.custom[RESUMES_HEADER] === undefined && isComplete && this.#ports.isRedisFull()) return;
     const status = eta === null ? (readStatus(meta?.status) ?? 'pending') : 'scheduled';

@@ -3,6 +3,7 @@ import { LONG_EXPIRED } from '../../../broker/places/reschedule.ts';
 import type { Request } from '../../../worker/request/request.ts';
 import type { JobStore, StoredJob } from '../store/store.ts';
 import { canExpire } from '../store/expiry.ts';
+import { isLaterAttempt } from '../../../protocol/origin.ts';
 
 /** Removes the expiry that the gates, the wait lists and a retry read, unless it stands for a revoke. */
 export function liftExpiry(request: Request): void {
@@ -17,5 +18,6 @@ export async function liftExpiryIfStarted(
   continues: readonly string[],
 ): Promise<void> {
   if (request.expiresAtMs === null) return;
-  if (!(await canExpire(store, stored, request.headers.retries, continues))) liftExpiry(request);
+  if (!(await canExpire(store, stored, isLaterAttempt(request.headers, request.headers.custom), continues)))
+    liftExpiry(request);
 }

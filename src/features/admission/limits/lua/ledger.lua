@@ -135,6 +135,14 @@ local function undo_start(ledger, limit_key, start)
   counter.due, counter.peak, counter.is_paced, counter.is_freed = due_before, peak_before, true, true
 end
 
+-- Lets the rate limit allow no start for this many seconds. It moves `peak`, because `counter_of` would correct a
+-- distant `due`, in earlier releases too. `due` changes just enough that `undo_start` cannot revert this.
+local function postpone_start(ledger, limit_key, seconds)
+  local counter = counter_of(ledger, limit_key)
+  counter.peak = math.max(counter.peak, ledger.now + seconds + counter.limit.tolerance)
+  counter.due, counter.is_paced = counter.due - 0.00001, true
+end
+
 -- Writes the changed counters to Redis. Returns the limit keys for which capacity was released.
 local function write_counters(ledger)
   local freed, counts, unused = {}, {}, {}
