@@ -5,13 +5,14 @@ import { CoreControl, type ControlPorts } from '../client/control/control.ts';
 import type { PauseOptions, PauseReport } from '../operations/queues/pausing.ts';
 import type { OperationsPorts } from '../operations/base/ports.ts';
 import type { ListQueuesOptions, QueueStatus } from '../operations/queues/queue-list.ts';
+import type { RevokeReport, RevokeWaitingOptions } from '../operations/waiting/waiting-actions.ts';
+import type { QueueSample, WaitingInWorkers, WaitingPage, WaitingQuery } from '../operations/waiting/waiting-list.ts';
 import type {
-  RevokeReport,
-  RevokeWaitingOptions,
+  RescheduleOptions,
+  RescheduleReport,
   StartReport,
   StartWaitingOptions,
-} from '../operations/waiting/waiting-actions.ts';
-import type { QueueSample, WaitingInWorkers, WaitingPage, WaitingQuery } from '../operations/waiting/waiting-list.ts';
+} from '../operations/waiting/reschedule.ts';
 
 /**
  * Remote control of workers and queues, as `app.control`.
@@ -88,8 +89,21 @@ export class Control extends CoreControl {
    * @throws InputError if the task cannot be started, for example because a Python worker keeps it in memory.
    */
   async startWaiting(taskId: string, options: StartWaitingOptions = {}): Promise<StartReport | null> {
-    const { startWaiting } = await import('../operations/waiting/waiting-actions.ts');
-    return startWaiting(this.#operations(), taskId, options);
+    const report = await this.reschedule(taskId, { queue: options.queue, check: options.check, countdown: 0 });
+    return report && { queue: report.queue, isPaused: report.isPaused };
+  }
+
+  /**
+   * Moves a task that waits in Redis for its ETA to another time, given as `eta` or `countdown`. It keeps its id and its
+   * other headers. Not in Celery.
+   *
+   * @returns null if no task with this id is scheduled, which includes one that no worker has taken from its queue yet.
+   * @throws InputError if the task cannot be moved, for example because it would expire before the new time.
+   */
+  async reschedule(taskId: string, options: RescheduleOptions): Promise<RescheduleReport | null> {
+    checkNames('reschedule', arguments, ['eta', 'countdown', 'queue', 'check'], 1);
+    const { reschedule } = await import('../operations/waiting/reschedule.ts');
+    return reschedule(this.#operations(), taskId, { ...options });
   }
 
   /**

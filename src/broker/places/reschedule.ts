@@ -10,10 +10,28 @@ import { REQUEUE } from '../holding/scripts.ts';
 import { Bindings } from '../routing/bindings.ts';
 import type { Browsed } from './browser.ts';
 import type { ParkedMessage, PlaceSettings } from './place.ts';
-import { EDIT_QUEUED, EDIT_UNACKED } from './scripts.ts';
+import { EDIT_QUEUED, EDIT_UNACKED, MOVE_PARKED } from './scripts.ts';
 
 /** An expiry time that has passed by any worker's clock. */
 export const LONG_EXPIRED = '2000-01-01T00:00:00+00:00';
+
+const withEta = (raw: string, eta: Date): string => setHeader(raw, 'eta', eta.toISOString().replace('Z', '000+00:00'));
+
+/**
+ * Sets a parked message's ETA and its due time in one fenced step.
+ * @param text - its entry, as the browser has read it
+ * @returns false if the message has moved or changed since
+ */
+export function moveParked(
+  redis: RedisPort,
+  { keys }: PlaceSettings,
+  message: ParkedMessage,
+  text: string,
+  eta: Date,
+): Promise<boolean> {
+  const edited = text.replace(message.raw, (raw) => withEta(raw, eta));
+  return MOVE_PARKED.run(redis, keys, message, text, edited, eta);
+}
 
 /**
  * Sets a parked message's ETA to now, and moves it to the front of its list in one fenced step.
@@ -24,9 +42,8 @@ export async function startParked(
   { keys, prioritySteps }: PlaceSettings,
   { field, queue }: ParkedMessage,
 ): Promise<boolean> {
-  const eta = new Date().toISOString().replace('Z', '000+00:00');
   const reader = new EntryReader(redis, keys, new Bindings(redis, keys), prioritySteps);
-  const { restorable } = await reader.read([field], (raw) => setHeader(raw, 'eta', eta));
+  const { restorable } = await reader.read([field], (raw) => withEta(raw, new Date()));
   const request = { owner: keys.parked(queue), to: 'front', messages: toFirstList(restorable) } as const;
   return (await REQUEUE.run(redis, repeatable(keys), keys, request)).count > 0;
 }

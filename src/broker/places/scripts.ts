@@ -190,3 +190,18 @@ export const EDIT_UNACKED = defineScript({
   }),
   reply: reply.ignored,
 });
+
+export const MOVE_PARKED = defineScript({
+  file: 'broker/places/lua/move-parked.lua',
+  call: (
+    keys: BrokerKeys,
+    { queue, field }: { queue: string; field: string },
+    before: string,
+    edited: string,
+    eta: Date,
+  ) => ({
+    keys: [keys.unacked, keys.unackedIndex, keys.parked(queue), keys.unsorted(queue), keys.unsortedSteps(queue)],
+    args: [keys.own, field, before, edited, eta.getTime()],
+  }),
+  reply: reply.flag,
+});

@@ -6,7 +6,7 @@ import type { WaitingTask } from '../../operations/waiting/waiting-task.ts';
 import { printable } from '../../log/celery-log-lines.ts';
 import { snakeCaseKeys } from '../../util/values/snake-case.ts';
 import { CommandError, EX_FAILURE } from '../base/exit-codes.ts';
-import { seconds, wholeNumber } from '../base/options.ts';
+import { futureDateTime, seconds, wholeNumber } from '../base/options.ts';
 import { print, printJson, warn } from '../base/printing.ts';
 import { table } from '../base/table.ts';
 import { withApp } from './with-app.ts';
@@ -22,7 +22,7 @@ interface QueueFlag {
 const example = (line: string): string => `\nExample:\n  $ celeriac -b redis://localhost queues ${line}\n`;
 
 export function waitingCommands(): Command[] {
-  return [tasksCommand(), sampleCommand(), revokeCommand(), startCommand()];
+  return [tasksCommand(), sampleCommand(), revokeCommand(), rescheduleCommand(), startCommand()];
 }
 
 function tasksCommand(): Command {
@@ -111,14 +111,26 @@ function startCommand(): Command {
     .argument('<id>', 'id of the task')
     .option('--queue <queue>', 'its queue, to shorten the search')
     .addHelpText('after', example('start 5f0c2d1e-8a37-4c1b-9f6e-2b7d4a90c3e8'))
-    .action(async (id: string, { queue }: QueueFlag, command: Command) => {
-      const { describeStart } = await import('../../operations/waiting/waiting-actions.ts');
-      const report = await withApp(command, ({ control }) => control.startWaiting(id, { queue }));
-      if (report === null)
-        throw new CommandError(
-          EX_FAILURE,
-          `Error: task ${id} is not scheduled. To see where it is: celeriac why ${id}`,
-        );
-      print(describeStart(id, report));
-    });
+    .action((id: string, flags: QueueFlag, command: Command) => reschedule(id, new Date(0), flags, command));
+}
+
+function rescheduleCommand(): Command {
+  return new Command('reschedule')
+    .description('Move a task that waits in Redis for its ETA to another time.')
+    .argument('<id>', 'id of the task')
+    .argument('<time>', 'an ISO 8601 time, or a duration from now such as 2h', futureDateTime)
+    .option('--queue <queue>', 'its queue, to shorten the search')
+    .addHelpText('after', example('reschedule 5f0c2d1e-8a37-4c1b-9f6e-2b7d4a90c3e8 2h'))
+    .action(reschedule);
+}
+
+async function reschedule(id: string, eta: Date, { queue }: QueueFlag, command: Command): Promise<void> {
+  const { describeReschedule } = await import('../../operations/waiting/reschedule.ts');
+  // The app may come from an earlier release of the package, which has only `startWaiting`.
+  const report = await withApp(command, ({ control }) =>
+    eta > new Date() ? control.reschedule(id, { eta, queue }) : control.startWaiting(id, { queue }),
+  );
+  if (report === null)
+    throw new CommandError(EX_FAILURE, `Error: task ${id} is not scheduled. To see where it is: celeriac why ${id}`);
+  print(describeReschedule(id, { eta: null, ...report }));
 }

@@ -5,7 +5,7 @@ import type { Job } from '../job.ts';
 import { CURSOR } from '../list.ts';
 import { anyObject, type JobDocument } from './documents.ts';
 
-const time = z.iso.datetime({
+export const time = z.iso.datetime({
   offset: true,
   error: 'must be a time in ISO 8601 with its time zone, such as 2026-12-31T23:59:00+01:00',
 });

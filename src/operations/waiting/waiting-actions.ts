@@ -1,17 +1,12 @@
-/** Revokes waiting tasks, and starts a scheduled task before its time. */
-import { revokedStore } from '../../broker/control/revoked-store.ts';
+/** Revokes waiting tasks, and searches for their messages. */
 import { BROWSED_PLACES, Browser, type Browsed } from '../../broker/places/browser.ts';
-import { PausedQueues } from '../../broker/places/paused-queues.ts';
 import { literalPartOf } from '../../broker/places/places.ts';
-import { expire, startParked } from '../../broker/places/reschedule.ts';
-import { InputError } from '../../errors.ts';
+import { expire } from '../../broker/places/reschedule.ts';
 import { HistoryKeys } from '../../features/history/keys.ts';
 import { Marks } from '../../features/history/marks.ts';
 import { Fleet } from '../base/fleet.ts';
 import type { OperationsPorts } from '../base/ports.ts';
-import { argumentMaskOf } from '../base/secret-arguments.ts';
 import { REPLY_TIMEOUT } from './waiting-list.ts';
-import { describeWaiting } from './waiting-task.ts';
 import { queryTasks } from '../base/worker-reports.ts';
 
 export interface RevokeWaitingOptions {
@@ -26,19 +21,6 @@ export interface RevokeReport {
   readonly found: readonly string[];
   /** The other tasks. They were revoked as by `revoke`, but may have started or finished already. */
   readonly notFound: readonly string[];
-}
-
-export interface StartWaitingOptions {
-  /** The task's queue. It shortens the search for its message. @defaultValue all queues */
-  readonly queue?: string | undefined;
-  /** Called with the task's name before anything changes. It may throw to refuse. */
-  readonly check?: ((taskName: string) => void) | undefined;
-}
-
-export interface StartReport {
-  readonly queue: string;
-  /** True if the queue is paused, so that the task does not start yet. */
-  readonly isPaused: boolean;
 }
 
 const MAX_REVOKE_DELAY_SECONDS = 0.25;
@@ -99,47 +81,8 @@ export async function expireWaiting(
   return ids.filter((id) => !missing.has(id));
 }
 
-/**
- * Moves a task that waits in Redis for its ETA to the front of its queue. Limits and unique keys still apply to it.
- *
- * @returns null if no task with this id is scheduled.
- * @throws InputError if the task waits, but cannot be started. The message says why.
- */
-export async function startWaiting(
-  ports: OperationsPorts,
-  id: string,
-  { queue, check }: StartWaitingOptions = {},
-): Promise<StartReport | null> {
-  const { redis, settings, config } = ports;
-  let refusal: string | undefined;
-  for await (const hits of search(ports, [id], queue, ['held', 'parked', 'limited'])) {
-    for (const { message } of hits) {
-      const task = describeWaiting(message, config, argumentMaskOf(config, ports.tasks));
-      if (message.place !== 'parked' || !task.canStart) {
-        refusal = whyNotStartable(message, task.state === 'scheduled');
-        continue;
-      }
-      check?.(message.taskName ?? '');
-      if (task.isRevoked || (await revokedStore(config, redis, settings.keys)?.hasMessage(message)) === true)
-        throw new InputError(`task ${id} cannot be started now: it was revoked`);
-      if (!(await startParked(redis, settings, message))) return null;
-      return { queue: task.queue, isPaused: (await new PausedQueues(redis, settings.keys).get(task.queue)) !== null };
-    }
-  }
-  if (refusal !== undefined) throw new InputError(`task ${id} cannot be started now: ${refusal}`);
-  return null;
-}
-
-function whyNotStartable(message: Browsed['message'], isScheduled: boolean): string {
-  if (message.place === 'limited') return 'it waits for a limit, not for a time. Raise the limit instead';
-  if (message.place !== 'held') return 'it waits for another task or a free slot, not for a time';
-  return isScheduled && message.instance === null
-    ? 'a Python worker keeps it in memory until its ETA. Revoke it and send a new task instead'
-    : 'a worker has already taken it';
-}
-
 /** Yields the messages with these task ids. Yields after each call to Redis, so that the caller can stop in time. */
-async function* search(
+export async function* search(
   ports: OperationsPorts,
   ids: readonly string[],
   queue: string | undefined,
@@ -162,9 +105,4 @@ export function describeRevoke({ found, notFound }: RevokeReport): string {
   if (notFound.length === 0) return revoked;
   const which = count === 1 ? 'It was' : `${notFound.length} of them ${notFound.length === 1 ? 'was' : 'were'}`;
   return `${revoked} ${which} not found waiting, and may have started or ended already.`;
-}
-
-/** Returns the outcome of `startWaiting` as a sentence for the user. */
-export function describeStart(id: string, { queue, isPaused }: StartReport): string {
-  return `Task ${id} is now at the front of queue ${queue}${isPaused ? ', which is paused' : ''}.`;
 }

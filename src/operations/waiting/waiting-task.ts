@@ -46,7 +46,7 @@ export interface WaitingTask {
   readonly isRevoked: boolean;
   /** True if the task's `expires` has passed, unless it is a job that has started. It is listed until a worker discards it. */
   readonly isExpired: boolean;
-  /** True if the task waits for its ETA in Redis, so that `startWaiting` can start it now. */
+  /** True if the task waits for its ETA in Redis, so that `reschedule` and `startWaiting` can move it. */
   readonly canStart: boolean;
 }
 

@@ -64,6 +64,7 @@ const RULES: Readonly<Record<string, Rule>> = {
   purgeQueue: 'admin',
   revokeWaitingTasks: 'admin',
   startWaitingTask: 'admin',
+  rescheduleWaitingTask: 'admin',
   sendTask: 'admin',
   resizePool: 'admin',
   enableEvents: 'admin',

@@ -1,13 +1,14 @@
-/** The routes for tasks that wait: list and search them, revoke them, start one early, and send a new one. */
+/** The routes for tasks that wait: list and search them, revoke them, reschedule one, and send a new one. */
 import { randomUUID } from 'node:crypto';
 import { z } from 'zod';
 import { WAITING_STATES } from '../../../operations/base/task-places.ts';
-import { describeRevoke, describeStart } from '../../../operations/waiting/waiting-actions.ts';
+import { describeRevoke } from '../../../operations/waiting/waiting-actions.ts';
 import { snakeCaseKeys } from '../../../util/values/snake-case.ts';
 import * as documents from '../documents.ts';
 import { rejectReservedFields } from '../reserved.ts';
 import { NoInput, operation } from './operation.ts';
-import { GivenScope } from '../schemas.ts';
+import { GivenScope, time } from '../schemas.ts';
+import { describeReschedule } from '../../../operations/waiting/reschedule.ts';
 
 const text = z.string().min(1).max(1000);
 const queueHint = text.optional().describe('The queue, if it is known. It shortens the search');
@@ -79,7 +80,24 @@ export const WAITING_OPERATIONS = [
     docs: { id: 'The id of a task', responses: { 404: 'No task with this id is scheduled' } },
     async handle({ app, id, input: { queue }, maySend }) {
       const report = await app.control.startWaiting(id, { queue, check: maySend });
-      return report && { message: describeStart(id, report) };
+      return report && { message: describeReschedule(id, { ...report, eta: null }) };
+    },
+  }),
+  operation({
+    id: 'rescheduleWaitingTask',
+    method: 'post',
+    path: '/waiting/{id}/reschedule',
+    summary: 'Move a task that waits in Redis for its ETA to another time',
+    input: z.strictObject({
+      eta: time.optional().describe('The new time. One that has passed starts the task now'),
+      countdown: z.number().min(0).optional().describe('Instead of eta: the new time in seconds from now'),
+      queue: queueHint,
+    }),
+    output: documents.ActionResult,
+    docs: { id: 'The id of a task', responses: { 404: 'No task with this id is scheduled' } },
+    async handle({ app, id, input, maySend }) {
+      const report = await app.control.reschedule(id, { ...input, check: maySend });
+      return report && { message: describeReschedule(id, report) };
     },
   }),
   operation({

@@ -1,0 +1,150 @@
+/** Moves a task that waits in Redis for its ETA to another time, which may be now. */
+import { revokedStore } from '../../broker/control/revoked-store.ts';
+import type { Browsed } from '../../broker/places/browser.ts';
+import { PausedQueues } from '../../broker/places/paused-queues.ts';
+import type { ParkedMessage } from '../../broker/places/place.ts';
+import { LONG_EXPIRED, moveParked, startParked } from '../../broker/places/reschedule.ts';
+import { InputError } from '../../errors.ts';
+import { jobKeysAt } from '../../features/jobs/store/keys.ts';
+import { JobStore } from '../../features/jobs/store/store.ts';
+import { parseIso8601 } from '../../protocol/values/iso8601.ts';
+import { timeIn } from '../base/message-times.ts';
+import type { OperationsPorts } from '../base/ports.ts';
+import { search } from './waiting-actions.ts';
+import { isEarly } from './waiting-task.ts';
+
+export interface StartWaitingOptions {
+  /** The task's queue. It shortens the search for its message. @defaultValue all queues */
+  readonly queue?: string | undefined;
+  /** Called with the task's name before anything changes. It may throw to refuse. */
+  readonly check?: ((taskName: string) => void) | undefined;
+}
+
+export interface StartReport {
+  readonly queue: string;
+  /** True if the queue is paused, so that the task does not start yet. */
+  readonly isPaused: boolean;
+}
+
+/** Options of `reschedule`. Give either `eta` or `countdown`. */
+export interface RescheduleOptions extends StartWaitingOptions {
+  /** The new time, as a Date or in ISO 8601. A time that has passed starts the task now. */
+  readonly eta?: Date | string | undefined;
+  /** The new time in seconds from now. 0 starts the task now. */
+  readonly countdown?: number | undefined;
+}
+
+export interface RescheduleReport extends StartReport {
+  /** The new time, or null if the task was moved to the front of its queue. */
+  readonly eta: Date | null;
+}
+
+/** Python cannot read a later time, in some time zones. */
+const MAX_ETA_MS = Date.UTC(9999, 11, 30);
+const MAX_ATTEMPTS = 10;
+
+/**
+ * Changes only the task's time. Limits, unique keys and its expiry still apply to it.
+ *
+ * @returns null if no task with this id is scheduled.
+ * @throws InputError if the time is invalid, or if the task waits but cannot be moved. The message says why.
+ */
+export async function reschedule(
+  ports: OperationsPorts,
+  id: string,
+  options: RescheduleOptions,
+): Promise<RescheduleReport | null> {
+  const { redis, settings } = ports;
+  const eta = readEta(options);
+  const refusal = (reason: string): InputError =>
+    new InputError(`task ${id} cannot be ${eta === null ? 'started now' : 'rescheduled'}: ${reason}`);
+  for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt += 1) {
+    const found = await findScheduled(ports, id, options.queue);
+    if (found === null) return null;
+    if (typeof found === 'string') throw refusal(found);
+    const { message, text } = found;
+    options.check?.(message.taskName ?? '');
+    const reason = await whyDiscarded(ports, message, eta);
+    if (reason !== null) throw refusal(reason);
+    if (eta === null && !(await startParked(redis, settings, message))) return null;
+    // Another caller may have edited the message, or this call did and its reply was lost.
+    if (eta !== null && !(await moveParked(redis, settings, message, text, eta))) continue;
+    await updateJob(ports, id, eta?.getTime() ?? Date.now()).catch((error: unknown) =>
+      ports.logger.warn(`Task ${id} was rescheduled, but if it is a job, its record has the former time`, { error }),
+    );
+    const { queue } = message;
+    return { queue, isPaused: (await new PausedQueues(redis, settings.keys).get(queue)) !== null, eta };
+  }
+  throw refusal('its message keeps changing');
+}
+
+/** Returns null for a time that has come. */
+function readEta({ eta, countdown }: RescheduleOptions): Date | null {
+  if ((eta == null) === (countdown == null)) throw new InputError('give the new time as either eta or countdown');
+  const nowMs = Date.now();
+  let ms = NaN;
+  if (typeof countdown === 'number') ms = nowMs + countdown * 1000;
+  else if (typeof eta === 'string') ms = parseIso8601(eta)?.epochMs ?? NaN;
+  else if (eta instanceof Date) ms = eta.getTime();
+  if (!(ms <= MAX_ETA_MS))
+    throw new InputError(
+      'eta must be a Date or an ISO 8601 time, and countdown a number of seconds, up to the year 9999',
+    );
+  return ms > nowMs ? new Date(ms) : null;
+}
+
+/** Returns the task's message if it is parked until its ETA, a reason if it waits in another way, or else null. */
+async function findScheduled(
+  ports: OperationsPorts,
+  id: string,
+  queue: string | undefined,
+): Promise<{ message: ParkedMessage; text: string } | string | null> {
+  let reason: string | null = null;
+  for await (const hits of search(ports, [id], queue, ['held', 'parked', 'limited'])) {
+    for (const { message, text } of hits) {
+      if (message.place === 'parked' && isEarly(message)) return { message, text };
+      reason = whyNotMovable(message);
+    }
+  }
+  return reason;
+}
+
+function whyNotMovable(message: Browsed['message']): string {
+  if (message.place === 'limited') return 'it waits for a limit, not for a time. Raise the limit instead';
+  if (message.place !== 'held') return 'it waits for another task or a free slot, not for a time';
+  return isEarly(message) && message.instance === null
+    ? 'a Python worker keeps it in memory until its ETA. Revoke it and send a new task instead'
+    : 'a worker has already taken it';
+}
+
+/** Returns why the task would not run at the new time, or null. */
+async function whyDiscarded(
+  { config, redis, settings }: OperationsPorts,
+  message: ParkedMessage,
+  eta: Date | null,
+): Promise<string | null> {
+  const isMarked = message.envelope.headers['expires'] === LONG_EXPIRED;
+  if (isMarked || (await revokedStore(config, redis, settings.keys)?.hasMessage(message)) === true)
+    return 'it was revoked';
+  const expires = timeIn(message, 'expires');
+  return eta !== null && expires !== null && expires <= eta
+    ? `it expires before then, at ${expires.toISOString()}`
+    : null;
+}
+
+/** A job's record has a copy of its first ETA, for its status and for a resume. Its keys must also outlast the wait. */
+async function updateJob(ports: OperationsPorts, id: string, etaMs: number): Promise<void> {
+  const backend = await ports.backend();
+  if (!backend.isEnabled || backend.redis === null) return;
+  const store = new JobStore(backend.redis, await jobKeysAt(backend.redis, ports.config));
+  const { record } = await store.readOne(id);
+  if (record === null) return;
+  if (record.startedAt === null) await store.setRecord(id, { eta: String(etaMs) });
+  await store.extendTtl(id, etaMs);
+}
+
+/** Returns the outcome of `reschedule` as a sentence for the user. */
+export function describeReschedule(id: string, { queue, isPaused, eta }: RescheduleReport): string {
+  const where = eta === null ? 'at the front of' : `scheduled for ${eta.toISOString()} in`;
+  return `Task ${id} is now ${where} queue ${queue}${isPaused ? ', which is paused' : ''}.`;
+}
