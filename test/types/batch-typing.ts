@@ -22,9 +22,11 @@ export async function withSchema(): Promise<void> {
 }
 
 export function withoutSchema(): void {
-  const count = app.batch('count', options, async (calls: [url: string, times?: number][]) => {});
+  const count = app.batch('count', options, async (_calls: [url: string, times?: number][]) => {});
   proof<Same<typeof count, Task<[url: string, times?: number], null>>>();
-  const greet = app.batch('greet', options, (calls: [name: string][]) => calls.map(([name]) => ({ name, message: '' })));
+  const greet = app.batch('greet', options, (calls: [name: string][]) =>
+    calls.map(([name]) => ({ name, message: '' })),
+  );
   proof<Same<typeof greet, Task<[name: string], { name: string; message: string }>>>();
   // @ts-expect-error -- not one result for each item
   app.batch('sum', options, (calls: [number][]) => calls.length);

@@ -17,7 +17,7 @@ const VALUES = `
 
 const TYPES = `
   CacheOptions CircuitBreaker CircuitBreakerOptions Session ThrottleOptions ProcessOptions ProcessResult LoadPickleOptions CreateJobOptions Job JobError JobLogLine JobPage JobQuery JobStatus
-  JobStep CursorOptions CursorResult CursorSource
+  JobStep CursorOptions CursorResult CursorSource BatchContext BatchOptions SnoozeOptions
   DeadLetter DeadLetterChoice DeadLetterPage DeadLetterQuery DeadLetters
   PauseOptions PauseReport QueueStatus TaskPlace WaitsFor Whereabouts WhyOptions
   AnySignature FreezeOptions ResultBase RevokeOptions SignatureLike SignatureOptions StampOptions StampingVisitor Stamps TaskSignature TaskSignatureOptions

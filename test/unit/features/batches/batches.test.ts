@@ -1,0 +1,100 @@
+import { afterEach, expect, test } from '@jest/globals';
+import type { BatchHandler } from '../../../../src/features/batches/call.ts';
+import { OpenBatches } from '../../../../src/features/batches/open-batches.ts';
+import { Celeriac, findCurrentTask, type BatchOptions } from '../../../../src/index.ts';
+import { createRequest } from '../../../../src/tasks/outcome/request.ts';
+import { runTask } from '../../../../src/testing/index.ts';
+import { deferred } from '../../../../src/util/async/deferred.ts';
+
+let stopping = new AbortController();
+afterEach(() => {
+  stopping.abort();
+  stopping = new AbortController();
+});
+
+/** Returns a function that adds an item to batches of two. It resolves to the item's value, or to its error as text. */
+function pairs(handler: BatchHandler, waitSeconds = 3600) {
+  const batches = new OpenBatches(stopping.signal);
+  const request = createRequest({ id: 'id', task: 't' });
+  return (item: unknown, { signal } = new AbortController()) =>
+    new Promise((resolve, reject) => {
+      batches.join({ name: 't', size: 2, waitSeconds, handler }, '', { item, request, signal, resolve, reject });
+    }).catch(String);
+}
+const joined: BatchHandler = (items) => items.map(() => items.join(''));
+
+test('a batch closes when it is full, or when its wait is over', async () => {
+  const add = pairs(joined, 0.001);
+  expect(await Promise.all([add('a'), add('b'), add('c')])).toEqual(['ab', 'ab', 'c']);
+});
+
+test('a stop closes open batches, and later ones do not wait', async () => {
+  const add = pairs(joined);
+  const first = add('a');
+  stopping.abort();
+  expect(await Promise.all([first, add('b')])).toEqual(['a', 'b']);
+});
+
+const both = (value: unknown): unknown[] => [value, value];
+test.each<[string, BatchHandler, unknown[]]>([
+  ['a value and an Error', () => [1, new RangeError('no')], [1, 'RangeError: no']],
+  ['promises', () => [Promise.resolve(new Error('a')), Promise.reject(new Error('b'))], ['Error: a', 'Error: b']],
+  ['a list with a hole', () => Object.assign([], { 1: 'b' }), [undefined, 'b']],
+  ['nothing', () => undefined, both(undefined)],
+  ['a rejection', () => Promise.reject(new Error('down')), both('Error: down')],
+  ['too few results', () => [1], both(expect.stringMatching(/^TypeError.*got 2, and returned a list of 1$/u))],
+  ['too many results', () => [1, 2, 3], both(expect.stringContaining('a list of 3'))],
+  ['no list', () => 'ok', both(expect.stringContaining('returned "ok"'))],
+])('each member ends if the handler returns %s', async (_, handler, expected) => {
+  const add = pairs(handler);
+  expect(await Promise.all([add('a'), add('b')])).toEqual(expected);
+});
+
+test('an aborted member leaves an open batch', async () => {
+  const [add, controller] = [pairs(joined), new AbortController()];
+  const first = add('a', controller);
+  controller.abort(new Error('revoked'));
+  expect(await Promise.all([first, add('b'), add('c')])).toEqual(['Error: revoked', 'bc', 'bc']);
+});
+
+test("the handler's signal aborts with the last member's, and each member fails with its own reason", async () => {
+  const [a, b, gate] = [new AbortController(), new AbortController(), deferred<null>()];
+  let shared: AbortSignal | undefined;
+  const add = pairs(async (_, { signal }) => {
+    shared = signal;
+    await gate.promise;
+    signal.throwIfAborted();
+  });
+  const results = Promise.all([add('a', a), add('b', b)]);
+  a.abort(new Error('revoked'));
+  expect(shared?.aborted).toBe(false);
+  b.abort(new Error('too slow'));
+  gate.resolve(null);
+  expect(await results).toEqual(['Error: revoked', 'Error: too slow']);
+});
+
+test('without a worker, a call is a batch of one that does not wait, and its handler has no current task', async () => {
+  const app = new Celeriac('shop', { taskAlwaysEager: true });
+  const task = app.batch('n.double', { size: 9, wait: 3600, params: ['n'] }, (calls: [n: number][]) =>
+    calls.map(([n]) => findCurrentTask()?.name ?? n * 2),
+  );
+  expect((await runTask(task, { kwargs: { n: 1 } })).result).toBe(2);
+  expect(await (await task.delay(2)).get()).toBe(4);
+  expect(await task.run(3)).toBe(6);
+  await expect(task.applyAsync({})).rejects.toThrow("double() missing 1 required positional argument: 'n'");
+});
+
+test.each<[object, string]>([
+  [{ size: 0 }, 'size must be a whole number from 1'],
+  [{ wait: undefined }, 'wait must be a number of seconds'],
+  [{ by: 'shop' }, 'give the names with the option params or args'],
+  [{ by: 'shoq', params: ['shop'] }, 'by names "shoq"'],
+  [{ softTimeLimit: 1 }, 'must be more than wait'],
+  [{ bind: true }, 'cannot have the option bind'],
+  [{ job: true }, 'cannot have the option job'],
+  [{ circuitBreaker: true }, 'cannot have the option circuitBreaker'],
+  [{ resourceLimits: { memory: 64 } }, 'cannot have the option resourceLimits'],
+])('app.batch refuses %j', (wrong, message) => {
+  const options: BatchOptions = { size: 2, wait: 1, ...wrong };
+  expect(() => new Celeriac('shop').batch('t', options, () => undefined)).toThrow(message);
+});
