@@ -2,7 +2,7 @@
 import { AsyncResource } from 'node:async_hooks';
 import type { FeatureApp } from '../../client/feature.ts';
 import { ConfigError } from '../../errors.ts';
-import { scopedKey } from '../../protocol/scope.ts';
+import { headerValue, scopedKey } from '../../protocol/scope.ts';
 import { BadKey, checkKeyNames, isKeyNames, keyReader } from '../../tasks/arguments/argument-key.ts';
 import { currentTask } from '../../tasks/context/context.ts';
 import type { Middleware } from '../../tasks/context/middleware.ts';
@@ -12,6 +12,7 @@ import { isObjectNotArray } from '../../util/values/objects.ts';
 import { callBatch, type BatchHandler, type BatchTask } from './call.ts';
 import { OPEN_BATCHES, type OpenBatches } from './open-batches.ts';
 import type { BatchOptions } from './typing.ts';
+import { sendingWith } from '../../tasks/context/passed-headers.ts';
 
 const BATCH_TASK = Symbol.for('celeriac.batchTask');
 
@@ -39,7 +40,12 @@ export function defineBatch(
   if (!isObjectNotArray(options) || typeof handler !== 'function')
     throw new ConfigError('app.batch() needs a name, options such as { size: 100, wait: 1 }, and a function');
   const { size, wait, by, ...taskOptions } = readOptions(name, options);
-  const task: BatchTask = { name, size, waitSeconds: wait, handler: outsideRuns(handler as BatchHandler) };
+  const task: BatchTask = {
+    name,
+    size,
+    waitSeconds: wait,
+    handler: outsideRuns(inScope(app, handler as BatchHandler)),
+  };
   const join = (args: unknown[]): Promise<unknown> =>
     new Promise((resolve, reject) => {
       const context = currentTask();
@@ -47,7 +53,7 @@ export function defineBatch(
       signal.throwIfAborted();
       const member = { item: definition.kind === 'schema' ? args[0] : args, request, signal, resolve, reject };
       const batches = Reflect.get(context, OPEN_BATCHES) as OpenBatches | undefined;
-      const key = readKey(args, request.kwargs);
+      const key = readKey(args, request.kwargs, request.headers);
       if (batches === undefined || key instanceof BadKey) void callBatch(task, [member]);
       else batches.join(task, scopedKey(app.config, request.headers, key), member);
     });
@@ -86,4 +92,14 @@ function outsideRuns(handler: BatchHandler): BatchHandler {
   const base = new AsyncResource('CeleriacBatchTask');
   return (items, batch) =>
     base.runInAsyncScope(() => new AsyncResource('CeleriacBatch')).runInAsyncScope(() => handler(items, batch));
+}
+
+/** Passes the members' common scope on to the calls that the handler sends. Their other passed headers may differ. */
+function inScope(app: Pick<FeatureApp, 'config'>, handler: BatchHandler): BatchHandler {
+  return (items, batch) => {
+    const scope = app.config.celeriacScopeHeaders
+      .map((name) => [name, headerValue(batch.requests[0]?.headers, name)] as const)
+      .filter(([, value]) => value !== undefined);
+    return sendingWith(app.config, Object.fromEntries(scope), () => handler(items, batch));
+  };
 }

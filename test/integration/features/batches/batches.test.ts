@@ -10,7 +10,7 @@ import { until } from '../../../support/until.ts';
 import { testWorker } from '../../../support/worker.ts';
 
 const redis = useRedis();
-const app = new Celeriac('shop', { celeriacScopeHeaders: ['tenant'] });
+const app = new Celeriac('shop', { celeriacScopeHeaders: ['tenant'], celeriacPassedHeaders: ['request_id'] });
 const lines: string[] = [];
 const started = new Set<string>();
 const ofMiddleware = new AsyncLocalStorage<string>();
@@ -37,6 +37,8 @@ const gated = app.batch('gated', { ...PAIRS, acksLate: true }, async (calls: [][
   return calls.map(() => signal.aborted);
 });
 const echo = app.task('echo', (value: unknown) => value);
+const headersOf = app.task('headers', { bind: true }, (task) => task.request.headers);
+const forward = app.batch('forward', { size: 1, wait: 0 }, async () => [(await headersOf.delay()).id]);
 
 beforeAll(async () => {
   const url = redis.freshDb();
@@ -65,6 +67,11 @@ test('calls of different scopes never share a batch', async () => {
     join.applyAsync({ kwargs: { text: String(i) }, headers: { tenant } }),
   );
   expect(await results(...sent)).toEqual(['03', '14', '25', '03', '14', '25']);
+});
+
+test("a call that the handler sends has the batch's scope, and no header of a single member", async () => {
+  const [id] = await results(forward.applyAsync({ headers: { tenant: 'a', request_id: '1' } }));
+  expect(await results(app.asyncResult(String(id)))).toEqual([{ tenant: 'a' }]);
 });
 
 test('each call has its own retries', async () => {
