@@ -3,9 +3,9 @@
  * Counterpart: config_from_object of celery/app/base.py and detect_settings of celery/app/utils.py, 5.6.3. As in
  * Celery, loading is synchronous, so modules with top-level await are not supported.
  */
-import { statSync } from 'node:fs';
+import { existsSync, statSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { extname, isAbsolute, join, resolve } from 'node:path';
+import { dirname, extname, isAbsolute, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { types } from 'node:util';
 import type { ScalarTag, Tags, YAMLParseError } from 'yaml';
@@ -29,7 +29,12 @@ export interface LoadOptions {
    * @defaultValue none, so all names are read as settings
    */
   readonly namespace?: string;
-  /** The directory from which relative paths and packages are resolved. @defaultValue the working directory */
+  /**
+   * The directory from which relative paths and packages are resolved. A file that is not in the given directory is
+   * looked for beside the nearest package.json above it, so that `import.meta.dirname` also works in a build's folder.
+   *
+   * @defaultValue the working directory
+   */
   readonly cwd?: string;
 }
 
@@ -64,10 +69,10 @@ export function sourceOf(settings: unknown): Source | undefined {
  * @throws ConfigError if the source does not exist or cannot be read.
  */
 export function loadSettings(source: unknown, options: LoadOptions = {}): Readonly<Record<string, unknown>> {
-  const { namespace = '', cwd = process.cwd() } = options;
+  const { namespace = '', cwd } = options;
   const isPath = typeof source === 'string' || source instanceof URL;
   const warnings: string[] = [];
-  const found = isPath ? load(String(source), cwd, warnings) : source;
+  const found = isPath ? load(String(source), folderOf(String(source), cwd), warnings) : source;
   if (!isObjectNotArray(found)) {
     const what = isPath ? `the settings in ${String(source)}` : 'configFromObject: settings';
     const given = Array.isArray(found) ? 'a list' : typeof found === 'string' ? 'a text' : String(found);
@@ -118,6 +123,15 @@ function inNamespace(settings: readonly (readonly [string, unknown])[], namespac
     const bare = isUpper ? rest.toLowerCase() : rest;
     return [[isUpper && !KNOWN.has(bare) ? name : bare, value]];
   });
+}
+
+/** Returns the directory from which a source is resolved. See {@link LoadOptions.cwd}. */
+function folderOf(spec: string, cwd: string | undefined): string {
+  if (cwd === undefined) return process.cwd();
+  if (locate(spec, cwd) !== null) return cwd;
+  for (let folder = resolve(cwd); folder !== dirname(folder); folder = dirname(folder))
+    if (existsSync(join(folder, 'package.json'))) return locate(spec, folder) === null ? cwd : folder;
+  return cwd;
 }
 
 function load(spec: string, cwd: string, warnings: string[]): unknown {

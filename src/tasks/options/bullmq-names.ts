@@ -4,7 +4,7 @@ const CALL_OPTION_HINTS: Readonly<Record<string, string>> = {
   backoff: "the task's option retryBackoff",
   deduplication: "debounce, or the task's option unique",
   delay: 'countdown, in seconds',
-  jobId: 'taskId',
+  jobId: "taskId, or the task's option unique to prevent duplicates",
   removeOnComplete: 'the setting resultExpires',
   removeOnFail: 'the setting resultFailureExpires',
   repeat: 'the setting beatSchedule',

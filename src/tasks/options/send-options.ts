@@ -206,6 +206,9 @@ function unknownOption(name: string): TypeError {
   // `apply_async([2, 2])`.
   if (name === '0')
     return new TypeError('arguments and options are one object, such as { args: [2, 2], countdown: 10 }');
+  // The nearest name would be `retries`, which uses retries up instead of allowing them.
+  if (/^max_?retr(?:y|ies)$/iu.test(name))
+    return new TypeError(`unknown option "${name}" (maxRetries is an option of the task: set it in app.task())`);
   const nearest = names.get(name) ?? nearestOption(name, OWN_NAMES);
   const hint = bullmqHint(name, 'call') || (nearest === null ? '' : ` (did you mean "${nearest}"?)`);
   return new TypeError(`unknown option "${name}"${hint}`);

@@ -87,3 +87,9 @@ test('the app logs a warning, without the URL, if a URL is passed as its name', 
     "WARNING A URL is the app's name, not its broker: new Celeriac('shop', { brokerUrl: 'redis://...' })",
   ]);
 });
+
+test.each(['maxRetries', 'max_retries'])("the hint for %s in a call names the task's option", async (name) => {
+  await expect(app.sendTask('hook', { [name]: 3 })).rejects.toThrow(
+    new TypeError(`unknown option "${name}" (maxRetries is an option of the task: set it in app.task())`),
+  );
+});

@@ -160,3 +160,14 @@ test('a duplicate key causes a warning even in a settings file that is not stric
     'line 2: "timezone" is a duplicate key; this value is used',
   ]);
 });
+
+test("a file that is not in a build's folder is found beside the nearest package.json, and no further up", () => {
+  const dist = join(cwd, 'project', 'dist');
+  mkdirSync(dist, { recursive: true });
+  writeFileSync(join(dist, '..', 'package.json'), '{}');
+  writeFileSync(join(dist, '..', 'settings.yaml'), 'timezone: UTC');
+  expect(loadSettings('./settings.yaml', { cwd: dist })).toEqual({ timezone: 'UTC' });
+  expect(() => loadSettings('./plain.yaml', { cwd: dist })).toThrow(`no settings module "./plain.yaml" in ${dist}`);
+  writeFileSync(join(dist, 'settings.yaml'), 'timezone: CET');
+  expect(loadSettings('./settings.yaml', { cwd: dist })).toEqual({ timezone: 'CET' });
+});
