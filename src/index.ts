@@ -49,6 +49,7 @@ export type { TaskPlace, WaitsFor, Whereabouts, WhyOptions } from './operations/
 export type { RemoteKeywordTask, RemoteTask } from './client/remote-task.ts';
 export type { SecurityOptions } from './client/security.ts';
 export type { SendOptions } from './client/send.ts';
+export { taskCatalog, taskClient, type TaskClient } from './client/task-client.ts';
 export { Task, type ApplyOptions, type EagerApplyOptions, type TaskSignatureOptions } from './client/task.ts';
 export {
   BackendError,

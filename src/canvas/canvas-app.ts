@@ -3,6 +3,7 @@ import type { Config } from '../config/config.ts';
 import type { ResultTuple } from '../protocol/result-meta.ts';
 import type { AsyncResult } from '../results/async-result.ts';
 import type { ResultPorts } from '../results/result-base.ts';
+import type { Parameter } from '../tasks/arguments/parameters.ts';
 import type { WireOptions } from '../tasks/options/send-options.ts';
 
 export interface CanvasPort {
@@ -17,6 +18,8 @@ export interface CanvasPort {
   applyEagerly(call: TaskCall): Promise<AsyncResult>;
   /** Returns the default send options of a locally registered task, or an empty object for any other task. */
   ownOptionsOf?(task: string): WireOptions;
+  /** Returns the parameters of a locally registered task. */
+  parametersOf?(task: string): readonly Parameter[] | undefined;
   /** Returns the queue that a call is routed to, or undefined if an exchange decides that. */
   queueOf?(call: TaskCall): string | undefined;
   /** Adds a result to the children of the currently running task, if there is one. */

@@ -26,6 +26,7 @@ import {
   type TakesResult,
   type TaskSignature,
 } from './signature.ts';
+import { fromStoredForm } from './stored-form.ts';
 import type {
   AcceptedByAll,
   FirstOf,
@@ -75,7 +76,8 @@ export function signature(task: string | SignatureLike, options: SignatureOption
   const { args = [], kwargs = {}, immutable, ...rest } = { ...options };
   checkArguments(args, kwargs);
   if (typeof task !== 'string') {
-    const copy = task instanceof Signature ? (task as unknown as Signature).clone() : readSignature(task, app);
+    const copy =
+      task instanceof Signature ? (task as unknown as Signature).clone() : readSignature(fromStoredForm(task), app);
     if (app !== undefined) copy.bind(app);
     const [moreArgs, moreKwargs] = [isEmpty(args) ? [] : args, { ...kwargs }];
     const merged = moreArgs.length + Object.keys(moreKwargs).length > 0 ? copy.clone(moreArgs, moreKwargs) : copy;
@@ -96,7 +98,7 @@ export function maybeSignature(
   options: { readonly clone?: boolean } = {},
 ): Signature | null {
   if (data === null || data === undefined) return null;
-  let found = asSignature(data, app);
+  let found = asSignature(fromStoredForm(data), app);
   if (options.clone === true && data instanceof Signature) found = found.clone();
   if (app !== undefined) found.bind(app);
   return found;

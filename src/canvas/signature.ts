@@ -32,6 +32,8 @@ import {
 import { isCanvasApp, type CanvasApp, type CanvasPort, type TaskCall } from './canvas-app.ts';
 import { textOrNull } from '../util/values/text-or-null.ts';
 import { readLink } from './signature-errors.ts';
+import { omitDefaultsIn } from './defaults.ts';
+import { toStoredForm } from './stored-form.ts';
 import { nested } from './nesting.ts';
 import { mergeOptions, withoutNulls } from './options.ts';
 import { copyStamps, mergedStamps, withOwnStamps, type StampOptions, type Stamps } from './stamps.ts';
@@ -394,8 +396,16 @@ export class Signature<in Accepts extends Args = Args, out Result = unknown> {
     return `${call.slice(0, -1)}${this.args.length === 0 ? '' : ', '}${kwargs.join(', ')})`;
   }
 
-  /** Returns the signature in Celery's dictionary form, from which `signature()` can rebuild it. */
+  /**
+   * Returns the signature in Celery's dictionary form, from which `signature()` can rebuild it. Under `JSON.stringify`,
+   * typed values such as dates and bytes are written as in a JSON message, so that they keep their types.
+   */
   toJSON(): Record<string, unknown> {
+    // `JSON.stringify` passes a key. The serializers of messages pass none, and encode typed values themselves.
+    if (arguments.length > 0) {
+      omitDefaultsIn(this, 0);
+      return toStoredForm(this.toJSON());
+    }
     const { task, args, kwargs, options, subtaskType, immutable } = this;
     return { task, args, kwargs, options, subtask_type: subtaskType, immutable, ...this.#extra };
   }

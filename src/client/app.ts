@@ -25,6 +25,7 @@ import type { RedisPort } from '../redis/base/port.ts';
 import type { RedisTarget } from '../redis/address/url.ts';
 import type { Middleware } from '../tasks/context/middleware.ts';
 import { appMark } from '../tasks/loader.ts';
+import { endsWithUndefined, omitDefaults } from '../tasks/arguments/defaults.ts';
 import { constructorParameters } from '../tasks/arguments/parameters.ts';
 import { TaskRegistry } from '../tasks/registry.ts';
 import type { TaskDefinition } from '../tasks/task.ts';
@@ -141,6 +142,7 @@ export abstract class CoreApp {
     send: (call) => this.#sendSignature(call.task, optionsOf(call)),
     applyEagerly: (call) => this.#taskOf(this.registry.get(call.task)).apply(optionsOf(call)),
     ownOptionsOf: (task) => toWireOptions(this.#ownOptionsOf(task) ?? {}),
+    parametersOf: (task) => this.registry.find(task)?.parameters,
     queueOf: (call) => this.#sender.queueOf(call.task, { ...this.#ownOptionsOf(call.task), ...optionsOf(call) }),
     addTrail: (result) => findCurrentTask()?.addTrail(result),
   };
@@ -252,7 +254,10 @@ export abstract class CoreApp {
     return new RemoteTask(name, this, options);
   }
 
-  async #send<Result>(name: string, options: SendOptions): Promise<AsyncResult<Result>> {
+  async #send<Result>(name: string, given: SendOptions): Promise<AsyncResult<Result>> {
+    const options = endsWithUndefined(given.args)
+      ? { ...given, args: omitDefaults(given.args, this.registry.find(name)?.parameters ?? []) }
+      : given;
     const id = await this.#sender.send(name, options);
     const result = new AsyncResult<Result>(id, this.canvas.results, null, {
       task: name,
@@ -390,6 +395,8 @@ export abstract class CoreApp {
 
   /** Returns the result backend, opening it on the first call. @internal */
   backend(): Promise<Backend> {
+    const { recorder } = this.#sender;
+    if (recorder !== undefined) return Promise.resolve(recorder.backend);
     this.#backend ??= openBackend(this.config, this.logger, { broker: () => this.broker }).then((backend) => {
       this.#closers.push(() => backend.close());
       return backend;

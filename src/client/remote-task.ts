@@ -47,16 +47,19 @@ export class RemoteTask<
   readonly name: string;
   readonly #app: RemoteTaskApp;
   readonly #options: SendOptions;
+  /** Adjusts each call before it is sent or becomes a signature. */
+  readonly #prepare: (call: SignatureOptions) => SignatureOptions;
 
-  constructor(name: string, app: RemoteTaskApp, options: SendOptions) {
+  constructor(name: string, app: RemoteTaskApp, options: SendOptions, prepare = (call: SignatureOptions) => call) {
     this.name = name;
     this.#app = app;
     this.#options = options;
+    this.#prepare = prepare;
   }
 
   /** Sends the task with these arguments. */
   delay(...args: Args): Promise<AsyncResult<Result>> {
-    return this.#app.sendTask<Result>(this.name, { ...this.#options, args });
+    return this.#app.sendTask<Result>(this.name, this.#prepare({ ...this.#options, args }));
   }
 
   /**
@@ -66,7 +69,7 @@ export class RemoteTask<
    */
   async applyAsync(options: ApplyOptions<Args, Kwargs> = {}): Promise<AsyncResult<Result>> {
     checkOptions(arguments);
-    return this.#app.sendTask<Result>(this.name, { ...this.#options, ...withoutUndefined(options) });
+    return this.#app.sendTask<Result>(this.name, this.#prepare({ ...this.#options, ...withoutUndefined(options) }));
   }
 
   /** Creates a signature with these arguments. In a chain, the previous task's result is prepended to them. */
@@ -86,6 +89,10 @@ export class RemoteTask<
   }
 
   #signature<Missing extends readonly unknown[]>(options: SignatureOptions): TaskSignature<Missing, Result> {
-    return signature<Missing, Result>(this.name, { ...this.#options, ...withoutUndefined(options) }, this.#app);
+    return signature<Missing, Result>(
+      this.name,
+      this.#prepare({ ...this.#options, ...withoutUndefined(options) }),
+      this.#app,
+    );
   }
 }

@@ -3,12 +3,14 @@
  * Counterparts: celery/app/base.py Celery.send_task and celery/app/amqp.py (Router, send_task_message), 5.6.3.
  */
 import { randomUUID } from 'node:crypto';
+import type { Backend } from '../backend/backend.ts';
 import { newDeliveryTag } from '../broker/base/delivery-tag.ts';
 import { hostname } from 'node:os';
 import type { Push } from '../broker/routing/producer.ts';
 import type { Queues } from '../broker/routing/queues.ts';
 import { deliveryModeOf } from '../broker/routing/read-queue.ts';
 import type { Config } from '../config/config.ts';
+import { omitDefaultsIn } from '../canvas/defaults.ts';
 import { readLinks } from '../canvas/signature-errors.ts';
 import { ConfigError, EncodeError } from '../errors.ts';
 import { HIDDEN, type Logger } from '../log.ts';
@@ -20,7 +22,7 @@ import { resultTuple } from '../protocol/result-meta.ts';
 import { encodePayload } from '../protocol/serializers/serializers.ts';
 import { buildTaskMessage, type TaskMessage } from '../protocol/task-publish.ts';
 import { signals } from '../signals/signals.ts';
-import { findCurrentTask } from '../tasks/context/context.ts';
+import { findCurrentTask, type SentTask } from '../tasks/context/context.ts';
 import { REPLY_TO } from '../tasks/outcome/reply-to.ts';
 import { rejectUnknownOptions, type SendOptions } from '../tasks/options/send-options.ts';
 import type { OptionTable } from '../tasks/options/table.ts';
@@ -70,6 +72,12 @@ export type PublishOptions = Pick<SendOptions, 'queue' | 'exchange' | 'routingKe
   readonly push?: Push;
 };
 
+/** Stands in for the broker and the result backend while a test records an app's calls. */
+export interface CallRecorder {
+  captureSend(call: SentTask): void;
+  readonly backend: Backend;
+}
+
 const ORIGIN = anonNodename(process.pid, hostname());
 
 /**
@@ -79,6 +87,7 @@ const ORIGIN = anonNodename(process.pid, hostname());
 export const HIDDEN_ARGUMENTS = { argsrepr: HIDDEN, kwargsrepr: HIDDEN } as const;
 
 export class Sender {
+  recorder: CallRecorder | undefined;
   readonly #ports: SenderPorts;
   readonly #hooks: readonly SendHooks[];
   readonly #sendDiverted: SendDiverted = (taskName, options, divert) => this.#send(taskName, options, divert);
@@ -97,6 +106,8 @@ export class Sender {
     rejectUnknownOptions(given);
     const options = this.#withDecorator(taskName, given);
     for (const hooks of this.#hooks) {
+      // The hooks need Redis.
+      if (this.recorder !== undefined) break;
       const sent = hooks.send(taskName, options, this.#sendDiverted);
       if (sent !== undefined) return sent;
     }
@@ -145,6 +156,10 @@ export class Sender {
     // `deliveryMode` is not passed to `buildTaskMessage`. `#envelope` sets it later, because its default depends on the
     // target queue, which is not resolved yet.
     const { deliveryMode: _, link, linkError, ...fields } = options;
+    omitDefaultsIn(link, 1);
+    omitDefaultsIn(linkError, 1);
+    omitDefaultsIn(fields.chain, 1);
+    omitDefaultsIn(fields.chord, 1);
     const message = buildTaskMessage({
       ...(config.celeriacHideArguments ? HIDDEN_ARGUMENTS : {}),
       ignoreResult: null,
@@ -160,10 +175,11 @@ export class Sender {
       replyTo: options.replyTo ?? REPLY_TO,
     });
     const serializer = options.serializer ?? config.taskSerializer;
-    if (sender?.isCapturing === true) {
+    const recorder = sender?.isCapturing === true ? sender : this.recorder;
+    if (recorder !== undefined) {
       encodeBody(message.body, serializer);
       const { args = [], kwargs = {}, ...rest } = options;
-      sender.captureSend({ id, name: taskName, args, kwargs, options: rest });
+      recorder.captureSend({ id, name: taskName, args, kwargs, options: rest });
       return id;
     }
     const isSent = await this.publish(message, {

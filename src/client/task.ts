@@ -11,6 +11,7 @@ import { chunks, signature, xmap, xstarmap, type SignatureOptions } from '../can
 import type { Chunks, ItemMap } from '../canvas/maps.ts';
 import type { TaskSignature } from '../canvas/signature.ts';
 import type { Config } from '../config/config.ts';
+import { omitDefaults } from '../tasks/arguments/defaults.ts';
 import { createRequest } from '../tasks/outcome/request.ts';
 import { rejectUnknownOptions } from '../tasks/options/send-options.ts';
 import { TaskContext, type TaskRuntime } from '../tasks/context/context.ts';
@@ -120,7 +121,7 @@ export class Task<
     if (!taskAlwaysEager) return (await this.#ports.send(definition, options)) as AsyncResult<Result>;
     checkEagerOptions(options);
     const serializer = options.serializer ?? definition.options.serializer ?? taskSerializer;
-    const sent = roundTripArguments((options.args ?? []) as unknown[], options.kwargs ?? {}, serializer);
+    const sent = roundTripArguments(this.#sent((options.args ?? []) as unknown[]), options.kwargs ?? {}, serializer);
     return (await this.#ports.applyEagerly(definition, { ...options, ...sent })) as EagerResult<Result>;
   }
 
@@ -156,13 +157,17 @@ export class Task<
   /** A task with a schema takes a single object, which is sent as keyword arguments. */
   #callOf(args: readonly unknown[]): Pick<SendOptions, 'args' | 'kwargs'> {
     const [only] = args;
-    if (this.definition.kind !== 'schema' || !isPlainObject(only)) return { args };
+    if (this.definition.kind !== 'schema' || !isPlainObject(only)) return { args: this.#sent(args) };
     rejectSurplus(
       args,
       1,
       'a task with a schema takes one object; to add options, use applyAsync({ kwargs, countdown })',
     );
     return { kwargs: only };
+  }
+
+  #sent(args: readonly unknown[]): readonly unknown[] {
+    return omitDefaults(args, this.definition.parameters);
   }
 
   #signature<Missing extends readonly unknown[]>(args: readonly unknown[]): TaskSignature<Missing, Result> {
@@ -178,13 +183,20 @@ export class Task<
   /** Creates a signature that calls the task once per argument list, sequentially within a single task. */
   starmap(items: Iterable<Args>): ItemMap<Result[]> {
     rejectSurplus(arguments, 1, USE_SET);
-    return xstarmap(this.signature(), items);
+    return xstarmap(
+      this.signature(),
+      [...items].map((args) => this.#sent(args)),
+    );
   }
 
   /** Creates a signature that calls the task once per argument list, split into tasks of `size` calls each. */
   chunks(items: Iterable<Args>, size: number): Chunks<Result[][]> {
     rejectSurplus(arguments, 2, USE_SET);
-    return chunks(this.signature(), items, size);
+    return chunks(
+      this.signature(),
+      [...items].map((args) => this.#sent(args)),
+      size,
+    );
   }
 
   /** Calls the handler directly, without a message, hooks or retries. Useful in unit tests. */

@@ -4,6 +4,7 @@
  * Counterpart: the first part of build_tracer in celery/app/trace.py (5.6.3).
  */
 import { type Args, type Kwargs } from './arguments/binding.ts';
+import { omitDefaults } from './arguments/defaults.ts';
 import { revokedBy } from './context/abort-run.ts';
 import { runAsCurrent, type TaskContext } from './context/context.ts';
 import { describeError, isAbort, isOneOf, tracebackOf } from './outcome/failure.ts';
@@ -179,7 +180,7 @@ function outcomeOf(
   // If the task was revoked with `terminate`, report that, whatever the handler threw. Celery would have killed the
   // process, whereas here the handler keeps running and could otherwise bring the task back by calling `retry()`.
   if (revokedBy(context.signal) !== undefined) return { kind: 'revoked', reason: 'terminated', signum: null };
-  if (isRetry(thrown)) return retryOutcome(thrown, runtimeSeconds);
+  if (isRetry(thrown)) return retryOutcome(definition, thrown, runtimeSeconds);
   if (isIgnore(thrown)) {
     const replacement = sentReplacement(thrown);
     return { kind: 'ignored', runtimeSeconds, ...(replacement === undefined ? {} : { replacement }) };
@@ -198,11 +199,11 @@ function outcomeOf(
   };
 }
 
-function retryOutcome(retry: Retry, runtimeSeconds: number): RetryOutcome {
+function retryOutcome({ parameters }: TaskDefinition, retry: Retry, runtimeSeconds: number): RetryOutcome {
   const hasCause = retry.exc !== undefined && retry.exc !== null;
   return {
     kind: 'retry',
-    plan: retry.plan,
+    plan: { ...retry.plan, args: retry.plan.args && omitDefaults(retry.plan.args, parameters) },
     cause: hasCause ? describeError(retry.exc) : null,
     message: retry.message,
     traceback: tracebackOf(retry),

@@ -4,6 +4,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import { MemoryKeyValue } from '../backend/key-value.ts';
+import type { CoreApp } from '../client/app.ts';
 import type { Task } from '../client/task.ts';
 import { EncodeError } from '../errors.ts';
 import { encodePayload } from '../protocol/serializers/serializers.ts';
@@ -19,6 +20,9 @@ import '../app/context.ts';
 import { Journal } from '../features/jobs/run/journal.ts';
 import { decodeResult, encodeResult } from '../features/jobs/run/steps.ts';
 import { STANDARD_KEYS } from '../features/jobs/store/keys.ts';
+import { omitDefaults } from '../tasks/arguments/defaults.ts';
+import { receivedArguments } from './received-arguments.ts';
+import { asWritten } from './record-calls.ts';
 
 /** The call and the starting conditions that `runTask` simulates. */
 export interface RunTaskOptions<Args extends readonly unknown[] = readonly unknown[]> {
@@ -89,6 +93,8 @@ export interface TaskRun<Result = unknown> {
 
 /**
  * Runs a task once without Redis and returns a record of the run. A task failure does not reject the promise.
+ * The arguments pass the task's serializer, except for functions, objects with methods and instances of your own classes.
+ * The app logs a warning for those, and for arguments that could not be sent.
  * @example
  * ```ts
  * import assert from 'node:assert/strict';
@@ -106,7 +112,8 @@ export async function runTask<Args extends readonly unknown[], Result>(
 ): Promise<TaskRun<Result>> {
   const { definition } = task;
   const recorded = new Recording(task.app, options.serializer ?? 'json');
-  const { args = [], kwargs = {}, request: fields = {}, controller } = options;
+  const { request: fields = {}, controller } = options;
+  const { args, kwargs } = argumentsOf(task, options);
   const id = fields.id ?? randomUUID();
   const request = createRequest({ hostname: 'celery@test', ...fields, id, task: definition.name, args, kwargs });
   const context = new TaskContext(definition, request, recorded.runtime, controller);
@@ -143,6 +150,32 @@ export async function runTask<Args extends readonly unknown[], Result>(
     checkpoint: await checkpoint.load(),
     steps: Object.fromEntries(Array.from(journal.results, ([name, text]) => [name, decodeResult(text)])),
   };
+}
+
+/** Returns the arguments as a worker would receive them, and warns of those that were not serialized. */
+function argumentsOf(
+  task: Pick<Task, 'app' | 'definition'>,
+  { args = [], kwargs = {} }: RunTaskOptions,
+): Pick<TaskRequest, 'args' | 'kwargs'> {
+  const { definition } = task;
+  const app = task.app as CoreApp;
+  const serializer = app.sendOptionsOf(definition).serializer ?? app.config.taskSerializer;
+  // Signing changes no value, and a test should not need the keys.
+  const format = serializer === 'auth' ? 'json' : serializer;
+  try {
+    const { doubles, ...received } = receivedArguments(omitDefaults(args, definition.parameters), kwargs, format);
+    if (doubles.length > 0)
+      app.logger.warn(
+        `runTask passes ${doubles.join(', ')} to ${definition.name} without serializing. A worker receives only data, without functions or classes.`,
+      );
+    return received;
+  } catch (error) {
+    if (!(error instanceof EncodeError)) throw error;
+    // Such a test can be right: a worker calls an errback directly, with an Error.
+    const reason = error.message.replace('value[0]', 'args').replace('value[1]', 'kwargs');
+    app.logger.warn(`runTask passes arguments to ${definition.name} that delay() would refuse: ${reason}`);
+    return { args, kwargs };
+  }
 }
 
 /** Converts a success to a failure if the result cannot be serialized, as a worker would. */
@@ -187,12 +220,7 @@ class Recording {
       values: () => this.values,
       assertStorable: (_request, value) => void encodePayload(value, serializer),
       sendEvent: async (type, fields) => void this.events.push({ type, fields }),
-      captureSend: ({ options, ...sent }) => {
-        // celeriac adds `ignoreResult` (usually false) to every send of a task that the app defines. Record it only if
-        // it is true, so that tests need not expect an option that the task never passed.
-        const { ignoreResult, ...others } = options;
-        this.sent.push({ ...sent, options: ignoreResult === true ? options : others });
-      },
+      captureSend: (call) => void this.sent.push(asWritten(call)),
     };
   }
 

@@ -4,7 +4,7 @@
  */
 /* oxlint-disable no-unused-vars, typescript/no-unnecessary-type-parameters -- names stand here for their types alone */
 import { z } from 'zod';
-import { type Celeriac, type Task } from '../../src/index.ts';
+import { taskCatalog, taskClient, type Celeriac, type Task } from '../../src/index.ts';
 import { type EventHandler, type EventHandlers } from '../../src/types.ts';
 
 /** Compiles only for two types that are the same. */
@@ -73,4 +73,26 @@ export function events(known: Readonly<Record<string, EventHandler>>): void {
   app.events.receiver(handlers);
   app.events.receiver(known);
   app.events.receiver({ 'task-failed': ({ hostname }) => hostname.trim() });
+}
+
+export async function byTypeAlone(): Promise<void> {
+  const catalog = taskCatalog({
+    resize: app.task('resize', { bind: true }, (_task, _path: string | undefined, width = 800) => width),
+    sum: app.task('sum', (...terms: number[]) => terms.length),
+    invite: app.task('invite', { args: z.object({ to: z.string(), days: z.number().default(7) }) }, ({ to }) => to),
+  });
+  const task = taskClient<typeof catalog>(app);
+  const width = await (await task('resize').delay('a.png', undefined)).get();
+  proof<Same<typeof width, number>>();
+  const to = await (await task('invite').applyAsync({ kwargs: { to: 'ada' } })).get();
+  proof<Same<typeof to, string>>();
+  task('resize').s('a.png').pipe(task('sum').s(1));
+  // @ts-expect-error -- an unknown name
+  task('resise');
+  // @ts-expect-error -- an argument of the wrong type
+  await task('resize').delay('a.png', 'wide');
+  // @ts-expect-error -- a required argument would be omitted
+  await task('resize').delay(undefined);
+  // @ts-expect-error -- a required key is missing
+  await task('invite').applyAsync({ kwargs: { days: 1 } });
 }

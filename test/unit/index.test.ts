@@ -9,7 +9,7 @@ const VALUES = `
   ContentDisallowedError DateTime Decimal DecodeError Duration TimeZone dumpPickle loadPickle EagerResult EncodeError Ignore IllegalStateError IncompleteStreamError InvalidSignatureError InvalidTaskError MaxRetriesExceededError
   NotRegisteredError PlainDate PlainTime PythonError Reject Retry SoftTimeLimitExceeded Task TaskContext TaskError TaskHandler
   TaskRevokedError TimeLimitExceeded TimeoutError Uuid ValidationError WorkerShutdownError createLogger currentTask
-  defineResource findCurrentTask registerSerializer registerType
+  defineResource findCurrentTask registerSerializer registerType taskCatalog taskClient
   BaseTask CheckpointableTask CircuitOpenError DatabaseTask ResumableTask circuitBreaker ForbiddenError InputError JobManager JobConflictError JobNotFoundError Pause UnauthenticatedError inBatches
   Group GroupResult ResultSet Signature chain chord chunks group maybeSignature signals signature xmap xstarmap
   crontab schedule solar RedBeat startWorker valueSchemas
@@ -23,7 +23,7 @@ const TYPES = `
   AnySignature FreezeOptions ResultBase RevokeOptions SignatureLike SignatureOptions StampOptions StampingVisitor Stamps TaskSignature TaskSignatureOptions
   ApplyOptions CommandHandler CommandOptions CommandWorker ConnectOptions EagerApplyOptions ExchangeOptions ExchangeType GetOptions LogFields LogOptions Logger Middleware QueueOptions Receiver Resource RetryOptions SendOptions
   Signal SignalPayload TaskHooks TaskLogger TaskOptions TaskRequest WireException WorkerInstance
-  RemoteKeywordTask RemoteTask StartWorkerOptions StartedWorker
+  RemoteKeywordTask RemoteTask TaskClient StartWorkerOptions StartedWorker
   CrontabField CrontabOptions Due IntervalOptions Schedule ScheduleContext SecurityOptions SerializerOptions SolarEvent RedBeatEntry RedBeatEntryOptions
 `;
 

@@ -1,0 +1,50 @@
+/**
+ * Removes trailing `undefined` arguments from a canvas before it is serialized. This cannot happen when a signature is
+ * created: its place in the canvas decides whether a result is prepended, and so which parameter each argument is for.
+ */
+import { IS_SIGNATURE } from '../protocol/signature.ts';
+import { endsWithUndefined, omitDefaults } from '../tasks/arguments/defaults.ts';
+import { isObjectNotArray, listOf } from '../util/values/objects.ts';
+import type { CanvasApp } from './canvas-app.ts';
+import { nested } from './nesting.ts';
+
+/** The fields of a `Signature`, whose file imports this one. */
+interface Part {
+  readonly task: string;
+  args: readonly unknown[];
+  readonly kwargs: Record<string, unknown>;
+  readonly options: Readonly<Record<string, unknown>>;
+  readonly subtaskType: string | null;
+  readonly immutable: boolean;
+  readonly app: CanvasApp | undefined;
+}
+
+/**
+ * Updates a signature or a list of them in place, with all their parts and callbacks.
+ * @param supplied - the number of arguments that they will receive from the task before them.
+ */
+export function omitDefaultsIn(signatures: unknown, supplied: number): void {
+  if (Array.isArray(signatures)) for (const each of signatures) omitDefaultsIn(each, supplied);
+  else if (isPart(signatures)) nested(() => visit(signatures, signatures.immutable ? 0 : supplied));
+}
+
+function visit(part: Part, supplied: number): void {
+  const { kwargs, options, subtaskType } = part;
+  omitDefaultsIn(options['link'], 1);
+  omitDefaultsIn(options['link_error'], 1);
+  if (subtaskType === null) part.args = argumentsFor(part, part.args, supplied);
+  else if (subtaskType === 'chain')
+    listOf(kwargs['tasks']).forEach((step, index) => omitDefaultsIn(step, index === 0 ? supplied : 1));
+  else {
+    omitDefaultsIn(kwargs['tasks'] ?? kwargs['header'], supplied);
+    omitDefaultsIn(kwargs['body'], 1);
+  }
+}
+
+function argumentsFor({ task, app }: Part, args: readonly unknown[], supplied: number): readonly unknown[] {
+  return endsWithUndefined(args) ? omitDefaults(args, app?.canvas.parametersOf?.(task) ?? [], supplied) : args;
+}
+
+function isPart(value: unknown): value is Part {
+  return isObjectNotArray(value) && IS_SIGNATURE in value;
+}

@@ -1,0 +1,100 @@
+/** The values that a handler receives, by each way of calling it. */
+import { beforeAll, expect, test } from '@jest/globals';
+import { inspect } from 'node:util';
+import {
+  Celeriac,
+  chain,
+  chord,
+  ConfigError,
+  Decimal,
+  group,
+  taskCatalog,
+  taskClient,
+  type AnySignature,
+  type ResultBase,
+  type Signature,
+  type SignatureLike,
+} from '../../../src/index.ts';
+import { runTask, startTestWorker } from '../../../src/testing/index.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
+
+const server = useRedis();
+const app = new Celeriac('worker', { acceptContent: ['json', 'pickle'] });
+const resize = app.task('resize', (_path: unknown, width: number | undefined = 800) => width);
+const show = app.task('show', (value: unknown) => inspect(value));
+const again = app.task('again', { bind: true }, (task, width: number | undefined = 800) => {
+  if (task.request.retries === 0) throw task.retry({ args: [undefined], countdown: 0 });
+  return width;
+});
+const catalog = taskCatalog({ resize });
+let web: Celeriac;
+
+beforeAll(async () => {
+  const redisUrl = server.freshDb();
+  autoClose(await startTestWorker(app, { redisUrl, loglevel: 'error' }));
+  web = autoClose(new Celeriac('web', { brokerUrl: redisUrl, resultBackend: redisUrl }));
+});
+
+const get = async (sent: Promise<ResultBase>): Promise<unknown> => (await sent).get({ timeout: 30 });
+const stored = (call: AnySignature): Signature => web.signature(JSON.parse(JSON.stringify(call)) as SignatureLike);
+
+test.each<[string, () => Promise<ResultBase>, unknown]>([
+  ['delay', () => resize.delay('a', undefined), 800],
+  ['applyAsync', () => resize.applyAsync({ args: [undefined, undefined] }), 800],
+  ['a first step', () => resize.s(undefined).applyAsync(), 800],
+  ['a later step', () => chain(show.s(1), resize.s(undefined)).applyAsync(), 800],
+  ['a group in a chain', () => chain(show.s(1), group(resize.s(undefined), resize.s(5))).applyAsync(), [800, 5]],
+  ['the body of a chord', () => chord([show.s(1), show.s(2)], resize.s(undefined)).applyAsync(), 800],
+  ['a stored chain', () => stored(chain(show.s(1), resize.s(undefined))).applyAsync(), 800],
+  ['starmap', () => resize.starmap([['a', undefined]]).applyAsync(), [800]],
+  ['a retry', () => again.delay(1), 800],
+  ['a typed client', () => taskClient<typeof catalog>(web)('resize').delay('a', undefined), 800],
+  ["a typed client's signature", () => taskClient<typeof catalog>(web)('resize').si('a', undefined).delay(), 800],
+])('a trailing undefined gives the default with %s', async (_, send, expected) => {
+  expect(await get(send())).toEqual(expected);
+});
+
+test('undefined arrives as null without a default, and from a caller that does not know the task', async () => {
+  expect(await get(show.delay(undefined))).toBe('null');
+  expect(await get(web.remote('resize').delay('a', undefined))).toBeNull();
+});
+
+test('a handler sees the same values in a worker, in runTask and after its signature was stored', async () => {
+  const values = [
+    new Date(0),
+    new Decimal('1.10'),
+    Buffer.from([255]),
+    5n,
+    2n ** 70n,
+    NaN,
+    new Map([['a', 1]]),
+    undefined,
+  ];
+  const seen = await get(show.delay(values));
+  expect(seen).toContain("Decimal('1.10')");
+  expect((await runTask(show, { args: [values] })).result).toBe(seen);
+  expect(await get(stored(show.s(values)).applyAsync())).toBe(seen);
+  expect(await get(stored(chain(show.s(1), show.si(values))).applyAsync())).toBe(seen);
+  const pickled = show.s(values.slice(0, 3)).set({ serializer: 'pickle' });
+  expect(await get(stored(pickled).applyAsync())).toBe(await get(pickled.applyAsync()));
+});
+
+test('a stored canvas keeps the ids that freeze() gave it', async () => {
+  for (const call of [show.s(1), chain(show.s(1), show.si(1)), chord([show.s(2), show.s(3)], show.si(1))]) {
+    const result = call.freeze();
+    await stored(call).applyAsync();
+    expect(await result.get({ timeout: 30 })).toBe('1');
+  }
+});
+
+test('a stored signature has its ETA as text, and keeps a type that the reader has not registered', () => {
+  const money = { __type__: 'money', __value__: 5 };
+  expect(stored(show.s(money).set({ eta: new Date(0) }))).toMatchObject({
+    args: [money],
+    options: { eta: '1970-01-01T00:00:00.000Z' },
+  });
+});
+
+test('a catalog rejects a key that is not the name of its task', () => {
+  expect(() => taskCatalog({ scale: resize })).toThrow(ConfigError);
+});

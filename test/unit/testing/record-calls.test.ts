@@ -1,0 +1,53 @@
+import { expect, test } from '@jest/globals';
+import { Celeriac, chain, chord, EncodeError, group, IllegalStateError } from '../../../src/index.ts';
+import { recordCalls, runTask } from '../../../src/testing/index.ts';
+import { autoClose } from '../../support/fixture.ts';
+
+// No connection can be opened with these settings.
+const app = new Celeriac('web', {
+  brokerUrl: 'redis+socket:///nonexistent/redis.sock',
+  taskRoutes: { 'mails.*': { queue: 'mails' } },
+});
+const echo = app.task('echo', (...values: unknown[]) => values);
+
+test('plain, routed, unique and debounced calls are recorded in order', async () => {
+  const { sent } = autoClose(recordCalls(app));
+  const { id } = await echo.delay(1);
+  await app.sendTask('mails.send', { kwargs: { to: 'ada' } });
+  await app.task('once', { unique: {} }, () => 1).delay();
+  await echo.applyAsync({ debounce: { key: 7, wait: 5 } });
+  expect(sent[0]).toEqual({ id, name: 'echo', args: [1], kwargs: {}, options: {} });
+  expect(sent.slice(1)).toMatchObject([
+    { name: 'mails.send', kwargs: { to: 'ada' }, options: { queue: 'mails' } },
+    { name: 'once' },
+    { options: { debounce: { key: 7, wait: 5 } } },
+  ]);
+});
+
+test('a canvas is recorded as its first tasks, and reading its result fails at once', async () => {
+  const { sent } = autoClose(recordCalls(app));
+  const results = [
+    await chord([echo.s(1), echo.s(2)], echo.s()).applyAsync(),
+    await chain(echo.s(3), group(echo.s(), echo.s()), echo.s()).applyAsync(),
+    await group(echo.s(4), echo.s(5)).applyAsync(),
+  ];
+  expect(sent.flatMap(({ args }) => args)).toEqual([1, 2, 3, 4, 5]);
+  for (const result of results) await expect(result.get()).rejects.toThrow('a recorded call does not run');
+});
+
+test('a call that could not be sent throws, and runTask keeps the calls of its task', async () => {
+  const { sent } = autoClose(recordCalls(app));
+  await expect(echo.delay(new Set())).rejects.toThrow(EncodeError);
+  const run = await runTask(app.task('parent', async () => void (await echo.delay())));
+  expect([sent.length, run.sent.length]).toEqual([0, 1]);
+});
+
+test('an app has one recording at a time, and stop() ends only its own', async () => {
+  const first = recordCalls(app);
+  expect(() => recordCalls(app)).toThrow(IllegalStateError);
+  first.stop();
+  const second = autoClose(recordCalls(app));
+  first.stop();
+  await echo.delay();
+  expect([first.sent.length, second.sent.length]).toEqual([0, 1]);
+});
