@@ -65,11 +65,11 @@ test('cache, unique and debounce merge the calls of one scope only', async () =>
 
 test('a worker reads the scope of a unique call whose sender has acquired no key', async () => {
   const { url, app, runs, note, as, start } = await shop();
-  const gate = deferred<void>();
+  const gate = deferred<null>();
   const unique = app.task('unique', { unique: { by: 'id' } }, (id: number) => (note(String(id)), gate.promise));
   await as('a', () => unique.delay(7));
   await start();
-  onCleanup(() => gate.resolve());
+  onCleanup(() => gate.resolve(null));
   const other = autoClose(new Celeriac('other', { brokerUrl: url, resultBackend: url }));
   await expect((await sendNested(other, 'unique', 'a')).get(WAIT)).rejects.toThrow('duplicate');
   await sendNested(other, 'unique', 'b');
@@ -85,13 +85,13 @@ test('debounce refuses a scope that a signal sets after the key was chosen', asy
 
 test('a limit by a header is a quota for each tenant, and a limit without by is shared', async () => {
   const { app, runs, note, as, start } = await shop();
-  const gate = deferred<void>();
+  const gate = deferred<null>();
   const hold = () => (note(currentTask().name), gate.promise);
   const own = app.task('own', { limits: { concurrency: 1, by: 'header:Tenant', onBadKey: 'fail' } }, hold);
   const shared = app.task('shared', { limits: { concurrency: 1 } }, hold);
   for (const name of ['a', 'a', 'b']) await as(name, () => Promise.all([own.delay(), shared.delay()]));
   await start();
-  onCleanup(() => gate.resolve());
+  onCleanup(() => gate.resolve(null));
   await expect((await own.delay()).get(WAIT)).rejects.toThrow('has no header Tenant');
   const limited = async () => (await app.control.listWaiting({ state: 'limited' })).tasks.length;
   await until('three run and three wait', async () => runs.length === 3 && (await limited()) === 3);
@@ -100,16 +100,16 @@ test('a limit by a header is a quota for each tenant, and a limit without by is 
 
 test('fairBy a header lets a tenant overtake the backlog of another', async () => {
   const { app, runs, step, as, start } = await shop({ celeriacQueueLimits: { celery: { fairBy: 'header:Tenant' } } });
-  const gate = deferred<void>();
+  const gate = deferred<null>();
   const blocks = app.task('blocks', () => gate.promise);
   await as('a', () => blocks.delay());
   for (const name of `${'a'.repeat(20)}b`) await as(name, () => step.delay('run'));
   const worker = await start(1);
-  onCleanup(() => gate.resolve());
+  onCleanup(() => gate.resolve(null));
   await until('b waits for its turn', async () =>
     (await app.control.listWaiting({ state: 'limited' })).tasks.some(({ scope }) => scope?.['Tenant'] === 'b'),
   );
-  gate.resolve();
+  gate.resolve(null);
   await worker.idle(WAIT);
   expect(runs.slice(0, 10)).toContain('run b');
 });
