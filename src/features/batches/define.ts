@@ -72,7 +72,7 @@ function readOptions(name: string, given: Readonly<Record<string, unknown>>): Ba
   checkValue(name, 'wait', wait, seconds);
   if (by !== undefined) {
     checkValue(name, 'by', by, { expected: "an argument's name or position, or a list of them", fits: isKeyNames });
-    if ((params ?? given['args']) === undefined && [by].flat().some((each) => /^\D/u.test(String(each))))
+    if ((params ?? given['args']) === undefined && [by].flat().some((each) => /^(?!\d|header:)/u.test(String(each))))
       throw new ConfigError(`task "${name}": by names an argument, so give the names with the option params or args`);
   }
   for (const [option, reason] of Object.entries(REFUSED_OPTIONS))

@@ -98,3 +98,8 @@ test.each<[object, string]>([
   const options: BatchOptions = { size: 2, wait: 1, ...wrong };
   expect(() => new Celeriac('shop').batch('t', options, () => undefined)).toThrow(message);
 });
+
+test('by needs no params for a position or a header', () => {
+  const options = { size: 2, wait: 1, by: ['0.id', 'header:region'] };
+  expect(() => new Celeriac('shop').batch('t', options, () => undefined)).not.toThrow();
+});
