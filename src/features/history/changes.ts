@@ -61,7 +61,10 @@ export function changeOf(event: ReceivedEvent, hidesArguments: boolean, secretNa
   const id = idString(event['uuid']);
   if (state === undefined || typeof id !== 'string' || id === '' || id.length > MAX_NAME_LENGTH) return null;
   const change = [id, state, eventTimeMs(event), cutText(event.hostname, MAX_NAME_LENGTH)] as const;
-  if (state === 'STARTED') return change;
+  if (state === 'STARTED') {
+    const eta = event['celeriac_eta'];
+    return typeof eta === 'string' ? [...change, { eta: cutText(eta, MAX_NAME_LENGTH) }] : change;
+  }
 
   const facts: TaskFacts = {};
   for (const [field, fact] of Object.entries(NAMES)) {

@@ -131,11 +131,14 @@ function resume(record: TaskRecord): Tracked {
 
 /** Notes the times in a change. Returns the wait of an attempt in seconds, once both of its ends are known. */
 function waitAfter(tracked: Tracked, [, state, atMs, , facts]: Change): number | null {
-  if (state === 'STARTED') tracked.start = { retries: tracked.retries, atMs };
-  else if (state === 'PENDING' || state === 'RECEIVED') {
+  const etaMs = facts?.eta === undefined ? 0 : Date.parse(facts.eta) || 0;
+  if (state === 'STARTED') {
+    tracked.start = { retries: tracked.retries, atMs };
+    // The time by which a task was postponed is no wait.
+    if (tracked.due !== undefined && tracked.due.atMs < etaMs) tracked.due = { ...tracked.due, atMs: etaMs };
+  } else if (state === 'PENDING' || state === 'RECEIVED') {
     const retries = facts?.retries ?? 0;
     if (state === 'RECEIVED') [tracked.retries, tracked.start] = [retries, undefined];
-    const etaMs = facts?.eta === undefined ? 0 : Date.parse(facts.eta) || 0;
     // Receiving a task says nothing about its time in the queue, unless that happens before its ETA.
     const sentAtMs = state === 'PENDING' || atMs <= etaMs ? atMs : facts?.sentAtMs;
     if (sentAtMs !== undefined) tracked.due = { retries, atMs: Math.max(sentAtMs, etaMs) };

@@ -95,8 +95,11 @@ export class TaskEvents {
     });
   }
 
-  started({ type, id }: Request): void {
-    if (this.isEnabled(type)) this.#events.send('task-started', { uuid: idToWrite(id) });
+  /** Differs from Celery: a task that has waited in Redis reports its ETA again, because it may have been rescheduled. */
+  started({ type, id, headers, delivery }: Request): void {
+    if (!this.isEnabled(type)) return;
+    const eta = delivery.isDue ? toAwareIsoString(headers.eta) : null;
+    this.#events.send('task-started', { uuid: idToWrite(id), ...(eta !== null && { celeriac_eta: eta }) });
   }
 
   /** @param result - the repr of the result. Callers check `isEnabled` first to avoid computing it needlessly. */

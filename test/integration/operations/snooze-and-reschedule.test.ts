@@ -26,7 +26,7 @@ function nap(task: TaskContext, key: string, naps: number[] = [], postponeLimit 
 }
 
 function createApp(): Celeriac {
-  const own = new Celeriac('shop', { brokerUrl: url, resultBackend: url });
+  const own = new Celeriac('shop', { brokerUrl: url, resultBackend: url, workerSendTaskEvents: true });
   own.configure({ logger: keepingLogger(lines) });
   own.task('plain', { bind: true, maxRetries: 0 }, nap);
   own.task('unique', { bind: true, unique: { by: 'key' } }, nap);
@@ -155,6 +155,17 @@ test('concurrent reschedules change only the ETA, which stays equal to the due t
     expect(Number(await app.broker.command('ZSCORE', key, properties.delivery_tag))).toBe(
       Date.parse(headers.eta) / 1000,
     );
+});
+
+test('monitors see each attempt once, and the new ETA of a rescheduled one', async () => {
+  const events: Readonly<Record<string, unknown>>[] = [];
+  await autoClose(app.events.receiver({ '*': (event) => void events.push(event) })).start();
+  const id = await waiting(send('plain', ['events', [600]]));
+  const report = await move(id, 0.05);
+  const seen = (type: string) => events.filter((event) => event['uuid'] === id && event['type'] === `task-${type}`);
+  await until('both outcomes', () => seen('retried').length + seen('succeeded').length === 2);
+  expect(seen('received')).toHaveLength(2);
+  expect(seen('started').map((event) => Date.parse(String(event['celeriac_eta'])))).toContain(Number(report?.eta));
 });
 
 test('a later debounced call replaces one that was rescheduled', async () => {

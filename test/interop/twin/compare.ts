@@ -25,6 +25,7 @@ const OF_THE_RUN: Readonly<Record<string, 'gone' | 'there'>> = {
   celeriac_group: 'gone',
   celeriac_chord_body: 'gone',
   celeriac_sent_at: 'gone',
+  celeriac_eta: 'gone',
   runtime: 'there',
   traceback: 'there',
   expiration: 'there',

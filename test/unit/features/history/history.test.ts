@@ -166,3 +166,14 @@ test.each(['first', 'last'])(
     ]);
   },
 );
+
+test("a postponed task's wait counts from its new ETA", () => {
+  const timeAt = (seconds: number): string => new Date(seconds * 1000).toISOString();
+  const started = { type: 'task-started', uuid: 'a', hostname: 'w', timestamp: 902, local_received: 902 };
+  const changes = [
+    ['a', 'RECEIVED', 0, 'w', { eta: timeAt(60) }],
+    changeOf({ ...started, celeriac_eta: timeAt(900) } as unknown as ReceivedEvent, false, []),
+  ] as Change[];
+  const { occurrences } = new Tracker(() => undefined).observe(changes, 902_000);
+  expect(occurrences.find(({ kind }) => kind === 'waited')).toMatchObject({ seconds: 2, task: { eta: timeAt(900) } });
+});
