@@ -8,7 +8,7 @@ import type { Composition, Parts } from '../worker/parts.ts';
 import { CoreWorker } from '../worker/worker.ts';
 import type { WorkerOptions } from '../worker/options.ts';
 import { FEATURES, type Celeriac } from './app.ts';
-import { warnAboutBatches } from '../features/batches/worker/warnings.ts';
+import { batchWarnings } from '../features/batches/worker/warnings.ts';
 
 export type { WorkerOptions };
 
@@ -23,12 +23,11 @@ export class Worker extends CoreWorker {
 }
 
 export function composeWorker(parts: Parts): Composition {
-  warnAboutBatches(parts);
   const core = parts.coreGates;
   const jobs = new Jobs(parts);
   const admission = new Admission(parts, jobs);
   return {
-    features: [admission, jobs, new FailureHistory(parts)],
+    features: [admission, jobs, new FailureHistory(parts), batchWarnings(parts)],
     commands: sharedLimitCommands(parts),
     onArrival: [
       (request) => parts.queueSlots?.enter(request) ?? true,

@@ -1,8 +1,13 @@
 /** Warns at a worker's start about batches that cannot fill, or whose runs would time out while they wait. */
 import type { Parts } from '../../../worker/parts.ts';
+import type { WorkerFeature } from '../../../worker/settling/features.ts';
 import { batchTaskOf } from '../define.ts';
 
-export function warnAboutBatches({ types, pool, autoscaler, config, logger }: Parts): void {
+export function batchWarnings(parts: Parts): WorkerFeature {
+  return { start: async () => warn(parts) };
+}
+
+function warn({ types, pool, autoscaler, config, logger }: Parts): void {
   const hasChildren = pool.name === 'prefork' || pool.name === 'threads';
   const slots = hasChildren ? config.celeriacChildConcurrency : (autoscaler?.max ?? pool.concurrency);
   for (const { definition } of types.values()) {
