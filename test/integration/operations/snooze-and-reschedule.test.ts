@@ -135,7 +135,7 @@ test('a rescheduled job shows its new time, and keeps its steps when it snoozes'
   const year = 365 * 86_400;
   const report = await move(id, year);
   const job = await manager.getJob(id);
-  expect([job?.status, new Date(job?.eta ?? 0)]).toEqual(['scheduled', report?.eta]);
+  expect([job.status, new Date(job.eta ?? 0)]).toEqual(['scheduled', report?.eta]);
   expect(await app.broker.command('TTL', `celeriac:job:${id}`)).toBeGreaterThan(year);
   await move(id, 0);
   expect([await result(id), steps, runsOf('j')]).toEqual([0, 1, [id, id]]);
