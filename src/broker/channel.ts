@@ -54,6 +54,7 @@ export class Channel {
     skippedTasks: this.skippedTasks,
     isBroadcast: (delivery) => this.isBroadcast(delivery),
     requeue: (deliveries, end) => this.requeueUnmarked(deliveries, end),
+    whenDelivered: () => this.whenDelivered(),
     wake: () => this.poll(),
   });
   /**
@@ -208,6 +209,14 @@ export class Channel {
    */
   poll(): void {
     this.#fetcher?.wake();
+  }
+
+  /**
+   * Resolves when the fetch that is under way has delivered all its batches. Wait for this before you requeue one of its
+   * messages at the front, because only a single requeue keeps their order.
+   */
+  whenDelivered(): Promise<void> {
+    return this.#fetcher?.delivered ?? Promise.resolve();
   }
 
   queueOpened(): void {

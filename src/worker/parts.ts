@@ -205,6 +205,7 @@ export class Parts {
       logger: this.logger,
       background: this.background,
       isBroadcast: (delivery) => this.channel.isBroadcast(delivery),
+      whenDelivered: () => this.channel.whenDelivered(),
       requeue: (requests) => this.unfinished.undoFetch(requests),
       changed: () => this.channel.demandChanged(),
     });

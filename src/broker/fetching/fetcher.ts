@@ -109,6 +109,10 @@ export class Fetcher {
     redis.on('ready', () => this.recheck());
   }
 
+  get delivered(): Promise<void> {
+    return this.#lists.delivered;
+  }
+
   start(): void {
     this.#done ??= this.#loop();
   }
@@ -164,6 +168,7 @@ export class Fetcher {
    */
   async drop(lists: readonly string[]): Promise<void> {
     await this.#waits.drop(lists);
+    await this.#lists.delivered;
     await this.#arrivals.claiming.catch(() => undefined);
     await this.#inboxes.requeue(this.#inboxes.from(lists));
   }

@@ -2,11 +2,15 @@
  * Takes batches of messages from the queues' lists with the TAKE script. Also takes the messages from blocking pops
  * that could not use the fast path (arrivals.ts).
  */
+import { setImmediate } from 'node:timers/promises';
+import { deferred } from '../../util/async/deferred.ts';
 import type { SourceLists, Sources } from '../base/sources.ts';
 import type { WaitListSource } from '../base/waiting.ts';
-import { MAX_BATCH, MAX_BATCH_BYTES, type Demand, type QueueRoom } from './demand.ts';
+import type { Unacked } from '../holding/unacked.ts';
+import { BatchPlan, type BatchRequest } from './batch-plan.ts';
+import { MAX_BATCH, type Demand, type QueueRoom } from './demand.ts';
 import type { Inbox, Inboxes } from './inboxes.ts';
-import type { Fetched, Intake, IntakeOptions } from './intake.ts';
+import { sizeOf, type Fetched, type Intake, type IntakeOptions } from './intake.ts';
 import type { Marks, ScanReport } from './marks.ts';
 import type { SkippedTasks } from './skipped-tasks.ts';
 import { TAKE } from './scripts.ts';
@@ -49,6 +53,20 @@ export interface IdlePlan {
 /** Delivers the messages of lost replies, which are older than `batch`. Returns undefined if none can have been lost. */
 type AdoptLost = (batch: readonly Fetched[]) => Promise<void> | undefined;
 
+/** The parts of a fetch that all its batches share. */
+interface Fetch {
+  readonly demand: Demand;
+  readonly lists: SourceLists;
+  readonly refill?: Refill;
+}
+
+interface Taken {
+  readonly unacked: Unacked;
+  readonly batch: readonly Fetched[];
+  /** True if the script may have left a message in one of the inboxes. */
+  readonly hasLeftovers: boolean;
+}
+
 export class FromLists {
   readonly #options: FromListsOptions;
   readonly #intake: Intake;
@@ -62,6 +80,7 @@ export class FromLists {
   readonly #listsWithSkips = new Set<string>();
   #wasRemovalDeep = false;
   #served = 1;
+  #delivered: Promise<void> = Promise.resolve();
 
   constructor(options: FromListsOptions, intake: Intake, inboxes: Inboxes, adoptLost: AdoptLost) {
     this.#options = options;
@@ -70,15 +89,20 @@ export class FromLists {
     this.#adoptLost = adoptLost;
   }
 
-  /** Takes and delivers a batch. @param isWanted - filters the queues. @returns the number of messages taken */
+  /** Resolves when the fetch that is under way has delivered its last batch, or has failed. */
+  get delivered(): Promise<void> {
+    return this.#delivered;
+  }
+
+  /** Takes and delivers messages. @param isWanted - filters the queues. @returns the number of messages taken */
   async take(demand: Demand, isWanted?: (queue: string) => boolean): Promise<number> {
     const { sources } = this.#options;
     // A deep removal costs the same for one message as for many, so the prefetched ones are used up first.
     if (this.#wasRemovalDeep && demand.free <= 0 && demand.ahead > 0) return 0;
     const filled = await this.#inboxes.own();
-    if (isWanted === undefined) return this.#take(demand, filled, sources.withInboxes(filled));
+    if (isWanted === undefined) return this.#take({ demand, lists: sources.withInboxes([]) }, filled);
     const inboxes = filled.filter(([, list]) => isWanted(sources.queueOf(list)));
-    return this.#take(demand, inboxes, sources.withInboxes(inboxes, sources.of(isWanted)));
+    return this.#take({ demand, lists: sources.of(isWanted) }, inboxes);
   }
 
   /** Takes messages of one rate-limited task only, and skips all other messages. */
@@ -86,23 +110,53 @@ export class FromLists {
     const { sources, throttled } = this.#options;
     const wanted = Math.min(refill.wanted(), free + room);
     const lists = sources.withInboxes([]);
-    const taken = await this.#take({ free: wanted, room: 0, ahead: 0 }, [], lists, refill);
+    const taken = await this.#take({ demand: { free: wanted, room: 0, ahead: 0 }, lists, refill }, []);
     const exhausted = lists.keys.filter((list) => refill.marks.isExhausted(list));
     if (taken < wanted && !refill.marks.isUnfinished) throttled.end(refill, exhausted);
     else if (taken === 0) refill.pausedUntil = Date.now() + SCAN_PAUSE_MS;
   }
 
-  async #take(demand: Demand, inboxes: readonly Inbox[], lists: SourceLists, refill?: Refill): Promise<number> {
-    const { text, marks } = refill ?? this.#options.skippedTasks;
-    this.#forgetUnfiltered(marks, text === '' ? [] : this.#options.sources.lists);
-    if (lists.keys.length === 0) return 0;
-    const { redis, keys, sources, waiting, numbering, maxMessageBytes, queueRoom } = this.#options;
+  /** Requests each batch before it decodes the previous one, so that Redis and the worker do not take turns. */
+  async #take(fetch: Fetch, inboxes: readonly Inbox[]): Promise<number> {
+    const maySplit = fetch.refill === undefined && this.#options.queueRoom === undefined && !this.#wasRemovalDeep;
+    const plan = new BatchPlan(fetch.demand, maySplit);
+    const done = deferred<void>();
+    this.#delivered = done.promise;
+    let count = 0;
+    try {
+      let pending: Promise<Taken> | undefined = this.#request(fetch, plan.next, inboxes);
+      while (pending !== undefined) {
+        const { unacked, batch, hasLeftovers }: Taken = await pending;
+        count += batch.length;
+        // A call that is resent after a reconnect takes a second batch, which must not overtake the first.
+        const adopting = this.#adoptLost(batch);
+        const bytes = batch.reduce((sum, { message }) => sum + sizeOf(message), 0);
+        const hasNext: boolean = adopting === undefined && plan.advance(batch.length, bytes);
+        pending = hasNext ? this.#request(fetch, plan.next, []) : undefined;
+        // An error is thrown in the next round, after this batch has been delivered.
+        pending?.catch(() => undefined);
+        // Let the acks and results that are due go out first, so that Redis has work during the decoding.
+        await (hasNext ? setImmediate() : adopting);
+        await this.#intake.accept(unacked, batch, 'hidden');
+        // Other workers cannot see a message in an inbox.
+        if (hasLeftovers) await this.#inboxes.requeue(inboxes);
+      }
+      return count;
+    } finally {
+      done.resolve();
+    }
+  }
+
+  async #request(fetch: Fetch, wanted: BatchRequest, inboxes: readonly Inbox[]): Promise<Taken> {
+    const { redis, keys, sources, skippedTasks, waiting, numbering, maxMessageBytes, queueRoom } = this.#options;
+    const { demand, refill } = fetch;
     const { unacked } = this.#intake;
+    const { text, marks } = refill ?? skippedTasks;
+    const lists = sources.withInboxes(inboxes, fetch.lists);
+    this.#forgetUnfiltered(marks, text === '' ? [] : sources.lists);
+    if (lists.keys.length === 0) return { unacked, batch: [], hasLeftovers: false };
     const request = {
-      free: Math.min(demand.free, MAX_BATCH),
-      room: Math.min(demand.room, MAX_BATCH),
-      ahead: demand.ahead,
-      maxBytes: MAX_BATCH_BYTES,
+      ...wanted,
       maxMessageBytes,
       served: this.#served,
       queueRoom: queueRoom && Object.fromEntries([...queueRoom].map(([queue, room]) => [JSON.stringify(queue), room])),
@@ -126,15 +180,7 @@ export class FromLists {
       sources.markSeen(lists.keys[list] as string);
       return { field, queue: lists.queues[list] as string, message, leftAt: leftAt.get(field) };
     });
-    // A call that is resent after a reconnect takes a second batch, which must not overtake the first.
-    const adopting = this.#adoptLost(batch);
-    if (adopting !== undefined) await adopting;
-    await this.#intake.accept(unacked, batch, 'hidden');
-    // Blocking pops have moved messages into this worker's private lists (`inboxes`). The script may have left some
-    // there, because there were more than free slots or because this worker skips their task. Other workers cannot see
-    // them there, so put them back into their queues.
-    if (inboxes.length > demand.free || hasSkipInInbox || queueRoom !== undefined) await this.#inboxes.requeue(inboxes);
-    return batch.length;
+    return { unacked, batch, hasLeftovers: inboxes.length > wanted.free || hasSkipInInbox || queueRoom !== undefined };
   }
 
   idlePlan(): IdlePlan {

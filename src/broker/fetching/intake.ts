@@ -204,6 +204,6 @@ export class Intake {
   }
 }
 
-function sizeOf(message: Fetched['message']): number {
+export function sizeOf(message: Fetched['message']): number {
   return typeof message === 'number' ? message : Buffer.byteLength(message);
 }

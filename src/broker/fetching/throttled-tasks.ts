@@ -17,6 +17,7 @@ export interface ThrottledTasksOptions {
   readonly isBroadcast: (delivery: Delivery) => boolean;
   /** Requeues messages in the given order, without marking them as redelivered. */
   readonly requeue: (deliveries: readonly Delivery[], end: 'front' | 'back') => Promise<void>;
+  readonly whenDelivered: () => Promise<void>;
   /** Makes the fetch loop stop waiting and check the queues now. */
   readonly wake: () => void;
 }
@@ -58,8 +59,10 @@ export class ThrottledTasks {
     return false;
   }
 
-  has(task: string): boolean {
-    return this.#refills.has(task);
+  /** True if earlier messages of the task are in their list, or on their way back to it. */
+  wouldOvertake({ isDue }: Delivery, task: string): boolean {
+    const refill = this.#refills.get(task);
+    return refill !== undefined && (isDue || refill.requeuing > 0);
   }
 
   /**
@@ -68,7 +71,7 @@ export class ThrottledTasks {
    * (protocol 1) and would fetch it again immediately.
    */
   throttle(delivery: Delivery, task: string, wanted: () => number): Promise<void> | undefined {
-    const { skippedTasks, isBroadcast, wake } = this.#options;
+    const { skippedTasks, isBroadcast, whenDelivered, wake } = this.#options;
     if (isBroadcast(delivery) || !hasVisibleTaskName(delivery.raw, task)) return undefined;
     const refill = this.#refills.get(task) ?? {
       task,
@@ -82,7 +85,8 @@ export class ThrottledTasks {
     this.#marks.set(task, refill.marks);
     skippedTasks.throttle(task);
     refill.requeuing += 1;
-    return this.#requeues.add(delivery).finally(() => {
+    const requeued = whenDelivered().then(() => this.#requeues.add(delivery));
+    return requeued.finally(() => {
       refill.requeuing -= 1;
       if (refill.requeuing === 0) wake();
     });

@@ -49,6 +49,7 @@ export interface MemoryBudgetOptions {
   readonly logger: Logger;
   readonly background: Background;
   readonly isBroadcast: (delivery: Delivery) => boolean;
+  readonly whenDelivered: () => Promise<void>;
   /** Returns requests to the front of their lists, in order, and releases their permits. */
   readonly requeue: (requests: readonly Request[]) => Promise<void>;
   /** Called when `room` may have grown. */
@@ -163,7 +164,8 @@ export class MemoryBudget implements WorkerFeature {
 
   async #requeue(refused: Request[]): Promise<void> {
     try {
-      // Wait for the rest of the batch, because only a single call keeps its order.
+      // Wait for the rest of the fetch, because only a single call keeps its order.
+      await this.#options.whenDelivered();
       await this.#decoding;
       while (refused.length > 0) await this.#options.requeue(refused.splice(0));
     } finally {

@@ -13,7 +13,7 @@ import type { WorkerFeature } from '../settling/features.ts';
 
 interface QueueSlotsPorts {
   readonly background: Background;
-  readonly channel: { queueOpened(): void };
+  readonly channel: { queueOpened(): void; whenDelivered(): Promise<void> };
   readonly coreGates: { isRevokedOrExpired(request: Request): boolean };
   readonly unfinished: { undoFetch(requests: readonly Request[]): Promise<void> };
 }
@@ -42,11 +42,10 @@ export class QueueSlots implements WorkerFeature {
       this.#counted.add(request);
       return true;
     }
-    const { coreGates, background, unfinished } = this.#ports;
+    const { channel, coreGates, background, unfinished } = this.#ports;
     if (coreGates.isRevokedOrExpired(request)) return true;
     if (this.#surplus.push(request) === 1) {
-      // Wait for the rest of the batch, because only a single call keeps its order.
-      const requeued = Promise.resolve().then(() => unfinished.undoFetch(this.#surplus.splice(0)));
+      const requeued = channel.whenDelivered().then(() => unfinished.undoFetch(this.#surplus.splice(0)));
       background.run("requeuing messages above a queue's concurrency", requeued);
     }
     return LATER;

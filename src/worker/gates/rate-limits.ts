@@ -21,7 +21,7 @@ export interface RateLimitsOptions {
   readonly isDisabled: boolean;
   /** Returns true if a buffer of large requests must not grow, because other tasks need the rest of the memory. */
   readonly isShortOfMemory?: () => boolean;
-  readonly throttled: () => Pick<ThrottledTasks, 'has' | 'throttle'>;
+  readonly throttled: () => Pick<ThrottledTasks, 'wouldOvertake' | 'throttle'>;
   /** Returns true if the request is revoked or expired. Such a request proceeds without using a token. */
   readonly isRevokedOrExpired: (request: Request) => boolean;
   /** Called with each request when its wait for a token is over. */
@@ -102,8 +102,7 @@ export class RateLimits {
     // A message with a `permit` has already waited in Redis for its token.
     if (limit === undefined || delivery.permit !== null) return undefined;
     const throttled = this.#options.throttled();
-    const wouldOvertake = delivery.isDue && throttled.has(name);
-    if (limit.room > 0 && !wouldOvertake) return undefined;
+    if (limit.room > 0 && !throttled.wouldOvertake(delivery, name)) return undefined;
     return throttled.throttle(delivery, name, () => this.#limits.get(name)?.wanted ?? Infinity);
   }
 
