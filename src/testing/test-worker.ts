@@ -131,7 +131,7 @@ async function untilIdle(
       await sleep(POLL_MS);
       continue;
     }
-    const running = [...state.active.values()].map(({ name, id }) => `${name}[${id}]`).join(', ');
+    const running = [...state.active].map(({ name, id }) => `${name}[${id}]`).join(', ');
     throw new TimeoutError(
       `not idle after ${timeout} s: ${now} messages wait in Redis, ${later} are scheduled for later, ${inWorker} are in the worker${running === '' ? '' : `; running: ${running}`}`,
     );

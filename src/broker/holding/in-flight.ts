@@ -2,10 +2,11 @@
  * Tracks this process's deliveries, keyed by their field in `unacked`, until Redis confirms their ack, requeue or other
  * removal.
  */
+import { TransientMap } from '../../util/values/transient.ts';
 import type { Delivery } from './delivery.ts';
 
 export class InFlight {
-  readonly #deliveries = new Map<string, Delivery>();
+  readonly #deliveries = new TransientMap<string, Delivery>();
 
   has(field: string): boolean {
     return this.#deliveries.has(field);
@@ -41,11 +42,11 @@ export class InFlight {
   compare(instance: string, fields: readonly string[]): { lost: string[]; unknown: string[] } {
     const held = new Set(fields);
     const lost = [...this.#deliveries].filter(
-      ([field, delivery]) =>
-        delivery.instance === instance && !delivery.isSettled && !delivery.isCheckingLimit && !held.has(field),
+      (delivery) =>
+        delivery.instance === instance && !delivery.isSettled && !delivery.isCheckingLimit && !held.has(delivery.field),
     );
     return {
-      lost: lost.map(([field]) => field),
+      lost: lost.map(({ field }) => field),
       unknown: fields.filter((field) => this.#deliveries.get(field)?.instance !== instance),
     };
   }

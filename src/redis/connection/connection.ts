@@ -195,7 +195,13 @@ class RedisConnection implements RedisPort {
     // we do not have, and that takes longer than the rest of this method.
     command.args = call;
     command.stringifyArguments();
-    return this.#dispatch(command).catch((error: unknown) => {
+    // A Command refers to closures that V8 allocates in its old generation, so it lives until a full collection.
+    // Unless its two arrays are emptied, so do the messages in its arguments and reply, and the socket's buffers.
+    const release = (result: unknown): unknown => {
+      call.length = 0;
+      return Array.isArray(result) ? result.splice(0) : result;
+    };
+    return this.#dispatch(command).then(release, (error: unknown) => {
       if (isNoScript(error)) return this.#loadAndEvaluate(script, call, reply);
       throw this.#translate(error, `script ${script.name}: `);
     });

@@ -10,11 +10,11 @@ function logAll(): void {
 }
 
 export class ExitReport {
-  readonly #active: ReadonlySet<Request>;
+  readonly #active: Iterable<Request>;
   readonly #logger: Logger;
   readonly #logged = new WeakSet<Request>();
 
-  constructor(active: ReadonlySet<Request>, logger: Logger) {
+  constructor(active: Iterable<Request>, logger: Logger) {
     this.#active = active;
     this.#logger = logger;
   }

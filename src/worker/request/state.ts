@@ -6,6 +6,7 @@ import type { QueuedRevokes } from '../../broker/control/queued-revokes.ts';
 import type { Config } from '../../config/config.ts';
 import type { TaskHeaders } from '../../protocol/task-message.ts';
 import { LimitedSet } from '../../util/values/limited-set.ts';
+import { TransientSet } from '../../util/values/transient.ts';
 import type { Request } from './request.ts';
 
 export class WorkerState {
@@ -14,12 +15,12 @@ export class WorkerState {
   /** The total size of the raw messages in `reserved`. */
   reservedBytes = 0;
   /** Requests that have a slot and are going through the last checks before they run. */
-  readonly starting = new Set<Request>();
+  readonly starting = new TransientSet<Request>();
   /**
    * Requests that have started and whose outcome is not stored yet. Two can have the same ID, because a message can be
    * sent or delivered twice.
    */
-  readonly active = new Set<Request>();
+  readonly active = new TransientSet<Request>();
   readonly revoked: LimitedSet;
   /** Revoked stamp values by stamp name. A task that has one of these values must not run. */
   readonly revokedStamps = new Map<string, readonly unknown[]>();

@@ -42,6 +42,7 @@ import type { AbortReason, Adopted, RunHead, WireEnding } from '../wire/messages
 import { encodeOutcome } from '../wire/outcome-codec.ts';
 import { RunScopes } from '../base/run-scopes.ts';
 import { Credit } from '../../../redis/memory/credit.ts';
+import { TransientMap } from '../../../util/values/transient.ts';
 
 interface ChildRun {
   readonly definition: TaskDefinition;
@@ -77,7 +78,7 @@ export class ChildRunner {
   readonly #runtime: TaskRuntime;
   readonly #readOptions: { readonly accept: ReadonlySet<string>; readonly maxBytes: number };
   readonly #definitions = new Map<string, TaskDefinition>();
-  readonly #runs = new Map<number, ChildRun>();
+  readonly #runs = new TransientMap<number, ChildRun>();
   readonly #scopes = new RunScopes();
   readonly #stopping = new AbortController();
   /** Lets the handlers' sends pass a full Redis, or wait for memory (src/redis/memory/README.md). */
@@ -224,7 +225,7 @@ export class ChildRunner {
 
   /** Returns the sequence number of the request's run, or 0 if the run has finished. */
   #runOf(request: TaskRequest): number {
-    for (const [seq, { context }] of this.#runs) if (context.request === request) return seq;
+    for (const [seq, { context }] of this.#runs.entries()) if (context.request === request) return seq;
     return 0;
   }
 }

@@ -38,6 +38,7 @@ import { lost, newRun, outOfMemory, type Run } from './run.ts';
 import { RunLimits } from './run-limits.ts';
 import { ChildSlots } from './child-slots.ts';
 import { elapsedMsOf } from '../base/time-limits.ts';
+import { TransientMap } from '../../../util/values/transient.ts';
 
 export interface ChildPoolOptions {
   readonly name: 'prefork' | 'threads';
@@ -81,7 +82,7 @@ export class ChildPool implements Pool {
   readonly #calls: ChildCalls;
   readonly #limits: RunLimits;
   readonly #slots: ChildSlots;
-  readonly #runs = new Map<number, Run>();
+  readonly #runs = new TransientMap<number, Run>();
   readonly #runOf = new WeakMap<Request, Run>();
   #lastSeq = 0;
   #changed: () => void = () => undefined;
@@ -128,7 +129,7 @@ export class ChildPool implements Pool {
       limits: this.#limits,
       maxTasksPerChild: options.maxTasksPerChild,
     });
-    options.runtime.stopping?.addEventListener('abort', () => this.#slots.announceStop(this.#runs.values()));
+    options.runtime.stopping?.addEventListener('abort', () => this.#slots.announceStop(this.#runs));
   }
 
   get size(): number {
