@@ -8,7 +8,7 @@ import { isPlainObject } from '../util/values/objects.ts';
 import { toEnvelope, type Envelope } from './envelope.ts';
 import { normalizeHeaders } from './redelivery.ts';
 import { skipValue } from './serializers/json-scan.ts';
-import { loadsAnyDepth } from './serializers/json.ts';
+import { loads } from './serializers/json.ts';
 import { decodeUtf8 } from './values/bytes.ts';
 
 /**
@@ -40,7 +40,7 @@ export function validateEnvelope(message: Uint8Array | string): ValidMessage {
   // only the last value, but Python still has to parse the dropped one and fails if that is nested too deeply. Counting
   // brackets first skips this scan for ordinary messages.
   if (count(text, '{') + count(text, '[') > MAX_DEPTH) skipValue(text, 0, { maxDepth: MAX_DEPTH });
-  const parsed = loadsAnyDepth(text);
+  const parsed = loads(text);
   const isRewritten = isPlainObject(parsed) && (parsed['headers'] ?? null) === null;
   const envelope = toEnvelope(isRewritten ? { ...parsed, headers: {} } : parsed);
   checkProperties(envelope.properties);

@@ -10,83 +10,54 @@ import { DecodeError } from '../../errors.ts';
 import { enterObject, mapKey, MAX_DEPTH, Refusal, assertEncodable, toEncodeError } from '../values/encodable.ts';
 import { parsePythonJson } from './json-parser.ts';
 import { encodeTyped } from './json-types.ts';
-import { isTooLongInt, formatNumber } from '../values/python-number.ts';
+import { isTooLongInt, formatNumber, MAX_INT_DIGITS } from '../values/python-number.ts';
 
 /**
  * Parses JSON with Python's rules (see json-parser.ts), including kombu's typed values.
  * @throws DecodeError
  */
 export function loads(text: string): unknown {
-  const value = loadsAnyDepth(text);
-  if (text.length > 2 * MAX_DEPTH && isNestedDeeper(value, MAX_DEPTH)) {
-    throw new DecodeError(`JSON is nested more than ${MAX_DEPTH} levels deep`);
-  }
-  return value;
-}
-
-/** Like `loads`, for callers that check the nesting depth themselves. */
-export function loadsAnyDepth(text: string): unknown {
-  if (needsPythonRules(text)) return parsePythonJson(text);
+  // If an object repeats a key, JSON.parse drops the earlier value, but Python still decodes it. So everything that can
+  // make Python fail is searched for in the text. All other differences show in the parsed value.
+  if (mayHaveTypedValue(text) || mayHaveTooLongInt(text)) return parsePythonJson(text);
+  let value: unknown;
   try {
-    return JSON.parse(text);
+    value = JSON.parse(text);
   } catch {
     return parsePythonJson(text); // accepts NaN and Infinity, or throws a precise DecodeError
   }
+  return isAsInPython(value, MAX_DEPTH) ? value : parsePythonJson(text);
 }
 
-/**
- * Returns true if `JSON.parse` might accept the input but return a different value than Python. This applies to typed
- * objects (whose `__type__` key may contain escapes), integers too large for a number, and the integer `-0`.
- */
-function needsPythonRules(text: string): boolean {
-  if (text.includes('__type__') || hasLongInteger(text)) return true;
-  if (hasMinusZero(text)) return true;
-  return text.includes('\\u00') && /\\u00(?:5f|65|7[049])/i.test(text);
+/** Returns true if the JSON may have the key `__type__`, whose characters can be written as escapes. */
+function mayHaveTypedValue(text: string): boolean {
+  for (let at = text.indexOf('\\u00'); at !== -1; at = text.indexOf('\\u00', at + 4)) {
+    const digit = text.charAt(at + 4);
+    if (digit >= '5' && digit <= '7') return true;
+  }
+  return text.includes('__type__');
 }
 
-/**
- * Returns true if the JSON may contain the integer `-0`. UUIDs often contain `-0`, so the cheap check of the preceding
- * character comes first, and the regular expression runs only where a number can start.
- */
-function hasMinusZero(text: string): boolean {
-  for (let at = text.indexOf('-0'); at !== -1; at = text.indexOf('-0', at + 2)) {
-    if (mayStartValue(text, at) && !/[.eE]/.test(text.charAt(at + 2))) return true;
+const HALF_OF_LONG_INT = new RegExp(`\\d{${MAX_INT_DIGITS / 2}}`, 'y');
+
+/** Any run of more digits than Python accepts contains one of these aligned halves. */
+function mayHaveTooLongInt(text: string): boolean {
+  for (let at = 0; text.length > MAX_INT_DIGITS && at < text.length; at += MAX_INT_DIGITS / 2) {
+    HALF_OF_LONG_INT.lastIndex = at;
+    if (HALF_OF_LONG_INT.test(text)) return true;
   }
   return false;
 }
 
-/** Returns true if the character before `at` is one that a JSON value can follow. */
-function mayStartValue(text: string, at: number): boolean {
-  const before = at === 0 ? 0x20 : text.charCodeAt(at - 1);
-  return before <= 0x20 || before === 0x3a || before === 0x2c || before === 0x5b;
-}
-
-const isDigit = (code: number): boolean => code >= 0x30 && code <= 0x39;
-
-/**
- * Returns true if the JSON may contain an integer of 16 or more digits, which may be too large for a JavaScript number.
- * Checking every 16th character is enough to hit any such run. This takes a quarter of the time of a regular expression
- * (0.1 us per message, 0.1 ms per megabyte). Runs that cannot start a number, as in fractions and most ids, are ignored.
- */
-function hasLongInteger(text: string): boolean {
-  for (let at = 15; at < text.length; at += 16) {
-    if (!isDigit(text.charCodeAt(at))) continue;
-    let start = at;
-    while (isDigit(text.charCodeAt(start - 1))) start -= 1;
-    while (isDigit(text.charCodeAt(at + 1))) at += 1;
-    if (at - start >= 15 && mayStartValue(text, text[start - 1] === '-' ? start - 1 : start)) return true;
+/** Returns false if the value may have come from an integer too large for a number, or from the integer `-0`. */
+function isAsInPython(value: unknown, levels: number): boolean {
+  if (typeof value === 'number') return Math.abs(value) <= Number.MAX_SAFE_INTEGER && !Object.is(value, -0);
+  if (typeof value !== 'object' || value === null) return true;
+  if (levels === 0) throw new DecodeError(`JSON is nested more than ${MAX_DEPTH} levels deep`);
+  for (const item of Array.isArray(value) ? value : Object.values(value)) {
+    if (typeof item !== 'string' && !isAsInPython(item, levels - 1)) return false;
   }
-  return false;
-}
-
-function isNestedDeeper(value: unknown, levels: number): boolean {
-  if (typeof value !== 'object' || value === null) return false;
-  if (levels === 0) return true;
-  const items: unknown[] = Array.isArray(value) ? value : Object.values(value);
-  for (const item of items) {
-    if (typeof item === 'object' && isNestedDeeper(item, levels - 1)) return true;
-  }
-  return false;
+  return true;
 }
 
 /**

@@ -1,5 +1,5 @@
 /** UTF-8 and base64 decoding that rejects or skips the same invalid input as Python's codecs. */
-import { isUtf8 } from 'node:buffer';
+import { isAscii, isUtf8 } from 'node:buffer';
 import { DecodeError } from '../../errors.ts';
 
 /** Wraps a Uint8Array in a Buffer without copying. */
@@ -13,6 +13,8 @@ export function toBuffer(bytes: Uint8Array): Buffer {
  * @throws DecodeError if the bytes are not valid UTF-8, which includes encoded lone surrogates
  */
 export function decodeUtf8(bytes: Uint8Array): string {
+  // Python's JSON is ASCII, which can be copied without a second scan.
+  if (isAscii(bytes)) return toBuffer(bytes).toString('latin1');
   if (!isUtf8(bytes)) throw new DecodeError('the bytes are not valid UTF-8');
   return toBuffer(bytes).toString('utf8');
 }
