@@ -6,6 +6,7 @@
  */
 import { types } from 'node:util';
 import { isPlainObject } from '../util/values/objects.ts';
+import { definedOnly } from '../util/values/defined-only.ts';
 
 const ONE_OBJECT = 'arguments and options are one object, such as { args: [2, 2], countdown: 10 }';
 export const ONE_SIGNATURE = 'this method takes one signature; call it once for each';
@@ -15,13 +16,13 @@ export const FREEZE_OPTIONS = ['taskId', 'groupId', 'groupIndex', 'chord', 'root
 /** @throws TypeError with `advice` if a value follows the first `count` arguments. */
 export function rejectSurplus(given: ArrayLike<unknown>, count: number, advice: string): void {
   if (given.length <= count || isIteration(given, count)) return;
-  if (!Array.from(given).slice(count).every(isEmpty)) throw new TypeError(advice);
+  if (!Array.prototype.slice.call(given, count).every(isEmpty)) throw new TypeError(advice);
 }
 
 /** Returns true if all that follows the first `count` arguments was added by a function such as `map` or `forEach`. */
 export function isIteration(given: ArrayLike<unknown>, count: number): boolean {
   if (count === 0 || given.length <= count || given.length > count + 2) return false;
-  const [item, key, all] = Array.from(given).slice(count - 1);
+  const [item, key, all] = [given[count - 1], given[count], given[count + 1]];
   if (Array.isArray(all)) return typeof key === 'number' && key in all && all[key] === item;
   if (types.isSet(all) || types.isMap(all)) return all.has(key);
   // `Array.from` and iterators add only the index.
@@ -53,7 +54,7 @@ export function checkArguments(args: unknown, kwargs: unknown): void {
 }
 
 export function withoutUndefined<Options extends object>(options: Options): Options {
-  return Object.fromEntries(Object.entries({ ...options }).filter(([, value]) => value !== undefined)) as Options;
+  return definedOnly({ ...options }) as Options;
 }
 
 /** Returns false for values that have other content than properties, such as a number, list, Date, Map or promise. */

@@ -174,7 +174,7 @@ export abstract class CoreApp {
       taskPorts: {
         runtime,
         send: async (definition, options) =>
-          this.#send(definition.name, { ...this.sendOptionsOf(definition), ...options }),
+          this.#send(definition.name, { args: [], ...this.sendOptionsOf(definition), ...options }),
         applyEagerly: (definition, options) => runEagerly(this.#configured.annotate(definition), options, runtime),
       },
     };
@@ -520,5 +520,5 @@ export abstract class CoreApp {
 }
 
 function optionsOf({ args, kwargs, options, argsAsList }: TaskCall): SendOptions {
-  return { ...fromWireOptions(options), args, kwargs, ...(argsAsList ? { argsAsList } : {}) };
+  return Object.assign(fromWireOptions(options), { args, kwargs }, argsAsList ? { argsAsList } : {});
 }

@@ -67,9 +67,9 @@ export interface SendHooks {
 export type PublishOptions = Pick<SendOptions, 'queue' | 'exchange' | 'routingKey' | 'priority' | 'deliveryMode'> & {
   readonly serializer: string;
   readonly compression?: string | undefined;
-  readonly divert?: Divert;
+  readonly divert?: Divert | undefined;
   /** Writes the message to Redis instead of the producer. */
-  readonly push?: Push;
+  readonly push?: Push | undefined;
 };
 
 /** Stands in for the broker and the result backend while a test records an app's calls. */
@@ -161,8 +161,10 @@ export class Sender {
     omitDefaultsIn(fields.chain, 1);
     omitDefaultsIn(fields.chord, 1);
     const message = buildTaskMessage({
-      ...(config.celeriacHideArguments ? HIDDEN_ARGUMENTS : {}),
+      // Node.js 20 creates a hidden class for each object that starts with a spread and then gets more properties. That
+      // took a sixth of a send, so the literals on this path start with a property.
       ignoreResult: null,
+      ...(config.celeriacHideArguments ? HIDDEN_ARGUMENTS : {}),
       ...definedOnly(fields),
       callbacks: readLinks(link, 'link'),
       errbacks: readLinks(linkError, 'linkError'),
@@ -183,10 +185,10 @@ export class Sender {
       return id;
     }
     const isSent = await this.publish(message, {
+      divert,
+      push,
       ...options,
       ...(priority === undefined ? {} : { priority }),
-      ...(divert === undefined ? {} : { divert }),
-      ...(push === undefined ? {} : { push }),
       serializer,
       compression: options.compression ?? config.taskCompression ?? undefined,
     });
@@ -307,6 +309,7 @@ export class Sender {
       contentEncoding: payload.contentEncoding,
       headers,
       properties: {
+        correlation_id: properties['correlation_id'],
         ...properties,
         ...(deliveryMode === undefined ? {} : { delivery_mode: deliveryMode }),
         delivery_info: { exchange, routing_key: routingKey },

@@ -9,7 +9,7 @@
  * nothing.
  */
 import type { LamportClock } from '../util/values/lamport-clock.ts';
-import { dumps, keyText } from '../protocol/serializers/json.ts';
+import { dumps } from '../protocol/serializers/json.ts';
 import {
   eventGroup,
   eventRoutingKey,
@@ -180,7 +180,7 @@ export class EventDispatcher {
     const now = Date.now();
     this.#offset(now);
     let text = `${this.#jsonPrefix}${this.#clock.forward()}`;
-    for (const name in fields) text += keyText(name) + jsonOf(fields[name]);
+    for (const name in fields) text += `, ${jsonOf(name)}: ${jsonOf(fields[name])}`;
     return `${text}, "timestamp": ${this.#secondsOf(now)}, "type": "${type}"}`;
   }
 

@@ -1,6 +1,7 @@
 // Usage: node send.mjs celeriac|bullmq single|concurrent|bulk <redis-url> <count> < calls.json
 // Sends <count> tasks twice, and prints the cost of the second pass.
 import { json } from 'node:stream/consumers';
+import { realisticTasks } from './realistic-tasks.mjs';
 
 const [, , library, mode, url, count] = process.argv;
 const calls = await json(process.stdin);
@@ -8,9 +9,9 @@ const calls = await json(process.stdin);
 async function celeriac() {
   const { Celeriac, group } = await import('../../../dist/index.js');
   const app = new Celeriac('bench', { brokerUrl: url });
-  const tasks = new Map([...new Set(calls.map(({ name }) => name))].map((name) => [name, app.remote(name)]));
+  const tasks = new Map(Object.entries(realisticTasks).map(([name, handler]) => [name, app.task(name, handler)]));
   return {
-    // This is `delay` with keyword arguments, which some of the calls have.
+    // `delay` passes on to this, but takes no keyword arguments, which some of the calls have.
     one: ({ name, args, kwargs }) => tasks.get(name).applyAsync({ args, kwargs }),
     many: (some) => group(some.map(({ name, args, kwargs }) => app.signature(name, { args, kwargs }))).applyAsync(),
     close: () => app.close(),

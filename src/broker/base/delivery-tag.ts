@@ -2,9 +2,26 @@
  * Celery's messages do not record when they were sent. celeriac therefore uses version 7 UUIDs, which start with a
  * timestamp, as delivery tags. kombu accepts any unique string as a tag.
  */
+import { randomBytes } from 'node:crypto';
 import { v7 as uuidv7 } from 'uuid';
 
-export const newDeliveryTag = (): string => uuidv7();
+const UUID_BYTES = 16;
+/** One request for random bytes costs as much as encoding a message's headers, so each serves this many tags. */
+const TAGS_PER_BLOCK = 256;
+
+let block = Buffer.alloc(0);
+let used = 0;
+let [msecs, seq] = [0, 0];
+
+/** The tags of one process ascend. Redis sorts parked messages with the same ETA by them. */
+export function newDeliveryTag(): string {
+  if (used === block.length) [block, used] = [randomBytes(UUID_BYTES * TAGS_PER_BLOCK), 0];
+  const random = block.subarray(used, (used += UUID_BYTES));
+  const now = Date.now();
+  seq = now > msecs ? random.readUInt32BE() >>> 1 : seq + 1;
+  msecs = Math.max(msecs, now);
+  return uuidv7({ random, msecs, seq });
+}
 
 /**
  * Returns the send time in a delivery tag, in Unix milliseconds by the sender's clock. Returns null if the tag has no

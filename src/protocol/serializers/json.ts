@@ -8,6 +8,7 @@
 import { types } from 'node:util';
 import { DecodeError } from '../../errors.ts';
 import { enterObject, mapKey, MAX_DEPTH, Refusal, assertEncodable, toEncodeError } from '../values/encodable.ts';
+import { JsonOutput } from './json-output.ts';
 import { parsePythonJson } from './json-parser.ts';
 import { encodeTyped } from './json-types.ts';
 import { isTooLongInt, formatNumber, MAX_INT_DIGITS } from '../values/python-number.ts';
@@ -54,11 +55,11 @@ function isAsInPython(value: unknown, levels: number): boolean {
   if (typeof value === 'number') return Math.abs(value) <= Number.MAX_SAFE_INTEGER && !Object.is(value, -0);
   if (typeof value !== 'object' || value === null) return true;
   if (levels === 0) throw new DecodeError(`JSON is nested more than ${MAX_DEPTH} levels deep`);
-  for (const item of Array.isArray(value) ? value : Object.values(value)) {
-    if (typeof item !== 'string' && !isAsInPython(item, levels - 1)) return false;
-  }
-  return true;
+  const items: unknown[] = Array.isArray(value) ? value : Object.values(value);
+  return items.every((item) => typeof item === 'string' || isAsInPython(item, levels - 1));
 }
+
+const output = new JsonOutput();
 
 /**
  * Serializes a value to the same JSON as kombu, byte for byte. `undefined` is omitted from objects and becomes null in
@@ -70,117 +71,81 @@ function isAsInPython(value: unknown, levels: number): boolean {
 export function dumps(value: unknown): string {
   const ancestors: object[] = [];
   try {
-    return encode(value, ancestors);
+    return output.collect(() => encode(value, ancestors));
   } catch (error) {
     throw toEncodeError(error, ancestors);
   }
 }
 
-function encode(value: unknown, ancestors: object[]): string {
-  switch (typeof value) {
-    case 'string':
-      return encodeString(value);
-    case 'number':
-      return formatNumber(value);
-    case 'boolean':
-      return value ? 'true' : 'false';
-    case 'undefined':
-      return 'null';
-    case 'bigint':
-      if (isTooLongInt(value)) throw new Refusal('the integer has too many digits for Python', value);
-      return value.toString();
-    case 'object':
-      return value === null ? 'null' : encodeObject(value, ancestors);
-    case 'function':
-      throw new Refusal('a function is not serializable', value);
-    case 'symbol':
-      throw new Refusal('a symbol is not serializable', value);
+function encode(value: unknown, ancestors: object[]): void {
+  if (typeof value === 'string') output.string(value);
+  else if (typeof value !== 'object' || value === null) output.raw(scalarText(value));
+  else {
+    enterObject(value, ancestors);
+    if (Array.isArray(value)) encodeArray(value, ancestors);
+    else encodeObject(value, ancestors);
+    ancestors.pop();
   }
 }
 
-/** Cache of `\uXXXX` escapes, indexed by code unit. It doubles the speed of encoding non-ASCII strings. */
-const ESCAPES: string[] = [];
-
-function escapeUnits(units: string): string {
-  let text = '';
-  for (let at = 0; at < units.length; at += 1) {
-    const code = units.charCodeAt(at);
-    text += ESCAPES[code] ??= `\\u${code.toString(16).padStart(4, '0')}`;
-  }
-  return text;
+function scalarText(value: unknown): string {
+  if (value === null || value === undefined) return 'null';
+  if (typeof value === 'number') return formatNumber(value);
+  if (typeof value === 'boolean') return value ? 'true' : 'false';
+  if (typeof value !== 'bigint') throw new Refusal(`a ${typeof value} is not serializable`, value);
+  if (isTooLongInt(value)) throw new Refusal('the integer has too many digits for Python', value);
+  return value.toString();
 }
 
-function encodeString(text: string): string {
-  if (!/[^ !#-[\]-~]/.test(text)) return `"${text}"`;
-  // Python's `json.dumps` writes only ASCII. `JSON.stringify` already escapes quotes, backslashes and control
-  // characters as Python does, so only the non-ASCII characters remain to be written as `\uXXXX`.
-  return JSON.stringify(text).replace(/[^ -~]+/g, escapeUnits);
-}
-
-function encodeObject(value: object, ancestors: object[]): string {
-  enterObject(value, ancestors);
-  const text = Array.isArray(value) ? encodeArray(value, ancestors) : encodeNonArray(value, ancestors);
-  ancestors.pop();
-  return text;
-}
-
-function encodeArray(items: readonly unknown[], ancestors: object[]): string {
-  let text = '[';
+function encodeArray(items: readonly unknown[], ancestors: object[]): void {
+  output.raw('[');
   for (let index = 0; index < items.length; index += 1) {
-    if (index > 0) text += ', ';
-    text += encode(items[index], ancestors);
+    if (index > 0) output.raw(', ');
+    encode(items[index], ancestors);
   }
-  return `${text}]`;
+  output.raw(']');
 }
 
-function encodeNonArray(value: object, ancestors: object[]): string {
-  if (Object.getPrototypeOf(value) !== Object.prototype) {
-    if (value instanceof EncodedJson) return value.text;
+function encodeObject(value: object, ancestors: object[]): void {
+  const isPlain = Object.getPrototypeOf(value) === Object.prototype;
+  if (!isPlain) {
+    if (value instanceof EncodedJson) return output.raw(value.text);
     const typed = encodeTyped(value);
-    if (typed !== null)
-      return `{"__type__": ${encodeString(typed.type)}, "__value__": ${encode(typed.value, ancestors)}}`;
+    if (typed !== null) return encodeRecord({ __type__: typed.type, __value__: typed.value ?? null }, ancestors);
   }
-  if ('toJSON' in value && typeof value.toJSON === 'function') {
-    const replaced: unknown = (value as { toJSON(): unknown }).toJSON();
-    return encode(replaced, ancestors);
-  }
-  if (types.isMap(value)) return encodeMap(value, ancestors);
-  if (types.isBoxedPrimitive(value)) return encode(value.valueOf(), ancestors);
-  assertEncodable(value);
   const record = value as Record<string, unknown>;
-  // Build the object's JSON from an array that is joined once. Appending with `+=` would allocate an intermediate
-  // string for every key and value.
-  const parts: string[] = [];
+  if ('toJSON' in value && typeof value.toJSON === 'function')
+    return encode((value as { toJSON(): unknown }).toJSON(), ancestors);
+  if (!isPlain) {
+    if (types.isMap(value)) return encodeMap(value, ancestors);
+    if (types.isBoxedPrimitive(value)) return encode(value.valueOf(), ancestors);
+    assertEncodable(value);
+  }
+  encodeRecord(record, ancestors);
+}
+
+function encodeRecord(record: Readonly<Record<string, unknown>>, ancestors: object[]): void {
+  let count = 0;
+  output.raw('{');
   for (const key of Object.keys(record)) {
     const item = record[key];
-    if (item !== undefined) parts.push(keyText(key), encode(item, ancestors));
+    if (item !== undefined) encodeMember(count++, key, item, ancestors);
   }
-  if (parts.length === 0) return '{}';
-  parts[0] = `{${parts[0]?.slice(2) ?? ''}`;
-  parts.push('}');
-  return parts.join('');
+  output.raw('}');
 }
 
-/** Cache of encoded keys with their separators, as in `, "key": `. Messages repeat the same keys. */
-const keyCache = new Map<string, string>();
-const MAX_CACHED_KEYS = 1000;
-
-export function keyText(key: string): string {
-  let text = keyCache.get(key);
-  if (text === undefined) {
-    text = `, ${encodeString(key)}: `;
-    if (keyCache.size < MAX_CACHED_KEYS && key.length < 100) keyCache.set(key, text);
-  }
-  return text;
+function encodeMap(map: ReadonlyMap<unknown, unknown>, ancestors: object[]): void {
+  let count = 0;
+  output.raw('{');
+  for (const [key, item] of map) if (item !== undefined) encodeMember(count++, mapKey(key), item, ancestors);
+  output.raw('}');
 }
 
-function encodeMap(map: ReadonlyMap<unknown, unknown>, ancestors: object[]): string {
-  let text = '';
-  for (const [key, item] of map) {
-    if (item === undefined) continue;
-    text += `${text === '' ? '' : ', '}${encodeString(mapKey(key))}: ${encode(item, ancestors)}`;
-  }
-  return `{${text}}`;
+function encodeMember(index: number, key: string, item: unknown, ancestors: object[]): void {
+  if (index > 0) output.raw(', ');
+  output.string(key);
+  output.raw(': ');
+  encode(item, ancestors);
 }
 
 /**

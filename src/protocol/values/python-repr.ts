@@ -144,9 +144,8 @@ function isPythonType(value: object): boolean {
 
 /** Returns true for a plain object or a Map, which are both printed as a dict. */
 export function isDict(value: object): boolean {
-  if (types.isMap(value)) return true;
   const prototype: unknown = Object.getPrototypeOf(value);
-  return prototype === Object.prototype || prototype === null;
+  return prototype === Object.prototype || prototype === null || types.isMap(value);
 }
 
 /** Returns the entries of a Map or plain object in order. Object properties that are undefined are skipped. */

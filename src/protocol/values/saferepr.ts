@@ -13,14 +13,16 @@ const DEFAULT_MAX_LENGTH = 1024;
 /** The default of Celery's `task_repr_maxlevels`. */
 const MAX_LEVELS = 3;
 
-/** A container that is being printed, with its remaining items and its closing bracket. */
+/** A container that is being printed. */
 interface Frame {
-  items: Iterator<Piece>;
-  container: object;
-  close: string;
+  readonly container: object;
+  readonly name: 'list' | 'tuple' | 'set' | 'dict';
+  readonly open: string;
+  readonly close: string;
+  /** For a dict, its entries. */
+  readonly items: readonly unknown[];
+  printed: number;
 }
-
-type Piece = { kind: 'value' | 'key'; value: unknown } | { kind: 'separator'; text: string };
 
 /**
  * @param value the value to format. A `Tuple` is printed as a tuple, an array as a list, and a Map or plain object as a
@@ -63,89 +65,59 @@ export function saferepr(
     if (typeof item !== 'object' || item === null) return print(truncate(opaqueRepr(item), left));
     if (types.isUint8Array(item)) return print(left === null || left > 0 ? formatBytes(item, left) : '');
 
+    const frame = frameOf(item);
+    if (frame === null) return print(truncate(opaqueRepr(item), left));
+    const { open, close, items, name } = frame;
     // An empty set is printed as the literal `set()`, regardless of the depth limit.
-    if (types.isSet(item) && item.size === 0) return print(truncate('set()', left));
-    const container = containerOf(item);
-    if (container === null) return print(truncate(opaqueRepr(item), left));
-    const { open, close, pieces, name } = container;
+    if (name === 'set' && items.length === 0) return print(truncate('set()', left));
     if (maxLevels !== null && maxLevels > 0 && frames.length >= maxLevels) return print(`${open}...${close}`);
     if (ancestors.has(item)) return print(truncate(`<Recursion on ${name} with id=0>`, left));
     if (!print(open)) return false;
     ancestors.add(item);
-    frames.push({ items: pieces(), container: item, close });
+    frames.push(frame);
     return true;
+  };
+
+  const printEntry = ([key, item]: readonly [unknown, unknown]): boolean => {
+    const hasKey = typeof key === 'string' ? printValue(key) : print(saferepr(key, left, maxLevels));
+    return hasKey && print(': ') && printValue(item);
   };
 
   let hasRoom = printValue(value);
   for (let frame = frames.at(-1); hasRoom && frame !== undefined; frame = frames.at(-1)) {
-    const next = frame.items.next();
-    if (next.done === true) {
+    if (frame.printed >= frame.items.length) {
       frames.pop();
       ancestors.delete(frame.container);
       // All items of this container have been printed. If the length limit is used up, append the closing bracket
       // directly, because `print` would write `, ...` as if items had been left out.
       if (left !== null && left <= 0) text += frame.close;
       else print(frame.close);
-    } else if (next.value.kind === 'separator') {
-      hasRoom = print(next.value.text);
-    } else if (next.value.kind === 'key') {
-      hasRoom = print(left !== null && left <= 0 ? '' : saferepr(next.value.value, left, maxLevels));
     } else {
-      hasRoom = printValue(next.value.value);
+      const item = frame.items[frame.printed];
+      hasRoom = frame.printed++ === 0 || print(', ');
+      hasRoom &&= frame.name === 'dict' ? printEntry(item as [unknown, unknown]) : printValue(item);
     }
   }
   return text + frames.reduceRight((brackets, frame) => brackets + frame.close, '');
 }
 
-interface Container {
-  open: string;
-  close: string;
-  name: string;
-  pieces: () => Iterator<Piece>;
-}
-
-function containerOf(value: object): Container | null {
-  if (Array.isArray(value)) {
-    return { open: '[', close: ']', name: 'list', pieces: () => listPieces(value as unknown[]) };
-  }
-  if (value instanceof Tuple) {
-    const { items } = value;
-    return { open: '(', close: items.length === 1 ? ',)' : ')', name: 'tuple', pieces: () => listPieces(items) };
-  }
-  if (types.isSet(value)) {
-    return { open: '{', close: '}', name: 'set', pieces: () => listPieces([...value]) };
-  }
-  if (isDict(value)) {
-    try {
-      const entries = dictEntries(value);
-      return { open: '{', close: '}', name: 'dict', pieces: () => dictPieces(entries) };
-    } catch {
-      return null; // a getter of the object threw, so print it without its contents
-    }
-  }
-  return null;
-}
-
-function* listPieces(items: readonly unknown[]): Generator<Piece> {
-  for (let i = 0; i < items.length; i++) {
-    if (i > 0) yield { kind: 'separator', text: ', ' };
-    yield { kind: 'value', value: items[i] };
-  }
-}
-
-function* dictPieces(entries: readonly (readonly [unknown, unknown])[]): Generator<Piece> {
-  let isFirst = true;
-  for (const [key, value] of entries) {
-    if (!isFirst) yield { kind: 'separator', text: ', ' };
-    isFirst = false;
-    yield { kind: 'key', value: key };
-    yield { kind: 'separator', text: ': ' };
-    yield { kind: 'value', value };
+function frameOf(container: object): Frame | null {
+  const frame = (name: Frame['name'], open: string, close: string, items: readonly unknown[]): Frame => {
+    return { container, name, open, close, items, printed: 0 };
+  };
+  if (Array.isArray(container)) return frame('list', '[', ']', container);
+  if (container instanceof Tuple) return frame('tuple', '(', container.items.length === 1 ? ',)' : ')', container.items);
+  if (!isDict(container)) return types.isSet(container) ? frame('set', '{', '}', [...container]) : null;
+  try {
+    return frame('dict', '{', '}', dictEntries(container));
+  } catch {
+    return null; // a getter of the object threw, so print it without its contents
   }
 }
 
 function quoted(text: string, maxLength: number | null): string {
-  return `'${truncate(text, maxLength).replaceAll("'", "\\'")}'`;
+  const shown = truncate(text, maxLength);
+  return `'${shown.includes("'") ? shown.replaceAll("'", "\\'") : shown}'`;
 }
 
 /**
@@ -178,14 +150,18 @@ function formatBytes(bytes: Uint8Array, maxLength: number | null): string {
   return `b'${text}${isCut ? '...' : ''}'`;
 }
 
+const HIGH_SURROGATE = /[\ud800-\udbff]/;
+
 /** Counts code points, like Python's `len()`. A surrogate pair counts as one character. */
 function countCharacters(text: string): number {
   let count = text.length;
-  for (let i = 0; i + 1 < text.length; i++) if (isPairAt(text, i)) count--;
+  if (HIGH_SURROGATE.test(text)) for (let i = 0; i + 1 < text.length; i++) if (isPairAt(text, i)) count--;
   return count;
 }
 
 function firstCharacters(text: string, count: number): string {
+  const head = text.slice(0, count);
+  if (!HIGH_SURROGATE.test(head)) return head;
   let end = 0;
   for (let taken = 0; taken < count && end < text.length; taken++) end += isPairAt(text, end) ? 2 : 1;
   return text.slice(0, end);
