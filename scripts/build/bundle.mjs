@@ -59,6 +59,21 @@ const PACKAGES = 'util/packages.cjs';
  */
 const WRITER = { module: 'msgpackr/pack.js', file: 'util/msgpackr.cjs' };
 
+/**
+ * Importing a CommonJS package makes Node.js analyze its exports, which costs each thread 4 MiB. The main thread keeps
+ * its import, because users' bundlers must see it.
+ * @type {import('rolldown').Plugin}
+ */
+const requireIoredis = {
+  name: 'require-ioredis',
+  resolveId: (id) => (id === 'ioredis' ? '\0ioredis' : null),
+  load: (id) =>
+    id === '\0ioredis'
+      ? `import { createRequire } from 'node:module';
+         export const { AbstractConnector, Command, Redis } = createRequire(import.meta.url)('ioredis');`
+      : null,
+};
+
 /** Files that the code reads at run time, by a path relative to their module. */
 const ASSETS = readdirSync(inRoot('src', 'cli/adopt/python'))
   .filter((name) => name.endsWith('.py'))
@@ -75,7 +90,7 @@ export async function bundle() {
   const packages = readFileSync(inRoot('src', PACKAGES), 'utf8');
   const outputs = await Promise.all([
     esModules(ENTRIES, { groups }),
-    ...THREADS.map((thread) => esModules([thread], false)),
+    ...THREADS.map((thread) => esModules([thread], false, [requireIoredis])),
     generate({ input: inRoot('node_modules', WRITER.module) }, { format: 'cjs', entryFileNames: WRITER.file }),
   ]);
   return [
@@ -88,11 +103,12 @@ export async function bundle() {
 /**
  * @param {readonly string[]} entries
  * @param {import('rolldown').OutputOptions['codeSplitting']} codeSplitting
+ * @param {import('rolldown').Plugin[]} plugins
  */
-function esModules(entries, codeSplitting) {
+function esModules(entries, codeSplitting, plugins = []) {
   const input = Object.fromEntries(entries.map((name) => [name, inRoot('src', `${SOURCES[name] ?? name}.ts`)]));
   return generate(
-    { input, plugins: sourcePlugins() },
+    { input, plugins: [...plugins, ...sourcePlugins()] },
     { format: 'es', entryFileNames: '[name].js', chunkFileNames: 'parts/[name].js', codeSplitting },
   );
 }
@@ -117,7 +133,7 @@ export async function generate(input, output) {
     return files.flatMap((file) => {
       if (file.type !== 'chunk') return [];
       const { fileName, code, moduleIds, exports } = file;
-      return [{ fileName, code: withFreeImports(code), moduleIds, exports }];
+      return [{ fileName, code: asAscii(withFreeImports(code)), moduleIds, exports }];
     });
   } finally {
     await bundler.close();
@@ -191,4 +207,9 @@ function placeInDist(path) {
 /** Marks computed `import()` calls, so that users' bundlers do not try to resolve them. @param {string} code */
 function withFreeImports(code) {
   return code.replace(/\bimport\((?!["'])/gu, 'import(/* webpackIgnore: true */ /* @vite-ignore */ ');
+}
+
+/** One curly quote makes V8 keep the whole file with two bytes per character. @param {string} code */
+function asAscii(code) {
+  return code.replace(/[\x80-\uffff]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }
