@@ -10,7 +10,9 @@ const NEEDS_ESCAPE = /[^ !#-[\]-~]/;
 const [QUOTE, BACKSLASH] = [0x22, 0x5c];
 const HEX = Buffer.from('0123456789abcdef');
 /** By character code: the letter of its short escape. */
-const LETTERS = new Map(['""', '\\\\', '\bb', '\ff', '\nn', '\rr', '\tt'].map((pair) => [codeAt(pair, 0), codeAt(pair, 1)]));
+const LETTERS = new Map(
+  ['""', '\\\\', '\bb', '\ff', '\nn', '\rr', '\tt'].map((pair) => [codeAt(pair, 0), codeAt(pair, 1)]),
+);
 
 /** `text.charCodeAt` is looked up for every character once a function has seen more than four of V8's kinds of string. */
 function codeAt(text: string, at: number): number {

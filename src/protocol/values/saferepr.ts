@@ -106,7 +106,8 @@ function frameOf(container: object): Frame | null {
     return { container, name, open, close, items, printed: 0 };
   };
   if (Array.isArray(container)) return frame('list', '[', ']', container);
-  if (container instanceof Tuple) return frame('tuple', '(', container.items.length === 1 ? ',)' : ')', container.items);
+  if (container instanceof Tuple)
+    return frame('tuple', '(', container.items.length === 1 ? ',)' : ')', container.items);
   if (!isDict(container)) return types.isSet(container) ? frame('set', '{', '}', [...container]) : null;
   try {
     return frame('dict', '{', '}', dictEntries(container));

@@ -61,7 +61,10 @@ test.each(['stop', 'pause', 'cancel'])('a %s resolves only when all taken messag
 
 test('a worker with peers prefetches at most a quarter of the queue over all batches', async () => {
   await redis.command('LPUSH', 'celery', ...tags(900).map(() => envelope()));
-  const demands = [{ free: 100, room: 300, ahead: 0 }, { free: 0, room: 0, ahead: 0 }] as const;
+  const demands = [
+    { free: 100, room: 300, ahead: 0 },
+    { free: 0, room: 0, ahead: 0 },
+  ] as const;
   const opened: ReturnType<typeof testChannel> = testChannel(proxy.url, {
     demand: () => demands[opened.deliveries.length === 0 ? 0 : 1],
   });

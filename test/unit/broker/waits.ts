@@ -76,7 +76,7 @@ export class FetcherRig {
         sources: new Sources(keys, [0], 'round_robin', ['celery']),
         skippedTasks: this.skippedTasks,
         throttled: new ThrottledTasks({
-whenDelivered: () => Promise.resolve(),
+          whenDelivered: () => Promise.resolve(),
           skippedTasks: this.skippedTasks,
           isBroadcast: () => false,
           requeue: () => Promise.resolve(),

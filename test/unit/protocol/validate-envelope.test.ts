@@ -45,7 +45,10 @@ describe('validateEnvelope', () => {
     ['deep nesting', nested(99)],
     ['very deep nesting', nested(200_000)],
     ['an integer of 4301 digits under a key that is repeated', withHeaders(`{"n": ${'9'.repeat(4301)}, "n": 1}`)],
-    ['an invalid typed value under a key that is repeated', withHeaders('{"n": {"__type__": "x", "__value__": 1}, "n": 1}')],
+    [
+      'an invalid typed value under a key that is repeated',
+      withHeaders('{"n": {"__type__": "x", "__value__": 1}, "n": 1}'),
+    ],
     ['the same with an escape in __type__', withHeaders('{"n": {"__t\\u0079pe__": "x", "__value__": 1}, "n": 1}')],
     ['deep nesting under a key that is repeated', nested(5000).replace('"properties"', '"headers": {}, "properties"')],
     ['no body', ENVELOPE.replace('"body"', '"text"')],

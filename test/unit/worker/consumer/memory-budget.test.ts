@@ -12,7 +12,7 @@ function rig({ isBroadcast = false } = {}) {
   const requeued: (readonly Request[])[] = [];
   const background = new Background(() => undefined);
   const memory = new MemoryBudget({
-whenDelivered: () => Promise.resolve(),
+    whenDelivered: () => Promise.resolve(),
     maxBytes: 10 * MIB,
     logger: { warn: () => undefined } as unknown as Logger,
     background,

@@ -14,7 +14,10 @@ function limits(rate: unknown, isDisabled = false) {
   const all = new RateLimits({
     clock,
     isDisabled,
-    throttled: () => ({ wouldOvertake: () => false, throttle: async (_delivery, _task, wanted) => void throttled.push(wanted) }),
+    throttled: () => ({
+      wouldOvertake: () => false,
+      throttle: async (_delivery, _task, wanted) => void throttled.push(wanted),
+    }),
     isRevokedOrExpired: ({ id }) => id === 'dead',
     resume: ({ id }) => started.push(id),
     wantsMore: () => undefined,
