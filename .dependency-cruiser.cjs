@@ -47,7 +47,7 @@ const rooms = {
   features: ['jobs', 'admission', 'history', 'batches'],
   'features/jobs': ['store', 'run', 'worker'],
   'worker/pool': ['base', 'loop', 'wire', 'child', 'parent'],
-  operations: ['base', 'state', 'workflow', 'why', 'waiting', 'queues', 'rerun', 'history', 'health'],
+  operations: ['base', 'state', 'workflow', 'health', 'why', 'waiting', 'queues', 'rerun', 'history'],
   cli: ['base', 'process', 'worker', 'events', 'doctor', 'adopt', 'commands'],
 };
 

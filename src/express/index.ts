@@ -3,7 +3,7 @@
  * @module
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { examine } from '../cli/doctor/examine.ts';
+import { examineSetup } from '../cli/doctor/examine.ts';
 import type { Celeriac } from '../app/app.ts';
 import { ConfigError } from '../errors.ts';
 import { createApi } from '../manager/api/app.ts';
@@ -28,7 +28,7 @@ export async function mountManager(app: Celeriac): Promise<MountedManager> {
       'celeriac_manager_open_access is not allowed in your own server, which may be publicly reachable: set celeriac_manager_api_keys or tokens',
     );
   }
-  const api = await createApi(new JobManager(app), { examine: () => examine(app, 1) });
+  const api = await createApi(new JobManager(app), { examine: () => examineSetup(app, 1) });
   await api.start();
   return {
     handler: api.app,

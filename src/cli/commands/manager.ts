@@ -6,7 +6,7 @@ import { maskUrl } from '../../util/values/masked-url.ts';
 import { collectWhenIdle } from '../../util/system/idle-memory.ts';
 import { loadCommandApp } from '../base/app-option.ts';
 import { port } from '../base/options.ts';
-import { examine } from '../doctor/examine.ts';
+import { examineSetup } from '../doctor/examine.ts';
 import { levelOption, type Level } from '../process/daemon.ts';
 import { removeEarlyStop } from '../process/early-stop.ts';
 import { reportReady, waitForLocalRedis } from '../process/reload-child.ts';
@@ -61,7 +61,7 @@ export function managerCommand(): Command {
           host: flags.host,
           port: flags.port,
           enableEvents: flags.enableEvents === true,
-          examine: () => examine(app, 1),
+          examine: () => examineSetup(app, 1),
         });
         const hasJobs = (await app.backend()).redis !== null;
         const jobs = hasJobs

@@ -4,22 +4,21 @@
  */
 import { ResultKeys } from '../../backend/redis/keys.ts';
 import { resultTarget } from '../../backend/open.ts';
-import { boundQueues } from '../../broker/admin/bound-queues.ts';
 import { explainError } from '../../broker/base/error-hints.ts';
 import { brokerSettings, type BrokerSettings } from '../../broker/base/settings.ts';
-import { PausedQueues } from '../../broker/places/paused-queues.ts';
-import { Places } from '../../broker/places/places.ts';
 import type { Celeriac } from '../../app/app.ts';
 import type { NodeReply } from '../../client/control/mailbox.ts';
-import { mergeReplies, sharedNames } from '../../client/control/merge-replies.ts';
-import type { ByNode, QueueInfo, WorkerStats } from '../../client/control/replies.ts';
+import { sharedNames } from '../../client/control/merge-replies.ts';
+import type { ByNode, WorkerStats } from '../../client/control/replies.ts';
 import { BrokerConnectionError, ConfigError, RedisReplyError } from '../../errors.ts';
 import { openRedis } from '../../redis/connection/connection.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import { openSubscriber } from '../../redis/connection/subscriber.ts';
 import type { RedisTarget } from '../../redis/address/url.ts';
 import { settingsWarnings } from '../../worker/settings-warnings.ts';
-import { awaitedTaskFindings } from './awaited-tasks.ts';
+import { readBroker, readResultServer } from '../../operations/health/reading/server.ts';
+import type { ServerSymptoms } from '../../operations/health/symptoms.ts';
+import { conditionFindings } from './conditions.ts';
 import { nameOf, hashSlotFor } from '../../redis/dialing/cluster.ts';
 import { missingCommandFindings, patternFindings, undeclaredKeyFindings } from './capabilities.ts';
 import { deadLetterFindings } from './dead-letters.ts';
@@ -27,7 +26,6 @@ import { loses, type Finding, delays, surprises } from './finding.ts';
 import { machineFacts, machineFindings } from './machine.ts';
 import { withCommand } from '../../util/values/command-advice.ts';
 import { otherBackendFindings } from './other-backend.ts';
-import { countWaiting, queueFindings } from './queues.ts';
 import { subscribeFindings, resultPermissionFindings, permissionFindings } from './permissions.ts';
 import { serverFacts, serverFindings } from './server.ts';
 import { settingsFindings } from './settings.ts';
@@ -37,12 +35,25 @@ import { visibilityFindings, visibilityTimeouts } from './visibility.ts';
 /** Connection options that fail fast if a server does not respond. */
 const CONNECTION = { connectTimeoutMs: 3000, retryOnConnect: false, busyLimitMs: 3000 } as const;
 
+/** Collects what the setup checks have reached, so that the conditions need no server that is unusable. */
+interface Reached {
+  readonly servers: ServerSymptoms[];
+  canAsk: boolean;
+}
+
 /**
  * Runs all checks and returns the findings.
  *
  * @param replyTimeoutSeconds - how long to wait for replies from workers
  */
 export async function examine(app: Celeriac, replyTimeoutSeconds: number): Promise<Finding[]> {
+  const reached: Reached = { servers: [], canAsk: false };
+  const setup = await examineSetup(app, replyTimeoutSeconds, reached);
+  return [...(await conditionFindings(app, reached, replyTimeoutSeconds)), ...setup];
+}
+
+/** Like `examine`, but without the conditions, which a manager derives from more symptoms. */
+export async function examineSetup(app: Celeriac, replyTimeoutSeconds: number, reached?: Reached): Promise<Finding[]> {
   const { config } = app;
   const settings = brokerSettings(config, 'write');
   const { target, visibilityTimeoutSeconds } = settings;
@@ -53,7 +64,8 @@ export async function examine(app: Celeriac, replyTimeoutSeconds: number): Promi
     brokerRunId = facts.info.runId;
     const serverIssues = serverFindings(facts);
     if (facts.info.role === 'replica') return serverIssues;
-    return [...serverIssues, ...(await writableBrokerFindings(app, settings, redis, replyTimeoutSeconds))];
+    reached?.servers.push(await readBroker(redis, settings.keys));
+    return [...serverIssues, ...(await writableBrokerFindings(app, settings, redis, replyTimeoutSeconds, reached))];
   });
   const results = resultTarget(config);
   const backendFindings =
@@ -67,6 +79,7 @@ export async function examine(app: Celeriac, replyTimeoutSeconds: number): Promi
             results.displayUrl === target.displayUrl || (facts.info.runId !== null && facts.info.runId === brokerRunId);
           const serverIssues = isSameServer ? [] : serverFindings(facts);
           if (facts.info.role === 'replica') return serverIssues;
+          if (!isSameServer) reached?.servers.push(await readResultServer(redis, config));
           const prefix = config.resultBackendTransportOptions['global_keyprefix'];
           const keys = new ResultKeys(typeof prefix === 'string' ? prefix : '');
           const permissionIssues = await resultPermissionFindings(redis, keys);
@@ -83,13 +96,14 @@ export async function examine(app: Celeriac, replyTimeoutSeconds: number): Promi
 }
 
 /**
- * Runs the checks that need a writable broker: permissions, queues, unacknowledged messages, dead letters and visibility timeouts.
+ * Runs the checks that need a writable broker: permissions, unacknowledged messages, dead letters and visibility timeouts.
  */
 async function writableBrokerFindings(
   app: Celeriac,
   settings: BrokerSettings,
   redis: RedisPort,
   replyTimeoutSeconds: number,
+  reached: Reached | undefined,
 ): Promise<Finding[]> {
   const { fanout, keys, prioritySteps, target, visibilityTimeoutSeconds } = settings;
   const own = [...app.queues.all].filter(({ isBroadcast }) => isBroadcast !== true).map(({ name }) => name);
@@ -111,28 +125,10 @@ async function writableBrokerFindings(
   ];
   if (missingCommands.length > 0) return lacks;
   try {
-    const ask = (method: string, args = {}): Promise<NodeReply[]> =>
-      app.control.broadcast(method, args, { reply: true, timeout: replyTimeoutSeconds });
-    const stats = await ask('stats');
-    const consumed = [...mergeReplies(await ask('active_queues'))].map(
-      ([node, of]) => [node, Array.isArray(of) ? (of as QueueInfo[]).map(({ name }) => name) : []] as const,
-    );
-    const queues = [...new Set([...own, ...(await boundQueues(redis, settings.keys, app.config))])];
-    const served = consumed.length === 0 ? null : new Set(consumed.flatMap(([, names]) => names));
-    const places = new Places(redis, settings);
-    const waiting = await countWaiting(places, queues);
-    const paused = new Set((await new PausedQueues(redis, keys).all()).keys());
-    const consumersOf = (queue: string): string[] =>
-      consumed.flatMap(([node, names]) => (names.includes(queue) ? [node] : []));
-    const registered = async (): Promise<Map<string, unknown>> =>
-      mergeReplies(await ask('registered', { builtins: true }));
+    const stats = await app.control.broadcast('stats', {}, { reply: true, timeout: replyTimeoutSeconds });
+    if (reached !== undefined) reached.canAsk = true;
     return [
       ...lacks,
-      ...queueFindings({ waiting, served, paused }),
-      ...(await awaitedTaskFindings(
-        { config: app.config, redis, settings, places, registered },
-        new Map([...waiting].flatMap(([queue, count]) => (count > 0 ? [[queue, consumersOf(queue)]] : []))),
-      )),
       ...unackedFindings(await unackedFacts(redis, settings)),
       ...(await deadLetterFindings(app.deadLetters)),
       ...visibilityFindings(visibilityTimeouts(byWorker(stats) as ByNode<WorkerStats>), visibilityTimeoutSeconds),

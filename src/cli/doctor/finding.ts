@@ -1,3 +1,6 @@
+import type { Count } from '../../operations/health/condition.ts';
+import type { ConditionKind } from '../../operations/health/kinds.ts';
+
 /** A problem that `celeriac doctor` reports to the operator. */
 export interface Finding {
   /**
@@ -8,26 +11,13 @@ export interface Finding {
   /** Describes the problem, its consequence, and the fix. Name a command with `withCommand`, or in the fix of `linked`. */
   readonly text: string;
   /** Set for the problems that the console can link to. */
-  readonly kind?: 'no-workers' | 'unconsumed-queue' | 'abandoned-tasks' | 'visibility-timeout' | 'dead-letters';
-  /** The name of the queue, if the problem concerns one. */
+  readonly kind?: ConditionKind;
+  /** The name of the queue, schedule or server, if the problem concerns one. */
   readonly subject?: string | null;
   /** `text` without the fix, for which the console has a link. */
   readonly summary?: string;
   /** The numbers in `summary`, in their order. The console links each to its tasks. */
-  readonly counts?: WaitingCount[];
-}
-
-/** A number in a sentence, and the query with which the list of waiting tasks finds what it counts. */
-export interface WaitingCount {
-  /** The number with the words that follow it. */
-  readonly text: string;
-  readonly count: number;
-  readonly list: 'waiting';
-  readonly filter: Record<string, string>;
-}
-
-export function waitingCount(count: number, words: string, filter: Record<string, string>): WaitingCount {
-  return { text: `${count} ${words}`, count, list: 'waiting', filter };
+  readonly counts?: Count[];
 }
 
 export const loses = (text: string): Finding => ({ cost: 'loses', text });

@@ -1,14 +1,7 @@
-/** Checks how reliably the Redis server stores data: memory limit, persistence and replication. */
+/** Checks how reliably the Redis server stores data: persistence and replication. */
 import { ConfigError } from '../../errors.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
-import {
-  checkServer,
-  evictionWarning,
-  infoFields,
-  infoText,
-  readInfo,
-  type ServerInfo,
-} from '../../redis/connection/server-info.ts';
+import { checkServer, infoFields, infoText, readInfo, type ServerInfo } from '../../redis/connection/server-info.ts';
 import { delays, loses, surprises, type Finding } from './finding.ts';
 
 export interface ServerFacts {
@@ -24,14 +17,10 @@ export interface ServerFacts {
   readonly replicas: number;
   /** The `min-replicas-to-write` setting, or null if the server does not disclose it. */
   readonly replicasToWrite: number | null;
-  /** Used memory as a fraction of `maxmemory`, from 0 to 1. It is 0 if `maxmemory` is not set. */
-  readonly usedMemory: number;
   /** The number of seconds by which the local clock is ahead of the server's clock, or 0 if TIME is unavailable. */
   readonly clockSkew: number;
 }
 
-/** The fraction of `maxmemory` above which a burst of tasks may fill the server. */
-const NEARLY_FULL = 0.9;
 /** The clock difference, in seconds, from which the doctor reports that the clocks are not synchronized. */
 const MAX_CLOCK_SKEW_SECONDS = 5;
 
@@ -42,7 +31,6 @@ export async function serverFacts(redis: RedisPort, stores: 'tasks' | 'results')
     readSetting(redis, 'save'),
     readSetting(redis, 'min-replicas-to-write'),
   ]);
-  const maxMemory = Number(fields.get('maxmemory') ?? 0);
   return {
     url: redis.displayUrl,
     stores,
@@ -51,7 +39,6 @@ export async function serverFacts(redis: RedisPort, stores: 'tasks' | 'results')
     hasFailedToSave: [fields.get('rdb_last_bgsave_status'), fields.get('aof_last_write_status')].includes('err'),
     replicas: Number(fields.get('connected_slaves') ?? 0),
     replicasToWrite: replicasToWrite === null ? null : Number(replicasToWrite),
-    usedMemory: maxMemory === 0 ? 0 : Number(fields.get('used_memory') ?? 0) / maxMemory,
     clockSkew: await readClockSkew(redis),
   };
 }
@@ -87,20 +74,7 @@ export function serverFindings(facts: ServerFacts): Finding[] {
     const text = `Cannot check whether ${url} may lose ${stores}, because INFO is disabled (rename-command) or not permitted: grant the user +info`;
     return [surprises(text)];
   }
-  const eviction = evictionWarning(info, stores);
-  return [
-    ...(eviction === undefined ? [] : [loses(`${url}: ${eviction}`)]),
-    ...persistenceFindings(facts),
-    ...replicaFindings(facts),
-    ...clockFindings(facts),
-    ...(facts.usedMemory < NEARLY_FULL
-      ? []
-      : [
-          delays(
-            `${url} has used ${Math.round(facts.usedMemory * 100)} % of its memory, and rejects new ${stores} when it is full: raise maxmemory, or start more workers`,
-          ),
-        ]),
-  ];
+  return [...persistenceFindings(facts), ...replicaFindings(facts), ...clockFindings(facts)];
 }
 
 function persistenceFindings({ url, stores, persistence, hasFailedToSave }: ServerFacts): Finding[] {

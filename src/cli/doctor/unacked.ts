@@ -1,8 +1,9 @@
 /** Finds messages in `unacked` that no running worker is processing. */
 import { Leases } from '../../broker/leases/leases.ts';
 import type { BrokerSettings } from '../../broker/base/settings.ts';
+import { waitingCount } from '../../operations/health/condition.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
-import { linked, waitingCount, type Finding } from './finding.ts';
+import { linked, type Finding } from './finding.ts';
 
 export interface UnackedFacts {
   /**

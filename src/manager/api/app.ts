@@ -18,6 +18,7 @@ import { EventSenders } from './event-senders.ts';
 import { describeAudience } from './exit.ts';
 import { createRateLimiters } from './limits.ts';
 import { isLocalRequest } from './loopback.ts';
+import { Health } from './health.ts';
 import { ApiMetrics } from './metrics.ts';
 import { coalesce } from './coalesced-inspect.ts';
 import { openApiDocument } from './openapi.ts';
@@ -45,7 +46,7 @@ export interface Api {
 }
 
 export interface ApiOptions {
-  /** Runs the checks of `celeriac doctor`, whose warnings the web console displays. @defaultValue none */
+  /** Runs the setup checks of `celeriac doctor`, whose warnings the web console displays. @defaultValue none */
   readonly examine?: ApiContext['examine'];
   /** Keeps the task events of all workers on, by broadcasting `enable_events` periodically. @defaultValue false */
   readonly enableEvents?: boolean;
@@ -72,13 +73,15 @@ export async function createApi(
   const hasJobs = (await manager.app.backend()).redis !== null;
   const redis = hasJobs ? (await manager.parts()).store.redis : broker;
   const system = new System(manager.app, broker);
+  const conditions = new Health(manager.app, system);
   const context: ApiContext = {
     manager,
     hasJobs,
     audit: new Audit(redis, config, logger),
     system,
     eventSenders: new EventSenders(manager.app, enableEvents),
-    metrics: new ApiMetrics(manager, hasJobs, system),
+    health: conditions,
+    metrics: new ApiMetrics(manager, hasJobs, system, conditions),
     redisHealth: new RedisHealth([redis, broker]),
     sockets: new JobSockets(manager),
     streams: new JobStreams(manager),

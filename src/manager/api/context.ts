@@ -1,10 +1,12 @@
 /** Dependencies and request helpers shared by all routes. */
 import type { Request } from 'express';
 import type { z } from 'zod';
+import type { Condition } from '../../operations/health/condition.ts';
 import type { JobManager } from '../manager.ts';
 import type { Audit } from './audit.ts';
 import type { WarningList } from './documents.ts';
 import type { EventSenders } from './event-senders.ts';
+import type { Health } from './health.ts';
 import type { ApiMetrics } from './metrics.ts';
 import type { Principal, TaskRule } from './principal.ts';
 import type { RedisHealth } from './redis-health.ts';
@@ -15,7 +17,7 @@ import type { JobSockets } from './websocket.ts';
 export type Warning = Readonly<z.output<typeof WarningList>['warnings'][number]>;
 
 /** A finding of `celeriac doctor`. Only those that the console can act on have a kind, subject and summary. */
-export type Finding = Pick<Warning, 'cost' | 'text'> & Partial<Warning>;
+export type Finding = Pick<Condition, 'cost' | 'text'> & Partial<Condition>;
 
 export interface ApiContext {
   readonly manager: JobManager;
@@ -26,12 +28,13 @@ export interface ApiContext {
   readonly audit: Audit;
   readonly system: System;
   readonly eventSenders: EventSenders;
+  readonly health: Health;
   readonly metrics: ApiMetrics;
   readonly redisHealth: RedisHealth;
   readonly sockets: JobSockets;
   readonly streams: JobStreams;
   readonly mayRun: TaskRule;
-  /** Runs the checks of `celeriac doctor`. It is injected because the manager must not import the CLI. */
+  /** Runs the setup checks of `celeriac doctor`. It is injected because the manager must not import the CLI. */
   readonly examine: () => Promise<readonly Finding[]>;
 }
 

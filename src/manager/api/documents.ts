@@ -628,7 +628,7 @@ export const WarningList = z.object({
       z.object({
         name: z.enum(['broker', 'results']),
         used_bytes: z.number().nullable().describe('Null if the server does not report it'),
-        max_bytes: z.number().nullable().describe('0 if there is no limit; null if the server does not report it'),
+        max_bytes: z.number().nullable().describe('Null if the server has no limit, or does not report it'),
       }),
     )
     .describe('The memory of the broker, and of the result backend if that is another Redis server'),

@@ -4,6 +4,7 @@
  */
 import { boundQueues } from '../../broker/admin/bound-queues.ts';
 import { backlogOwner } from '../../broker/base/keys.ts';
+import type { BrokerSettings } from '../../broker/base/settings.ts';
 import { mayBeAlive, readMembers, type Member } from '../../broker/places/members.ts';
 import { parseBinding } from '../../broker/routing/bindings.ts';
 import { RedisReplyError } from '../../errors.ts';
@@ -12,9 +13,13 @@ import { mergeReplies, sharedNames } from '../../client/control/merge-replies.ts
 import type { QueueInfo } from '../../client/control/replies.ts';
 import type { OperationsPorts } from './ports.ts';
 
+export interface FleetPorts extends Pick<OperationsPorts, 'config' | 'redis' | 'queueNames' | 'broadcast'> {
+  readonly settings: BrokerSettings;
+}
+
 export class Fleet {
   readonly members: readonly Member[];
-  readonly #ports: OperationsPorts;
+  readonly #ports: FleetPorts;
   readonly #timeout: number;
   /**
    * Names of the nodes that have a pidbox (remote control) binding in Redis. This can include killed Python workers,
@@ -24,7 +29,7 @@ export class Fleet {
   readonly #sharedNames = new Set<string>();
   #queuesByNode: Promise<Map<string, QueueInfo[]>> | undefined;
 
-  private constructor(ports: OperationsPorts, timeout: number, members: readonly Member[], mailboxes: string[]) {
+  private constructor(ports: FleetPorts, timeout: number, members: readonly Member[], mailboxes: string[]) {
     this.#ports = ports;
     this.#timeout = timeout;
     this.members = members;
@@ -32,7 +37,7 @@ export class Fleet {
   }
 
   /** @param timeout - seconds to wait for a worker's reply */
-  static async open(ports: OperationsPorts, timeout = 1): Promise<Fleet> {
+  static async open(ports: FleetPorts, timeout = 1): Promise<Fleet> {
     const { redis, settings, config } = ports;
     const exchange = `${config.controlExchange}.pidbox`;
     const [members, bindings] = await Promise.all([

@@ -37,11 +37,17 @@ export interface DepartedWorker {
 const MAX_TASKS = 200;
 /** A worker and its successor can seem to overlap for this long, because start times are derived from uptimes. */
 const MAX_OVERLAP_MS = 5000;
+/** How long a lost worker stays in the list of workers and among the warnings. */
+const RECENT_MS = 86_400_000;
 
 const SHARED_NAME: Unknown = {
   text: 'Another worker had the same name, and events do not say which of them had a task. So tasks may be missing here, or be those of the other one.',
   setting: null,
 };
+
+export function isRecentlyLost({ status, sinceMs }: DepartedWorker): boolean {
+  return status === 'lost' && Date.now() - sinceMs < RECENT_MS;
+}
 
 /** Returns the workers that have left and were not dismissed, the latest first. */
 export function departedWorkers(past: Past): DepartedWorker[] {

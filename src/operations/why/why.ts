@@ -20,6 +20,7 @@ import type { OperationsPorts } from '../base/ports.ts';
 import { CONFIRM_AFTER_MS, MAX_MESSAGES } from '../state/survey.ts';
 import { predecessorsOf } from './predecessors.ts';
 import { QueueConsumers } from './queue-consumers.ts';
+import { stallAdvice } from './stall-advice.ts';
 import { schedulerOf } from '../base/worker-reports.ts';
 import type { StoredState } from '../state/stored-state.ts';
 import { deriveState, type Verdict } from '../state/derive.ts';
@@ -44,9 +45,10 @@ export async function why(ports: OperationsPorts, taskId: string, options: WhyOp
   if (typeof taskId !== 'string' || taskId === '') throw new TypeError('why() needs the id of a task');
   if (!(Number.isInteger(maxMessages) && maxMessages > 0))
     throw new TypeError(`maxMessages must be a whole number from 1, not ${String(maxMessages)}`);
-  const locator = new TaskLocator(ports, await Fleet.open(ports, timeout), taskId, { ...options, maxMessages });
-  const facts = await locator.locate();
-  return explain(facts, await hasUnsentRerun(ports, facts));
+  const fleet = await Fleet.open(ports, timeout);
+  const facts = await new TaskLocator(ports, fleet, taskId, { ...options, maxMessages }).locate();
+  const whereabouts = explain(facts, await hasUnsentRerun(ports, facts));
+  return { ...whereabouts, advice: (await stallAdvice(ports, fleet, facts)) ?? whereabouts.advice };
 }
 
 /** True if a client has reset the task's result for a rerun, and has not sent the task. */

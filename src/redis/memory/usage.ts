@@ -5,7 +5,7 @@ import type { RedisPort } from '../base/port.ts';
 import { evictionOf, infoFields, infoText, type Eviction } from '../connection/server-info.ts';
 
 /** From this fraction of `maxmemory` on, the steps that only make Redis grow are paused. */
-const NEAR_LIMIT = 0.85;
+export const NEAR_LIMIT = 0.85;
 /** Up to this fraction of `maxmemory`, running tasks may store more than their messages free. */
 const CEILING = 1.05;
 

@@ -6,6 +6,7 @@ import { FileScheduler } from '../../../src/beat/file-scheduler.ts';
 import { RedBeatScheduler } from '../../../src/beat/redbeat/scheduler.ts';
 import { Beat } from '../../../src/beat/service.ts';
 import { Celeriac, RedBeat } from '../../../src/index.ts';
+import type { Warning } from '../../../src/manager/api/context.ts';
 import { autoClose, onCleanup, tempFolder, useRedis } from '../../support/fixture.ts';
 import { keyOf, startJobApi, type JobApi } from '../../support/job-api.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
@@ -31,7 +32,11 @@ function run(beat: Beat): Beat {
 
 const overview = async () =>
   (await api.ask(root, 'GET', '/schedules')).body as { schedules: Record<string, unknown>[]; beat: { state: string } };
-const warnings = async () => (await api.ask(root, 'GET', '/cluster/warnings')).body['warnings'];
+/** Returns the warnings, except that no worker runs in these tests, and that the recording may not have begun. */
+async function warnings(): Promise<Warning[]> {
+  const all = (await api.ask(root, 'GET', '/cluster/warnings')).body['warnings'] as Warning[];
+  return all.filter(({ kind, subject }) => kind !== 'no-workers' && subject !== 'history');
+}
 const beatIs = (state: string) => until(`beat to be ${state}`, async () => (await overview()).beat.state === state);
 
 test.each([
@@ -69,8 +74,7 @@ test.each([
     ]);
     expect(schedules[0]?.['overdue_seconds']).toBeGreaterThanOrEqual(3600);
     expect(await warnings()).toMatchObject([
-      { kind: 'no-beat', subject: null },
-      { kind: 'overdue-schedule', subject: 'bill', summary: expect.stringMatching(/is 6\d minutes late$/u) },
+      { kind: 'no-beat', subject: null, affected: 1, summary: expect.stringMatching(/"bill" is 6\d minutes late$/u) },
     ]);
   },
 );
@@ -141,8 +145,7 @@ test('a manager lists both beat_schedule and RedBeat entries, and warns when onl
     beat: { state: 'stopped', detail: expect.stringContaining("No beat holds redbeat's lock") },
   });
   expect(await warnings()).toMatchObject([
-    { kind: 'no-beat', summary: expect.stringContaining('A beat has stopped') },
-    { kind: 'overdue-schedule', subject: 'bill' },
+    { kind: 'no-beat', summary: expect.stringMatching(/^A beat has stopped.*"bill" is .* late$/u) },
   ]);
   const statuses = [];
   for (const path of ['own/run', 'bill/run', 'own/disable', 'bill/disable', 'none/disable'])

@@ -136,7 +136,13 @@ describe('a Redis with an allkeys eviction policy', () => {
   test.each(['allkeys-lru', 'allkeys-lfu', 'allkeys-random'])('causes a warning from doctor (%s)', async (policy) => {
     await evict(policy);
     const found = await examine(appOf([]), 0.1);
-    expect(found).toContainEqual({ cost: 'loses', text: expect.stringContaining(warningOf(policy)) });
+    expect(found).toContainEqual({
+      cost: 'loses',
+      kind: 'redis-evicts',
+      subject: 'broker',
+      summary: expect.stringContaining(policy),
+      text: expect.stringContaining(warningOf(policy)),
+    });
   });
 
   test('causes a warning at worker startup, in /readyz and in celeriac report', async () => {

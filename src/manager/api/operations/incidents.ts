@@ -1,13 +1,10 @@
 /** The routes that explain a workflow that hangs, and a worker that has died. */
 import type { z } from 'zod';
 import type { Celeriac } from '../../../app/app.ts';
-import type { DepartedWorker } from '../../../operations/history/departed-workers.ts';
+import { isRecentlyLost, type DepartedWorker } from '../../../operations/history/departed-workers.ts';
 import { snakeCaseKeys } from '../../../util/values/snake-case.ts';
 import * as documents from '../documents.ts';
 import { isoTime, NoInput, operation } from './operation.ts';
-
-/** How long a lost worker stays in the list of workers and among the warnings. */
-const RECENT_MS = 86_400_000;
 
 export const INCIDENT_OPERATIONS = [
   operation({
@@ -64,5 +61,5 @@ export const INCIDENT_OPERATIONS = [
 /** Returns the workers that were lost recently, the latest first. */
 export async function lostWorkers({ history }: Celeriac): Promise<DepartedWorker[]> {
   const workers = await history.departedWorkers();
-  return workers.filter(({ status, sinceMs }) => status === 'lost' && Date.now() - sinceMs < RECENT_MS);
+  return workers.filter(isRecentlyLost);
 }

@@ -39,7 +39,6 @@ const SERVER: ServerFacts = {
   hasFailedToSave: false,
   replicas: 0,
   replicasToWrite: 0,
-  usedMemory: 0,
   clockSkew: 0,
 };
 
@@ -51,7 +50,6 @@ test.each<[Partial<ServerFacts>, RegExp]>([
   [{ hasFailedToSave: true }, /^delays: .*could not write to its disk/u],
   [{ replicas: 1 }, /^surprises: .*min-replicas-to-write/u],
   [{ replicas: 1, replicasToWrite: 1 }, /^$/u],
-  [{ usedMemory: 0.95 }, /^delays: .*95 %/u],
   [{ clockSkew: 2 }, /^$/u],
   [{ clockSkew: -90.3 }, /^surprises: the clock of this machine is 90 s behind/u],
   [{ info: readInfo('redis_version:6.0.9') }, /^loses: .*is Redis 6\.0\.9; celeriac needs/u],

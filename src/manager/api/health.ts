@@ -1,0 +1,136 @@
+/** Reads the symptoms that a manager can see, for its warnings and its metrics. It reads only when it is asked. */
+import type { Celeriac } from '../../app/app.ts';
+import { describeSchedule } from '../../beat/overview.ts';
+import { mayBeAlive } from '../../broker/places/members.ts';
+import type { TaskStatistics } from '../../features/history/statistics/task-statistics.ts';
+import { Fleet } from '../../operations/base/fleet.ts';
+import type { Past } from '../../operations/base/past.ts';
+import { withParts, type Condition } from '../../operations/health/condition.ts';
+import { deriveConditions } from '../../operations/health/derive.ts';
+import { readBacklogs, type Fronts } from '../../operations/health/reading/backlogs.ts';
+import { runChecks } from '../../operations/health/reading/checks.ts';
+import { fleetPortsOf } from '../../operations/health/reading/ports.ts';
+import { runsByName } from '../../operations/health/reading/runs.ts';
+import { readBroker, readResultServer } from '../../operations/health/reading/server.ts';
+import type { HungChord, Symptoms } from '../../operations/health/symptoms.ts';
+import { THRESHOLDS } from '../../operations/health/thresholds.ts';
+import { departedWorkers, isRecentlyLost, type DepartedWorker } from '../../operations/history/departed-workers.ts';
+import { sharedServerCheck } from '../../redis/memory/shared-server.ts';
+import { SingleFlight } from '../../util/async/single-flight.ts';
+import type { System } from './system.ts';
+
+/** A scrape reuses symptoms up to this age, so that its cost does not grow with the number of scrapes. */
+const SCRAPE_CACHE_MS = 20_000;
+const STATISTICS_CACHE_MS = 600_000;
+
+type Discovery = 'scan' | 'cached';
+
+export class Health {
+  readonly #app: Celeriac;
+  readonly #system: System;
+  readonly #fronts: Fronts = new Map();
+  readonly #reading = new SingleFlight<Symptoms>();
+  #latest: Symptoms | undefined;
+  #statistics: TaskStatistics | undefined;
+
+  constructor(app: Celeriac, system: System) {
+    this.#app = app;
+    this.#system = system;
+  }
+
+  /**
+   * Reads the present symptoms. Concurrent callers share one reading.
+   * @param discovery - `scan` searches Redis for queues that no setting or worker names, and `cached` finds them later
+   */
+  symptoms(discovery: Discovery): Promise<Symptoms> {
+    return this.#reading.run(discovery, async () => (this.#latest = await this.#read(discovery)));
+  }
+
+  /** Returns the conditions for a scrape. They include the merged ones, because an alert may select one queue. */
+  async conditions(): Promise<Condition[]> {
+    const latest = this.#latest;
+    const isFresh = latest !== undefined && Math.abs(Date.now() - latest.nowMs) < SCRAPE_CACHE_MS;
+    return withParts(deriveConditions(isFresh ? latest : await this.symptoms('cached')));
+  }
+
+  #read(discovery: Discovery): Promise<Symptoms> {
+    const app = this.#app;
+    const past = app.history.past();
+    const deaths = past.then((known) => departedWorkers(known).filter(isRecentlyLost));
+    const checks = {
+      servers: () => this.#servers(),
+      queues: async () => this.#queues(discovery, (await past.catch(() => null))?.workers ?? []),
+      tasks: async () => this.#tasks(await past),
+      workers: async () => ({ deaths: await deaths }),
+      chords: async () => ({ hungChords: await hungChords(app, await past, await deaths) }),
+      schedules: async () => ({ schedule: await describeSchedule(app) }),
+    };
+    return runChecks(checks, app.logger);
+  }
+
+  async #servers(): Promise<Partial<Symptoms>> {
+    const { redis, settings, config } = fleetPortsOf(this.#app);
+    const servers = [await readBroker(redis, settings.keys)];
+    const { redis: results } = await this.#app.backend();
+    if (
+      results !== null &&
+      results.displayUrl !== redis.displayUrl &&
+      !(await sharedServerCheck(results, () => redis)())
+    )
+      servers.push(await readResultServer(results, config));
+    return { servers };
+  }
+
+  async #queues(discovery: Discovery, roster: Past['workers']): Promise<Partial<Symptoms>> {
+    const ports = fleetPortsOf(this.#app);
+    const fleet = await Fleet.open(ports);
+    const cached = async (): Promise<string[]> =>
+      (await this.#system.queues()).flatMap(({ name, waiting }) => (waiting > 0 ? name : []));
+    const names = await (discovery === 'scan' ? fleet.allQueues() : cached());
+    const backlogs = await readBacklogs(ports, fleet, [...new Set([...names, ...this.#fronts.keys()])], this.#fronts);
+    const hasLease = fleet.members.some((member) => mayBeAlive(member) && member.queues.length > 0);
+    const isHeard = roster.some(
+      ({ status, lastSeenMs }) => status === 'online' && Date.now() - lastSeenMs < THRESHOLDS.stallMs,
+    );
+    if (backlogs.length === 0 && (hasLease || isHeard)) return { backlogs, hasWorkers: true };
+    const replies = await fleet.queuesByNode();
+    // A worker that has restarted under the same name is not absent.
+    const absentWorkers = roster.filter(({ name }) => (replies.get(name) ?? []).length === 0);
+    return { backlogs, absentWorkers, hasWorkers: hasLease || replies.size > 0 };
+  }
+
+  async #tasks(past: Past): Promise<Partial<Symptoms>> {
+    const { history } = this.#app;
+    const { isRecording, sinceMs, hasEvents } = await history.coverage();
+    if (hasEvents && Date.now() - (this.#statistics?.toMs ?? 0) > STATISTICS_CACHE_MS)
+      this.#statistics = await history.taskStatistics({ period: '6h', limit: 1000 });
+    const tasks = runsByName(past.tasks(), sinceMs ?? Infinity, this.#statistics?.rows ?? []);
+    // Without a recording, a task that has ended still seems to run.
+    return { isRecording, tasks: isRecording ? tasks : tasks.map((task) => ({ ...task, running: [] })) };
+  }
+}
+
+/**
+ * Finds the chords that cannot finish, because a part was lost with its worker. Such a chord fails once the part is
+ * rerun or revoked. A chord whose part is merely slow or waiting may still finish, and is not reported.
+ */
+async function hungChords(app: Celeriac, past: Past, workers: readonly DepartedWorker[]): Promise<HungChord[]> {
+  const tasks = workers.flatMap((worker) => worker.tasks).filter(({ state }) => state === 'LOST');
+  const counted = await app.history.failedLostParts(tasks.map(({ id }) => id));
+  const lost = new Map(tasks.filter(({ id }) => !counted.has(id)).map(({ id, name }) => [id, name]));
+  const backend = await app.backend();
+  if (lost.size === 0 || !backend.isEnabled) return [];
+  const metas = await backend.fetchMany([...lost.keys()]);
+  const groups = new Map<string, HungChord>();
+  for (const [at, [id, name]] of [...lost].entries()) {
+    // A celeriac worker reports the group in its events. A Python worker stores it with the state STARTED.
+    const meta = metas[at];
+    const groupId = past.task(id)?.groupId ?? (meta instanceof Error ? null : meta?.groupId);
+    if (groupId == null) continue;
+    const { sinceMs = past.task(id)?.atMs ?? Date.now(), lostParts = [] } = groups.get(groupId) ?? {};
+    groups.set(groupId, { groupId, sinceMs, lostParts: [...lostParts, { id, name }] });
+  }
+  // Only a chord that is still counting its parts has a size. A plain group has none.
+  const sizes = await Promise.all([...groups.keys()].map((groupId) => backend.chords.size(groupId)));
+  return [...groups.values()].filter((_, at) => sizes[at] !== null);
+}

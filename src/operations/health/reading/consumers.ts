@@ -1,0 +1,52 @@
+/** Asks workers whether they could start a task. Any program can reply, so every field is checked. */
+import type { Message } from '../../../broker/places/place.ts';
+import { OBSTACLE_ATTRIBUTE } from '../../../client/control/obstacles.ts';
+import { registeredNames } from '../../../client/control/registered-names.ts';
+import { isObjectNotArray } from '../../../util/values/objects.ts';
+import type { Fleet } from '../../base/fleet.ts';
+import type { Consumer } from '../symptoms.ts';
+
+export type ConsumerReplies = Readonly<Record<'registered' | 'stats' | 'active', ReadonlyMap<string, unknown>>>;
+
+const fieldsOf = (value: unknown): Readonly<Record<string, unknown>> => (isObjectNotArray(value) ? value : {});
+const routeOf = (task: unknown): unknown => fieldsOf(fieldsOf(task)['delivery_info'])['routing_key'];
+
+export async function askConsumers(fleet: Fleet, names: readonly string[]): Promise<ConsumerReplies> {
+  const reachable = names.filter((name) => fleet.hasMailbox(name));
+  const others = reachable.filter((name) => fleet.mayBePython(name));
+  const [registered, stats, active] = await Promise.all([
+    fleet.request('registered', { builtins: true, taskinfoitems: [OBSTACLE_ATTRIBUTE, 'rate_limit'] }, reachable),
+    fleet.request('stats', {}, others),
+    fleet.request('active', { safe: true }, reachable),
+  ]);
+  return { registered, stats, active };
+}
+
+/**
+ * @param first - the first message of the queue
+ * @param task - the name that the worker must have registered to run it, or null if it cannot be read
+ */
+export function stateOf(
+  name: string,
+  first: Message | undefined,
+  task: string | null,
+  replies: ConsumerReplies,
+): Consumer['state'] {
+  const [registered, active] = [replies.registered.get(name), replies.active.get(name)];
+  if (registered === undefined) return 'silent';
+  if (!Array.isArray(registered) || task === null) return 'unknown';
+  const line: unknown = registered.find((each) => registeredNames([each])[0] === task);
+  if (typeof line !== 'string') return 'unable';
+  const obstacle = new RegExp(`\\[${OBSTACLE_ATTRIBUTE}=(\\w+)`, 'u').exec(line)?.[1];
+  if (obstacle === 'none' && Array.isArray(active)) {
+    // The running tasks of this queue may have reached its own concurrency, or the worker's memory budget.
+    return active.some((each) => routeOf(each) === routeOf(first?.envelope.properties)) ? 'busy' : 'free';
+  }
+  if (obstacle !== undefined) return obstacle === 'token' ? 'limited' : 'busy';
+  if (/rate_limit=[\d.]*[1-9]/u.test(line)) return 'limited';
+  // Python's prefork pool keeps reporting its initial size as `max-concurrency`.
+  const { processes, 'max-concurrency': size } = fieldsOf(fieldsOf(replies.stats.get(name))['pool']);
+  const slots = Array.isArray(processes) ? processes.length : size;
+  if (typeof slots !== 'number' || !Array.isArray(active)) return 'unknown';
+  return active.length < slots ? 'free' : 'busy';
+}

@@ -1,0 +1,60 @@
+/** Collects the runs of each task type from the history. */
+import type { TaskRecord } from '../../../features/history/record.ts';
+import type { TaskStatisticsRow } from '../../../features/history/statistics/task-statistics.ts';
+import type { Run, TaskSymptoms } from '../symptoms.ts';
+import { THRESHOLDS } from '../thresholds.ts';
+
+const OUTCOMES: Readonly<Record<string, Run['outcome']>> = {
+  SUCCESS: 'succeeded',
+  FAILURE: 'failed',
+  RETRY: 'retried',
+};
+
+interface Collected {
+  readonly runs: Run[];
+  readonly running: TaskSymptoms['running'][number][];
+  latest: TaskSymptoms['latest'];
+}
+
+/**
+ * Failures are kept longer than successes, and also for workers without events. Those would distort the shares, so a
+ * run counts only if its start was reported, and if it was stored since `sinceMs`, as the oldest event was.
+ */
+export function runsByName(
+  tasks: Iterable<TaskRecord>,
+  sinceMs: number,
+  statistics: readonly TaskStatisticsRow[],
+): TaskSymptoms[] {
+  const byName = new Map<string, Collected>();
+  for (const task of tasks) {
+    const { id, name, state, atMs, steps } = task;
+    if (name === undefined) continue;
+    let type = byName.get(name);
+    if (type === undefined) byName.set(name, (type = { runs: [], running: [], latest: null }));
+    const isReported =
+      (task.recordedAtMs ?? atMs) >= sinceMs &&
+      steps.some((step) => step.state === 'STARTED' && step.isDerived !== true);
+    if (state === 'STARTED') type.running.push({ id, sinceMs: atMs });
+    const hasEnded = state === 'SUCCESS' || state === 'FAILURE' || state === 'LOST' || task.revokeReason === 'expired';
+    if (hasEnded && atMs >= (type.latest?.atMs ?? 0))
+      type.latest = { atMs, hasSucceeded: state === 'SUCCESS', isReported };
+    for (const step of isReported ? steps : []) {
+      const outcome = OUTCOMES[step.state];
+      if (outcome === undefined) continue;
+      const seconds = outcome === 'succeeded' ? task.runtime : undefined;
+      type.runs.push({ id, outcome, seconds, atMs: step.atMs, worker: step.worker, exception: step.exception });
+    }
+  }
+  const rows = new Map(statistics.map((row) => [row.name, row]));
+  return [...byName].map(([name, type]) => {
+    type.runs.sort((a, b) => a.atMs - b.atMs);
+    return { name, ...type, usual: usualIn(rows.get(name), type.runs.length) };
+  });
+}
+
+/** Prefers the period before, because the present one includes the runs that are to be judged. */
+function usualIn(row: TaskStatisticsRow | undefined, runs: number): TaskSymptoms['usual'] {
+  if (row === undefined) return null;
+  if (row.previous !== null && row.previous.succeeded >= THRESHOLDS.minRuns) return row.previous;
+  return row.count > THRESHOLDS.factor * runs ? row : null;
+}

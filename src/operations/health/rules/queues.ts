@@ -1,0 +1,156 @@
+/** The conditions of queues. A queue gets those of the first rule that applies, since the later ones follow from it. */
+import { withCommand } from '../../../util/values/command-advice.ts';
+import { describeNeeded } from '../../base/needed-worker.ts';
+import { condition, extentOf, ranked, sum, waitingCount, type Condition, type Count } from '../condition.ts';
+import type { Severity } from '../kinds.ts';
+import type { Backlog, Consumer, Symptoms } from '../symptoms.ts';
+import { THRESHOLDS } from '../thresholds.ts';
+import { isNearlyFull } from './redis.ts';
+
+/** Returns null if the rule does not apply. */
+type Rule = (backlog: Backlog, symptoms: Symptoms) => Condition[] | null;
+
+const RULES: readonly Rule[] = [paused, unconsumed, awaiting, stalled, growing];
+
+/** Maximum number of task names, and of queues or workers, in one sentence. */
+const MAX_TASKS = 20;
+const MAX_NAMES = 5;
+
+export function queueConditions(symptoms: Symptoms): Condition[] {
+  const all = (symptoms.backlogs ?? []).flatMap(
+    (backlog) => RULES.reduce<Condition[] | null>((found, rule) => found ?? rule(backlog, symptoms), null) ?? [],
+  );
+  if (symptoms.hasWorkers !== false) return all;
+  const parts = ranked(all.filter(({ severity }) => severity !== 'info'));
+  if (parts.length === 0 && expectsWorker(symptoms)) return all;
+  const named = parts.slice(0, MAX_NAMES);
+  const queues = named.map(({ counts, subject }) => `${counts?.[0]?.text} in queue "${subject}"`);
+  if (parts.length > MAX_NAMES) queues.push('and more in others');
+  const merged = condition('no-workers', parts.length > 0 ? 'critical' : 'warning', {
+    ...extentOf(parts),
+    parts,
+    counts: named.flatMap(({ counts }) => counts?.[0] ?? []),
+    summary: `No worker replies, so no task runs${queues.length === 0 ? '' : ` (${queues.join(', ')})`}`,
+    next: 'start one, or check whether its event loop is blocked',
+  });
+  return [merged, ...all.filter(({ severity }) => severity === 'info')];
+}
+
+function paused(backlog: Backlog): Condition[] | null {
+  if (backlog.pausedSinceMs === null) return null;
+  return [
+    condition('unconsumed-queue', 'info', {
+      ...about(backlog, 'which is paused'),
+      sinceMs: backlog.pausedSinceMs,
+      next: 'resume the queue',
+      fix: `resume it with celeriac queues resume ${backlog.queue}`,
+    }),
+  ];
+}
+
+function unconsumed(backlog: Backlog, symptoms: Symptoms): Condition[] | null {
+  if (backlog.consumers.length > 0) return null;
+  const severity = severityWithoutWorker(backlog, backlog.queued + backlog.limited, symptoms);
+  if (severity === null) return null;
+  return [
+    condition('unconsumed-queue', severity, {
+      ...about(backlog, 'which no worker consumes'),
+      next: 'start a worker for this queue',
+      fix: `start one with -Q ${backlog.queue}`,
+    }),
+  ];
+}
+
+/** The queue has workers, but they lack some of its tasks, usually because the Python worker is down. */
+function awaiting(backlog: Backlog, symptoms: Symptoms): Condition[] | null {
+  const { queue, awaited, waitingSinceMs: sinceMs } = backlog;
+  const severity = severityWithoutWorker(backlog, sum(awaited.map(({ count }) => count)), symptoms);
+  if (awaited.length === 0 || severity === null) return null;
+  return [...new Set(awaited.map(({ needed }) => needed))].map((needed) => {
+    const tasks = awaited.filter((each) => each.needed === needed).sort((a, b) => b.count - a.count);
+    const affected = sum(tasks.map(({ count }) => count));
+    const filter = { queue, state: 'queued' };
+    const names = tasks
+      .slice(0, MAX_TASKS)
+      .map(({ task, count }) => waitingCount(count, `of ${task}`, { ...filter, name: task }));
+    const more = tasks.length > MAX_TASKS ? `, and calls of ${tasks.length - MAX_TASKS} more` : '';
+    const all = tasksWait(affected, tasks.length === 1 ? (names[0]?.filter ?? filter) : filter);
+    const atLeast = tasks.every(({ isExact }) => isExact) ? '' : 'at least ';
+    return condition('unconsumed-queue', severity, {
+      ...{ subject: queue, sinceMs, affected, counts: [all, ...names] },
+      summary: `In queue "${queue}", ${atLeast}${all.text} for ${describeNeeded(needed)} (${names.map(({ text }) => text).join(', ')}${more})`,
+      next: 'start such a worker for this queue',
+      fix: `no responding worker of the queue can run ${affected === 1 ? 'it' : 'them'}. Start one with -Q ${queue}`,
+    });
+  });
+}
+
+function stalled(backlog: Backlog, { nowMs, servers = [] }: Symptoms): Condition[] | null {
+  const { consumers, stillSinceMs, waitingSinceMs } = backlog;
+  // Near the memory limit, tasks that wait for a limit stay in the queue's lists.
+  const isHeldBack = backlog.limited > 0 && servers.some((server) => server.name === 'broker' && isNearlyFull(server));
+  if (!backlog.isDue || isHeldBack) return null;
+  const namesOf = (...states: Consumer['state'][]): string =>
+    consumers
+      .flatMap(({ name, state }) => (states.includes(state) ? name : []))
+      .slice(0, MAX_NAMES)
+      .join(', ');
+  const stall = (severity: Severity, why: string, next: string): Condition[] => [
+    condition('stalled-queue', severity, { ...about(backlog, `which has stalled ${why}`), next }),
+  ];
+  const [free, silent, busy] = [namesOf('free'), namesOf('silent'), namesOf('busy', 'unknown')];
+  if (free !== '' && waitingSinceMs === null) {
+    const problem = `which has stood still for an unknown time although slots are free on ${free}`;
+    return [condition('unknown', 'info', { ...about(backlog, problem), next: 'if that lasts, restart the worker' })];
+  }
+  if (free !== '' && nowMs - (waitingSinceMs ?? nowMs) >= THRESHOLDS.stallMs)
+    return stall('critical', `although slots are free on ${free}`, "check the worker's log, and restart it");
+  const stillMs = namesOf('free', 'limited') === '' ? nowMs - (stillSinceMs ?? nowMs) : 0;
+  if (silent !== '' && busy === '' && stillMs >= THRESHOLDS.stallMs)
+    return stall('critical', `with no reply from ${silent}`, "check whether a task blocks the worker's event loop");
+  if (busy === '' || stillMs < THRESHOLDS.busyMs) return null;
+  const next = withCommand('add workers, or look for running tasks that hang', 'celeriac inspect active');
+  return stall('warning', `with no slot known to be free on ${busy}`, next);
+}
+
+function growing(backlog: Backlog, { nowMs }: Symptoms): Condition[] | null {
+  const { queued, limited, depths } = backlog;
+  let [sinceMs, lowest, intervals] = [nowMs, queued + limited, 0];
+  for (const { atMs, depth } of depths.toReversed()) {
+    if (sinceMs - atMs < THRESHOLDS.growthIntervalMs) continue;
+    if (lowest - depth < THRESHOLDS.minGrowth) break;
+    [sinceMs, lowest, intervals] = [atMs, depth, intervals + 1];
+  }
+  if (intervals < THRESHOLDS.growthIntervals) return null;
+  const isLimited = limited > queued || backlog.consumers.some(({ state }) => state === 'limited');
+  const next = `${isLimited ? 'raise the limit that they wait for' : 'add workers or slots'}, or send fewer tasks`;
+  return [condition('growing-queue', 'warning', { ...about(backlog, 'which keeps growing'), sinceMs, next })];
+}
+
+/** Returns null while a worker may be about to take the tasks. */
+function severityWithoutWorker({ waitingSinceMs }: Backlog, count: number, symptoms: Symptoms): Severity | null {
+  const isNew = waitingSinceMs !== null && symptoms.nowMs - waitingSinceMs < THRESHOLDS.stallMs;
+  if (isNew && expectsWorker(symptoms)) return null;
+  return isNew || count < THRESHOLDS.criticalBacklog ? 'warning' : 'critical';
+}
+
+/** True if a worker is being replaced, or may only be too busy to reply, as Python's `solo` pool is during a task. */
+function expectsWorker({ absentWorkers = [], nowMs }: Symptoms): boolean {
+  return absentWorkers.some(
+    ({ status, lastSeenMs }) =>
+      status !== 'lost' && nowMs - lastSeenMs < (status === 'silent' ? THRESHOLDS.busyMs : THRESHOLDS.stallMs),
+  );
+}
+
+function tasksWait(count: number, filter: Record<string, string>): Count {
+  return waitingCount(count, count === 1 ? 'task waits' : 'tasks wait', filter);
+}
+
+function about(
+  { queue, queued, limited, waitingSinceMs: sinceMs }: Backlog,
+  problem: string,
+): Pick<Condition, 'subject' | 'sinceMs' | 'affected' | 'counts' | 'summary'> {
+  const tasks = tasksWait(queued + limited, { queue, state: 'due' });
+  const summary = `${tasks.text} in queue "${queue}", ${problem}`;
+  return { subject: queue, sinceMs, affected: tasks.count, counts: [tasks], summary };
+}

@@ -1,0 +1,69 @@
+/** The conditions of periodic tasks: not sent, or sent without success. */
+import type { EntryOverview, ScheduleOverview } from '../../../beat/overview.ts';
+import { pluralize } from '../../../util/values/pluralize.ts';
+import { condition, type Condition, type Count } from '../condition.ts';
+import type { Symptoms, TaskSymptoms } from '../symptoms.ts';
+import { THRESHOLDS } from '../thresholds.ts';
+
+/** @param failing - the task names that have a condition of their own for their failures */
+export function scheduleConditions(
+  { schedule, tasks = [] }: Symptoms,
+  failing: ReadonlySet<string | null>,
+): Condition[] {
+  if (schedule === undefined) return [];
+  const enabled = schedule.entries.filter(({ isEnabled }) => isEnabled);
+  const entriesOf = (name: string): EntryOverview[] => enabled.filter(({ task }) => task === name);
+  return [
+    ...unsent(schedule),
+    ...tasks.flatMap((task) => (failing.has(task.name) ? [] : failed(task, entriesOf(task.name)))),
+  ];
+}
+
+function unsent({ entries, beat }: ScheduleOverview): Condition[] {
+  const overdue = entries
+    .filter(({ overdueSeconds }) => overdueSeconds !== null)
+    .sort((a, b) => (b.overdueSeconds ?? 0) - (a.overdueSeconds ?? 0));
+  const [first] = overdue;
+  const all: Count = { text: `${overdue.length} periodic tasks`, count: overdue.length, list: 'schedules' };
+  const extent = {
+    sinceMs: first?.nextRunAt ?? null,
+    affected: overdue.length,
+    counts: overdue.length > 1 ? [all] : [],
+  };
+  const lateness = overdue.length > 1 ? `${all.text} are overdue` : first && latenessOf(first);
+  if (beat.state === 'stopped' && entries.some(({ isEnabled }) => isEnabled)) {
+    const hasTwoBeats = ['redbeat', 'settings'].every((source) => entries.some((entry) => entry.source === source));
+    const cause = hasTwoBeats
+      ? 'A beat has stopped, so its periodic tasks are not sent'
+      : 'No beat is running, so no periodic task is sent';
+    const summary = lateness === undefined ? cause : `${cause}. ${lateness}`;
+    return [
+      condition('no-beat', first === undefined ? 'warning' : 'critical', { ...extent, summary, next: 'start beat' }),
+    ];
+  }
+  if (first === undefined || lateness === undefined) return [];
+  // A beat that is stuck, or that was killed and has left its lock behind, makes all of its entries late.
+  const subject = overdue.length === 1 ? first.name : null;
+  const details = { ...extent, subject, summary: lateness, next: 'check that beat is running' };
+  return [condition('overdue-schedule', subject === null ? 'critical' : 'warning', details)];
+}
+
+function latenessOf({ name, overdueSeconds }: EntryOverview): string {
+  const minutes = Math.floor((overdueSeconds ?? 0) / 60);
+  const time = minutes < 120 ? pluralize(minutes, 'minute') : pluralize(Math.floor(minutes / 60), 'hour');
+  return `The periodic task "${name}" is ${time} late`;
+}
+
+/** A message does not name its entry, so the entry that was sent last stands for all with this task. */
+function failed({ name, latest }: TaskSymptoms, entries: readonly EntryOverview[]): Condition[] {
+  const [entry] = entries.toSorted((a, b) => (b.lastRunAt ?? 0) - (a.lastRunAt ?? 0));
+  if (entry === undefined || latest === null || latest.hasSucceeded) return [];
+  if (!latest.isReported && latest.atMs + THRESHOLDS.clockSkewMs < (entry.lastRunAt ?? Infinity)) return [];
+  return [
+    condition('failed-schedule', 'warning', {
+      ...{ cost: 'loses', subject: entry.name, sinceMs: latest.atMs, affected: 1 },
+      summary: `The latest run of ${name}, which the periodic task "${entry.name}" sends, did not succeed`,
+      next: 'remove the cause, and run it again',
+    }),
+  ];
+}

@@ -1,0 +1,82 @@
+/** The conditions of workers: deaths, the chords that they have broken, and missing events. */
+import { pluralize } from '../../../util/values/pluralize.ts';
+import { condition, extentOf, ranked, taskCount, type Condition, type Count } from '../condition.ts';
+import type { Death, HungChord, Symptoms } from '../symptoms.ts';
+import { THRESHOLDS } from '../thresholds.ts';
+
+const CHORD_REMEDY = 'revoke what was lost, send the chord again, and consider acks_late';
+
+export function workerConditions({ deaths = [], hungChords = [], withoutEvents = [], nowMs }: Symptoms): Condition[] {
+  const deathsOf = (name: string): Death[] => deaths.filter((death) => death.name === name);
+  const lost = ranked([...new Set(deaths.map(({ name }) => name))].flatMap((name) => died(deathsOf(name), nowMs)));
+  const chords = hungChords.map(hung);
+  return [
+    ...lost.slice(0, THRESHOLDS.maxLost),
+    ...moreWorkers(lost.slice(THRESHOLDS.maxLost)),
+    ...chords.slice(0, THRESHOLDS.maxChords),
+    ...moreChords(chords.slice(THRESHOLDS.maxChords)),
+    ...withoutEvents.map((subject) =>
+      condition('no-events', 'info', {
+        cost: 'surprises',
+        subject,
+        summary: `Worker ${subject} sends no task events, so the history lacks its tasks`,
+        next: 'turn its events on',
+        fix: 'start it with -E, or the manager with --enable-events',
+      }),
+    ),
+  ];
+}
+
+/** Reports the deaths of one name, unless the worker is back to stay and all that it had is known to have gone on. */
+function died(deaths: readonly Death[], nowMs: number): Condition[] {
+  const [{ name, isBack, sinceMs }] = deaths as [Death];
+  const tasks = deaths.flatMap((death) => death.tasks);
+  const idsIn = (...states: string[]): string[] => [
+    ...new Set(tasks.flatMap(({ id, state }) => (states.includes(state) ? id : []))),
+  ];
+  const [lost, affected] = [idsIn('LOST'), idsIn('LOST', 'UNKNOWN', 'PENDING').length];
+  const recent = deaths.filter((death) => nowMs - death.sinceMs < THRESHOLDS.staleMs);
+  const keepsDying = recent.length >= THRESHOLDS.crashes;
+  if (isBack && !keepsDying && affected === 0 && deaths.every(({ unknowns }) => unknowns.length === 0)) return [];
+  const times: Count = { text: `${deaths.length} times`, count: deaths.length, list: 'workers' };
+  const harm = taskCount(`${pluralize(lost.length, 'task')} ${lost.length === 1 ? 'was' : 'were'} lost`, lost);
+  const details = {
+    ...{ subject: name, sinceMs: recent.at(-1)?.sinceMs ?? sinceMs, affected },
+    cost: lost.length === 0 ? ('delays' as const) : ('loses' as const),
+    counts: [...(deaths.length > 1 ? [times] : []), ...(lost.length > 0 ? [harm] : [])],
+    summary: `Worker ${name} died${deaths.length > 1 ? ` ${times.text}` : ''}${lost.length > 0 ? `, and ${harm.text}` : ''}. It was last seen at ${new Date(sinceMs).toISOString()}`,
+  };
+  if (keepsDying) {
+    const next = 'check its log and its memory limit, and whether one task ran each time';
+    return [condition('crashing-worker', 'critical', { ...details, next })];
+  }
+  const next = lost.length === 0 ? 'check its log and its tasks' : 'send what was lost again, and consider acks_late';
+  return [condition('lost-worker', affected + recent.length > 0 ? 'warning' : 'info', { ...details, next })];
+}
+
+function moreWorkers(rest: readonly Condition[]): Condition[] {
+  if (rest[0] === undefined) return [];
+  const more: Count = { text: pluralize(rest.length, 'more worker'), count: rest.length, list: 'workers' };
+  const cost = rest.some((each) => each.cost === 'loses') ? 'loses' : 'delays';
+  const details = { counts: [more], summary: `${more.text} died`, next: 'see the list of workers' };
+  return [condition('lost-worker', rest[0].severity, { ...extentOf(rest), ...details, cost })];
+}
+
+function hung({ groupId, sinceMs, lostParts }: HungChord): Condition {
+  const [{ id, name }] = lostParts as [HungChord['lostParts'][number]];
+  const ids = lostParts.map((part) => part.id);
+  const parts = taskCount(`${ids.length} of its parts`, ids);
+  return condition('hung-chord', 'warning', {
+    ...{ cost: 'loses', subject: id, sinceMs, affected: ids.length, counts: ids.length === 1 ? [] : [parts] },
+    summary: `Chord ${groupId} cannot finish, because ${ids.length === 1 ? `its part ${name ?? id} was` : `${parts.text} were`} lost with a worker`,
+    next: CHORD_REMEDY,
+  });
+}
+
+function moreChords(rest: readonly Condition[]): Condition[] {
+  // One lost part stands for each further chord. Its page shows the whole chord.
+  const ids = rest.flatMap(({ subject }) => subject ?? []);
+  const more = taskCount(pluralize(ids.length, 'more chord'), ids);
+  const details = { ...extentOf(rest), counts: [more], summary: `${more.text} cannot finish`, next: CHORD_REMEDY };
+  return rest.length === 0 ? [] : [condition('hung-chord', 'warning', { ...details, cost: 'loses' })];
+}

@@ -1,0 +1,103 @@
+/** The observations from which conditions are derived. Times are Unix milliseconds. */
+import type { ScheduleOverview } from '../../beat/overview.ts';
+import type { UnfinishedTask, WorkerProcess } from '../../features/history/roster.ts';
+import type { ServerMemory } from '../../redis/memory/usage.ts';
+import type { NeededWorker } from '../base/needed-worker.ts';
+
+/** A part that is absent was not examined. */
+export interface Symptoms {
+  readonly nowMs: number;
+  readonly servers?: readonly ServerSymptoms[];
+  /** False if no worker gives a sign of life. */
+  readonly hasWorkers?: boolean;
+  /** The queues in which tasks are due. */
+  readonly backlogs?: readonly Backlog[];
+  /** The workers that did not report any queue: they are busy, starting, shutting down or gone. */
+  readonly absentWorkers?: readonly Pick<WorkerProcess, 'status' | 'lastSeenMs'>[];
+  readonly tasks?: readonly TaskSymptoms[];
+  readonly isRecording?: boolean;
+  /** The latest first. */
+  readonly deaths?: readonly Death[];
+  readonly hungChords?: readonly HungChord[];
+  readonly withoutEvents?: readonly string[];
+  readonly schedule?: ScheduleOverview;
+  /** The parts that could not be read, such as `queues`. */
+  readonly failedChecks?: readonly string[];
+}
+
+export interface ServerSymptoms extends ServerMemory {
+  readonly name: 'broker' | 'results';
+  readonly url: string;
+  /** The error code with which it refuses writes, such as OOM. */
+  readonly refusal: string | null;
+}
+
+export interface Backlog {
+  readonly queue: string;
+  readonly queued: number;
+  readonly limited: number;
+  readonly pausedSinceMs: number | null;
+  readonly consumers: readonly Consumer[];
+  /** False if the first messages wait for their ETA, or all wait for a limit. */
+  readonly isDue: boolean;
+  /** Since when the queue has been seen to stand still. Null if it was not watched. */
+  readonly stillSinceMs: number | null;
+  /** Since when its first message has waited, and nothing is known to have left. Null if that is unknown. */
+  readonly waitingSinceMs: number | null;
+  /** The samples of the last minutes, the oldest first. */
+  readonly depths: readonly { readonly atMs: number; readonly depth: number }[];
+  readonly awaited: readonly AwaitedTask[];
+}
+
+export interface Consumer {
+  readonly name: string;
+  /**
+   * Whether it could start the queue's first task. `limited`: a rate limit sets the pace. `unable`: it lacks the task.
+   * `silent`: it does not reply. `unknown`: it has no remote control, or does not report its slots.
+   */
+  readonly state: 'free' | 'busy' | 'limited' | 'unable' | 'silent' | 'unknown';
+}
+
+/** The calls of a task that no consumer of their queue has. */
+export interface AwaitedTask {
+  readonly task: string;
+  readonly needed: NeededWorker;
+  readonly count: number;
+  readonly isExact: boolean;
+}
+
+export interface TaskSymptoms {
+  readonly name: string;
+  /** The attempts that events have reported, in the order of their ends. */
+  readonly runs: readonly Run[];
+  readonly running: readonly { readonly id: string; readonly sinceMs: number }[];
+  /** The call that ended last. Unless `isReported`, a later success may have gone unseen. */
+  readonly latest: { readonly atMs: number; readonly hasSucceeded: boolean; readonly isReported: boolean } | null;
+  /** From the statistics, if they reach further back than `runs`. */
+  readonly usual: Usual | null;
+}
+
+export interface Run {
+  readonly id: string;
+  readonly outcome: 'succeeded' | 'failed' | 'retried';
+  readonly atMs: number;
+  readonly worker: string;
+  readonly seconds?: number | undefined;
+  readonly exception?: string | undefined;
+}
+
+export type Usual = Readonly<Record<Run['outcome'], number> & Record<'p50' | 'p95', number | null>>;
+
+export interface Death {
+  readonly name: string;
+  readonly sinceMs: number;
+  readonly isBack: boolean;
+  readonly tasks: readonly Pick<UnfinishedTask, 'id' | 'state'>[];
+  readonly unknowns: readonly unknown[];
+}
+
+export interface HungChord {
+  readonly groupId: string;
+  readonly sinceMs: number;
+  readonly lostParts: readonly { readonly id: string; readonly name: string | null }[];
+}

@@ -1,0 +1,56 @@
+/** The thresholds of all conditions. docs/run/monitoring.md repeats them for operators. */
+import { NEAR_LIMIT } from '../../redis/memory/usage.ts';
+
+const MINUTE_MS = 60_000;
+
+export const THRESHOLDS = {
+  /** The share of `maxmemory` from which Redis is nearly full. Workers begin to hold tasks back there. */
+  nearlyFull: NEAR_LIMIT,
+  /** A server at its limit accepts a write whenever a buffer has just been freed. */
+  full: 0.99,
+
+  /** How long a queue may stand still, with a free slot or while its workers are replaced. */
+  stallMs: 30_000,
+  /** How long it may stand still while all slots are busy. */
+  busyMs: 5 * MINUTE_MS,
+  /** Time that a consumer with a free slot gets to take the first message. An idle worker polls every second. */
+  confirmMs: 2000,
+  /** Fewer tasks without a consumer are not critical. They usually come from a mistyped queue name. */
+  criticalBacklog: 10,
+  /** A queue keeps growing if it has grown by `minGrowth` tasks in each of this many intervals. */
+  growthIntervals: 4,
+  growthIntervalMs: 30_000,
+  minGrowth: 5,
+
+  /** The recent runs of a task are those of this time, or the last `recentRuns` if those are more. */
+  recentMs: MINUTE_MS,
+  recentRuns: 10,
+  /** Older runs, and older deaths of workers, say nothing about the present. */
+  staleMs: 15 * MINUTE_MS,
+  /** Fewer runs show neither a problem nor what is usual. */
+  minRuns: 5,
+  /** Failures, retries and run times are unusual from this multiple of their usual level. */
+  factor: 4,
+  /** A smaller share of runs that fail or retry is never reported. */
+  minShare: 0.2,
+  /** These shares are reported whatever is usual. */
+  maxShare: { failed: 0.5, retried: 0.9 },
+  criticalShare: 0.9,
+  /** Retries are meant to bridge short outages, so they count only if they go on for this long. */
+  retryMs: 30_000,
+  /** A task has slowed down if this share of its runs has, each by at least `minSlowdownSeconds`. */
+  slowShare: 0.8,
+  minSlowdownSeconds: 0.5,
+  /** A run hangs after this time, if that is also this multiple of the usual p95. */
+  hungMs: MINUTE_MS,
+  hungFactor: 20,
+
+  /** A worker keeps dying from this many deaths within `staleMs`. */
+  crashes: 3,
+  /** The clocks of beat and a worker may differ by this much. */
+  clockSkewMs: 5000,
+
+  /** Further conditions of one kind share a row. */
+  maxLost: 10,
+  maxChords: 5,
+} as const;

@@ -1,0 +1,254 @@
+/** Causes each condition with real workers, and sees it appear and clear. Each scenario has a manager of its own. */
+import { beforeAll, describe, expect, test } from '@jest/globals';
+import { setTimeout as delay } from 'node:timers/promises';
+import type { Worker } from '../../../src/app/worker.ts';
+import { RedBeatScheduler } from '../../../src/beat/redbeat/scheduler.ts';
+import { Beat } from '../../../src/beat/service.ts';
+import { examine } from '../../../src/cli/doctor/examine.ts';
+import { Celeriac, RedBeat } from '../../../src/index.ts';
+import type { Warning } from '../../../src/manager/api/context.ts';
+import { THRESHOLDS } from '../../../src/operations/health/thresholds.ts';
+import { deferred } from '../../../src/util/async/deferred.ts';
+import { testPort } from '../../support/channel.ts';
+import { autoClose, onCleanup, useRedis } from '../../support/fixture.ts';
+import { closedGate } from '../../support/gate.ts';
+import { keyOf, startJobApi } from '../../support/job-api.ts';
+import { findPython, python, startPythonWorker, startWorker } from '../../support/processes.ts';
+import { keepingLogger } from '../../support/quiet-logger.ts';
+import { startServer } from '../../support/redis.ts';
+import { until } from '../../support/until.ts';
+import { testWorker } from '../../support/worker.ts';
+
+const TIMEOUT_MS = 240_000;
+
+function appOf(url: string): Celeriac {
+  const app = autoClose(new Celeriac('shop', { brokerUrl: url, resultBackend: url, workerSendTaskEvents: true }));
+  app.configure({ logger: keepingLogger(), env: {} });
+  app.task('quick', () => 1);
+  return app;
+}
+
+async function work(app: Celeriac, nodename = 'node@h', concurrency = 10): Promise<Worker> {
+  const worker = testWorker(app, { nodename, concurrency, prefetchMultiplier: 1 });
+  await worker.start();
+  return worker;
+}
+
+const send = (app: Celeriac, name: string, count: number, options = {}) =>
+  Promise.all(Array.from({ length: count }, () => app.sendTask(name, options)));
+
+async function run(app: Celeriac, name: string, count: number, options = {}): Promise<void> {
+  await Promise.all((await send(app, name, count, options)).map((result) => result.get({ propagate: false })));
+}
+
+async function watch(url: string, settings = {}) {
+  const api = await startJobApi(url, settings);
+  await until('the recording', async () => (await api.app.history.coverage()).isRecording);
+  const get = (path: string) => api.ask(keyOf('root'), 'GET', path);
+  const incidents = async (): Promise<Warning[]> =>
+    ((await get('/cluster/warnings')).body['warnings'] as Warning[]).filter(({ severity }) => severity !== 'info');
+  /** Waits until exactly these conditions are listed in this order, each given as its kind and subject. */
+  async function shows(expected: string[], meanwhile?: () => Promise<unknown>): Promise<Warning[]> {
+    let found: Warning[] = [];
+    const names = (): string[] => found.map(({ kind, subject }) => `${kind} ${subject ?? ''}`.trim());
+    const matches = async (): Promise<boolean> => {
+      await meanwhile?.();
+      found = await incidents();
+      return names().join() === expected.join();
+    };
+    await until('the conditions', matches, 90_000).finally(() => expect(names()).toEqual(expected));
+    return found;
+  }
+  const series = async () => (await get('/metrics')).text.match(/^celeriac_condition\b.*/gmu) ?? [];
+  const sees = (pid: number) =>
+    until('a heartbeat', async () =>
+      (await api.app.history.past()).workers.some((each) => each.pid === pid && each.heartbeatSeconds !== null),
+    );
+  return { app: api.app, get, incidents, shows, series, sees };
+}
+
+(findPython() === undefined ? describe.skip : describe)('conditions', () => {
+  const server = useRedis();
+  const scenario = (name: string, body: (url: string) => Promise<void>): void =>
+    test.concurrent(name, () => body(server.freshDb()), TIMEOUT_MS);
+
+  beforeAll(() => {
+    const growth = { growthIntervals: 3, growthIntervalMs: 10_000 };
+    Object.assign(THRESHOLDS, {
+      ...growth,
+      stallMs: 15_000,
+      recentMs: 0,
+      recentRuns: 20,
+      retryMs: 500,
+      hungMs: 20_000,
+    });
+  });
+
+  scenario('a Python worker that stops reading is named by the warnings, the metrics, doctor and why', async (url) => {
+    const [{ app, shows, series }, gate] = [await watch(url), closedGate()];
+    const args = ['-E', '-n', 'py@h', '-c', '2'];
+    await startPythonWorker({ broker: url }, { app: 'stalled_app', args, env: { STALL_GATE: gate.path } });
+    const id = await python({ broker: url }, 'print(json.dumps([add.delay(1, 1).id for _ in range(12)][-1]))');
+    const [stall] = await shows(['stalled-queue celery']);
+    expect(stall).toMatchObject({ severity: 'critical', affected: 12, since: expect.any(String) });
+    expect(await series()).toEqual(['celeriac_condition{kind="stalled-queue",severity="critical",subject="celery"} 1']);
+    await Promise.all([
+      until('why', async () => (await app.why(id as string)).advice === stall?.text),
+      until('doctor', async () => (await examine(app, 1)).some(({ text }) => text === stall?.text)),
+    ]);
+    gate.open();
+    await shows([]);
+    expect(await series()).toEqual([]);
+  });
+
+  scenario('a queue without workers, then one that grows behind a hung task', async (url) => {
+    const [{ shows, series }, app] = [await watch(url), appOf(url)];
+    const hang = new AbortController();
+    onCleanup(() => hang.abort());
+    app.task('call', (ms: number) => delay(ms, null, { signal: hang.signal }).catch(() => null));
+    await send(app, 'call', 30, { args: [0] });
+    await send(app, 'quick', 1, { queue: 'typo' });
+    await shows(['no-workers']);
+    expect((await series()).join('\n')).toMatch(/kind="unconsumed-queue".*subject="celery"/u);
+    await work(app, 'node@h', 1);
+    await send(app, 'call', 1, { args: [TIMEOUT_MS] });
+    await shows(['growing-queue celery', 'unconsumed-queue typo', 'slow-task call'], () => send(app, 'quick', 20));
+    hang.abort();
+    await app.control.addConsumer('typo');
+    await shows([]);
+  });
+
+  scenario('a worker that dies, and one that keeps dying', async (url) => {
+    const { app, shows, sees } = await watch(url);
+    await work(appOf(url));
+    const kill = async (starting: ReturnType<typeof startWorker>): Promise<void> => {
+      await sees((await starting).pid);
+      await (await starting).kill();
+    };
+    const start = () =>
+      startWorker({ broker: url }, { args: ['-E', '-n', 'loop@h', '-P', 'async', '--without-mingle'] });
+    await kill(startPythonWorker({ broker: url }, { args: ['-E', '-n', 'py@h', '-P', 'threads'] }));
+    for (let i = 0; i < THRESHOLDS.crashes; i += 1) await kill(start());
+    await start();
+    await shows(['crashing-worker loop@h', 'lost-worker py@h']);
+    for (const { id } of await app.history.departedWorkers()) await app.history.dismissWorker(id);
+    await shows([]);
+  });
+
+  scenario('a burst, a deploy, a pause, limits, a capped queue and ETAs raise nothing', async (url) => {
+    const { incidents, shows, sees } = await watch(url);
+    const release = (): Celeriac => {
+      const app = appOf(url);
+      app.task('rare', { rateLimit: '1/h' }, () => 1);
+      return app;
+    };
+    const app = release();
+    const settings = { task_annotations: { 'tasks.add': { rate_limit: '1/h' } } };
+    const args = ['-E', '-n', 'py@h', '-Q', 'py', '-P', 'threads', '-c', '2'];
+    const [old] = await Promise.all([work(release(), 'old@h'), startPythonWorker({ broker: url }, { args, settings })]);
+    await sees(process.pid);
+    await shows([]);
+    const [capped, end] = [appOf(url), deferred<undefined>()];
+    capped.task('long', () => end.promise);
+    const queues = capped.queues.select({ nodename: 'bulk@h', include: ['bulk'] });
+    await testWorker(capped, { nodename: 'bulk@h', queues, queueConcurrency: { bulk: 1 } }).start();
+    onCleanup(() => end.resolve(undefined));
+    await send(app, 'long', 15, { queue: 'bulk' });
+    await app.control.pauseQueue('paused');
+    await send(app, 'quick', 15, { queue: 'paused' });
+    await send(app, 'tasks.add', 20, { args: [1, 1], queue: 'py' });
+    await send(app, 'quick', 15, { countdown: 3600 });
+    await send(app, 'rare', 15);
+    const endMs = Date.now() + THRESHOLDS.stallMs + 5000;
+    await old.stop();
+    const burst = run(app, 'quick', 300);
+    expect(await incidents()).toEqual([]);
+    await work(release(), 'new@h');
+    do expect(await incidents()).toEqual([]);
+    while (Date.now() < endMs);
+    await burst;
+  });
+
+  scenario('task types that fail, retry and slow down, and a worker on which they fail', async (url) => {
+    const [{ shows }, app, broken] = [await watch(url), appOf(url), appOf(url)];
+    let isDown = false;
+    const call = (): void => {
+      if (isDown) throw new RangeError('down');
+    };
+    app.task('fails', call);
+    app.task('retries', { autoretryFor: [RangeError], maxRetries: null, defaultRetryDelay: 0.5 }, call);
+    app.task('slows', () => delay(isDown ? 1500 : 0));
+    broken.task('fails', () => Promise.reject(new TypeError('no disk')));
+    await work(app, 'node@h', 30);
+    const runAll = () => Promise.all(['fails', 'retries', 'slows'].map((name) => run(app, name, 20)));
+    await runAll();
+    isDown = true;
+    await Promise.all([run(app, 'fails', 20), run(app, 'slows', 20), send(app, 'retries', 5)]);
+    const [failing] = await shows(['failing-task fails', 'slow-task slows', 'retrying-task retries']);
+    expect(failing).toMatchObject({
+      severity: 'critical',
+      affected: 20,
+      summary: expect.stringContaining('RangeError'),
+    });
+    isDown = false;
+    await shows([], runAll);
+    const worker = await work(broken, 'broken@h');
+    await shows(['failing-worker broken@h'], async () => {
+      for (let i = 0; i < 20; i += 1) await run(app, 'fails', 1);
+    });
+    await worker.stop();
+    await shows([], runAll);
+  });
+
+  scenario(
+    'a dead beat is one row, and a periodic task that fails on Python is named until it succeeds',
+    async (url) => {
+      const { app, shows } = await watch(url, { beatScheduler: 'redbeat' });
+      await startPythonWorker({ broker: url }, { args: ['-E', '-n', 'py@h', '-P', 'threads'] });
+      const redbeat = autoClose(new RedBeat(app));
+      for (const name of ['add', 'echo']) {
+        await redbeat.save({ name, task: `tasks.${name}`, args: [1], schedule: 3600 });
+        await redbeat.reschedule(name, new Date(Date.now() - 7_200_000));
+        // An entry that has never run is not overdue.
+        const meta = JSON.parse((await app.broker.command('HGET', `redbeat:${name}`, 'meta')) as string) as object;
+        await app.broker.command('HSET', `redbeat:${name}`, 'meta', JSON.stringify({ ...meta, total_run_count: 1 }));
+        await app.broker.command('ZADD', 'redbeat::schedule', Date.now() / 1000 - 3600, `redbeat:${name}`);
+      }
+      expect(await shows(['no-beat'])).toMatchObject([{ severity: 'critical', affected: 2 }]);
+      await app.broker.command('SET', 'redbeat::lock', 'of a killed beat');
+      await shows(['overdue-schedule']);
+      await app.broker.command('DEL', 'redbeat::lock');
+      void autoClose(new Beat(app, new RedBeatScheduler(app))).run();
+      await shows(['failed-schedule add']);
+      await run(app, 'tasks.add', 5, { args: [1] });
+      await shows(['failing-task tasks.add']);
+      await run(app, 'tasks.add', 20, { args: [1, 1] });
+      await shows([]);
+    },
+  );
+
+  scenario('a Redis that fills up, refuses writes or may evict', async () => {
+    const [broker, results] = await Promise.all([startServer(), startServer()]);
+    const { app, get, shows, series } = await watch(broker.url, { resultBackend: results.url });
+    const [admin, resultAdmin] = [testPort(broker.url), testPort(results.url)];
+    await work(appOf(broker.url));
+    await send(app, 'quick', 3, { queue: 'typo' });
+    await admin.command('SETRANGE', 'ballast', 80_000_000, 'x');
+    const [{ used_bytes: used }] = (await get('/cluster/warnings')).body['redis'] as [{ used_bytes: number }];
+    await admin.command('CONFIG', 'SET', 'maxmemory', Math.round(used / 0.9));
+    await shows(['redis-nearly-full broker', 'unconsumed-queue typo']);
+    await admin.command('CONFIG', 'SET', 'maxmemory', 50_000_000);
+    await resultAdmin.command('CONFIG', 'SET', 'maxmemory', '1gb');
+    await resultAdmin.command('CONFIG', 'SET', 'maxmemory-policy', 'volatile-lru');
+    const [full] = await shows(['redis-full broker', 'redis-evicts results']);
+    expect(full).toMatchObject({ severity: 'critical', affected: 3, next: expect.stringContaining('"typo"') });
+    expect(await series()).toContain('celeriac_condition{kind="redis-full",severity="critical",subject="broker"} 1');
+    expect((await examine(app, 0.1))[0]).toMatchObject({ kind: 'redis-full', cost: 'delays' });
+    await admin.command('DEL', 'ballast', 'typo');
+    await resultAdmin.command('CONFIG', 'SET', 'maxmemory', 0);
+    await admin.command('CONFIG', 'SET', 'min-replicas-to-write', 1);
+    await shows(['redis-refuses-writes broker']);
+    await admin.command('CONFIG', 'SET', 'min-replicas-to-write', 0);
+    await shows([]);
+  });
+});

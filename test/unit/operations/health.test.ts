@@ -1,0 +1,194 @@
+import { expect, test } from '@jest/globals';
+import type { EntryOverview } from '../../../src/beat/overview.ts';
+import type { TaskRecord } from '../../../src/features/history/record.ts';
+import { deriveConditions } from '../../../src/operations/health/derive.ts';
+import { runsByName } from '../../../src/operations/health/reading/runs.ts';
+import type {
+  Backlog,
+  Consumer,
+  Death,
+  Run,
+  ServerSymptoms,
+  Symptoms,
+  TaskSymptoms,
+} from '../../../src/operations/health/symptoms.ts';
+
+type Case = [name: string, symptoms: Partial<Symptoms>, conditions: string];
+
+const nowMs = 1e12;
+const ago = (seconds: number): number => nowMs - seconds * 1000;
+const derive = (symptoms: Partial<Symptoms>) => deriveConditions({ nowMs, ...symptoms });
+
+function queue(states: Consumer['state'][], stillSeconds: number, more: Partial<Backlog> = {}) {
+  const consumers = states.map((state) => ({ name: `${state}@h`, state }));
+  const times = { stillSinceMs: ago(stillSeconds), waitingSinceMs: ago(stillSeconds), pausedSinceMs: null };
+  const backlog = { queue: 'q', queued: 141, limited: 0, isDue: true, depths: [], awaited: [] };
+  return { backlogs: [{ ...backlog, consumers, ...times, ...more }] };
+}
+const depths = (...all: number[]) => ({
+  depths: all.map((depth, at) => ({ depth, atMs: ago(30 * (all.length - at)) })),
+});
+
+function redis(more: Partial<ServerSymptoms>): Partial<Symptoms> {
+  const memory = { used: 10, limit: 100, eviction: 'safe', evictionPolicy: null } as const;
+  return { servers: [{ name: 'broker', url: 'redis://r', refusal: null, ...memory, ...more }] };
+}
+
+const RUNS: Record<string, Pick<Run, 'outcome'> & Partial<Run>> = {
+  '.': { outcome: 'succeeded', seconds: 0.01 },
+  s: { outcome: 'succeeded', seconds: 0.1 },
+  S: { outcome: 'succeeded', seconds: 3 },
+  F: { outcome: 'failed', exception: "KeyError('secret')" },
+  B: { outcome: 'failed', worker: 'broken@h' },
+  R: { outcome: 'retried' },
+};
+const GOOD = '.'.repeat(30);
+
+/** Returns a task type with one run for each character, three seconds apart. */
+function task(pattern: string, more: Partial<TaskSymptoms> = {}) {
+  const runs = pattern
+    .split('')
+    .map((char, at) => ({ id: `${at}`, worker: 'a@h', atMs: ago(3 * (pattern.length - at)), ...RUNS[char] }) as Run);
+  return { tasks: [{ name: 'pay', runs, running: [], latest: null, usual: null, ...more }] };
+}
+
+const death = (seconds: number, isBack = true): Death => ({
+  name: 'a@h',
+  sinceMs: ago(seconds),
+  isBack,
+  tasks: [],
+  unknowns: [],
+});
+
+function schedule(state: 'running' | 'stopped', ...overdue: (number | null)[]): Partial<Symptoms> {
+  const entry = { task: 'pay', schedule: '', source: 'redbeat', isEnabled: true, canRun: true } as const;
+  const entries = overdue.map((overdueSeconds, at): EntryOverview => ({
+    ...entry,
+    name: `${at}`,
+    overdueSeconds,
+    lastRunAt: ago(600),
+    nextRunAt: nowMs,
+  }));
+  return { schedule: { entries, beat: { state, detail: '' } } };
+}
+const failedAt = (seconds: number) => ({ latest: { atMs: ago(seconds), hasSucceeded: false, isReported: false } });
+const DEPLOY = { hasWorkers: false, absentWorkers: [{ status: 'stopped', lastSeenMs: ago(5) }] } as const;
+const EVICTS = { eviction: 'evicts', evictionPolicy: 'allkeys-lru' } as const;
+
+test.each<Case>([
+  ['a free slot for 29 s', queue(['free'], 29), ''],
+  ['a free slot for 30 s', queue(['busy', 'free'], 30), 'critical stalled-queue'],
+  ['a free slot for an unknown time', queue(['free'], 0, { waitingSinceMs: null }), 'info unknown'],
+  ['busy slots for a minute', queue(['busy'], 60), ''],
+  ['busy slots for 5 minutes', queue(['busy'], 300), 'warning stalled-queue'],
+  ['an old backlog that was not watched', queue(['busy'], 900, { stillSinceMs: null }), ''],
+  ['a consumer that does not reply', queue(['silent'], 30), 'critical stalled-queue'],
+  ['a rate limit', queue(['limited'], 900), ''],
+  ['an ETA or a shared limit', queue(['free'], 900, { isDue: false }), ''],
+  ['a pause', queue(['free'], 900, { pausedSinceMs: 1, ...depths(1, 2, 3, 4) }), 'info unconsumed-queue'],
+  ['no consumer', queue([], 30), 'critical unconsumed-queue'],
+  ['one task without a consumer', queue([], 900, { queued: 1 }), 'warning unconsumed-queue'],
+  ['no workers', { ...queue([], 30), hasWorkers: false }, 'critical no-workers'],
+  ['a restart of the last worker', { ...queue([], 5), ...DEPLOY }, ''],
+  ['a restart that takes too long', { ...queue([], 30), ...DEPLOY }, 'critical no-workers'],
+  ['steady growth', queue(['busy'], 0, depths(10, 40, 70, 100)), 'warning growing-queue'],
+  ['a burst', queue(['busy'], 0, depths(0, 1, 2, 100)), ''],
+  ['a backlog that drains', queue(['busy'], 0, depths(10, 400, 300, 200)), ''],
+
+  ['a few failures', task(`${GOOD}FFFF`), ''],
+  ['the usual failures', task('..F'.repeat(30)), ''],
+  ['far more failures', task(GOOD + '..F'.repeat(7)), 'warning failing-task'],
+  ['nothing but failures', task('F'.repeat(500)), 'critical failing-task'],
+  ['failures that have ended', task(`FFFFFFFF${GOOD}`), ''],
+  ['failures long ago', { ...task('FFFFFFFF'), nowMs: ago(-900) }, ''],
+  ['failures on one worker', task('.B'.repeat(10)), 'critical failing-worker'],
+  ['failures since a deploy', task(GOOD + 'B'.repeat(10)), 'warning failing-task'],
+  ['brief retries', task(`${GOOD}RRRRRR`), ''],
+  ['lasting retries', task(GOOD + 'R'.repeat(15)), 'warning retrying-task'],
+  ['the usual retries', task('RR.'.repeat(30)), ''],
+  ['a slowdown', task(GOOD + 'S'.repeat(20)), 'warning slow-task'],
+  ['a slowdown by milliseconds', task(GOOD + 's'.repeat(20)), ''],
+  ['mixed run times', task('..S'.repeat(10) + '.SS'.repeat(7)), ''],
+  ['a task that was always slow', task('S'.repeat(50)), ''],
+  ['a run that hangs', task(GOOD, { running: [{ id: 'a', sinceMs: ago(60) }] }), 'warning slow-task'],
+
+  ['a death without harm', { deaths: [death(10)] }, ''],
+  ['a death', { deaths: [death(10, false)] }, 'warning lost-worker'],
+  ['a death long ago', { deaths: [death(3600, false)] }, 'info lost-worker'],
+  ['repeated deaths', { deaths: [death(10), death(60), death(200)] }, 'critical crashing-worker'],
+
+  ['a dead beat', schedule('stopped', 100, 200, 300), 'critical no-beat'],
+  ['one late entry', schedule('running', 100, null), 'warning overdue-schedule'],
+  ['a failed periodic task', { ...schedule('running', null), ...task('', failedAt(590)) }, 'warning failed-schedule'],
+  ['a later run without events', { ...schedule('running', null), ...task('', failedAt(900)) }, ''],
+
+  ['enough memory', redis({}), ''],
+  ['little memory', redis({ used: 95 }), 'warning redis-nearly-full'],
+  ['memory at its limit', redis({ used: 99.5 }), 'critical redis-full'],
+  [
+    'tasks that are held back',
+    { ...redis({ used: 90 }), ...queue(['free'], 60, { limited: 100 }) },
+    'warning redis-nearly-full',
+  ],
+  [
+    'a full Redis and its effects',
+    { ...redis({ refusal: 'OOM', limit: null }), ...queue([], 60), isRecording: false },
+    'critical redis-full',
+  ],
+  ['an eviction policy', redis(EVICTS), 'warning redis-evicts'],
+  ['eviction at the limit', redis({ ...EVICTS, used: 100 }), 'critical redis-evicts'],
+  ['an undisclosed policy', redis({ eviction: 'unknown' }), 'info unknown'],
+  ['missing sources', { failedChecks: ['queues'], isRecording: false }, 'warning unknown, info unknown'],
+])('the conditions for %s', (_, symptoms, conditions) => {
+  expect(
+    derive(symptoms)
+      .map(({ severity, kind }) => `${severity} ${kind}`)
+      .join(', '),
+  ).toBe(conditions);
+});
+
+test('a full Redis comes first, then outages by their size, then small matters', () => {
+  const small = { withoutEvents: ['b@h'], deaths: [death(10, false)] };
+  const all = derive({
+    ...small,
+    ...task('FFFFF'),
+    ...queue(['free'], 60),
+    ...redis({ name: 'results', refusal: 'OOM' }),
+  });
+  expect(all.map(({ kind }) => kind)).toEqual([
+    'redis-full',
+    'stalled-queue',
+    'failing-task',
+    'lost-worker',
+    'no-events',
+  ]);
+});
+
+test('failures count from their onset, and only the type of their error is named', () => {
+  expect(derive(task(`F${GOOD}${'F'.repeat(40)}`))).toMatchObject([
+    {
+      sinceMs: ago(120),
+      affected: 40,
+      summary: 'Task pay fails in 100 % of its recent runs (KeyError), and usually in 5 %',
+    },
+  ]);
+});
+
+test('failures are not counted where the successes beside them are missing', () => {
+  const failure = (id: string, atMs: number, ...states: TaskRecord['state'][]): TaskRecord => {
+    return {
+      id,
+      name: 'pay',
+      state: 'FAILURE',
+      atMs,
+      worker: 'a',
+      steps: states.map((state) => ({ state, atMs, worker: 'a' })),
+    };
+  };
+  const all = [
+    failure('old', 1, 'STARTED', 'FAILURE'),
+    failure('new', 6, 'STARTED', 'FAILURE'),
+    failure('kept', 7, 'FAILURE'),
+  ];
+  expect(runsByName(all, 5, [])).toMatchObject([{ runs: [{ id: 'new' }], latest: { atMs: 7, isReported: false } }]);
+});
