@@ -38,7 +38,7 @@ test('a canvas is recorded as its first tasks, and reading its result fails at o
 test('a call that could not be sent throws, and runTask keeps the calls of its task', async () => {
   const { sent } = autoClose(recordCalls(app));
   await expect(echo.delay(new Set())).rejects.toThrow(EncodeError);
-  const run = await runTask(app.task('parent', async () => void (await echo.delay())));
+  const run = await runTask(app.task('parent', () => echo.delay()));
   expect([sent.length, run.sent.length]).toEqual([0, 1]);
 });
 

@@ -1,0 +1,70 @@
+/** The worker's tasks. Each can run twice without harm, because both the relay and the worker repeat work after a crash. */
+import { taskCatalog, type Decimal } from 'celeriac';
+import { app, sql } from './app.ts';
+
+export { app };
+
+const retried = { autoretryFor: [Error], retryBackoff: true, maxRetries: 10 };
+
+const capture = app.task('payments.capture', retried, async (orderId: number, amount: Decimal) => {
+  await sql`INSERT INTO payments VALUES (${orderId}, ${amount.toString()}) ON CONFLICT DO NOTHING`;
+});
+
+const book = app.task(
+  'shipping.book',
+  { ...retried, bind: true, softTimeLimit: 30, limits: { rate: '20/s' } },
+  async (task, orderId: number) => {
+    const response = await fetch(new URL(`/parcels/${orderId}`, process.env['CARRIER_URL']), {
+      method: 'PUT',
+      signal: task.signal,
+    });
+    const tracking = await response.text();
+    // A busy carrier is no failure: use up no retry, and hold back the other bookings too.
+    if (response.status === 429)
+      throw task.snooze(Number(response.headers.get('Retry-After')) || 60, { postponeLimit: true });
+    if (!response.ok) throw new Error(`the carrier answered ${response.status}`);
+    await sql`INSERT INTO shipments VALUES (${orderId}, ${tracking}) ON CONFLICT DO NOTHING`;
+    return tracking;
+  },
+);
+
+async function mail(orderId: number, subject: string): Promise<string> {
+  await sql`INSERT INTO mails VALUES (${orderId}, ${subject}) ON CONFLICT DO NOTHING`;
+  return subject;
+}
+
+const confirm = app.task('mails.confirm', retried, (tracking: string, orderId: number) =>
+  mail(orderId, `Parcel ${tracking} is on its way`),
+);
+
+const askForReview = app.task('mails.ask_for_review', retried, (orderId: number) =>
+  mail(orderId, 'How was your order?'),
+);
+
+/** One INSERT serves up to 20 calls. */
+const recordSale = app.batch(
+  'analytics.record_sale',
+  { ...retried, size: 20, wait: 0.5, params: ['orderId', 'soldAt'] },
+  async (calls: [orderId: number, soldAt: Date][]) => {
+    const rows = calls.map(([orderId, soldAt]) => ({ order_id: orderId, sold_at: soldAt }));
+    await sql`INSERT INTO sales ${sql(rows)} ON CONFLICT DO NOTHING`;
+  },
+);
+
+/** Reports go to the queue `bulk`, which gets only two of the worker's slots. */
+const monthlySales = app.task('reports.monthly_sales', retried, async (store: string, timezone: string) => {
+  const [report] = await sql<[{ orders: number; revenue: string }]>`
+    SELECT count(*)::integer AS orders, coalesce(sum(total), 0) AS revenue
+    FROM sales JOIN orders ON id = order_id
+    WHERE store = ${store} AND sold_at >= date_trunc('month', now(), ${timezone})`;
+  return report;
+});
+
+export const catalog = taskCatalog({
+  'payments.capture': capture,
+  'shipping.book': book,
+  'mails.confirm': confirm,
+  'mails.ask_for_review': askForReview,
+  'analytics.record_sale': recordSale,
+  'reports.monthly_sales': monthlySales,
+});
