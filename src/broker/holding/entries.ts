@@ -21,6 +21,8 @@ export interface RestorableEntry {
    */
   readonly lists: readonly string[];
   readonly message: Buffer;
+  /** The entry as it was read. */
+  readonly entry: Buffer;
 }
 
 /** A rewrite that leaves the message unchanged, without setting the `redelivered` flag. */
@@ -90,7 +92,7 @@ export class EntryReader {
         const queues = await this.#queuesFor(exchange, routingKey);
         const lists = queues.map((queue) => this.#keys.list(queue, step));
         await this.#requireLists(lists, checkedLists);
-        report.restorable.push({ field, lists, message });
+        report.restorable.push({ field, lists, message, entry });
       } catch (error) {
         // Rethrow Redis errors, because they say nothing about this message. Any other error means that the message is
         // invalid or cannot be routed, so it is reported as unrestorable, which can make it a dead letter.

@@ -90,7 +90,13 @@ export interface RequeueRequest {
   /** During crash recovery, the id of the dead worker process. Nothing is requeued if it turns out to be alive. */
   readonly deadInstance?: string;
   /** The messages, in the order in which they are pushed. `list` is a full key. */
-  readonly messages: readonly { readonly field: string; readonly list: string; readonly message: Buffer }[];
+  readonly messages: readonly {
+    readonly field: string;
+    readonly list: string;
+    readonly message: Buffer;
+    /** The SHA-1 of the entry that `message` was made from. An entry that has changed since stays where it is. */
+    readonly digest?: string;
+  }[];
 }
 
 export const REQUEUE = defineScript({
@@ -101,7 +107,7 @@ export const REQUEUE = defineScript({
       args: [
         to === 'front' ? 'RPUSH' : 'LPUSH',
         deadInstance,
-        ...messages.flatMap(({ field, list, message }) => [field, list, message]),
+        ...messages.flatMap(({ field, list, message, digest = '' }) => [field, list, message, digest]),
       ],
     }),
   reply: reply.record({ count: reply.integer, isAlive: reply.flag }),

@@ -2,6 +2,7 @@
  * Moves a queue's messages that wait for an ETA (parked) or a limit (limited) back to its lists. Only celeriac workers
  * fetch such messages, so this lets Python workers run them when the queue has no celeriac worker left.
  */
+import { createHash } from 'node:crypto';
 import { markRedelivered } from '../../protocol/redelivery.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import { repeatable } from '../base/once.ts';
@@ -32,10 +33,12 @@ export async function requeueDeferred(
     for (let remaining = fields; remaining.length > 0;) {
       const { restorable, missing, unrestorable, rest } = await entries.read(remaining, rewrite);
       remaining = rest;
-      const messages = restorable.map(({ field, lists, message }) => ({
+      const messages = restorable.map(({ field, lists, message, entry }) => ({
         field,
         list: lists[0] ?? keys.list(queue, 0),
         message,
+        // A task may be rescheduled or replaced meanwhile. The loop below then finds it again.
+        digest: createHash('sha1').update(entry).digest('hex'),
       }));
       returned += (await REQUEUE.run(redis, repeatable(keys), keys, { owner, to: 'front', messages })).count;
       // The script has removed the requeued messages from the set `owner`. Remove the missing and invalid ones too, or

@@ -1,8 +1,10 @@
 /** Snoozed and rescheduled tasks with the other features, on two workers. A reschedule ends each long snooze. */
 import { beforeAll, expect, test } from '@jest/globals';
+import { REQUEUE } from '../../../src/broker/holding/scripts.ts';
 import { Celeriac, chord, JobManager, type SendOptions, type TaskContext } from '../../../src/index.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
 import { keyOf, startJobApi } from '../../support/job-api.ts';
+import { calls, Proxy } from '../../support/proxy.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { until } from '../../support/until.ts';
 import { testWorker } from '../../support/worker.ts';
@@ -191,4 +193,20 @@ test("the API reschedules a task, and refuses an invalid time or one after the t
     detail: expect.stringContaining('expires'),
   });
   expect((await post({ eta }, 'unknown')).status).toBe(404);
+});
+
+test('a task keeps its new time if it is rescheduled while the last worker hands it back', async () => {
+  const proxy = await Proxy.start(url);
+  const own = new Celeriac('shop', { brokerUrl: proxy.url, taskDefaultQueue: 'lone' });
+  own.configure({ logger: keepingLogger() });
+  own.task('echo', (value: unknown) => value);
+  const worker = testWorker(own);
+  await worker.start();
+  const id = await waiting(send('echo', [1], { queue: 'lone', countdown: 600 }), 'celeriac:parked:lone');
+  const [requeue, stopped] = [proxy.hold('command', calls(REQUEUE)), worker.stop()];
+  const held = await requeue;
+  await app.control.reschedule(id, { eta: new Date('2099-01-01T00:00:00Z'), queue: 'lone' });
+  held.pass();
+  await stopped;
+  expect(await app.broker.command('LRANGE', 'lone', 0, -1)).toEqual([expect.stringContaining('2099-01-01')]);
 });
