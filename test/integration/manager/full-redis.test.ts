@@ -47,6 +47,11 @@ test("a viewer's metrics stay well-formed if a queue's name looks like a secret"
   expect(text).toContain('\nceleriac_queue_length{queue="password:reset"} 1\n');
 });
 
+test('the length of a queue without workers leaves the metrics once the queue is empty', async () => {
+  await api.app.broker.command('DEL', 'password:reset');
+  expect((await api.ask(keyOf('vera'), 'GET', '/metrics')).text).not.toContain('length{queue="password:reset"}');
+});
+
 test('a change that needs memory is refused with the cause', async () => {
   const { body } = await api.ask(keyOf('root'), 'POST', '/jobs', { task_name: 'tasks.add', args: [1, 2] });
   expect(body).toMatchObject({ status: 503, detail: expect.stringContaining('Redis is out of memory') });
