@@ -3,7 +3,7 @@
  * counts once it is pending. rules.test.yml covers the minutes until it fires.
  */
 import { beforeAll, describe, expect, test } from '@jest/globals';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { v7 as uuidv7 } from 'uuid';
 import { parse } from 'yaml';
@@ -89,12 +89,16 @@ const missing = 'missing' in programs ? ` (skipped: ${programs.missing})` : '';
   });
 
   test('by a worker that was suspended for longer than its lease', async () => {
-    await send(1, 'tasks.sleep_late', 'celery', 3);
-    await until('the task to be held', async () => (await api.app.broker.command('HLEN', 'unacked')) === 1);
+    const gate = join(tempFolder(), 'gate');
+    await send(1, 'tasks.gated_late', 'celery', '/dev/null', '', gate);
+    await until('the task to start', () => existsSync(`${gate}.a@test.begun`));
+    await until('its message to be held', async () => (await api.app.broker.command('HLEN', 'unacked')) === 1);
     worker.child.kill('SIGSTOP');
     await until('its recovery', async () => (await api.app.broker.command('LPOP', 'celery')) !== null);
     worker.child.kill('SIGCONT');
+    writeFileSync(`${gate}.a@test`, '');
     await untilAlert('CeleryLeaseLost');
+    await untilSeries('sum(celery_active_tasks) == 0');
   });
 
   test('by a queue whose last worker has gone', async () => {
