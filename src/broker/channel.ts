@@ -17,11 +17,13 @@ import { BackgroundRunner } from './background-runner.ts';
 import { logConnection } from './connection-log.ts';
 import { ConsumedQueues } from './consumed-queues.ts';
 import { RevokeFeed } from './control/revoke-feed.ts';
+import type { Backpressure } from './fetching/backpressure.ts';
 import { maxPopMs } from './fetching/blocking-waits.ts';
 import { NO_DEMAND } from './fetching/demand.ts';
 import { FanoutConsumer, isBroadcastQueue } from './fetching/fanout-consumer.ts';
 import { Fetcher } from './fetching/fetcher.ts';
 import { Numbering, type NumberingRules } from './fetching/numbering.ts';
+import { PutBack } from './fetching/put-back.ts';
 import { isSkippedByHeader, SkippedTasks } from './fetching/skipped-tasks.ts';
 import { ThrottledTasks } from './fetching/throttled-tasks.ts';
 import type { Delivery } from './holding/delivery.ts';
@@ -63,6 +65,7 @@ export class Channel {
    */
   waiting: WaitListSource | undefined;
   readonly #options: ChannelOptions;
+  readonly #putBack = new PutBack(this.skippedTasks);
   readonly #stopping = new AbortController();
   readonly #closed = new AbortController();
   readonly #background: BackgroundRunner;
@@ -132,6 +135,11 @@ export class Channel {
     return this.#warning;
   }
 
+  /** Undefined until the channel has started. */
+  get backpressure(): Backpressure | undefined {
+    return this.#fetcher?.backpressure;
+  }
+
   get reconnects(): number {
     return this.#reconnects;
   }
@@ -193,7 +201,7 @@ export class Channel {
   /** Looks after an unsorted message that holds up a queue: it may be parked and due, or no longer exist. */
   checkUnsorted(queue: string): void {
     this.wakeAt(0);
-    this.#fetcher?.backpressure.stalled(queue);
+    this.backpressure?.stalled(queue);
     // Errors can be ignored, because the maintenance does the same and reports them.
     this.#numbering?.prune(queue).catch(() => undefined);
   }
@@ -261,7 +269,8 @@ export class Channel {
   }
 
   /**
-   * Requeues deliveries at the front, in a form in which fetches skip them while their tasks are in `skippedTasks`.
+   * Returns deliveries to their places in their lists, in a form in which fetches skip them while their tasks are in
+   * `skippedTasks`. Calls must not overlap.
    *
    * @param needed - for each delivery, the task that a worker must have to run it
    */
@@ -272,7 +281,14 @@ export class Channel {
       const task = marks.get(field);
       return task === undefined ? raw : withNeeds(raw, task);
     };
-    return this.#requeueUnwanted([...needed.keys()], (unacked, fields) => unacked.requeueFront(fields, mark));
+    const deliveries = [...needed.keys()];
+    return this.#requeueUnwanted(deliveries, (unacked, fields) =>
+      // A name is learned once, but each message that needs a mark is taken. Putting back a whole backlog of those
+      // would take quadratic time, and hold up the tasks behind it.
+      marks.size > 0 && this.#putBack.isOverBudget
+        ? unacked.requeueFront(fields, mark)
+        : this.#putBack.run(unacked, deliveries, mark),
+    );
   }
 
   async #requeueUnwanted(

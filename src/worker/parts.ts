@@ -178,6 +178,7 @@ export class Parts {
 
   /** Leaves a message in Redis, owned by no worker, until its ETA (Unix seconds). */
   readonly park = async (delivery: Delivery, etaSeconds: number): Promise<void> => {
+    this.channel.backpressure?.parking(delivery);
     await delivery.park(etaSeconds);
     this.channel.wakeAt(etaSeconds);
   };
@@ -343,6 +344,7 @@ export class Parts {
       events: this.taskEvents,
       hostname: this.nodename,
       hidesArguments: config.celeriacHideArguments,
+      isRedisFull: () => this.credit.isNeeded,
       maxCrashes: config.celeriacMaxCrashes,
       stopSignal: this.signal,
       successful: this.state.successful,

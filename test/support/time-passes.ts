@@ -7,7 +7,9 @@ const keys = new BrokerKeys();
 /** Makes all parked messages of a queue due now. A waiting worker notices this because it polls every second. */
 export async function makeDue(redis: RedisPort, queue = 'celery'): Promise<void> {
   // Must be atomic: a worker may take a message at any time, and changing its score afterwards would break the hold.
+  // The first command lets the script run on a full Redis.
   const script = `
+    redis.call('PERSIST', KEYS[1])
     for _, tag in ipairs(redis.call('ZRANGE', KEYS[1], 0, -1)) do
       for _, key in ipairs(KEYS) do redis.call('ZADD', key, 'XX', 1, tag) end
     end`;

@@ -5,11 +5,18 @@
  * Near the limit, each of these two places of a queue may grow by a small window. Once one has, the queue is *held
  * back*: regular fetches and blocking pops leave it out, and only those messages at its front are taken that will not
  * go to that place. Nothing is taken and requeued, so the backlog keeps its order.
+ *
+ * A message does not show whether it will be parked for another reason than its ETA, as a duplicate of a unique task
+ * is. It is expected to be if one of its task recently was.
  */
+import { parseIso8601 } from '../../protocol/values/iso8601.ts';
 import { checkMemory, type MemoryUsage } from '../../redis/memory/usage.ts';
+import type { AwaitedMessage } from '../base/waiting.ts';
+import type { Delivery } from '../holding/delivery.ts';
 import { sizes } from '../places/count.ts';
 import type { FromListsOptions, IdlePlan } from './from-lists.ts';
 import { MOVE_TO_FRONT, PEEK_FRONT } from './scripts.ts';
+import { spellings } from './skipped-tasks.ts';
 
 /** Number of messages by which a place may grow near the limit. Memory is checked whenever half as many have moved. */
 const WINDOW = 100;
@@ -21,6 +28,11 @@ const MAX_PEEKED_BYTES = 65_536;
 /** After a search for awaited messages, the next one waits this many times as long as it took. */
 const SEARCH_PAUSE_FACTOR = 10;
 const WARN_EVERY_MS = 600_000;
+/**
+ * How long the parking of a message predicts that of its task's next ones. After that a few are tried again, so the
+ * queue keeps moving, whatever the parked messages wait for.
+ */
+const PREDICTION_MS = 10_000;
 
 interface FullPlaces {
   readonly parked: boolean;
@@ -35,6 +47,10 @@ export class Backpressure {
   /** By queue: the number of awaited messages that were moved to its front. */
   readonly #awaited = new Map<string, number>();
   readonly #stalled = new Set<string>();
+  /** By task, as it is spelled in a message: until when its messages are expected to be parked without an ETA. */
+  readonly #parksUntil = new Map<string, number>();
+  /** By queue: until when such messages are taken nevertheless. */
+  readonly #passesUntil = new Map<string, number>();
   #entered = 0;
   #left = 0;
   #checkAt = 0;
@@ -75,6 +91,29 @@ export class Backpressure {
   /** Records that the worker has left a message in Redis, which may be parked or in a wait list. */
   entered(): void {
     this.#entered += 1;
+  }
+
+  /** Records that a message is being parked. Every step that parks one must call this. */
+  parking(delivery: Delivery): void {
+    if (delivery.isDue) return;
+    const { task, eta } = delivery.decode().headers;
+    if (typeof eta === 'string' && (parseIso8601(eta)?.epochMs ?? 0) > Date.now()) return;
+    for (const name of typeof task === 'string' ? spellings(task) : [''])
+      this.#parksUntil.set(name, performance.now() + PREDICTION_MS);
+  }
+
+  /** Records that parked messages wait for one that may be anywhere in the queue, which therefore has to move on. */
+  letPass(queue: string): void {
+    this.#passesUntil.set(queue, performance.now() + PREDICTION_MS);
+  }
+
+  /** Ensures that a queued message is reached, because parked ones wait for it. */
+  async reach(message: AwaitedMessage): Promise<void> {
+    const { queue, task } = message;
+    if (!this.holdsBack(queue)) return;
+    // An ordered task must not overtake others.
+    if (this.#options.numbering?.isOrdered(task, queue) === true) this.letPass(queue);
+    else await this.#moveToFront(message);
   }
 
   /** Records that the worker has taken this many messages out of those places. Returns the number. */
@@ -146,10 +185,13 @@ export class Backpressure {
     const { redis, sources, skippedTasks, waiting } = this.#options;
     const isStalled = this.#stalled.delete(queue);
     const front = await PEEK_FRONT.run(redis, sources.listsOf([queue]), MAX_PEEKED, MAX_PEEKED_BYTES);
+    const now = performance.now();
+    const predicts = full.parked && now >= (this.#passesUntil.get(queue) ?? 0);
     const blocked = front.findIndex(({ task, hasFutureEta, hasPosition }) => {
       // A fetch would skip this message, and take one that was not examined.
       if (skippedTasks.has(queue, task)) return true;
       if (isStalled && hasPosition) return false;
+      if (predicts && now < (this.#parksUntil.get(task) ?? 0)) return true;
       return hasFutureEta ? full.parked : full.limited && (task === '' || waiting()?.mayDelay(task, queue) === true);
     });
     return blocked === -1 ? front.length : blocked;
@@ -160,19 +202,23 @@ export class Backpressure {
    * behind the backlog, which cannot move until that retry has run. Never rejects.
    */
   async #advanceAwaited(): Promise<void> {
-    const { redis, sources, skippedTasks, waiting, logger } = this.#options;
+    const { waiting, logger } = this.#options;
     const startedAt = performance.now();
     this.#searchAt = Infinity;
     try {
-      for (const { queue, list, task, raw } of (await waiting()?.findAwaited?.([...this.#heldBack.keys()])) ?? []) {
-        const [firstList = list] = sources.listsOf([queue]);
-        if (!skippedTasks.has(queue, task) && (await MOVE_TO_FRONT.run(redis, list, firstList, raw)))
-          this.#awaited.set(queue, Math.min(WINDOW, (this.#awaited.get(queue) ?? 0) + 1));
-      }
+      for (const message of (await waiting()?.findAwaited?.([...this.#heldBack.keys()])) ?? [])
+        await this.#moveToFront(message);
     } catch (error) {
       logger.debug('The search for the next messages of ordered tasks failed, and will be repeated', { error });
     }
     this.#searchAt = performance.now() + (performance.now() - startedAt) * SEARCH_PAUSE_FACTOR;
+  }
+
+  async #moveToFront({ queue, list, task, raw }: AwaitedMessage): Promise<void> {
+    const { redis, sources, skippedTasks } = this.#options;
+    const [firstList = list] = sources.listsOf([queue]);
+    if (!skippedTasks.has(queue, task) && (await MOVE_TO_FRONT.run(redis, list, firstList, raw)))
+      this.#awaited.set(queue, Math.min(WINDOW, (this.#awaited.get(queue) ?? 0) + 1));
   }
 
   #warn(usage: MemoryUsage | null): void {
@@ -182,7 +228,7 @@ export class Backpressure {
       usage === null ? 'is out of memory' : `uses ${Math.round((100 * usage.used) / usage.limit)} % of maxmemory`;
     const queues = [...this.#heldBack.keys()].map((queue) => JSON.stringify(queue)).join(', ');
     this.#options.logger.warn(
-      `Redis ${level}, so tasks that wait for an ETA or a limit stay in ${queues}, where they need less memory. ` +
+      `Redis ${level}, so tasks that wait for an ETA, a limit or a unique key stay in ${queues}, where they need less memory. ` +
         'Tasks behind them wait too. To avoid that, raise maxmemory',
     );
   }

@@ -274,7 +274,7 @@ export class Fetcher {
 
     const refill = this.#isRefillNext ? this.#options.throttled.next() : undefined;
     this.#isRefillNext = refill === undefined;
-    if (refill !== undefined) return this.#lists.refill(refill, demand);
+    if (refill !== undefined) return this.#lists.refill(refill, demand, (queue) => !backpressure.holdsBack(queue));
 
     let taken = this.#arrivals.receive(this.#intake.unacked, demand.free);
     if (taken > 0) {

@@ -105,11 +105,16 @@ export class FromLists {
     return this.#take({ demand, lists: sources.of(isWanted) }, inboxes);
   }
 
-  /** Takes messages of one rate-limited task only, and skips all other messages. */
-  async refill(refill: Refill, { free, room }: Demand): Promise<void> {
+  /**
+   * Takes messages of one rate-limited task only, and skips all other messages.
+   *
+   * @param isWanted - filters the queues. Once those have no more messages of the task, it is no longer throttled.
+   */
+  async refill(refill: Refill, { free, room }: Demand, isWanted: (queue: string) => boolean): Promise<void> {
     const { sources, throttled } = this.#options;
     const wanted = Math.min(refill.wanted(), free + room);
-    const lists = sources.withInboxes([]);
+    const lists = sources.of(isWanted);
+    refill.marks.keepOnly(lists.keys);
     const taken = await this.#take({ demand: { free: wanted, room: 0, ahead: 0 }, lists, refill }, []);
     const exhausted = lists.keys.filter((list) => refill.marks.isExhausted(list));
     if (taken < wanted && !refill.marks.isUnfinished) throttled.end(refill, exhausted);
@@ -119,7 +124,9 @@ export class FromLists {
   /** Requests each batch before it decodes the previous one, so that Redis and the worker do not take turns. */
   async #take(fetch: Fetch, inboxes: readonly Inbox[]): Promise<number> {
     const maySplit = fetch.refill === undefined && this.#options.queueRoom === undefined && !this.#wasRemovalDeep;
-    const plan = new BatchPlan(fetch.demand, maySplit);
+    // A second batch would not know that it is behind a message that the first has skipped in an inbox.
+    const maySkipInInbox = inboxes.length > 0 && this.#options.skippedTasks.text !== '';
+    const plan = new BatchPlan(fetch.demand, maySplit && !maySkipInInbox);
     const done = deferred<void>();
     this.#delivered = done.promise;
     let count = 0;
@@ -176,9 +183,16 @@ export class FromLists {
     this.#logWrongTypes(reply.wrongType.map((list) => lists.keys[list] as string));
 
     const leftAt = new Map(reply.leftAt.map(({ field, micros }) => [field, micros]));
+    const nextBehind = reply.scans.length === 0 ? undefined : neighborsOf(reply.scans, lists, new Map(inboxes));
     const batch = reply.taken.map(({ list, field, message }) => {
       sources.markSeen(lists.keys[list] as string);
-      return { field, queue: lists.queues[list] as string, message, leftAt: leftAt.get(field) };
+      return {
+        field,
+        queue: lists.queues[list] as string,
+        message,
+        leftAt: leftAt.get(field),
+        behind: nextBehind?.(list),
+      };
     });
     return { unacked, batch, hasLeftovers: inboxes.length > wanted.free || hasSkipInInbox || queueRoom !== undefined };
   }
@@ -238,4 +252,21 @@ export class FromLists {
     }
     this.#wrongType = new Set(lists);
   }
+}
+
+/** Returns a function that gives, for each message taken from a list in turn, the last skipped message before it. */
+function neighborsOf(
+  scans: readonly { list: number; report: ScanReport }[],
+  lists: SourceLists,
+  listOfInbox: ReadonlyMap<string, string>,
+): (list: number) => Fetched['behind'] {
+  const behind = new Map(scans.map(({ list, report }) => [list, report.behind?.values()]));
+  // A message that was skipped in an inbox returns to the front of its list.
+  const fronts = new Map(
+    scans.map(({ list, report }) => [listOfInbox.get(lists.keys[list] as string), report.trail?.[0]]),
+  );
+  return (list) => {
+    const digest = fronts.get(lists.keys[list]);
+    return behind.get(list)?.next().value || (typeof digest === 'string' ? { digest, depth: 0 } : undefined);
+  };
 }

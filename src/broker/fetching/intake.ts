@@ -50,6 +50,7 @@ export interface Fetched {
   readonly permit?: string | null;
   /** See `Delivery.leftAt`. */
   readonly leftAt?: number | undefined;
+  readonly behind?: Delivery['behind'];
   /** See `Delivery.hadTurn`. */
   readonly hadTurn?: boolean;
 }
@@ -108,6 +109,7 @@ export class Intake {
       const delivery = new Delivery(unacked, fetched.field, fetched.queue, valid.raw, valid.envelope, state === 'due');
       delivery.permit = fetched.permit ?? null;
       delivery.leftAt = fetched.leftAt ?? null;
+      delivery.behind = fetched.behind;
       delivery.hadTurn = fetched.hadTurn ?? false;
       this.#setPosition(delivery, position);
       deliveries.push(delivery);

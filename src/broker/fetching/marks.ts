@@ -2,6 +2,7 @@
  * Remembers which parts of each list hold only skipped messages, so that the TAKE script can jump over them
  * (lua/skip-tasks.lua). "Skipping" in ../README.md explains runs, marks and audits.
  */
+import type { ListMark } from '../holding/delivery.ts';
 
 /** A run keeps about this many marks, and more near its ends, where it changes most. */
 const MARKS_PER_RUN = 512;
@@ -36,6 +37,8 @@ export interface ScanReport {
   readonly length: number;
   /** The way from the front: the digest of each skipped message that was read, and the jumps. */
   readonly trail?: readonly (string | Jump)[];
+  /** For each message that was taken: the last skipped message before it, or false if there is none. */
+  readonly behind?: readonly (ListMark | false)[];
   /** The new `searched` of each run, or false if the scan has passed the run. */
   readonly searched?: readonly (number | false)[];
   /** True if the scan has reached the back of the list. */

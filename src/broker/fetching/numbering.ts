@@ -57,6 +57,10 @@ export class Numbering {
     return typeof task !== 'string' || this.#rules.tasks.has(task) || this.#rules.orderedQueues.has(queue);
   }
 
+  isOrdered(task: string, queue: string): boolean {
+    return this.#rules.tasks.get(task) === 'ordered' || this.#rules.orderedQueues.has(queue);
+  }
+
   /**
    * Returns true if an idle worker must not pop the next message of this list blindly. In an inbox, a message that
    * needs a position would have left its list without one.

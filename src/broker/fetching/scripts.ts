@@ -2,7 +2,9 @@
 import * as reply from '../../redis/scripting/reply.ts';
 import { defineScript } from '../../redis/scripting/script.ts';
 import type { BrokerKeys } from '../base/keys.ts';
+import { once, type CallId } from '../base/once.ts';
 import type { SourceLists } from '../base/sources.ts';
+import type { ListMark } from '../holding/delivery.ts';
 import { DUE_TOLERANCE_MICROS } from '../holding/position.ts';
 import { holdKeys } from '../holding/scripts.ts';
 import type { ScanReport } from './marks.ts';
@@ -154,4 +156,33 @@ export const MOVE_TO_FRONT = defineScript({
   file: 'broker/fetching/lua/move-to-front.lua',
   call: (list: string, firstList: string, message: string) => ({ keys: [list, firstList], args: [message] }),
   reply: reply.flag,
+});
+
+/** The queued messages behind which a message belongs (put-back.ts). */
+interface Neighbors {
+  readonly skipped: ListMark | undefined;
+  readonly returned: ListMark | undefined;
+}
+
+export const PUT_BACK = defineScript({
+  file: 'broker/fetching/lua/put-back.lua',
+  call: (
+    id: CallId,
+    keys: BrokerKeys,
+    instance: string,
+    list: string,
+    skipped: string,
+    messages: readonly { readonly field: string; readonly message: Buffer; readonly neighbors: Neighbors }[],
+  ) =>
+    once(id, {
+      keys: [...holdKeys(keys, instance), list, keys.inbox(instance, list)],
+      args: [
+        skipped,
+        ...messages.flatMap(({ field, message, neighbors }) => [field, message, JSON.stringify(neighbors)]),
+      ],
+    }),
+  reply: (response) => {
+    const [passed = 0, ...depths] = reply.list(reply.integer)(response);
+    return { passed, depths };
+  },
 });

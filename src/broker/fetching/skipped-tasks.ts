@@ -57,6 +57,11 @@ export class SkippedTasks {
     return this.#json;
   }
 
+  /** Returns the filter for the tasks that only other workers run in one queue, as JSON. */
+  textOf(queue: string): string {
+    return JSON.stringify(tableOf(this.tasksOf(queue)));
+  }
+
   throttle(task: string): void {
     if (!this.#throttled.has(task)) this.#json = undefined;
     this.#throttled.add(task);

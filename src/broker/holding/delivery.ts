@@ -19,6 +19,14 @@ const SUPERSEDED: Holder = {
   deadLetterFailed: notOwned,
 };
 
+/** Identifies a queued message, and says how far from the front of its list it was last seen. */
+export interface ListMark {
+  readonly digest: string;
+  readonly depth: number;
+}
+
+let lastSerial = 0;
+
 type Settlement = 'acknowledged' | 'requeued' | 'parked' | 'quarantined' | 'kept as failed' | 'put back';
 
 /**
@@ -27,6 +35,10 @@ type Settlement = 'acknowledged' | 'requeued' | 'parked' | 'quarantined' | 'kept
  */
 export class Delivery {
   readonly queue: string;
+  /** Numbers the deliveries of this process in the order in which they were taken. */
+  readonly serial = (lastSerial += 1);
+  /** The last message that the fetch skipped before it took this one. */
+  behind: ListMark | undefined;
   /** The envelope as received, not decoded, and without its position. */
   raw: string;
   /** True if the message waited in Redis and is now due by the Redis clock, regardless of the local clock. */

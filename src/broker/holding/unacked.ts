@@ -7,9 +7,11 @@ import type { Logger } from '../../log.ts';
 import { markReturned, type Crashes } from '../../protocol/crashes.ts';
 import { markRedelivered } from '../../protocol/redelivery.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
+import type { TypedScript } from '../../redis/scripting/script.ts';
 import { Batcher } from '../../util/async/batcher.ts';
 import type { FailedMessage, Holder } from '../base/holder.ts';
 import type { BrokerKeys } from '../base/keys.ts';
+import type { CallId } from '../base/once.ts';
 import { IdempotentCalls } from './idempotent-calls.ts';
 import { toFirstList, unmarked, type EntryReader, type Rewrite } from './entries.ts';
 import {
@@ -23,6 +25,7 @@ import {
   UNDO_ACK,
   type InboxMessage,
   type ParkRequest,
+  type RequeueRequest,
   type ValidatedHold,
 } from './scripts.ts';
 
@@ -193,16 +196,30 @@ export class Unacked implements Holder {
     await this.#parkings.idle();
   }
 
-  async #requeue(fields: readonly string[], to: 'front' | 'back', rewrite: Rewrite): Promise<number> {
-    const { keys, entries } = this.#options;
-    const owner = keys.held(this.instance);
-    let count = 0;
-    for (let remaining = fields; remaining.length > 0;) {
-      const { restorable, rest } = await this.#calls.retry('read', () => entries.read(remaining, rewrite));
-      remaining = rest;
+  /** Reads messages for requeuing, in batches that are not empty and fit into one call. */
+  async *read(fields: readonly string[], rewrite: Rewrite): AsyncGenerator<RequeueRequest['messages']> {
+    for (let start = 0; start < fields.length;) {
+      const batch = fields.slice(start, start + MAX_BATCH);
+      const { restorable, rest } = await this.#calls.retry('read', () => this.#options.entries.read(batch, rewrite));
+      start += batch.length - rest.length;
       const messages = toFirstList(restorable);
-      if (messages.length > 0) count += (await this.#calls.run(REQUEUE, { owner, to, messages })).count;
+      if (messages.length > 0) yield messages;
     }
+  }
+
+  /** Runs a script on this instance's messages exactly once, and retries until Redis replies. */
+  run<Input extends readonly unknown[], Output>(
+    script: TypedScript<[CallId, BrokerKeys, string, ...Input], Output>,
+    ...input: Input
+  ): Promise<Output> {
+    return this.#calls.run<[string, ...Input], Output>(script, this.instance, ...input);
+  }
+
+  async #requeue(fields: readonly string[], to: 'front' | 'back', rewrite: Rewrite): Promise<number> {
+    const owner = this.#options.keys.held(this.instance);
+    let count = 0;
+    for await (const messages of this.read(fields, rewrite))
+      count += (await this.#calls.run(REQUEUE, { owner, to, messages })).count;
     return count;
   }
 

@@ -2,7 +2,7 @@
  * Handles tasks that are not registered in this worker. If another worker on the same queue has the task, its messages
  * are left for that worker. If no worker has it, they fail as NotRegistered.
  *
- * The first message of an unknown task is requeued immediately, and later fetches skip that task. The worker then looks
+ * The first message of an unknown task returns to its place, and later fetches skip that task. The worker then looks
  * up the task in the list of its peers' tasks in Redis. If it is not listed, the worker queries its peers by remote
  * control.
  *

@@ -22,6 +22,8 @@ export interface SettlementPorts {
   readonly hidesArguments: boolean;
   /** The `celeriac_max_crashes` setting. */
   readonly maxCrashes: number;
+  /** Returns true if the broker's Redis has recently refused a write for lack of memory. */
+  readonly isRedisFull?: () => boolean;
   /** Aborted when the worker stops. */
   readonly stopSignal: AbortSignal;
   /** IDs of tasks that succeeded in this worker, used by `worker_deduplicate_successful_tasks`. */

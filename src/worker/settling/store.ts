@@ -3,6 +3,7 @@ import { shouldStore } from '../../backend/should-store.ts';
 import { BackendError, EncodeError } from '../../errors.ts';
 import type { ExtendedMeta, ResultRecord } from '../../protocol/result-meta.ts';
 import { saferepr } from '../../protocol/values/saferepr.ts';
+import { cutText } from '../../util/values/cut-text.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
 import type { Request } from '../request/request.ts';
 import { deliveryInfoOf } from '../request/task-request.ts';
@@ -28,12 +29,22 @@ export function storeState(request: Request, outcome: StateToStore, ports: Settl
     groupId: headers.group,
     parentId: headers.parentId,
   };
-  if (outcome.traceback !== undefined) record.traceback = outcome.traceback;
+  if (outcome.traceback !== undefined) record.traceback = tracebackToStore(request, outcome.traceback, ports);
   if (outcome.children !== undefined) record.children = outcome.children;
   if (mayEndCanvas(request)) record.endsCanvas = true;
   if (isTracked)
     return ports.features.storing(request, record, isStored ? () => storeRecord(request, record, ports) : null);
   return storeRecord(request, record, ports);
+}
+
+/**
+ * Cuts a traceback to a quarter of the message's size while Redis is full. A whole one is larger than a short message,
+ * so a backlog of failing tasks would store more than it frees, and never drain.
+ */
+function tracebackToStore({ delivery }: Request, traceback: string | null, ports: SettlementPorts): string | null {
+  if (traceback === null || ports.isRedisFull?.() !== true) return traceback;
+  const maxLength = Math.floor(delivery.raw.length / 4);
+  return traceback.length <= maxLength ? traceback : `${cutText(traceback, maxLength)}\n(cut: Redis is full)`;
 }
 
 /** Returns true if another task has sent this one, and no chain or chord continues after it. */

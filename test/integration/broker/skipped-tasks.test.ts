@@ -1,6 +1,7 @@
 /** A worker leaves the messages of other workers' tasks in place, and finds its own behind them. */
 import { beforeEach, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
+import type { Delivery } from '../../../src/broker/holding/delivery.ts';
 import { needsOf, withNeeds } from '../../../src/broker/holding/needs.ts';
 import { withPosition } from '../../../src/broker/holding/position.ts';
 import type { QueueDeclaration } from '../../../src/broker/routing/queue.ts';
@@ -167,3 +168,25 @@ test.each([
     expect(left.map((raw) => withNeeds(raw, 'x').replace('"celeriac_needs": "x", ', ''))).toEqual([plain, numbered]);
   },
 );
+
+test.each([
+  ['at the front', 0, 0],
+  ['near the front', 5, 0],
+  ['deep in the list', 3000, 0],
+  ['while Python consumes', 3000, 700],
+  ['after Python has consumed all before them', 5, 5],
+])('messages return to their places in any order, %s', async (_where, before, consumed) => {
+  const large = message('py.new', 'large', { padding: 'x'.repeat(5000) });
+  const theirs = [...others(before), large, ...others(2, 'py.new'), ...others(2), ...others(2, 'py.new'), ...others(3)];
+  await push('celery', theirs);
+  const rig = await open();
+  await until('the new ones are taken', () => rig.deliveries.length === 5);
+  rig.channel.skippedTasks.add('celery', 'py.new');
+  if (consumed > 0) await redis.command('RPOP', 'celery', consumed);
+  for (const indexes of [[4], [0], [3, 2], [1]])
+    await rig.channel.leaveToOthers(new Map(indexes.map((i) => [rig.deliveries[i] as Delivery, 'py.new'])));
+  await push('celery', [message('ours', 'a')]);
+  await until('ours', () => tags(rig).includes('a'));
+  expect(await waiting()).toEqual(theirs.slice(consumed));
+  expect(await redis.command('HKEYS', 'unacked')).toEqual(['a']);
+});

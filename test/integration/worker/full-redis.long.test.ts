@@ -14,6 +14,7 @@ import { autoClose, onCleanup } from '../../support/fixture.ts';
 import { startWorker } from '../../support/processes.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { startServer } from '../../support/redis.ts';
+import { makeDue } from '../../support/time-passes.ts';
 import { until } from '../../support/until.ts';
 import { testWorker } from '../../support/worker.ts';
 
@@ -183,6 +184,91 @@ test('a backlog of ETA tasks drains as they become due', async () => {
   await fillTo(2);
   await start(app);
   await expectSuccesses(COUNT);
+});
+
+test('a backlog of large ETA messages does not push Redis over its limit, and drains', async () => {
+  const app = appOf();
+  const task = app.task('work', (text: string) => text.length);
+  const text = randomBytes(50_000).toString('hex');
+  const eta = new Date(Date.now() + 3_600_000);
+  for (let i = 0; i < 250; i++) await task.applyAsync({ args: [text], eta });
+  const limit = await fillTo(0.9);
+  await start(app);
+  await logged('Tasks behind them wait too');
+  await until('Redis is below its limit', async () => (await used()) < limit);
+  expect(await size('LLEN', 'celery')).toBeGreaterThan(0);
+  await until('all were due', async () => {
+    await makeDue(redis);
+    return (await redis.command('EXISTS', 'celery', keys.unacked)) === 0;
+  });
+  await expectSuccesses(250);
+});
+
+test.each([
+  { filling: 0.97, acksLate: true, concurrency: 10 },
+  { filling: 2, acksLate: false, concurrency: 100 },
+])('a backlog of failing tasks drains: %j', async ({ filling, acksLate, concurrency }) => {
+  await hideLimit();
+  const app = appOf();
+  const error = new Error('broken');
+  error.stack = `Error: broken${'\n    at step (/app/node_modules/some-package/dist/some-folder/some-file.js:100:10)'.repeat(15)}`;
+  const task = app.task('work', { acksLate }, () => {
+    throw error;
+  });
+  const results = await Promise.all(range(COUNT).map(() => task.delay()));
+  await fillTo(filling);
+  await testWorker(app, { concurrency }).start();
+  const stored = results.map(({ id }) => `celery-task-meta-${id}`);
+  await until('no message is left', async () => (await redis.command('EXISTS', 'celery', keys.unacked)) === 0);
+  await until('all are stored', async () => (await redis.command('EXISTS', ...stored)) === COUNT);
+  const metas = (await redis.command('MGET', ...stored)) as string[];
+  expect(metas.filter((meta) => /"FAILURE".*"Error: broken\\n +at /.test(meta))).toHaveLength(COUNT);
+  expect(metas.at(-1)).toContain('Redis is full');
+});
+
+test('duplicates of a unique task stay queued, and the retry that they wait for is fetched from behind them', async () => {
+  const app = appOf();
+  const gate = deferred<undefined>();
+  app.task('work', { unique: { onDuplicate: 'join' } }, async () => {
+    const task = currentTask();
+    await gate.promise;
+    if (task.request.retries === 0 && ran.length === 0) throw task.retry({ countdown: 0 });
+    record(await size('LLEN', 'celery'));
+  });
+  const sender = appOf();
+  const results = await Promise.all(range(600).map(() => sender.sendTask('work')));
+  await fillTo(0.9);
+  await start(app);
+  onCleanup(() => gate.resolve(undefined));
+  await logged('Tasks behind them wait too');
+  gate.resolve(undefined);
+  await Promise.all(results.map((result) => result.get({ timeout: 60 })));
+  expect(ran[0]).toBeGreaterThan(200);
+});
+
+test('duplicates of a unique task drain if its replacement is behind them', async () => {
+  const app = appOf();
+  const other = app.task('other', () => 'done');
+  app.task('work', { unique: { onDuplicate: 'join' } }, () => currentTask().replace(other.s()));
+  const sender = appOf();
+  const results = await Promise.all(range(600).map(() => sender.sendTask('work')));
+  await fillTo(0.9);
+  await start(app);
+  expect(new Set(await Promise.all(results.map((result) => result.get({ timeout: 60 }))))).toEqual(new Set(['done']));
+});
+
+test('the ETA messages of a task that is over its rate limit stay queued', async () => {
+  const app = appOf();
+  const task = app.task('work', { rateLimit: '20/s' }, record);
+  await Promise.all(range(45).map((n) => task.delay(n)));
+  await Promise.all(range(COUNT).map((n) => task.applyAsync({ args: [n], countdown: 3600 })));
+  await fillTo(0.9);
+  await start(app);
+  await logged('Tasks behind them wait too');
+  await until('the tasks without an ETA have run', () => ran.length === 45);
+  expect(await size('LLEN', 'celery')).toBeGreaterThan(COUNT - 600);
+  await redis.command('CONFIG', 'SET', 'maxmemory', 0);
+  await until('all are parked', async () => (await size('ZCARD', keys.parked('celery'))) === COUNT);
 });
 
 test('the records of prefetched jobs do not keep a backlog of jobs from draining', async () => {

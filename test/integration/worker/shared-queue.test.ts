@@ -2,10 +2,13 @@
 import { expect, test } from '@jest/globals';
 import { join } from 'node:path';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
-import { Celeriac } from '../../../src/index.ts';
+import { Celeriac, xmap } from '../../../src/index.ts';
 import { testPort } from '../../support/channel.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
 import { startWorker } from '../../support/processes.ts';
+import { keepingLogger } from '../../support/quiet-logger.ts';
+import { until } from '../../support/until.ts';
+import { testWorker } from '../../support/worker.ts';
 
 const POOLS = join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'pools.mjs');
 const keys = new BrokerKeys();
@@ -33,4 +36,27 @@ test('workers with different tasks share one queue, at every priority and with d
   expect(await Promise.all(workers.map((worker) => worker.stop()))).toEqual([0, 0]);
   expect(workers[0].output()).not.toContain('pools.add');
   expect(await redis.command('EXISTS', 'unacked', 'unacked_index', keys.quarantine, keys.parked('celery'))).toBe(0);
+});
+
+test("other workers' messages keep their order while a worker learns their names and marks their maps", async () => {
+  const url = server.freshDb();
+  const redis = testPort(url);
+  const names = Array.from({ length: 2400 }, (_, i) => `py.${i % (1 + Math.floor(i / 100))}`);
+  const celeriacPythonQueues = { celery: [...new Set(names)] };
+  const app = autoClose(new Celeriac('shop', { brokerUrl: url, resultBackend: url, celeriacPythonQueues }));
+  app.configure({ logger: keepingLogger([]), env: {} });
+  const ours = app.task('ours', () => 1);
+  const ids = async (): Promise<string[]> =>
+    ((await redis.command('LRANGE', 'celery', 0, -1)) as string[]).map(
+      (raw) => (JSON.parse(raw) as { headers: { id: string } }).headers.id,
+    );
+  await Promise.all(
+    names.map((name, i) => (i % 3 === 0 ? xmap(app.signature(name), [i]) : app.signature(name)).applyAsync()),
+  );
+  const before = await ids();
+  const last = await ours.delay();
+  await testWorker(app, { concurrency: 10 }).start();
+  await last.get({ timeout: 60 });
+  await until('all are back', async () => (await redis.command('LLEN', 'celery')) === before.length);
+  expect(await ids()).toEqual(before);
 });

@@ -75,23 +75,42 @@ local function open_cursor(scan, key, names)
   end
   return {
     list = open_list(key, scan.lengths[key]), names = names, runs = known.runs, audit_depth = known.auditDepth,
-    budget = budget, depth = 0, largest = 0, trail = {}, taken = {}, is_taken = {},
+    budget = budget, depth = 0, largest = 0, trail = {}, taken = {}, is_taken = {}, behind = {},
   }
 end
 
--- Finds the last remaining mark of a run, whose mark with the offset `from` is at the cursor. A run can only shrink, so
--- the search starts where the run ended and moves toward the cursor. Returns the mark's offset and its distance from the
--- cursor, false if the message at the cursor does not lead into the run, or nil if the budget is spent.
+-- Finds the last mark before `offset` that is still at its old distance from the cursor. Returns like `find_run_end`.
+local function find_unmoved_mark(cursor, run, from, offset)
+  for i = #run.marks - 1, 1, -2 do
+    local digest, to = run.marks[i], run.marks[i + 1]
+    if to <= from or not may_read(cursor) then break end
+    if to < offset then
+      local message = redis.call('LINDEX', cursor.list.key, index_at(cursor.list, cursor.depth + to - from))
+      count_bytes(cursor, message)
+      count_step(cursor)
+      if digest_of(message) == digest and is_skipped(message, cursor.names) then return to, to - from, digest end
+    end
+  end
+  return false
+end
+
+-- Finds the last remaining mark of a run, whose mark with the offset `from` is at the cursor. A run rarely grows, so
+-- the search starts where the run ended and moves toward the cursor. Returns the mark's offset, its distance from the
+-- cursor and its digest, false if the message at the cursor does not lead into the run, or nil if the budget is spent.
 local function find_run_end(cursor, run, from)
   if run.last_offset == 0 then return 0, 0 end
   local expected = run.last_offset - from
   for distance = math.min(expected - run.searched, cursor.list.length - 1 - cursor.depth), 1, -1 do
     local message = message_at(cursor.list, cursor.depth + distance, true)
-    local to = run.last[digest_of(message)]
+    local digest = digest_of(message)
+    local to = run.last[digest]
     count_bytes(cursor, message)
-    -- Two marks have moved apart, so the first one was popped and requeued, with other messages in between.
-    if to and to - from < distance then break end
-    if to and is_skipped(message, cursor.names) then return to, distance end
+    -- Two marks have moved apart: messages were put back between them, or the first one was popped and requeued.
+    if to and to - from < distance then
+      run.searched = 0
+      return find_unmoved_mark(cursor, run, from, to)
+    end
+    if to and is_skipped(message, cursor.names) then return to, distance, digest end
     run.searched = expected - distance + 1
     count_step(cursor)
     if not may_read(cursor) then return nil end
@@ -107,17 +126,18 @@ local function pass_skipped(cursor, message)
   for number, run in ipairs(cursor.runs) do
     local from = not run.is_passed and run.first[digest]
     if from then
-      local to, distance = find_run_end(cursor, run, from)
+      local to, distance, last_digest = find_run_end(cursor, run, from)
       if to then
         table.insert(cursor.trail, { run = number, from = from, to = to, distance = distance })
         cursor.depth, run.is_passed = cursor.depth + distance + 1, true
+        cursor.last_skipped = last_digest or digest
       end
       if to ~= false then return end
       break
     end
   end
   table.insert(cursor.trail, digest)
-  cursor.depth = cursor.depth + 1
+  cursor.depth, cursor.last_skipped = cursor.depth + 1, digest
   count_step(cursor)
 end
 
@@ -132,6 +152,8 @@ local function pop_skipping(scan, key, count, names)
     else
       if #cursor.taken == 0 then allow_when_full(scan.held_key) end
       table.insert(found, message)
+      local depth = cursor.depth - #cursor.taken - 1
+      table.insert(cursor.behind, depth >= 0 and { digest = cursor.last_skipped, depth = depth })
       table.insert(cursor.taken, cursor.depth)
       cursor.is_taken[cursor.depth] = true
       cursor.depth = cursor.depth + 1
@@ -160,6 +182,7 @@ local function report_of(cursor)
   return {
     length = cursor.list.length - #cursor.taken,
     trail = cursor.trail[1] and cursor.trail,
+    behind = cursor.behind[#cursor.behind] and cursor.behind or nil,
     searched = cursor.runs[1] and searched,
     isComplete = cursor.depth == cursor.list.length,
     largest = cursor.largest,

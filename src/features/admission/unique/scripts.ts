@@ -123,7 +123,12 @@ export type EnterResult =
    * The call shares the outcome of task `of` ('join' mode), which has finished. If that outcome is not stored yet,
    * check again after `seconds`. If `seconds` is 0, it will never be stored.
    */
-  | ({ readonly kind: 'ended'; readonly of: string; readonly isStored: boolean } & ParkDelay);
+  | ({
+      readonly kind: 'ended';
+      readonly of: string;
+      readonly isStored: boolean;
+      readonly isReplaced?: true;
+    } & ParkDelay);
 
 export interface Released {
   /** True if other calls wait for the key, and should be checked again now. */

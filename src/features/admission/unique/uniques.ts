@@ -7,6 +7,7 @@
  * no harm is done: the next call acquires the key, and the missed call finds the key taken when it arrives.
  */
 import type { BrokerKeys } from '../../../broker/base/keys.ts';
+import type { AwaitedMessage } from '../../../broker/base/waiting.ts';
 import { debounceNameOf } from '../debounce/debounced.ts';
 import type { Found, Place, PlaceSettings } from '../../../broker/places/place.ts';
 import { Places } from '../../../broker/places/places.ts';
@@ -20,6 +21,8 @@ const MAX_BATCH = 100;
 /** Approximate maximum number of keys that `inspect limits` shows. */
 const MAX_SHOWN = 200;
 const LIVE_PLACES: readonly Place[] = ['queued', 'arriving', 'held', 'parked', 'limited'];
+
+type OnQueued = (message: AwaitedMessage) => Promise<void> | undefined;
 
 export class Uniques {
   /** Records that the task that holds a unique key is starting to run. */
@@ -43,7 +46,8 @@ export class Uniques {
   readonly #places: Places;
   #sweepCursor = '0';
 
-  constructor(redis: RedisPort, settings: PlaceSettings) {
+  /** @param onQueued - called with the message of a key's holder, if another call finds that it is still queued */
+  constructor(redis: RedisPort, settings: PlaceSettings, onQueued?: OnQueued) {
     const { keys } = settings;
     const batched = <Call, Result>(script: BatchScript<Call, Result>): ((call: Call) => Promise<Result>) => {
       const batcher = new Batcher<Call, Result>({
@@ -59,7 +63,7 @@ export class Uniques {
     this.begin = batched(BEGIN_UNIQUE);
     this.release = batched(RELEASE_UNIQUE);
     this.parked = batched(PARKED_UNIQUE);
-    this.#search = new Batcher({ maxItems: 1000, maxInFlight: 1, run: (holders) => this.#exist(holders) });
+    this.#search = new Batcher({ maxItems: 1000, maxInFlight: 1, run: (holders) => this.#exist(holders, onQueued) });
   }
 
   /** Decides whether a received message runs, waits for its key, or is a duplicate. */
@@ -106,7 +110,7 @@ export class Uniques {
     }
   }
 
-  async #exist(holders: readonly UnseenHolder[]): Promise<boolean[]> {
+  async #exist(holders: readonly UnseenHolder[], onQueued?: OnQueued): Promise<boolean[]> {
     let missing = holders;
     const queues = [...new Set(holders.map(({ queue }) => queue))];
     // The search is not atomic, so it can miss a message that moves from `unacked` back to its queue meanwhile. A
@@ -114,6 +118,9 @@ export class Uniques {
     for (let round = 0; round < 2 && missing.length > 0; round += 1) {
       const ids = missing.map(({ id }) => id);
       const { found } = await this.#places.find(ids, { queues, places: LIVE_PLACES });
+      for (const message of found)
+        if (message.place === 'queued')
+          await onQueued?.({ ...message, task: String(message.envelope.headers['task']) });
       const names = new Set(found.map(identityOf));
       missing = missing.filter(({ id, token }) => !names.has(id) && !names.has(token));
     }

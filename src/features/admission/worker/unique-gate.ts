@@ -57,7 +57,7 @@ export class UniqueGate {
     const { channel, broker, logger } = parts;
     const { signal } = this.#closed;
     const { redis, instance } = channel;
-    this.#uniques = new Uniques(redis, broker);
+    this.#uniques = new Uniques(redis, broker, (holder) => channel.backpressure?.reach(holder));
     this.#calls = new IdempotentCalls({ redis, keys: broker.keys, logger, instance, closed: signal });
     void periodic(
       SWEEP_SECONDS,
@@ -207,11 +207,14 @@ export class UniqueGate {
 
   /** Completes a duplicate with the outcome of the original task that had the same key. */
   async #join(request: Request, call: UniqueCall, ended: Extract<EnterResult, { kind: 'ended' }>): Promise<boolean> {
-    const { backend, settlement } = this.#parts;
+    const { backend, channel, settlement } = this.#parts;
     if (!ended.isStored) return this.#discardDuplicate(request, ended.of);
     const outcome = await backend.fetch(ended.of).catch(() => null);
-    if (outcome === null || !READY_STATES.has(outcome.status))
+    if (outcome === null || !READY_STATES.has(outcome.status)) {
+      // The tasks of a replacement have unknown ids, and may be queued behind further duplicates.
+      if (ended.isReplaced === true) channel.backpressure?.letPass(request.delivery.queue);
       return ended.seconds > 0 ? this.#wait(request, call, ended) : this.#enter(request, call, true);
+    }
     this.#log(request, `it gets the outcome of ${ended.of}, which had the same key`);
     await settlement.settle(request, { kind: 'joined', outcome });
     return false;

@@ -105,7 +105,10 @@ local function fetch_outcome(call, ended)
   elseif age < STORING_SECONDS then
     seconds = POLL_SECONDS
   end
-  return { kind = 'ended', of = ended.id, isStored = ended.stored == '1', seconds = seconds, dueAt = call.now + seconds }
+  return {
+    kind = 'ended', of = ended.id, isStored = ended.stored == '1', isReplaced = ended.replaced and true or nil,
+    seconds = seconds, dueAt = call.now + seconds,
+  }
 end
 
 -- Returns the reply for a call that shares the outcome of task `id`, or nil if that task will have no outcome.
