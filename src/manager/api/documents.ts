@@ -334,6 +334,17 @@ export const PastTaskDocument = z.object({
   relatives: z.array(PastTask.pick({ id: true, name: true, state: true, parent_id: true })),
 });
 
+export const ReceivedTaskList = z.object({
+  tasks: z.array(
+    PastTask.pick({ id: true, name: true, state: true, worker: true, note: true, exception: true }).extend({
+      stage: z.enum(['running', 'waiting', 'ended']).describe('How far the worker had come with it when it left'),
+      time: z.string().describe('When it reached that stage'),
+    }),
+  ),
+  total: z.int(),
+  coverage: Coverage,
+});
+
 export const ErrorList = z.object({
   errors: z.array(z.object({ error: z.string(), count: z.int(), names: z.array(z.string()), last: z.string() })),
   coverage: Coverage,
@@ -410,6 +421,7 @@ export const TaskStatistics = z.object({
       name: z.string().describe('The task name or queue'),
       previous: Figures.nullable().describe('Null if nothing was counted in the period before'),
       series: z.object({ count: z.array(z.int()), failed: z.array(z.int()), p95: z.array(z.number().nullable()) }),
+      steps: z.array(Figures).optional().describe('With the parameter `name`: all figures of each point'),
     }),
   ),
   total: z.int().describe('The number of rows before `limit`'),
@@ -676,6 +688,9 @@ const Schedule = z.object({
   last_run: nullableString.describe('Null if it has not run, or if that is unknown'),
   next_run: nullableString.describe('In the past if the entry is overdue'),
   overdue_seconds: z.int().nullable().describe('Null if it is not overdue, or if its last run is unknown'),
+  latest_outcome: PastTask.pick({ id: true, state: true, time: true, exception: true })
+    .nullable()
+    .describe('The latest ended run of a task with this name, whoever sent it; null if the history has none'),
 });
 
 export const ScheduleList = z.object({

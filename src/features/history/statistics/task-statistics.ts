@@ -18,6 +18,8 @@ export interface TaskStatisticsQuery {
   readonly by?: 'name' | 'queue' | undefined;
   /** A substring to find in the names of the rows. Case-insensitive. */
   readonly search?: string | undefined;
+  /** Selects only the row with exactly this name, and adds its `steps`. */
+  readonly name?: string | undefined;
   /** `trend` is p95 divided by the p95 of the period before. Unknown values come last. @defaultValue `count` */
   readonly sort?: (typeof SORT_KEYS)[number] | undefined;
   /** @defaultValue `asc` for `name`, otherwise `desc` */
@@ -54,6 +56,8 @@ export interface TaskStatisticsRow extends Figures {
   readonly previous: Figures | null;
   /** One point per step. The last step is not complete. */
   readonly series: { readonly count: number[]; readonly failed: number[]; readonly p95: (number | null)[] };
+  /** All figures of each point of `series`. Set only if the query has a `name`. */
+  readonly steps?: readonly Figures[];
 }
 
 /** Counts, failure rates and run times over a period, by task name or by queue. */
@@ -100,12 +104,12 @@ export class TaskStatisticsReader {
   }
 
   async read(query: TaskStatisticsQuery): Promise<TaskStatistics> {
-    const { period = '24h', by = 'name', search = '', sort = 'count', order, limit = 100 } = query;
+    const { period = '24h', by = 'name', name: only, search = '', sort = 'count', order, limit = 100 } = query;
     const [table, resolution] = [by === 'name' ? RUNS_BY_NAME : RUNS_BY_QUEUE, resolutionOf(TASK_RESOLUTIONS, period)];
     const [{ steps, stepMs }, nowMs] = [resolution, Date.now()];
     const first = bucketAt(nowMs, resolution) - steps;
-    const totals = await this.#totals.run(`${table.name}:${period}:${first}`, () =>
-      this.#readTotals(table, resolution, first),
+    const totals = await this.#totals.run(JSON.stringify([table.name, period, first, only]), () =>
+      this.#readTotals(table, resolution, first, only),
     );
 
     const [all, matching, wanted] = [totals.rest, [] as Summary[], search.toLowerCase()];
@@ -114,7 +118,7 @@ export class TaskStatisticsReader {
     for (const { name, current, previous } of totals.rows()) {
       table.add(all, current);
       if (name === UNKNOWN) unattributed = finished(current);
-      else if (name.toLowerCase().includes(wanted))
+      else if ((only ?? name) === name && name.toLowerCase().includes(wanted))
         matching.push({ name, figures: figuresOf(current), previous: previous && figuresOf(previous) });
     }
     const chosen = matching.sort(comparatorOf(sort, order ?? (sort === 'name' ? 'asc' : 'desc'))).slice(0, limit);
@@ -125,6 +129,7 @@ export class TaskStatisticsReader {
         ...figures,
         previous,
         series: totals.seriesOf(name),
+        ...(only !== undefined && { steps: totals.detailed.map(figuresOf) }),
       })),
       total: matching.length,
       all: figuresOf(all),
@@ -135,8 +140,8 @@ export class TaskStatisticsReader {
   }
 
   /** @param first - the number of the period's first bucket */
-  async #readTotals(table: Table<Runs>, resolution: Resolution, first: number): Promise<Totals> {
-    const [{ steps }, totals] = [resolution, new Totals()];
+  async #readTotals(table: Table<Runs>, resolution: Resolution, first: number, name?: string): Promise<Totals> {
+    const [{ steps }, totals] = [resolution, new Totals(name)];
     const buckets = (from: number, count: number): AsyncGenerator<Buffer | null> =>
       readBuckets(this.#redis, this.#keys, table, resolution, { first: from, count });
     for await (const bytes of buckets(first - steps, steps)) totals.addPrevious(bytes);

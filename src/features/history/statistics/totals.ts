@@ -25,6 +25,14 @@ export class Totals {
   readonly #rest: number[] = [];
   /** For each step of the period, the points of all names. */
   readonly #steps: Float64Array[] = [];
+  readonly #detailedName: string | undefined;
+  /** For each step of the period, the runs of the detailed name. */
+  readonly detailed: Runs[] = [];
+
+  /** @param detailedName - a name whose rows are kept whole, which would take too much memory for all names */
+  constructor(detailedName?: string) {
+    this.#detailedName = detailedName;
+  }
 
   /** Adds a bucket of the period before. */
   addPrevious(bytes: Buffer | null): void {
@@ -36,7 +44,9 @@ export class Totals {
   /** Adds the next bucket of the period. */
   addStep(bytes: Buffer | null): void {
     let points = new Float64Array(POINT_LENGTH * this.#byName.size);
+    let detailed: number[] = [];
     visitBucket(bytes, (name, row) => {
+      if (name === this.#detailedName) detailed = [...row];
       const sums = name === null ? undefined : this.#sumsOf(name);
       addEncoded(sums?.current ?? this.#rest, row);
       if (sums === undefined) return;
@@ -48,6 +58,7 @@ export class Totals {
       points[at + 2] = p95Bin + 1;
     });
     this.#steps.push(points);
+    this.detailed.push(RUNS_BY_NAME.decode(detailed));
   }
 
   /** The runs of the period that had no room for their names. */

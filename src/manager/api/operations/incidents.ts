@@ -1,8 +1,10 @@
 /** The routes that explain a workflow that hangs, and a worker that has died. */
-import type { z } from 'zod';
+import { z } from 'zod';
 import type { Celeriac } from '../../../app/app.ts';
 import { isRecentlyLost, type DepartedWorker } from '../../../operations/history/departed-workers.ts';
+import { receivedTasks } from '../../../operations/history/received-tasks.ts';
 import { snakeCaseKeys } from '../../../util/values/snake-case.ts';
+import { coverageOfTasks } from '../coverage.ts';
 import * as documents from '../documents.ts';
 import { isoTime, NoInput, operation } from './operation.ts';
 
@@ -40,6 +42,32 @@ export const INCIDENT_OPERATIONS = [
             was_running: wasRunning,
           })),
         })),
+      };
+    },
+  }),
+  operation({
+    id: 'listReceivedTasks',
+    method: 'get',
+    path: '/history/workers/{id}/tasks',
+    summary: 'List all tasks that a worker had received before it left, the unfinished ones first',
+    input: z.strictObject({
+      offset: z.coerce.number().int().min(0).default(0),
+      limit: z.coerce.number().int().min(1).max(1000).default(100),
+    }),
+    output: documents.ReceivedTaskList,
+    docs: { id: 'The id of an entry in /history/workers' },
+    async handle({ app, id, input: { offset, limit } }) {
+      const past = await app.history.past();
+      const process = past.workers.find((each) => each.id === id);
+      if (process === undefined) return null;
+      const all = receivedTasks(process, past);
+      return {
+        tasks: all.slice(offset, offset + limit).map(({ task, stage, atMs }) => {
+          const { name = null, state, worker, note = null, exception = null } = task;
+          return { id: task.id, name, state, worker, note, exception, stage, time: isoTime(atMs) };
+        }),
+        total: all.length,
+        coverage: await coverageOfTasks(app, { since: new Date(process.fromMs) }, {}),
       };
     },
   }),

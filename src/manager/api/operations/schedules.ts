@@ -5,6 +5,7 @@
 import { z } from 'zod';
 import { runEntryNow, setEntryEnabled } from '../../../beat/manage.ts';
 import { describeSchedule } from '../../../beat/overview.ts';
+import { latestOutcomes } from '../../../operations/history/latest-outcomes.ts';
 import * as documents from '../documents.ts';
 import { isoTime, NoInput, operation } from './operation.ts';
 
@@ -18,6 +19,11 @@ export const SCHEDULE_OPERATIONS = [
     output: documents.ScheduleList,
     async handle({ app }) {
       const { entries, beat } = await describeSchedule(app);
+      const outcomes = latestOutcomes(await app.history.past());
+      const outcomeOf = (task: string | null) => {
+        const run = task === null ? undefined : outcomes.get(task);
+        return run ? { id: run.id, state: run.state, time: isoTime(run.atMs), exception: run.exception ?? null } : null;
+      };
       const schedules = entries.map(({ name, task, schedule, source, lastRunAt, nextRunAt, ...entry }) => ({
         name,
         task,
@@ -29,6 +35,7 @@ export const SCHEDULE_OPERATIONS = [
         last_run: lastRunAt === null ? null : isoTime(lastRunAt),
         next_run: nextRunAt === null ? null : isoTime(nextRunAt),
         overdue_seconds: entry.overdueSeconds,
+        latest_outcome: outcomeOf(task),
       }));
       return { schedules, beat };
     },

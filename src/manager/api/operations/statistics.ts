@@ -104,6 +104,7 @@ export const STATISTICS_OPERATIONS = [
       period: z.enum(PERIODS).default('24h'),
       by: z.enum(['name', 'queue']).default('name'),
       search: text.describe('Text to find in the names'),
+      name: text.describe('Only the row with exactly this name. It then has `steps`'),
       sort: z.enum(SORT_KEYS).default('count').describe('trend: p95 divided by the p95 of the period before'),
       order: z.enum(['asc', 'desc']).optional().describe('By default asc for name, otherwise desc'),
       limit: limit(100, 1000),
@@ -116,11 +117,12 @@ export const STATISTICS_OPERATIONS = [
       return {
         ...{ period: input.period, from: isoTime(fromMs), to: isoTime(found.toMs), step: found.stepMs / 1000 },
         ...{ previous_from: isoTime(found.previousFromMs), accuracy, total, all: figuresOf(found.all) },
-        rows: found.rows.map(({ name, previous, series, ...figures }) => ({
+        rows: found.rows.map(({ name, previous, series, steps, ...figures }) => ({
           name,
           ...figuresOf(figures),
           previous: previous && figuresOf(previous),
           series,
+          ...(steps && { steps: steps.map(figuresOf) }),
         })),
         coverage: await coverageOfStatistics(app, { fromMs: found.previousFromMs, needsEvents: true }, unknowns),
       };

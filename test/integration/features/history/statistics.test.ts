@@ -62,6 +62,26 @@ test('statistics compare the last 30 days with the 30 days before, and store not
     expect(await app.broker.command('PTTL', key)).toBeLessThanOrEqual(61 * DAY_MS);
 });
 
+test('a query for one name has all figures of each step, also beside a query for another name', async () => {
+  await store([
+    ['mail', 3, 1],
+    ['mail', 3, 1],
+    ['mail', 3, 8],
+    ['mail', 1, 'failed'],
+    ['mail.bulk', 3, 100],
+  ]);
+  const [mail, bulk] = await Promise.all(
+    ['mail', 'mail.bulk'].map((name) => app.history.taskStatistics({ period: '30d', name })),
+  );
+  expect(mail?.rows.map(({ steps }) => steps?.filter(({ count }) => count > 0))).toMatchObject([
+    [
+      { count: 3, p50: expect.closeTo(1, 0), p95: expect.closeTo(8, 0) },
+      { failed: 1, p50: null },
+    ],
+  ]);
+  expect(bulk?.rows[0]?.steps?.map(({ count }) => count)).toEqual(bulk?.rows[0]?.series.count);
+});
+
 test('statistics track 10,000 task names, and keep the busy and failing ones when space runs out', async () => {
   const nameOf = (at: number): string => `shop.${createHash('sha1').update(String(at)).digest('hex').slice(0, 8)}`;
   const runs = Array.from({ length: 10_000 }, (_, at): Run => [nameOf(at), 0, 1 + (at % 50)]);
