@@ -20,6 +20,11 @@ export class ApiError extends Error {
     super(message);
     this.status = status;
   }
+
+  /** False for a Redis that answers with a refusal, such as a full one. The message then names the cause. */
+  get isOutage(): boolean {
+    return this.status === 0 || (this.status === 503 && this.message.startsWith('Redis cannot be reached'));
+  }
 }
 
 /** The service that was unreachable during the latest request, or null if there is no outage. */
@@ -74,10 +79,11 @@ async function request<T>(method: string, route: string, body?: string, signal?:
     outage.set('manager');
     throw new ApiError(0, 'The manager is not responding.');
   }
-  if (route !== 'me' || outage.value === 'manager') outage.set(response.status === 503 ? 'redis' : null);
-  if (response.ok) return payload as T;
   const { detail, title } = payload as { detail?: string; title?: string };
-  throw new ApiError(response.status, detail ?? title ?? `Error ${response.status}`);
+  const error = response.ok ? null : new ApiError(response.status, detail ?? title ?? `Error ${response.status}`);
+  if (route !== 'me' || outage.value === 'manager') outage.set(error?.isOutage ? 'redis' : null);
+  if (error !== null) throw error;
+  return payload as T;
 }
 
 export async function post<T>(route: string, body?: object | string): Promise<T> {
@@ -132,7 +138,7 @@ export function useApi<T>(
       } catch (thrown) {
         if (signal.aborted) return;
         const error = thrown as ApiError;
-        const isOutage = error.status === 0 || error.status === 503;
+        const { isOutage } = error;
         if (isOutage) pauseMs = RETRY_MS;
         setResource((previous) => ({
           route,

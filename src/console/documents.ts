@@ -24,3 +24,4 @@ export type Job = Api<'JobDocument'>;
 export type DeadLetter = Api<'Letter'>;
 export type Setting = Api<'SettingReference'>['settings'][number];
 export type Schedule = Api<'ScheduleList'>['schedules'][number];
+export type Condition = Api<'WarningList'>['warnings'][number];

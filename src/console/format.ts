@@ -14,10 +14,16 @@ export function duration(seconds: number | null): string {
 
 export const percent = (share: number): string => `${Number((share * 100).toPrecision(share < 0.1 ? 2 : 3))}%`;
 
-/** @param largest - decides the unit, so that all values of an axis have the same */
-export function rate(perSecond: number, largest = perSecond): string {
-  const [value, unit] = largest === 0 || largest >= 1 ? [perSecond, 's'] : [perSecond * 60, 'min'];
-  return `${count(Number(value.toPrecision(value < 10 ? 2 : 3)))}/${unit}`;
+/** Formats a rate per minute, the unit of all rates in the console. */
+export function rate(perSecond: number): string {
+  const value = perSecond * 60;
+  return `${count(Number(value.toPrecision(value < 100 ? 2 : 3)))}/min`;
+}
+
+/** Uses powers of 1024, as Redis does. */
+export function bytes(value: number): string {
+  const [scaled, unit] = value < 2 ** 30 ? [value / 2 ** 20, 'MiB'] : [value / 2 ** 30, 'GiB'];
+  return `${Number(scaled.toFixed(scaled < 10 ? 1 : 0))} ${unit}`;
 }
 
 export const secondsSince = (time: string): number => Math.round((Date.now() - Date.parse(time)) / 1000);
@@ -28,7 +34,13 @@ export function relative(time: string): string {
   return seconds > 0 ? `${duration(seconds)} ago` : `in ${duration(-seconds)}`;
 }
 
-export const absolute = (time: string): string => new Date(time).toLocaleString();
+/** Formats a local time as `Mar 5 14:07:09`. Another year is named. Charts leave out the parts that they do not need. */
+export function absolute(time: string | number, { hasDay = true, hasSeconds = true } = {}): string {
+  const date = new Date(time);
+  const [, month, , year] = date.toDateString().split(' ');
+  const day = `${month} ${date.getDate()} ${date.getFullYear() === new Date().getFullYear() ? '' : `${year} `}`;
+  return (hasDay ? day : '') + date.toTimeString().slice(0, hasSeconds ? 8 : 5);
+}
 
 /** Shortens a UUID to its first 8 characters for use in tables. Other ids are returned unchanged. */
 export const shortId = (id: string): string => (/^[\da-f]{8}-[\da-f-]{27}$/u.test(id) ? id.slice(0, 8) : id);

@@ -7,9 +7,11 @@ import { useEffect, useRef } from 'preact/hooks';
 import { hasKey, outage, setKey, useApi, type ApiError } from './api.ts';
 import type { Me } from './documents.ts';
 import { Caller, Notices, ConfirmDialog } from './parts/action.tsx';
+import { Health, RedisAlert, useHealth } from './parts/conditions.tsx';
 import { SettingLink } from './parts/sentence.tsx';
 import { link, route, type Route } from './route.ts';
 import { DeadLetters } from './views/dead-letters.tsx';
+import { DepartedWorkerView } from './views/departed-workers.tsx';
 import { Errors } from './views/errors.tsx';
 import { Jobs, JobView } from './views/jobs.tsx';
 import { Overview } from './views/overview.tsx';
@@ -21,6 +23,7 @@ import { Schedules } from './views/schedules.tsx';
 import { Selection } from './views/selection.tsx';
 import { SettingView } from './views/setting.tsx';
 import { Statistics } from './views/statistics.tsx';
+import { TaskTypeView } from './views/task-type.tsx';
 import { TaskView } from './views/task.tsx';
 import { Tasks } from './views/tasks.tsx';
 import { Waiting } from './views/waiting.tsx';
@@ -44,10 +47,10 @@ const VIEWS: readonly View[] = [
   { name: 'selection', title: 'Counted tasks', list: Selection, under: 'tasks' },
   { name: 'waiting', title: 'Waiting', list: Waiting },
   { name: 'errors', title: 'Errors', list: Errors },
-  { name: 'statistics', title: 'Statistics', list: Statistics },
+  { name: 'statistics', title: 'Statistics', list: Statistics, item: TaskTypeView },
   { name: 'queues', title: 'Queues', list: Queues, item: QueueView },
   { name: 'permits', title: 'Permits', list: Queues, item: Permits, under: 'queues' },
-  { name: 'workers', title: 'Workers', list: Workers },
+  { name: 'workers', title: 'Workers', list: Workers, item: DepartedWorkerView },
   { name: 'running', title: 'Running tasks', list: Running, under: 'workers' },
   { name: 'schedules', title: 'Schedules', list: Schedules },
   JOBS,
@@ -67,9 +70,10 @@ function Console() {
   const view = [...views, SETTING].find(({ name }) => name === currentRoute.view) ?? views[0];
   const isItem = view?.name === currentRoute.view && currentRoute.id !== '';
   const ViewComponent = (isItem ? view.item : undefined) ?? view?.list;
+  const health = useHealth(views === VIEWS);
   useAnnouncement(view?.title ?? 'Log in', currentRoute);
   return (
-    <>
+    <Health.Provider value={health}>
       <header>
         <span class="brand">
           <img src="console/icon.svg" alt="" width={22} height={22} /> celeriac
@@ -90,7 +94,10 @@ function Console() {
         )}
       </header>
       <main>
-        <div role="alert">{currentOutage !== null && <p class="hint bad">{OUTAGES[currentOutage]}</p>}</div>
+        <div role="alert">
+          <RedisAlert />
+          {currentOutage !== null && <p class="hint bad">{OUTAGES[currentOutage]}</p>}
+        </div>
         {view === SETTING ? (
           <SettingView key={currentRoute.id} {...currentRoute} />
         ) : me !== undefined && ViewComponent !== undefined ? (
@@ -103,7 +110,7 @@ function Console() {
         <Notices />
         <ConfirmDialog />
       </main>
-    </>
+    </Health.Provider>
   );
 }
 

@@ -10,6 +10,9 @@ import { Store } from './store.ts';
 /** True while the pointer rests on a row of a list. */
 const isPointing = new Store(false);
 
+/** The id of the open menu. Moving its row would close it. */
+export const openMenu = new Store<string | null>(null);
+
 let pointerY = 0;
 
 function setPointing(value: boolean): void {
@@ -30,9 +33,10 @@ export function useWouldShift({ current: element }: RefObject<HTMLElement | null
   return isPointing.use() && element !== null && element.getBoundingClientRect().bottom + scrollY <= pointerY;
 }
 
-/** Hook that returns `value`, or its earlier value while the pointer rests on a row or `isHeld` is true. */
+/** Hook that returns `value`, or its earlier value while the pointer rests on a row, a menu is open or `isHeld` is true. */
 export function useSteady<T>(value: T, isHeld = false): T {
   const shown = useRef(value);
-  if (!isPointing.use() && !isHeld) shown.current = value;
+  const hasMenu = openMenu.use() !== null;
+  if (!isPointing.use() && !hasMenu && !isHeld) shown.current = value;
   return shown.current;
 }

@@ -89,6 +89,28 @@ export class Operator {
     return this.page.getByRole('button', { name }).first();
   }
 
+  /** Finds an action, whether it is a button or an item of a closed menu. */
+  action(name: string | RegExp): Locator {
+    const item = this.page.getByRole('menuitem', { name, includeHidden: true });
+    return this.page.getByRole('button', { name }).or(item).first();
+  }
+
+  /** Clicks an action, after opening its menu if it is in one. */
+  async choose(name: string | RegExp): Promise<void> {
+    const action = this.action(name);
+    if ((await action.getAttribute('role')) === 'menuitem') await action.locator('xpath=../../button').click();
+    await action.click();
+  }
+
+  /** Waits for a condition on the overview, and unfolds the list if the condition is not among the first. */
+  async condition(text: string | RegExp): Promise<Locator> {
+    const row = this.page.locator('.conditions li').filter({ hasText: text }).first();
+    await row.waitFor({ state: 'attached' });
+    await this.page.evaluate('document.querySelector(".verdict details")?.setAttribute("open", "")');
+    await row.waitFor();
+    return row;
+  }
+
   table(label: string): Locator {
     return this.page.getByRole('group', { name: label, exact: true });
   }
@@ -103,7 +125,7 @@ export class Operator {
     notice: string | RegExp,
     answer?: (dialog: Locator) => unknown,
   ): Promise<void> {
-    await (typeof button === 'string' || button instanceof RegExp ? this.button(button) : button).click();
+    await (typeof button === 'string' || button instanceof RegExp ? this.choose(button) : button.click());
     if (answer !== undefined) {
       const dialog = this.page.getByRole('dialog');
       await dialog.waitFor();

@@ -13,6 +13,9 @@ export const Caller = createContext<Me>({ user: '', role: 'viewer' });
 /** Called after an enclosed action has succeeded. A table uses it to clear its selection. */
 export const OnSuccess = createContext<(() => void) | null>(null);
 
+/** True inside a menu, where an action is rendered as an item. */
+export const IsInMenu = createContext(false);
+
 /** Adds to the number of checks that the open dialog waits for. */
 const CountChecks = createContext<(change: number) => void>(() => undefined);
 
@@ -76,6 +79,7 @@ export function Action(props: ActionProps) {
   const { label, on, run, asks, isDangerous = false, isForUsers = false, children } = props;
   const { role } = useContext(Caller);
   const onSuccess = useContext(OnSuccess);
+  const isInMenu = useContext(IsInMenu);
   const [isBusy, setBusy] = useState(false);
   if (role !== 'admin' && !(isForUsers && role === 'user')) return null;
 
@@ -111,6 +115,8 @@ export function Action(props: ActionProps) {
   return (
     <button
       class={isDangerous ? 'danger' : undefined}
+      role={isInMenu ? 'menuitem' : undefined}
+      tabIndex={isInMenu ? -1 : undefined}
       aria-label={`${label}: ${on}`}
       aria-disabled={isBusy}
       onClick={click}

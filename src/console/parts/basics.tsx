@@ -9,10 +9,13 @@ import { Advice } from './sentence.tsx';
 
 export function Page({
   title,
+  status,
   actions,
   children,
 }: {
   title: string;
+  /** Shown beside the title. */
+  status?: ComponentChildren;
   actions?: ComponentChildren;
   children: ComponentChildren;
 }) {
@@ -20,6 +23,7 @@ export function Page({
     <>
       <div class="page-head">
         <h1 tabIndex={-1}>{title}</h1>
+        {status && <p class="page-status">{status}</p>}
         <div class="actions">{actions}</div>
       </div>
       {children}
@@ -83,7 +87,10 @@ const TONES: Readonly<Record<string, string>> = {
   failed: 'bad',
   lost: 'bad',
   overdue: 'bad',
-  stopped: 'bad',
+  critical: 'bad',
+  stalled: 'bad',
+  'no consumer': 'bad',
+  warning: 'warn',
   unknown: 'warn',
   silent: 'warn',
   retry: 'warn',

@@ -1,9 +1,11 @@
 /**
- * Time series chart. Unknown values leave a gap. A link covers the plot, and leads to the tasks of the point that the
- * pointer or the arrow keys have picked.
+ * Time series chart. The axis starts at the first known value, and later unknown values leave a gap. A link covers the
+ * plot, and leads to the tasks of the point that the pointer or the arrow keys have picked.
  */
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import uPlot from 'uplot';
+import { absolute, rate } from '../format.ts';
+import { axisStart } from '../series.ts';
 
 export interface Series {
   readonly label: string;
@@ -28,21 +30,26 @@ interface ChartProps {
   /** Seconds that each point covers. */
   readonly step: number;
   readonly series: readonly Series[];
-  /** For a label of the axis, it also gets the largest one. */
-  readonly format: (value: number, largest?: number) => string;
+  readonly format: (value: number) => string;
   readonly isWhole?: boolean;
+  /** True if the values are sums over a step. The last one is still growing, so it is drawn apart from the line. */
+  readonly isSum?: boolean;
 }
 
 const HEIGHT = 170;
 /** Points can be closer together than a pointer is precise, so it picks among all within this many pixels. */
 const REACH = 4;
 const FONT = '11px Inter, system-ui, sans-serif';
-const DAY = { month: 'short', day: 'numeric' } as const;
-const TIME = { hour: '2-digit', minute: '2-digit', hourCycle: 'h23' } as const;
 const INTEGER_STEPS = [0, 1, 2, 3, 4, 5, 6, 7].flatMap((power) => [1, 2, 5].map((digit) => digit * 10 ** power));
 
 export function Chart(props: ChartProps) {
-  const { summary, times, step, series, format } = props;
+  const start = axisStart(props.series.map(({ values }) => values));
+  const series = props.series.map((line) => ({ ...line, values: line.values.slice(start) }));
+  return <Plot key={props.step} {...props} times={props.times.slice(start)} series={series} />;
+}
+
+function Plot(props: ChartProps) {
+  const { summary, times, step, series, format, isSum = false } = props;
   const [picked, pick] = useState<Point | null>(null);
   const frame = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot>(null);
@@ -93,7 +100,8 @@ export function Chart(props: ChartProps) {
   };
   const iso = (ms: number): string => new Date(ms).toISOString();
   const interval = { since: iso(point.time * 1000), until: iso((point.time + step) * 1000 - 1) };
-  const label = `${line?.label} at ${timeFormat(times)(point.time)}: ${value === null ? 'unknown' : format(value)}`;
+  const suffix = isSum && index === times.length - 1 ? ' so far' : '';
+  const label = `${line?.label} at ${timeFormat(times)(point.time)}: ${value === null ? 'unknown' : format(value)}${suffix}`;
   return (
     <div class="plot">
       <div ref={frame} class="chart" role="img" aria-label={summary} />
@@ -108,7 +116,7 @@ export function Chart(props: ChartProps) {
         onBlur={() => pick(null)}
       />
       <p class="quiet" aria-live="polite">
-        {picked === null ? 'Each point opens its tasks.' : `Open ${label}`}
+        {picked !== null && `Open ${label}`}
       </p>
     </div>
   );
@@ -145,58 +153,90 @@ function nearestPoint(chart: uPlot, clientX: number, clientY: number): Point {
   return nearest;
 }
 
-const spansDays = (times: readonly number[]): boolean => (times.at(-1) ?? 0) - (times[0] ?? 0) > 2 * 86_400;
+const spansDays = (times: ArrayLike<number>): boolean => (times[times.length - 1] ?? 0) - (times[0] ?? 0) > 86_400;
 
-function timeFormat(times: readonly number[]): (seconds: number) => string {
-  const options = { ...(spansDays(times) && DAY), ...TIME };
-  return (seconds) =>
-    new Date(seconds * 1000).toLocaleString([], { ...options, ...(seconds % 60 !== 0 && { second: '2-digit' }) });
+function timeFormat(times: ArrayLike<number>): (seconds: number) => string {
+  const hasSeconds = (times[1] ?? Infinity) - (times[0] ?? 0) < 60;
+  return (seconds) => absolute(seconds * 1000, { hasDay: spansDays(times), hasSeconds });
 }
 
-function optionsOf({ times, series, format, isWhole = false }: ChartProps, element: HTMLElement): uPlot.Options {
+function optionsOf(props: ChartProps, element: HTMLElement): uPlot.Options {
+  const { step, series, format, isWhole = false, isSum = false } = props;
   const color =
     (name: string, alpha = '') =>
     (): string =>
       getComputedStyle(element).getPropertyValue(`--${name}`).trim() + alpha;
   const axis = { stroke: color('quiet'), font: FONT, ticks: { show: false } };
-  const formatTime = timeFormat(times);
+  const line = uPlot.paths.linear?.();
+  const unfinished = Number(isSum);
   return {
     width: element.clientWidth,
     height: HEIGHT,
     cursor: { y: false, drag: { x: false, y: false } },
-    scales: { y: { range: (_plot, _min, max) => [0, max > 0 ? max * 1.1 : 1] } },
+    hooks: { drawAxes: isSum ? [(plot) => markLastStep(plot, step, color('line', '99')(), color('quiet')())] : [] },
+    scales: {
+      x: { range: (_plot, min, max) => [min, max + step / 2] },
+      y: { range: (_plot, _min, max) => [0, max > 0 ? max * 1.1 : 1] },
+    },
     axes: [
       {
         ...axis,
         size: 26,
-        space: spansDays(times) ? 110 : 70,
+        // Labels are at least one step apart.
+        space: ({ data: [times] }, _axis, _min, _max, width) =>
+          Math.max(spansDays(times) ? 110 : 70, width / times.length),
         grid: { show: false },
-        values: (_plot, ticks) => ticks.map(formatTime),
+        values: ({ data }, ticks) => ticks.map(timeFormat(data[0])),
       },
       {
         ...axis,
-        size: 56,
+        size: format === rate ? 76 : 56,
         grid: { stroke: color('line'), width: 1 },
-        values: (_plot, ticks) => ticks.map((tick) => format(tick, ticks.at(-1))),
+        values: (_plot, ticks) => ticks.map(format),
         ...(isWhole && { incrs: INTEGER_STEPS }),
       },
     ],
     series: [
-      { label: 'at', value: (_plot, seconds: number | null) => (seconds === null ? '' : formatTime(seconds)) },
+      {
+        label: 'at',
+        value: ({ data }, seconds: number | null) => (seconds === null ? '' : timeFormat(data[0])(seconds)),
+      },
       ...series.map(({ label, tone }): uPlot.Series => ({
         label,
         stroke: color(tone),
         fill: color(tone, '1c'),
         width: 1.5,
+        paths: (plot, index, first, last) => line?.(plot, index, first, last - unfinished) ?? null,
         // A line cannot show a value whose neighbors are unknown, so such a value gets a dot.
-        points: { show: false, size: 4, fill: color(tone), filter: isolatedIndexes },
+        points: {
+          show: false,
+          size: 5,
+          fill: color(tone),
+          filter: (plot, index) => isolatedIndexes(plot, index, unfinished),
+        },
         value: (_plot, value: number | null) => (value === null ? '' : format(value)),
       })),
     ],
   };
 }
 
-function isolatedIndexes({ data }: uPlot, seriesIndex: number): number[] {
+/** @param unfinished - the number of points at the end that the line leaves out */
+function isolatedIndexes({ data }: uPlot, seriesIndex: number, unfinished: number): number[] {
   const isKnown = (at: number): boolean => typeof data[seriesIndex]?.[at] === 'number';
-  return Array.from(data[0], (_time, at) => at).filter((at) => isKnown(at) && !isKnown(at - 1) && !isKnown(at + 1));
+  const joinsNext = (at: number): boolean => isKnown(at) && isKnown(at + 1) && at + 1 < data[0].length - unfinished;
+  return Array.from(data[0], (_time, at) => at).filter((at) => isKnown(at) && !joinsNext(at - 1) && !joinsNext(at));
+}
+
+/** Shades the unfinished step, and labels it. */
+function markLastStep(plot: uPlot, step: number, shade: string, text: string): void {
+  const { ctx, bbox, data } = plot;
+  const left = plot.valToPos((data[0].at(-1) ?? 0) - step / 2, 'x', true);
+  const right = bbox.left + bbox.width;
+  ctx.save();
+  ctx.fillStyle = shade;
+  ctx.fillRect(left, bbox.top, right - left, bbox.height);
+  ctx.font = FONT.replace(/^\d+/u, (size) => String(Number(size) * devicePixelRatio));
+  [ctx.fillStyle, ctx.textAlign, ctx.textBaseline] = [text, 'center', 'bottom'];
+  ctx.fillText('so far', (left + right) / 2, bbox.top);
+  ctx.restore();
 }

@@ -1,86 +1,173 @@
-/** Lists what needs an operator's attention, each with the link or button that leads to its remedy. */
-import type { ComponentChildren } from 'preact';
-import { useApi } from '../api.ts';
-import type { Api } from '../documents.ts';
-import { link } from '../route.ts';
-import { Card, Steady } from './basics.tsx';
+/** Shows the manager's verdict on health. All views share one response, and keep its order. */
+import { createContext, type ComponentChildren } from 'preact';
+import { useContext, useRef } from 'preact/hooks';
+import { useApi, type Resource } from '../api.ts';
+import type { Api, Condition } from '../documents.ts';
+import { absolute, count, duration, pluralize, secondsSince } from '../format.ts';
+import { link, route } from '../route.ts';
+import { Card, State, Steady } from './basics.tsx';
 import { counting, linkToTasks } from './count.tsx';
 import { EnableEvents } from './coverage.tsx';
 import { Advice, Sentence, type Phrase } from './sentence.tsx';
 
-type Finding = Api<'WarningList'>['warnings'][number];
+const EVERY_MS = 15_000;
+/** More rows would push the queues and workers off the first screen. */
+const ROWS_SHOWN = 5;
 
-const COSTS = { loses: 'loses tasks', delays: 'delays tasks', surprises: 'may surprise' };
-const ORDER = Object.keys(COSTS);
+export const Health = createContext<Resource<Api<'WarningList'>>>({ data: undefined, error: undefined });
 
-export function Warnings() {
-  const { data, error } = useApi<Api<'WarningList'>>('cluster/warnings', 30_000);
-  const all = data?.warnings.toSorted((a, b) => ORDER.indexOf(a.cost) - ORDER.indexOf(b.cost)) ?? [];
+/** Hook that polls the value of `Health`. The checks are costly, so of all views only the overview asks on opening. */
+export function useHealth(isAllowed: boolean): Resource<Api<'WarningList'>> {
+  const current = route.use();
+  const visits = useRef({ last: current, total: 0 });
+  if (current.view === '' && current !== visits.current.last)
+    visits.current = { last: current, total: visits.current.total + 1 };
+  return useApi(isAllowed ? 'cluster/warnings' : null, EVERY_MS, String(visits.current.total));
+}
+
+/** Hook that returns the incidents, the worst first. */
+export const useConditions = (): Condition[] =>
+  useContext(Health).data?.warnings.filter(({ severity }) => severity !== 'info') ?? [];
+
+/** The name of a kind ends with the type of its subject. */
+export const conditionsOf = (all: readonly Condition[], type: 'queue' | 'task', name: string): Condition[] =>
+  all.filter(({ kind, subject }) => subject === name && kind.endsWith(`-${type}`));
+
+const blocksWrites = ({ kind }: Condition): boolean => kind === 'redis-full' || kind === 'redis-refuses-writes';
+
+/** The first line of every view while Redis refuses writes, because every view is then stale or incomplete. */
+export function RedisAlert() {
+  return (
+    <Steady>
+      {useConditions()
+        .filter(blocksWrites)
+        .map(({ summary, next }) => (
+          <p class="hint alarm">
+            <strong>
+              <Sentence>{summary}</Sentence>
+            </strong>{' '}
+            {next !== null && <Advice>{next}</Advice>}
+          </p>
+        ))}
+    </Steady>
+  );
+}
+
+export function Verdict() {
+  const { data, error } = useContext(Health);
+  const all = useConditions();
+  const incidents = all.filter((condition) => !blocksWrites(condition));
+  const further = incidents.slice(ROWS_SHOWN);
   // Findings about Redis, settings and the machine stay for weeks, and would hide an incident.
-  const incidents = all.filter(({ kind }) => kind !== 'other');
-  const setup = all.filter(({ kind }) => kind === 'other');
+  const notes = data?.warnings.filter(({ severity }) => severity === 'info') ?? [];
+  const noun = all.length > incidents.length ? 'other problem' : 'problem';
+  const isKnown = data !== undefined && error === undefined;
+  const found = `${pluralize(incidents.length, noun)} ${incidents.length === 1 ? 'needs' : 'need'} attention`;
   return (
-    <Card title="Needs attention">
-      <Steady>
-        <ul class="rows">
-          {incidents.map((finding) => (
-            <Row finding={finding} />
-          ))}
-          {incidents.length === 0 && (
-            <li class={data === undefined && error === undefined ? 'quiet loading' : 'quiet'}>
-              {data === undefined
-                ? (error?.message ?? 'Checking…')
-                : 'The checks of workers, queues and schedules found nothing.'}
-            </li>
-          )}
-        </ul>
-        {setup.length > 0 && (
-          <details class="more">
-            <summary>Findings about Redis, settings and this machine ({setup.length})</summary>
-            <ul class="rows">
-              {setup.map((finding) => (
-                <Row finding={finding} />
-              ))}
-            </ul>
-          </details>
-        )}
-      </Steady>
-    </Card>
+    <Steady>
+      <div class={`verdict ${all[0]?.severity ?? (isKnown ? 'healthy' : '')}`}>
+        <Card title={incidents.length > 0 ? found : isKnown ? `No ${noun}s found` : 'Health is not known'}>
+          {!isKnown && <p class={error ? 'prose quiet' : 'prose quiet loading'}>{error?.message ?? 'Checking…'}</p>}
+          <Rows conditions={incidents.slice(0, ROWS_SHOWN)} />
+          <div class="folds">
+            <Fold title={pluralize(further.length, 'more problem')} conditions={further} />
+            <Fold title={`Findings about Redis, settings and this machine (${notes.length})`} conditions={notes} />
+          </div>
+        </Card>
+      </div>
+    </Steady>
   );
 }
 
-function Row({ finding }: { finding: Finding }) {
-  const { cost, kind, summary, counts } = finding;
-  // The other kinds name queues, workers and schedules, and have a remedy instead of advice.
-  const Text = kind === 'other' || kind === 'visibility-timeout' ? Advice : Sentence;
+/** Lists the conditions of one queue or task type on its page. */
+export function ConditionsOf({ type, name }: { type: 'queue' | 'task'; name: string }) {
+  const conditions = conditionsOf(useConditions(), type, name);
   return (
-    <li>
-      <span class={`state ${cost === 'loses' ? 'bad' : 'warn'}`}>{COSTS[cost]}</span>{' '}
-      <Text links={counts?.map(phraseOf)}>{summary}</Text> {remedyOf(finding)}
-    </li>
+    <Steady>
+      {conditions.length > 0 && (
+        <div class="card">
+          <Rows conditions={conditions} hasLinks={false} />
+        </div>
+      )}
+    </Steady>
   );
 }
 
-function phraseOf({ text, count, list, filter, ids }: Api<'Counted'>): Phrase {
+function Fold({ title, conditions }: { title: string; conditions: readonly Condition[] }) {
+  if (conditions.length === 0) return null;
+  return (
+    <details class="more">
+      <summary>{title}</summary>
+      <Rows conditions={conditions} />
+    </details>
+  );
+}
+
+function Rows({ conditions, hasLinks = true }: { conditions: readonly Condition[]; hasLinks?: boolean }) {
+  if (conditions.length === 0) return null;
+  return (
+    <ul class="rows conditions">
+      {conditions.map((condition) => {
+        const { severity, kind, summary, counts, next, since, affected } = condition;
+        // The other kinds name queues, workers and schedules, whose names must not become links to settings.
+        const Text = kind === 'other' || kind === 'visibility-timeout' ? Advice : Sentence;
+        const isCounted = !affected || counts?.some((each) => each.count === affected);
+        return (
+          <li>
+            <State of={severity} />
+            <div>
+              <p>
+                <Text links={counts?.map(phraseOf)}>{summary}</Text>
+              </p>
+              {next !== null && (
+                <p class="quiet">
+                  <Advice>{next}</Advice>
+                </p>
+              )}
+            </div>
+            <div>
+              <p>{hasLinks && remedyOf(condition)}</p>
+              <p class="quiet">
+                {!isCounted && `${count(affected)} affected `}
+                {since !== null && (
+                  <time dateTime={since} title={absolute(since)}>
+                    for {duration(Math.max(1, secondsSince(since)))}
+                  </time>
+                )}
+              </p>
+            </div>
+          </li>
+        );
+      })}
+    </ul>
+  );
+}
+
+function phraseOf({ text, count: total, list, filter, ids }: Api<'Counted'>): Phrase {
   if (ids !== undefined) return { text, href: linkToTasks(ids) };
-  return { text, href: filter === undefined ? link(list) : counting(link(list, filter), count) };
+  return { text, href: filter === undefined ? link(list) : counting(link(list, filter), total) };
 }
 
-function remedyOf({ kind, subject }: Finding): ComponentChildren {
+function remedyOf({ kind, subject }: Condition): ComponentChildren {
+  if (kind.endsWith('-queue'))
+    return <a href={link('queues', subject ?? {})}>Open the queue{subject === null && 's'}</a>;
+  if (kind.endsWith('-task'))
+    return <a href={link('statistics', subject ?? {}, { period: '1h' })}>Open the statistics</a>;
+  if (kind.endsWith('-schedule') || kind === 'no-beat') return <a href={link('schedules')}>Open the schedules</a>;
   switch (kind) {
-    case 'unconsumed-queue':
-      return <a href={link('queues', subject ?? {})}>Open the queue</a>;
-    case 'overdue-schedule':
-    case 'no-beat':
-      return <a href={link('schedules')}>Open the schedules</a>;
     case 'no-events':
       return subject === null ? <EnableEvents /> : <EnableEvents worker={subject} />;
     case 'lost-worker':
-      return <a href={link('workers')}>See its tasks</a>;
+    case 'crashing-worker':
+      return <a href={link('workers', subject ?? {})}>{subject === null ? 'Open the workers' : 'See its tasks'}</a>;
+    case 'failing-worker':
+      return <a href={link('errors', { worker: subject ?? undefined })}>See its errors</a>;
     case 'hung-chord':
       return <a href={subject === null ? link('workers') : link('tasks', subject)}>See the lost part</a>;
     case 'dead-letters':
       return <a href={link('dead-letters')}>Open the dead letters</a>;
+    case 'redis-nearly-full':
+      return <a href={link('queues')}>Open the queues</a>;
     case 'no-workers':
     case 'abandoned-tasks':
       return <a href={link('workers')}>Open the workers</a>;

@@ -1,7 +1,7 @@
 /** Says what a list or chart does not cover, so that missing data is not mistaken for no activity. */
 import { post } from '../api.ts';
 import type { ActionResult, Api, Coverage } from '../documents.ts';
-import { absolute, duration, pluralize, secondsSince } from '../format.ts';
+import { absolute, pluralize } from '../format.ts';
 import { link, type Route } from '../route.ts';
 import { Action, linked } from './action.tsx';
 import { Steady } from './basics.tsx';
@@ -48,11 +48,16 @@ function phrasesOf({ what, count }: Coverage['missing'][number], filter: Route['
   return [{ text, href: counting(link('tasks', { ...filter, ...changes }), count) }];
 }
 
+/** False for an interval that lies before the recording or in a gap. Zeros for it would be a guess. */
+export function wasWatched(start: number, seconds: number, { since, gaps }: Pick<Coverage, 'since' | 'gaps'>): boolean {
+  const [startMs, endMs] = [start * 1000, (start + seconds) * 1000];
+  const isInGap = gaps.some(({ from, to }) => Date.parse(from) <= startMs && endMs <= Date.parse(to));
+  return since !== null && endMs > Date.parse(since) && !isInGap;
+}
+
 /** Returns a sentence on how far back a list reaches. */
 export const reachOf = (since: string | null): string =>
-  since === null
-    ? 'The history is empty.'
-    : `The history reaches back ${duration(secondsSince(since))}, to ${absolute(since)}.`;
+  since === null ? 'The history is empty.' : `The history reaches back to ${absolute(since)}.`;
 
 /** Turns on the task events of one worker, or of all. */
 export function EnableEvents({ worker }: { worker?: string }) {

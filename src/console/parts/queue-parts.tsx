@@ -1,14 +1,45 @@
 /** Links, figures and buttons of queues, which several views show. */
 import { path, post, useApi } from '../api.ts';
-import type { ActionResult, Api, Queue, QueueTrend, WaitingTask } from '../documents.ts';
+import type { ActionResult, Api, Condition, Queue, QueueTrend, WaitingTask } from '../documents.ts';
 import { duration, rate } from '../format.ts';
 import { link } from '../route.ts';
 import { Action, Check, forEach, Warning } from './action.tsx';
 import { State, Unknown } from './basics.tsx';
+import { conditionsOf } from './conditions.tsx';
 import { Count } from './count.tsx';
+import { Menu } from './menu.tsx';
 import { Sparkline } from './sparkline.tsx';
 
 export const waitingIn = ({ queued, limited }: Queue): number => queued + limited;
+
+/** Sorts first the queues that have a condition, in the manager's order, then those that cannot move, then by depth. */
+export function worstFirst(queues: readonly Queue[], conditions: readonly Condition[]): Queue[] {
+  const rankOf = (queue: Queue): number => {
+    const [worst] = conditionsOf(conditions, 'queue', queue.name);
+    const canMove = queue.paused_since === null && (queue.consumers.length > 0 || waitingIn(queue) === 0);
+    return worst === undefined ? conditions.length + Number(canMove) : conditions.indexOf(worst);
+  };
+  return queues.toSorted(
+    (a, b) => rankOf(a) - rankOf(b) || waitingIn(b) - waitingIn(a) || b.dead_letters - a.dead_letters,
+  );
+}
+
+/** A queue's name, with the reason if its tasks do not start. */
+export function QueueStatus({
+  queue: { name, paused_since, consumers },
+  conditions,
+}: {
+  queue: Queue;
+  conditions: readonly Condition[];
+}) {
+  const isStalled = conditionsOf(conditions, 'queue', name).some(({ kind }) => kind === 'stalled-queue');
+  const status = paused_since === null ? (consumers.length === 0 ? 'no consumer' : isStalled && 'stalled') : 'paused';
+  return (
+    <>
+      <QueueLink name={name} /> {status && <State of={status} />}
+    </>
+  );
+}
 
 type WaitingState = WaitingTask['state'];
 
@@ -38,13 +69,7 @@ export function DepthSparkline({ name, trend }: { name: string; trend: QueueTren
   );
 }
 
-export function QueueLink({ name, isPaused = false }: { name: string; isPaused?: boolean }) {
-  return (
-    <>
-      <a href={link('queues', name)}>{name}</a> {isPaused && <State of="paused" />}
-    </>
-  );
-}
+export const QueueLink = ({ name }: { name: string }) => <a href={link('queues', name)}>{name}</a>;
 
 /** The trend comes from samples, which are older than the queue's counts. Where they disagree, the counts decide. */
 export function TimeUntilEmpty({ queue, trend }: { queue: Queue | undefined; trend: QueueTrend | undefined }) {
@@ -84,35 +109,37 @@ export function QueueActions({ queues, on }: { queues: readonly Queue[]; on: str
   const active = queues.filter(({ paused_since }) => paused_since === null);
   return (
     <>
-      {active.length > 0 && (
-        <Action
-          label="Pause"
-          on={on}
-          asks="Workers take no more tasks from a paused queue until you resume it. Running tasks finish."
-          run={run('pause', active)}
-        >
-          <PythonConsumers queues={active} />
-        </Action>
-      )}
       {paused.length > 0 && <Action label="Resume" on={on} run={run('resume', paused)} />}
-      <Action
-        label="Purge"
-        on={on}
-        isDangerous
-        asks={
-          <>
-            This deletes the messages that are queued or limited, now{' '}
-            {queues.map((queue, at) => (
-              <>
-                {at > 0 && ', '}
-                <Count of={waitingIn(queue)} noun="message" href={waitingLink(queue.name, 'due')} /> in {queue.name}
-              </>
-            ))}
-            . It cannot be undone.
-          </>
-        }
-        run={run('purge', queues)}
-      />
+      <Menu on={on}>
+        {active.length > 0 && (
+          <Action
+            label="Pause"
+            on={on}
+            asks="Workers take no more tasks from a paused queue until you resume it. Running tasks finish."
+            run={run('pause', active)}
+          >
+            <PythonConsumers queues={active} />
+          </Action>
+        )}
+        <Action
+          label="Purge"
+          on={on}
+          isDangerous
+          asks={
+            <>
+              This deletes the messages that are queued or limited, now{' '}
+              {queues.map((queue, at) => (
+                <>
+                  {at > 0 && ', '}
+                  <Count of={waitingIn(queue)} noun="message" href={waitingLink(queue.name, 'due')} /> in {queue.name}
+                </>
+              ))}
+              . It cannot be undone.
+            </>
+          }
+          run={run('purge', queues)}
+        />
+      </Menu>
     </>
   );
 }

@@ -33,7 +33,8 @@ function withLinks(result: ActionResult): Outcome {
 const rerun = (body: object | string): Promise<Outcome> => post<ActionResult>('history/rerun', body).then(withLinks);
 
 /** Reruns selected rows. If a request fails, its tasks are reported and the other requests are still sent. */
-export function RerunSelected({ tasks }: { tasks: readonly Pick<Task, 'id' | 'state'>[] }) {
+export function RerunSelected(props: { tasks: readonly Pick<Task, 'id' | 'state'>[]; label?: string }) {
+  const { tasks, label = 'Run again' } = props;
   const lost = idsOf(tasks.filter(({ state }) => state === 'LOST'));
   const failed = idsOf(tasks.filter(({ state }) => state !== 'LOST'));
   const run = async (): Promise<Outcome> => {
@@ -51,7 +52,7 @@ export function RerunSelected({ tasks }: { tasks: readonly Pick<Task, 'id' | 'st
   };
   return (
     <Action
-      label="Run again"
+      label={label}
       on={pluralize(tasks.length, 'task')}
       href={linkToTasks(idsOf(tasks))}
       asks={MANY_TEXT}

@@ -1,10 +1,12 @@
 /** A small line chart without axes, for a table cell. Unknown values leave a gap. */
+import { axisStart } from '../series.ts';
 
 const WIDTH = 96;
 const HEIGHT = 20;
 const MARGIN = 2;
 
-export function Sparkline({ values, label }: { values: readonly (number | null)[]; label: string }) {
+export function Sparkline({ values: all, label }: { values: readonly (number | null)[]; label: string }) {
+  const values = all.slice(axisStart([all]));
   const max = Math.max(...values.map((value) => value ?? 0)) || 1;
   const step = (WIDTH - 2 * MARGIN) / Math.max(1, values.length - 1);
   const segments = values.map((value, at) => {

@@ -10,13 +10,20 @@ import type { Column } from './table.tsx';
 /** Changes of p95 below this factor are within the noise and the accuracy of the histograms. */
 const NOTABLE_FACTOR = 1.25;
 
-/** @param since - the start of the period, as the response has it */
-export function figureColumns(by: 'name' | 'queue', since: string | undefined) {
+/** Selects the tasks behind a percentile. It is accurate to 5%, so the filter starts a little lower. */
+export const atLeast = (seconds: number): Route['params'] => ({
+  step: 'SUCCESS',
+  min_runtime: String(Number((seconds * 0.94).toPrecision(3))),
+});
+
+/**
+ * @param since - the start of the period, as the response has it
+ * @param period - passed on to the page of a task type or queue
+ */
+export function figureColumns(by: 'name' | 'queue', since: string | undefined, period?: string) {
+  const pageOf = ({ name }: TaskFigures): string => link(by === 'name' ? 'statistics' : 'queues', name, { period });
   const tasksOf = ({ name }: TaskFigures, more: Route['params'] = {}): string =>
     link('tasks', { [by]: name, step: 'FINISHED', since, ...more });
-  // A percentile is accurate to 5%, so the link starts a little lower to include the task that it stands for.
-  const slowerThan = (row: TaskFigures, seconds: number): string =>
-    tasksOf(row, { step: 'SUCCESS', min_runtime: String(Number((seconds * 0.94).toPrecision(3))) });
   const percentile = (field: 'p50' | 'p95'): Column<TaskFigures> => ({
     title: field,
     kind: 'number',
@@ -26,7 +33,7 @@ export function figureColumns(by: 'name' | 'queue', since: string | undefined) {
       return seconds === null ? (
         <Unknown why="No event reported a run time" />
       ) : (
-        <a href={slowerThan(row, seconds)}>{duration(seconds)}</a>
+        <a href={tasksOf(row, atLeast(seconds))}>{duration(seconds)}</a>
       );
     },
   });
@@ -34,7 +41,7 @@ export function figureColumns(by: 'name' | 'queue', since: string | undefined) {
     name: {
       title: by === 'name' ? 'Task' : 'Queue',
       kind: 'wide',
-      cell: (row) => <a href={tasksOf(row, { step: undefined })}>{row.name}</a>,
+      cell: (row) => <a href={pageOf(row)}>{row.name}</a>,
     },
     count: { title: 'Count', kind: 'number', cell: (row) => <Count of={row.count} href={tasksOf(row)} /> },
     failed: {
@@ -69,7 +76,7 @@ export function figureColumns(by: 'name' | 'queue', since: string | undefined) {
     trend: {
       title: 'Trend of p95',
       kind: 'number',
-      cell: (row) => <Trend row={row} href={slowerThan(row, row.p95 ?? 0)} />,
+      cell: (row) => <Trend row={row} href={by === 'name' ? pageOf(row) : tasksOf(row, atLeast(row.p95 ?? 0))} />,
     },
   } satisfies Record<string, Column<TaskFigures>>;
 }

@@ -3,6 +3,7 @@ import type { ComponentChildren } from 'preact';
 import type { Task } from '../documents.ts';
 import { duration, pluralize } from '../format.ts';
 import { RelativeTime, State } from './basics.tsx';
+import { Menu } from './menu.tsx';
 import { canRerun, Rerun, RerunSelected } from './rerun-actions.tsx';
 import { Table } from './table.tsx';
 import { isRevocable, Revoke } from './task-actions.tsx';
@@ -39,7 +40,11 @@ export function TaskTable({ tasks, empty }: { tasks: readonly Task[]; empty: Com
             canRerun(task) ? (
               <Rerun task={task} on={labelOfTask(task)} />
             ) : (
-              isRevocable(task.state) && <Revoke choice={{ ids: [task.id] }} on={labelOfTask(task)} />
+              isRevocable(task.state) && (
+                <Menu on={labelOfTask(task)}>
+                  <Revoke choice={{ ids: [task.id] }} on={labelOfTask(task)} />
+                </Menu>
+              )
             ),
         },
       ]}

@@ -6,6 +6,7 @@ import { count, pluralize } from '../format.ts';
 import { link, type Route } from '../route.ts';
 import { Card, Loaded, RelativeTime, State, Unknown } from './basics.tsx';
 import { Shortfall } from './count.tsx';
+import { Menu } from './menu.tsx';
 import { QueueLink } from './queue-parts.tsx';
 import { Table } from './table.tsx';
 import { RevokeWaiting, StartNow } from './task-actions.tsx';
@@ -178,9 +179,9 @@ function WaitingActions({ tasks, on }: { tasks: readonly WaitingTask[]; on: stri
   );
   if (open.length === 0) return null;
   return (
-    <>
+    <Menu on={on}>
       {tasks.every(({ can_start }) => can_start) && <StartNow tasks={open} on={on} />}
       <RevokeWaiting tasks={open} on={on} />
-    </>
+    </Menu>
   );
 }

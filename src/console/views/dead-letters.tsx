@@ -5,6 +5,7 @@ import { Action, linked } from '../parts/action.tsx';
 import { Loaded, Page, RelativeTime } from '../parts/basics.tsx';
 import { linkToTasks, Shortfall } from '../parts/count.tsx';
 import { Pager, TextFilter, useSuggestions } from '../parts/filters.tsx';
+import { Menu } from '../parts/menu.tsx';
 import { Advice } from '../parts/sentence.tsx';
 import { Table } from '../parts/table.tsx';
 import { link, type Route } from '../route.ts';
@@ -103,13 +104,15 @@ function LetterActions({ letters, on }: { letters: readonly DeadLetter[]; on: st
         asks="Correct the cause first. A message that still cannot run comes back here."
         run={async () => linked(await post<ActionResult>('dead-letters/requeue', { ids }), href)}
       />
-      <Action
-        label="Discard"
-        on={on}
-        isDangerous
-        asks="A discarded message is deleted. This cannot be undone."
-        run={() => post('dead-letters/discard', { ids })}
-      />
+      <Menu on={on}>
+        <Action
+          label="Discard"
+          on={on}
+          isDangerous
+          asks="A discarded message is deleted. This cannot be undone."
+          run={() => post('dead-letters/discard', { ids })}
+        />
+      </Menu>
     </>
   );
 }

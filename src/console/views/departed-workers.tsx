@@ -1,15 +1,20 @@
 /** Shows the workers that are gone, and what became of their tasks. */
-import { path, post } from '../api.ts';
-import type { DepartedWorker } from '../documents.ts';
-import { absolute } from '../format.ts';
+import { path, post, query, useApi } from '../api.ts';
+import type { ActionResult, Api, DepartedWorker } from '../documents.ts';
+import { pluralize } from '../format.ts';
 import { Action } from '../parts/action.tsx';
-import { Card, RelativeTime, State } from '../parts/basics.tsx';
+import { Card, Empty, Loaded, Page, RelativeTime, State } from '../parts/basics.tsx';
 import { Count, linkToTasks } from '../parts/count.tsx';
-import { Unknowns } from '../parts/coverage.tsx';
+import { CoverageNotes, Unknowns } from '../parts/coverage.tsx';
+import { Pager } from '../parts/filters.tsx';
+import { Menu } from '../parts/menu.tsx';
+import { RerunSelected } from '../parts/rerun-actions.tsx';
 import { Table } from '../parts/table.tsx';
+import { idsOf } from '../parts/task-actions.tsx';
 import { TaskLink } from '../parts/task-link.tsx';
-import { link } from '../route.ts';
+import { link, type Route } from '../route.ts';
 
+const PAGE_SIZE = 50;
 const EXPLANATIONS = {
   lost: 'It stopped responding without shutting down.',
   silent: 'It does not respond. It may be dead, or blocked by a task.',
@@ -24,77 +29,159 @@ export function needsAttention({ status, is_back, tasks, unknowns }: DepartedWor
   return (status === 'lost' || status === 'silent') && (!is_back || isUnsettled);
 }
 
-export function DepartedWorkerCard({ worker }: { worker: DepartedWorker }) {
-  const { id, name, status, since, is_back, active, tasks, unknowns } = worker;
-  const running = tasks.filter(({ was_running }) => was_running).map((task) => task.id);
-  const reported = linkToTasks(running, active ?? 0);
-  const aside = (
+const titleOf = ({ name, is_back }: DepartedWorker): string => (is_back ? `An earlier process of ${name}` : name);
+const lostTasksOf = ({ tasks }: DepartedWorker) => tasks.filter(({ state }) => state === 'LOST');
+const urgentFirst = (workers: readonly DepartedWorker[]): DepartedWorker[] =>
+  workers.toSorted((a, b) => Number(needsAttention(b)) - Number(needsAttention(a)));
+
+/** The address has the id of a process, or a worker's name, which is all that a condition knows. */
+export function DepartedWorkerView({ id, params: { cursor } }: Route) {
+  const list = useApi<Api<'DepartedWorkerList'>>('history/workers', 5000);
+  const all = urgentFirst(list.data?.workers ?? []);
+  const worker = all.find((each) => each.id === id || each.name === id);
+  if (worker === undefined)
+    return (
+      <Page title="Worker">
+        <Loaded from={list}>
+          {() => (
+            <Empty>
+              There is no report of this worker. It runs, was dismissed, or left long ago.{' '}
+              <a href={link('workers')}>Open the workers</a>.
+            </Empty>
+          )}
+        </Loaded>
+      </Page>
+    );
+  const lost = lostTasksOf(worker);
+  return (
+    <Page
+      title={titleOf(worker)}
+      status={<State of={worker.status} />}
+      actions={
+        <>
+          {lost.length > 0 && <RerunSelected tasks={lost} label="Run lost tasks again" />}
+          <Dismiss worker={worker} />
+        </>
+      }
+    >
+      <p>
+        {EXPLANATIONS[worker.status]} It was last seen <RelativeTime time={worker.since} />, with pid {worker.pid}.
+      </p>
+      <ReceivedTasks worker={worker} cursor={cursor} />
+      <DepartedWorkers
+        title="Other processes with this name"
+        workers={all.filter((each) => each !== worker && each.name === worker.name)}
+      />
+    </Page>
+  );
+}
+
+function ReceivedTasks({
+  worker: { id, name, unknowns },
+  cursor,
+}: {
+  worker: DepartedWorker;
+  cursor: string | undefined;
+}) {
+  const page = useApi<Api<'ReceivedTaskList'>>(
+    path`history/workers/${id}/tasks` + query({ offset: cursor, limit: String(PAGE_SIZE) }),
+    5000,
+  );
+  const next = Number(cursor ?? 0) + PAGE_SIZE;
+  return (
+    <Loaded from={page}>
+      {({ tasks, total, coverage }) => (
+        <>
+          <CoverageNotes of={coverage} />
+          <Card title={`${pluralize(total, 'task')} received`}>
+            <Table
+              label={`Tasks of ${name}`}
+              rows={tasks}
+              keyOf={(task) => task.id}
+              empty="No event shows that it had a task."
+              columns={[
+                { title: 'Task', kind: 'name', cell: (task) => <TaskLink id={task.id} name={task.name} /> },
+                { title: 'When it left', cell: ({ stage }) => stage },
+                { title: 'Now', cell: ({ state }) => <State of={state} /> },
+                {
+                  title: 'What became of it',
+                  kind: 'wide',
+                  cell: (task) => (
+                    <div class="lines">
+                      <Fate task={task} departed={name} />
+                    </div>
+                  ),
+                },
+                { title: 'Last event here', kind: 'number', cell: ({ time }) => <RelativeTime time={time} /> },
+              ]}
+            />
+            <Unknowns items={unknowns} />
+            <Pager cursor={cursor} next={next < total ? String(next) : null} labels={['First page', 'Next page']} />
+          </Card>
+        </>
+      )}
+    </Loaded>
+  );
+}
+
+function Fate({
+  task: { state, note, worker, exception },
+  departed,
+}: {
+  task: Api<'ReceivedTaskList'>['tasks'][number];
+  departed: string;
+}) {
+  const successor = worker !== null && worker !== departed && `Worker ${worker} took it over.`;
+  // Its note would repeat the head of the page in each row.
+  if (state === 'LOST' && !successor) return <>No message is left, so it does not run again by itself.</>;
+  return (
     <>
-      <State of={is_back ? 'back' : status} />
+      {note?.replace(`Worker ${departed} died. `, '') ?? successor}{' '}
+      {exception !== null && <code class="bad">{exception}</code>}
+    </>
+  );
+}
+
+function Dismiss({ worker: { id, name } }: { worker: DepartedWorker }) {
+  const dismiss = async (): Promise<ActionResult> => {
+    const result = await post<ActionResult>(path`history/workers/${id}/dismiss`);
+    location.hash = link('workers');
+    return result;
+  };
+  return (
+    <Menu on={name}>
       <Action
         label="Dismiss"
         on={name}
         asks="This removes the report and its warning. The tasks stay in the history."
-        run={() => post(path`history/workers/${id}/dismiss`)}
+        run={dismiss}
       />
-    </>
-  );
-  return (
-    <Card title={is_back ? `An earlier process of ${name}` : name} aside={aside}>
-      <p class="prose">
-        {EXPLANATIONS[status]} It was last seen <RelativeTime time={since} />, at {absolute(since)}
-        {active !== null && active > tasks.length && (
-          <>
-            , and reported <Count of={active} noun="running task" href={reported} />
-          </>
-        )}
-        . {is_back && 'A worker with this name runs again. This report stays for its tasks.'}
-      </p>
-      <Table
-        label={`Tasks of ${name}`}
-        rows={tasks}
-        keyOf={(task) => task.id}
-        pageSize={20}
-        empty="No event shows that it had a task."
-        columns={[
-          { title: 'Task', kind: 'name', cell: (task) => <TaskLink id={task.id} name={task.name} /> },
-          { title: 'Then', cell: ({ was_running }) => (was_running ? 'running' : 'prefetched') },
-          { title: 'Now', cell: ({ state }) => <State of={state} /> },
-          {
-            title: 'What became of it',
-            kind: 'wide',
-            cell: ({ note, worker: successor }) => (
-              <div class="lines">
-                {note ?? (successor !== null && successor !== name && `Worker ${successor} took it over.`)}
-              </div>
-            ),
-          },
-        ]}
-      />
-      <Unknowns items={unknowns} />
-    </Card>
+    </Menu>
   );
 }
 
-export function StoppedWorkers({ workers }: { workers: readonly DepartedWorker[] }) {
+export function DepartedWorkers({ title, workers }: { title: string; workers: readonly DepartedWorker[] }) {
   if (workers.length === 0) return null;
+  const counted = (tasks: DepartedWorker['tasks']) => <Count of={tasks.length} href={linkToTasks(idsOf(tasks))} />;
   return (
-    <Card title="Workers that left">
+    <Card title={title}>
       <Table
-        label="Workers that left"
-        rows={workers}
+        label={title}
+        rows={urgentFirst(workers)}
         keyOf={({ id }) => id}
         pageSize={10}
         empty=""
         columns={[
-          { title: 'Worker', kind: 'name', cell: ({ name }) => <a href={link('tasks', { worker: name })}>{name}</a> },
-          { title: 'How', kind: 'wide', cell: ({ status }) => EXPLANATIONS[status] },
+          { title: 'State', cell: ({ status }) => <State of={status} /> },
           {
-            title: 'Unfinished tasks',
-            kind: 'number',
-            cell: ({ tasks }) => <Count of={tasks.length} href={linkToTasks(tasks.map(({ id }) => id))} />,
+            title: 'Worker',
+            kind: 'wide',
+            cell: (worker) => <a href={link('workers', worker.id)}>{titleOf(worker)}</a>,
           },
+          { title: 'Interrupted tasks', kind: 'number', cell: ({ tasks }) => counted(tasks) },
+          { title: 'Lost tasks', kind: 'number', cell: (worker) => counted(lostTasksOf(worker)) },
           { title: 'Last seen', kind: 'number', cell: ({ since }) => <RelativeTime time={since} /> },
+          { title: 'Actions', kind: 'end', cell: (worker) => <Dismiss worker={worker} /> },
         ]}
       />
     </Card>

@@ -4,6 +4,7 @@ import { absolute, duration, formatValue, pluralize, shortId } from '../format.t
 import { Action, forEach } from '../parts/action.tsx';
 import { Card, Code, Empty, DetailList, Loaded, Page, State, RelativeTime } from '../parts/basics.tsx';
 import { optionsOf, Pager, SelectFilter, TextFilter } from '../parts/filters.tsx';
+import { Menu } from '../parts/menu.tsx';
 import { SettingLink } from '../parts/sentence.tsx';
 import { Table } from '../parts/table.tsx';
 import { link, route, type Route } from '../route.ts';
@@ -91,7 +92,7 @@ export function JobView({ id }: Route) {
                   Progress: job.progress && <Progress job={job} />,
                   Owner: job.user_id,
                   Worker: job.worker,
-                  Created: job.created_at && absolute(job.created_at),
+                  Created: job.created_at && <RelativeTime time={job.created_at} />,
                   'Resumed as': job.resumed_as && <a href={link('jobs', job.resumed_as)}>{job.resumed_as}</a>,
                   Result: job.result === null ? null : <code>{formatValue(job.result)}</code>,
                   Error: job.error && <code class="bad">{`${job.error.type}: ${job.error.message}`}</code>,
@@ -206,23 +207,25 @@ function JobActions({ jobs, on }: { jobs: readonly Job[]; on: string }) {
       {jobs.every(({ status }) => status === 'paused') && (
         <Action {...common} label="Resume" run={run('resume', 'resumed', 'The job resumes from its checkpoint.')} />
       )}
-      {jobs.every((job) => !isActive(job) && job.status !== 'resumed') && (
-        <Action
-          {...common}
-          label="Restart"
-          asks="A restarted job runs again from its start, as a new job."
-          run={run('restart', 'restarted', 'The job was restarted.')}
-        />
-      )}
-      {jobs.every((job) => isActive(job) || job.status === 'paused') && (
-        <Action
-          {...common}
-          label="Cancel"
-          isDangerous
-          asks="A cancelled job cannot be resumed."
-          run={run('cancel', 'cancelled', 'The job is cancelled.')}
-        />
-      )}
+      <Menu on={on}>
+        {jobs.every((job) => !isActive(job) && job.status !== 'resumed') && (
+          <Action
+            {...common}
+            label="Restart"
+            asks="A restarted job runs again from its start, as a new job."
+            run={run('restart', 'restarted', 'The job was restarted.')}
+          />
+        )}
+        {jobs.every((job) => isActive(job) || job.status === 'paused') && (
+          <Action
+            {...common}
+            label="Cancel"
+            isDangerous
+            asks="A cancelled job cannot be resumed."
+            run={run('cancel', 'cancelled', 'The job is cancelled.')}
+          />
+        )}
+      </Menu>
     </>
   );
 }

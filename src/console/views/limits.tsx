@@ -3,6 +3,7 @@ import type { ActionResult, Api, Limit } from '../documents.ts';
 import { Action, type Values } from '../parts/action.tsx';
 import { Card, Empty, Loaded } from '../parts/basics.tsx';
 import { Count } from '../parts/count.tsx';
+import { Menu } from '../parts/menu.tsx';
 import { SettingLink } from '../parts/sentence.tsx';
 import { Table, type Column } from '../parts/table.tsx';
 import { link } from '../route.ts';
@@ -54,12 +55,14 @@ function LimitCard({ limit }: { limit: Limit }) {
           <input name="rate" placeholder="100/m" defaultValue={rate ?? ''} />
         </label>
       </Action>
-      <Action
-        label="Reset"
-        on={name}
-        asks="The limit returns to the values in the code."
-        run={() => post(path`cluster/limits/${name}`, { what: 'reset' })}
-      />
+      <Menu on={name}>
+        <Action
+          label="Reset"
+          on={name}
+          asks="The limit returns to the values in the code."
+          run={() => post(path`cluster/limits/${name}`, { what: 'reset' })}
+        />
+      </Menu>
     </>
   );
   const permits = (title: string, state: 'running' | 'reserved'): Column<Limit['keys'][number]> => ({

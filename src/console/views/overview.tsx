@@ -1,18 +1,27 @@
+import { useContext } from 'preact/hooks';
 import { query, useApi } from '../api.ts';
 import type { Api, Counts, Queue, Worker } from '../documents.ts';
-import { count, pluralize, duration } from '../format.ts';
+import { bytes, count, pluralize, duration } from '../format.ts';
 import { Card, Loaded, Page, RelativeTime, State } from '../parts/basics.tsx';
-import { Count, CountFigure, counting } from '../parts/count.tsx';
+import { Health, useConditions, Verdict } from '../parts/conditions.tsx';
+import { Count, CountFigure, counting, Figure } from '../parts/count.tsx';
 import { Chart, type Series } from '../parts/chart.tsx';
-import { CoverageNotes } from '../parts/coverage.tsx';
+import { CoverageNotes, wasWatched } from '../parts/coverage.tsx';
 import { ErrorGroups } from '../parts/error-groups.tsx';
 import { SelectFilter } from '../parts/filters.tsx';
-import { DepthSparkline, QueueLink, TimeUntilEmpty, waitingIn, waitingLink } from '../parts/queue-parts.tsx';
+import {
+  DepthSparkline,
+  QueueStatus,
+  TimeUntilEmpty,
+  waitingIn,
+  waitingLink,
+  worstFirst,
+} from '../parts/queue-parts.tsx';
 import { Table } from '../parts/table.tsx';
 import { figureColumns } from '../parts/task-figures.tsx';
-import { Warnings } from '../parts/warnings.tsx';
 import { AcceptedCount, RunningCount, SilentWorkers, WorkerLink } from '../parts/worker-parts.tsx';
 import { link, type Route } from '../route.ts';
+import { runningColumns, runningIn } from './running.tsx';
 
 const SPANS = [
   ['15', '15 minutes'],
@@ -41,8 +50,28 @@ export function Overview({ params }: Route) {
         </>
       }
     >
-      <Totals counts={counts.data} queues={queues.data?.queues} />
-      <Warnings />
+      <Verdict />
+      <div class="columns">
+        {' '}
+        <Card title="Queues" aside={<All what="queues" total={queues.data?.queues.length} href={link('queues')} />}>
+          <Loaded from={queues}>{(data) => <QueueDepths queues={data.queues} period={period} />}</Loaded>
+        </Card>
+        <Card
+          title="Workers"
+          aside={<All what="workers" total={workers.data?.workers.length} href={link('workers')} />}
+        >
+          <Loaded from={workers}>
+            {(data) => (
+              <>
+                <WorkerLoads workers={data.workers} />
+                <SilentWorkers names={data.silent_workers} />
+              </>
+            )}
+          </Loaded>
+        </Card>
+      </div>
+      <Totals counts={counts.data} queues={queues.data?.queues} workers={workers.data?.workers} />
+      {workers.data && <LongestRunning workers={workers.data.workers} />}
       <Loaded from={counts}>{(data) => <Throughput counts={data} />}</Loaded>
       <div class="columns">
         <Card title="Errors" aside={<All what="errors" total={errors.data?.total} href={link('errors', { since })} />}>
@@ -58,19 +87,6 @@ export function Overview({ params }: Route) {
           </Loaded>
         </Card>
         <RunTimes period={period} />
-        <Card title="Queues" aside={<a href={link('queues')}>All queues</a>}>
-          <Loaded from={queues}>{(data) => <QueueDepths queues={data.queues} period={period} />}</Loaded>
-        </Card>
-        <Card title="Workers" aside={<a href={link('workers')}>All workers</a>}>
-          <Loaded from={workers}>
-            {(data) => (
-              <>
-                <WorkerLoads workers={data.workers} />
-                <SilentWorkers names={data.silent_workers} />
-              </>
-            )}
-          </Loaded>
-        </Card>
       </div>
     </Page>
   );
@@ -113,7 +129,8 @@ const sum = (values: readonly number[]): number => values.reduce((total, value) 
 const totalOf = ({ minutes }: Counts, name: 'succeeded' | 'failed' | 'retried'): number =>
   sum(minutes.map((minute) => minute[name]));
 
-function Totals({ counts, queues }: { counts: Counts | undefined; queues: Queue[] | undefined }) {
+function Totals(props: { counts: Counts | undefined; queues: Queue[] | undefined; workers: Worker[] | undefined }) {
+  const { counts, queues, workers } = props;
   const runs = (name: 'succeeded' | 'failed' | 'retried', step: string) => ({
     of: counts && totalOf(counts, name),
     href: link('tasks', { step, since: counts?.minutes[0]?.time }),
@@ -124,23 +141,48 @@ function Totals({ counts, queues }: { counts: Counts | undefined; queues: Queue[
       <CountFigure label="Failed" {...runs('failed', 'FAILURE')} isBad />
       <CountFigure label="Retried" {...runs('retried', 'RETRY')} />
       <CountFigure label="Waiting now" of={queues && sum(queues.map(waitingIn))} href={waitingLink(undefined, 'due')} />
+      <CountFigure
+        label="Running now"
+        of={workers && sum(workers.map(({ running }) => running))}
+        href={link('running')}
+      />
+      <Memory />
     </div>
   );
 }
 
-/** False for a minute without counts that lies before the history or in a gap. Its zeros would be a guess. */
-function wasWatched(
-  { time, succeeded, failed, retried, wait }: Counts['minutes'][number],
-  { since, gaps }: Counts,
-): boolean {
-  if (succeeded + failed + retried > 0 || wait !== null) return true;
-  const end = new Date(Date.parse(time) + 60_000).toISOString();
-  return since !== null && end > since && !gaps.some(({ from, to }) => from <= time && end <= to);
+function Memory() {
+  const servers = useContext(Health).data?.redis ?? [];
+  if (servers.length === 0) return <Figure label="Redis memory">–</Figure>;
+  return servers.map(({ name, used_bytes: used, max_bytes: max }) => (
+    <Figure label={servers.length > 1 ? `Memory of the ${name}` : 'Redis memory'}>
+      {used === null ? 'unknown' : bytes(used)}{' '}
+      <small>{max ? `of ${bytes(max)}` : max === 0 ? 'no limit' : used !== null && 'limit unknown'}</small>
+      {used !== null && Boolean(max) && <progress max={max ?? 0} value={used} aria-label="Share in use" />}
+    </Figure>
+  ));
+}
+
+function LongestRunning({ workers }: { workers: readonly Worker[] }) {
+  const rows = runningIn(workers).sort((a, b) => (a.started ?? Infinity) - (b.started ?? Infinity));
+  return (
+    <Card title="Running longest" aside={<a href={link('running')}>All running tasks</a>}>
+      <Table
+        label="Running longest"
+        rows={rows.slice(0, ROWS_SHOWN)}
+        keyOf={({ key }) => key}
+        empty="No task is running."
+        columns={runningColumns.map(({ sortBy: _, ...column }) => column)}
+      />
+    </Card>
+  );
 }
 
 function Throughput({ counts }: { counts: Counts }) {
+  const isKnown = ({ time, succeeded, failed, retried, wait }: Counts['minutes'][number]): boolean =>
+    succeeded + failed + retried > 0 || wait !== null || wasWatched(Date.parse(time) / 1000, 60, counts);
   const column = (name: 'succeeded' | 'retried' | 'failed' | 'wait' | 'runtime'): (number | null)[] =>
-    counts.minutes.map((minute) => (wasWatched(minute, counts) ? minute[name] : null));
+    counts.minutes.map((minute) => (isKnown(minute) ? minute[name] : null));
   const latest = (name: 'wait' | 'runtime'): string => {
     const seconds = column(name).findLast((value) => value !== null);
     return seconds === undefined ? 'unknown' : duration(seconds);
@@ -164,6 +206,7 @@ function Throughput({ counts }: { counts: Counts }) {
             step={60}
             format={count}
             isWhole
+            isSum
             series={[
               { label: 'succeeded', tone: 'good', values: column('succeeded'), linkTo: counted('SUCCESS') },
               { label: 'retried', tone: 'warn', values: column('retried'), linkTo: counted('RETRY') },
@@ -196,7 +239,7 @@ function RunTimes({ period }: { period: string }) {
     `statistics/tasks${query({ ...selection, limit: String(ROWS_SHOWN) })}`,
     10_000,
   );
-  const { name, p95, trend } = figureColumns('name', figures.data?.from);
+  const { name, p95, trend } = figureColumns('name', figures.data?.from, period);
   return (
     <Card
       title="Run times"
@@ -219,19 +262,19 @@ function RunTimes({ period }: { period: string }) {
 
 function QueueDepths({ queues, period }: { queues: readonly Queue[]; period: string }) {
   const trends = useApi<Api<'QueueStatistics'>>(`statistics/queues${query({ period })}`, 5000).data?.queues;
+  const conditions = useConditions();
   const trendOf = ({ name }: Queue) => trends?.find((trend) => trend.name === name);
   return (
     <Table
       label="Queues"
-      rows={queues.toSorted((a, b) => waitingIn(b) - waitingIn(a))}
+      rows={worstFirst(queues, conditions).slice(0, ROWS_SHOWN)}
       keyOf={({ name }) => name}
-      pageSize={ROWS_SHOWN}
       empty="There is no queue yet. A queue appears when a task is sent to it, or a worker consumes it."
       columns={[
         {
           title: 'Queue',
           kind: 'wide',
-          cell: ({ name, paused_since }) => <QueueLink name={name} isPaused={paused_since !== null} />,
+          cell: (queue) => <QueueStatus queue={queue} conditions={conditions} />,
         },
         {
           title: 'Waiting',
@@ -256,9 +299,10 @@ function WorkerLoads({ workers }: { workers: readonly Worker[] }) {
   return (
     <Table
       label="Workers"
-      rows={workers.toSorted((a, b) => Number(a.lost_since === null) - Number(b.lost_since === null))}
+      rows={workers
+        .toSorted((a, b) => Number(a.lost_since === null) - Number(b.lost_since === null))
+        .slice(0, ROWS_SHOWN)}
       keyOf={({ name }) => name}
-      pageSize={ROWS_SHOWN}
       empty="No worker responds."
       columns={[
         {
@@ -268,12 +312,14 @@ function WorkerLoads({ workers }: { workers: readonly Worker[] }) {
             worker.lost_since === null ? (
               <>
                 <WorkerLink worker={worker} />
-                {worker.sends_events === false && <span class="warn">sends no events</span>}
+                {worker.sends_events === false && <span class="warn">sends no events</span>}{' '}
+                <span class="quiet">{worker.queues.join(', ')}</span>
               </>
             ) : (
-              <a href={link('workers')}>
-                {worker.name} <State of="lost" /> <RelativeTime time={worker.lost_since} />
-              </a>
+              <>
+                <a href={link('workers', worker.name)}>{worker.name}</a> <State of="lost" />{' '}
+                <RelativeTime time={worker.lost_since} />
+              </>
             ),
         },
         {

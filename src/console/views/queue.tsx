@@ -2,6 +2,7 @@ import { path, query, useApi } from '../api.ts';
 import type { Api, QueueTrend } from '../documents.ts';
 import { count, percent, rate } from '../format.ts';
 import { Card, DetailList, Empty, Loaded, Page, RelativeTime } from '../parts/basics.tsx';
+import { ConditionsOf } from '../parts/conditions.tsx';
 import { Count, CountFigure, Figure } from '../parts/count.tsx';
 import { Chart, type Series } from '../parts/chart.tsx';
 import { CoverageNotes } from '../parts/coverage.tsx';
@@ -44,6 +45,7 @@ export function QueueView({ id: name, params }: Route) {
   );
   return (
     <Page title={`Queue ${name}`} actions={actions}>
+      <ConditionsOf type="queue" name={name} />
       <div class="figures">
         <CountFigure label="Waiting now" of={queue && waitingIn(queue)} href={waitingLink(name, 'due')} />
         <Figure label="In" href={rateLink(name, 'in')}>

@@ -2,17 +2,19 @@ import { useApi } from '../api.ts';
 import type { Api, Queue, QueueTrend } from '../documents.ts';
 import { duration, pluralize } from '../format.ts';
 import { Card, Loaded, Page, Unknown } from '../parts/basics.tsx';
+import { useConditions } from '../parts/conditions.tsx';
 import { Count } from '../parts/count.tsx';
 import {
   countOf,
   DepthSparkline,
   QueueActions,
-  QueueLink,
+  QueueStatus,
   Rate,
   rateLink,
   TimeUntilEmpty,
   WaitingCount,
   waitingLink,
+  worstFirst,
 } from '../parts/queue-parts.tsx';
 import { Table, type Column } from '../parts/table.tsx';
 import { link } from '../route.ts';
@@ -32,6 +34,7 @@ export function Queues() {
 }
 
 function QueueTable({ queues, trends }: { queues: readonly Queue[]; trends: readonly QueueTrend[] }) {
+  const conditions = useConditions();
   const trendOf = ({ name }: Queue) => trends.find((trend) => trend.name === name);
   const waiting = (title: string, state: 'queued' | 'limited' | 'scheduled' | 'reserved'): Column<Queue> => ({
     title,
@@ -51,7 +54,7 @@ function QueueTable({ queues, trends }: { queues: readonly Queue[]; trends: read
   return (
     <Table
       label="Queues"
-      rows={queues}
+      rows={worstFirst(queues, conditions)}
       keyOf={({ name }) => name}
       empty="There is no queue yet. A queue appears when a task is sent to it, or a worker consumes it."
       pageSize={100}
@@ -63,10 +66,9 @@ function QueueTable({ queues, trends }: { queues: readonly Queue[]; trends: read
         {
           title: 'Queue',
           kind: 'wide',
-          cell: ({ name, paused_since, consumers }) => (
+          cell: (queue) => (
             <div class="lines">
-              <QueueLink name={name} isPaused={paused_since !== null} />{' '}
-              {consumers.length === 0 && <span class="bad line">no consumer</span>}
+              <QueueStatus queue={queue} conditions={conditions} />
             </div>
           ),
           sortBy: ({ name }) => name,
@@ -98,7 +100,7 @@ function QueueTable({ queues, trends }: { queues: readonly Queue[]; trends: read
           sortBy: ({ oldest_seconds }) => oldest_seconds,
         },
         {
-          title: 'Last hour',
+          title: 'Trend',
           cell: (queue) => <DepthSparkline name={queue.name} trend={trendOf(queue)} />,
         },
         {

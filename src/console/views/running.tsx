@@ -5,7 +5,7 @@ import { count, duration, pluralize } from '../format.ts';
 import { Card, Loaded, Page, Unknown } from '../parts/basics.tsx';
 import { Shortfall } from '../parts/count.tsx';
 import { TextFilter, useSuggestions } from '../parts/filters.tsx';
-import { Table } from '../parts/table.tsx';
+import { Table, type Column } from '../parts/table.tsx';
 import { Revoke } from '../parts/task-actions.tsx';
 import { labelOfTask, TaskLink } from '../parts/task-link.tsx';
 import type { Route } from '../route.ts';
@@ -23,8 +23,31 @@ export function Running({ params: { worker } }: Route) {
   );
 }
 
+type RunningTask = Worker['active'][number] & { worker: string; key: string };
+
+export const runningIn = (workers: readonly Worker[]): RunningTask[] =>
+  workers.flatMap(({ name: worker, active }) =>
+    active.map((task) => ({ ...task, worker, key: `${worker} ${task.id}` })),
+  );
+
+export const runningColumns: readonly Column<RunningTask>[] = [
+  {
+    title: 'Task',
+    kind: 'wide',
+    cell: ({ id, name }) => <TaskLink id={id} name={name} />,
+    sortBy: ({ name }) => name,
+  },
+  { title: 'Worker', cell: ({ worker }) => worker, sortBy: ({ worker }) => worker },
+  {
+    title: 'Running for',
+    kind: 'number',
+    cell: ({ started }) => (started === null ? <Unknown /> : duration(Math.max(0, Date.now() / 1000 - started))),
+    sortBy: ({ started }) => (started === null ? null : -started),
+  },
+];
+
 export function RunningTasks({ workers }: { workers: readonly Worker[] }) {
-  const rows = workers.flatMap(({ name: worker, active }) => active.map((task) => ({ ...task, worker })));
+  const rows = runningIn(workers);
   const total = workers.reduce((sum, { running }) => sum + running, 0);
   return (
     <Card title="Running now">
@@ -32,7 +55,7 @@ export function RunningTasks({ workers }: { workers: readonly Worker[] }) {
       <Table
         label="Running tasks"
         rows={rows}
-        keyOf={({ id, worker }) => `${worker} ${id}`}
+        keyOf={({ key }) => key}
         pageSize={20}
         sortedBy="Running for"
         empty="No task is running."
@@ -42,22 +65,7 @@ export function RunningTasks({ workers }: { workers: readonly Worker[] }) {
             <Revoke choice={{ ids: selected.map(({ id }) => id) }} on={pluralize(selected.length, 'task')} />
           ),
         }}
-        columns={[
-          {
-            title: 'Task',
-            kind: 'wide',
-            cell: ({ id, name }) => <TaskLink id={id} name={name} />,
-            sortBy: ({ name }) => name,
-          },
-          { title: 'Worker', cell: ({ worker }) => worker, sortBy: ({ worker }) => worker },
-          {
-            title: 'Running for',
-            kind: 'number',
-            cell: ({ started }) =>
-              started === null ? <Unknown /> : duration(Math.max(0, Date.now() / 1000 - started)),
-            sortBy: ({ started }) => (started === null ? null : -started),
-          },
-        ]}
+        columns={runningColumns}
       />
       {rows.length < total && (
         <p class="prose quiet">

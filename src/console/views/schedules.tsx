@@ -3,6 +3,7 @@ import type { ActionResult, Api, Schedule } from '../documents.ts';
 import { duration, pluralize } from '../format.ts';
 import { Action, forEach } from '../parts/action.tsx';
 import { Card, Loaded, Page, RelativeTime, State, Unknown } from '../parts/basics.tsx';
+import { Menu } from '../parts/menu.tsx';
 import { Advice, SettingLink } from '../parts/sentence.tsx';
 import { Table } from '../parts/table.tsx';
 import { link } from '../route.ts';
@@ -19,16 +20,12 @@ export function Schedules() {
     <Page title="Schedules">
       <Loaded from={entries}>
         {({ schedules, beat }) => (
-          <>
-            <Card title={titleOf(beat.state, schedules)} aside={<State of={beat.state} />}>
-              <p class="prose">
-                <Advice>{beat.detail}</Advice>
-              </p>
-            </Card>
-            <div class="card">
-              <ScheduleTable schedules={schedules} />
-            </div>
-          </>
+          <Card title={titleOf(beat.state, schedules)}>
+            <p class={beat.state === 'stopped' ? 'prose bad' : 'prose quiet'}>
+              <Advice>{beat.detail}</Advice>
+            </p>
+            <ScheduleTable schedules={schedules} />
+          </Card>
         )}
       </Loaded>
     </Page>
@@ -67,25 +64,29 @@ function ScheduleTable({ schedules }: { schedules: readonly Schedule[] }) {
         {
           title: 'Task',
           kind: 'name',
-          cell: ({ task }) => (task === null ? '–' : <a href={link('tasks', { name: task })}>{task}</a>),
+          cell: ({ task }) => (task === null ? '–' : <a href={link('statistics', task)}>{task}</a>),
           sortBy: ({ task }) => task,
         },
         {
           title: 'Schedule',
           kind: 'wide',
           cell: ({ schedule, source }) => (
-            <>
-              <code>{schedule.replace(/^<|>$/gu, '')}</code>{' '}
-              {source === 'python' && <span class="quiet">sent by Python's beat</span>}
-            </>
+            <div class="lines">
+              <Timing schedule={schedule} /> {source === 'python' && <span class="quiet">sent by Python's beat</span>}
+            </div>
           ),
         },
         {
-          title: 'Last run',
+          title: 'Last sent',
           kind: 'number',
           cell: ({ last_run }) =>
             last_run === null ? <Unknown why="No run of this entry is recorded" /> : <RelativeTime time={last_run} />,
           sortBy: ({ last_run }) => last_run,
+        },
+        {
+          title: 'Latest outcome',
+          cell: (entry) => <Outcome entry={entry} />,
+          sortBy: ({ latest_outcome }) => latest_outcome?.state ?? null,
         },
         {
           title: 'Next run',
@@ -104,6 +105,34 @@ function ScheduleTable({ schedules }: { schedules: readonly Schedule[] }) {
   );
 }
 
+/** Shortens Celery's text of a schedule, such as `<freq: 15.00 minutes>`. */
+function Timing({ schedule }: { schedule: string }) {
+  const [, amount, unit] = /^<freq: ([\d.]+) (\w+)>$/u.exec(schedule) ?? [];
+  if (unit !== undefined)
+    return (
+      <>
+        every {Number(amount)} {unit}
+      </>
+    );
+  const [, fields, zone] = /^<crontab: (.*) \(m\/h\/dM\/MY\/d\)(.*)>$/u.exec(schedule) ?? [];
+  if (fields === undefined) return <code>{schedule.replace(/^<|>$/gu, '')}</code>;
+  return (
+    <>
+      <code title="minute, hour, day of the month, month, day of the week">{fields}</code>
+      {zone}
+    </>
+  );
+}
+
+function Outcome({ entry: { latest_outcome: run } }: { entry: Schedule }) {
+  if (run === null) return <Unknown why="The history has no ended run of this task" />;
+  return (
+    <a href={link('tasks', run.id)} title={run.exception ?? undefined}>
+      <State of={run.state} /> <RelativeTime time={run.time} />
+    </a>
+  );
+}
+
 /** Offers each action that applies to all of the entries. */
 function EntryActions({ entries, on }: { entries: readonly Schedule[]; on: string }) {
   const run = (verb: string, done: string) => (): Promise<ActionResult> =>
@@ -114,7 +143,7 @@ function EntryActions({ entries, on }: { entries: readonly Schedule[]; on: strin
     });
   const canDisable = entries.every(({ can_disable }) => can_disable);
   return (
-    <>
+    <Menu on={on}>
       {entries.every(({ can_run }) => can_run) && (
         <Action
           label="Run now"
@@ -134,6 +163,6 @@ function EntryActions({ entries, on }: { entries: readonly Schedule[]; on: strin
       {canDisable && entries.some(({ enabled }) => !enabled) && (
         <Action label="Enable" on={on} run={run('enable', 'enabled')} />
       )}
-    </>
+    </Menu>
   );
 }

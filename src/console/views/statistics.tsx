@@ -29,7 +29,7 @@ export function Statistics({ params }: Route) {
   );
   const suggestions = useSuggestions()[by === 'name' ? 'names' : 'queues'];
   // The manager sorts, because it returns only the first rows of what may be thousands.
-  const columns = Object.entries(figureColumns(by, figures.data?.from));
+  const columns = Object.entries(figureColumns(by, figures.data?.from, period));
   const sorting = {
     title: columns.find(([field]) => field === sort)?.[1].title ?? '',
     isDescending: order === 'desc',

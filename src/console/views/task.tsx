@@ -1,19 +1,21 @@
 import type { ComponentChildren } from 'preact';
 import { path, post, useApi } from '../api.ts';
-import type { Api, Step, Task, Whereabouts } from '../documents.ts';
-import { absolute, duration, pluralize } from '../format.ts';
+import type { Api, Task, Whereabouts } from '../documents.ts';
+import { pluralize } from '../format.ts';
 import { Action } from '../parts/action.tsx';
-import { Card, Code, DetailList, Loaded, Page, State, toneOf, Unknown } from '../parts/basics.tsx';
+import { Card, Code, DetailList, Loaded, Page, State, Unknown } from '../parts/basics.tsx';
 import { Canvas } from '../parts/canvas.tsx';
 import { linkToTasks } from '../parts/count.tsx';
 import { Unknowns } from '../parts/coverage.tsx';
+import { Menu } from '../parts/menu.tsx';
 import { QueueLink } from '../parts/queue-parts.tsx';
 import { canRerun, Requeue, Rerun } from '../parts/rerun-actions.tsx';
 import { SendTask } from '../parts/send-task.tsx';
 import { Advice, Sentence } from '../parts/sentence.tsx';
 import { isRevocable, Revoke, RevokeLost, RevokeWaiting, StartNow } from '../parts/task-actions.tsx';
-import { TaskLink } from '../parts/task-link.tsx';
+import { isEmpty, TaskLink } from '../parts/task-link.tsx';
 import { linksOf } from '../parts/task-phrases.ts';
+import { durationOf, Timeline } from '../parts/timeline.tsx';
 import { link, type Route } from '../route.ts';
 import { useSteady } from '../steady.ts';
 
@@ -37,28 +39,56 @@ export function TaskView({ id }: Route) {
   const drawn = workflow?.tasks.find((each) => each.id === id);
   // One search answers before the other. Until both have, the graph must not contradict the state above it.
   const isOutdated = (why.isStale || related.isStale) && drawn !== undefined && drawn.state !== state;
-  const name = task?.name ?? why.data?.task_name ?? drawn?.name ?? 'Task';
+  const knownName = task?.name ?? why.data?.task_name ?? drawn?.name ?? null;
+  const name = knownName ?? 'Task';
   const queue = task?.queue ?? why.data?.queue ?? null;
+  const exception = task?.exception ?? why.data?.exception ?? null;
   const isLostPart =
     state === 'LOST' &&
     workflow?.chords.some(({ group_id, size }) => group_id === drawn?.group_id && size !== null) === true;
-  // The order of a lost task's buttons depends on its workflow, and must not change under the pointer.
-  const hasActions = state !== null && (state !== 'LOST' || (workflow ?? related.error) !== undefined);
+  // The main action depends on these searches, and must not change under the pointer.
+  const { data, error } = state === 'LOST' ? related : state === 'FAILURE' ? recorded : why;
+  const [main, ...others] =
+    state !== null && (data ?? error) ? actionsOf({ id, name, state, queue, task, isLostPart, why: why.data }) : [];
   return (
     <Page
       title={name}
-      actions={hasActions && <Actions {...{ id, name, state, queue, task, isLostPart }} why={why.data} />}
+      status={
+        state !== null && (
+          <>
+            <State of={state} /> {task?.state === state && durationOf(task)}
+          </>
+        )
+      }
+      actions={
+        main && (
+          <>
+            {main}
+            <Menu on={name}>{others}</Menu>
+          </>
+        )
+      }
     >
-      <Card title="Where it is" aside={state !== null && <State of={state} />}>
-        <Loaded from={why}>
-          {(data) => (
-            <p class="prose">
-              <Sentence links={linksOf(data.counts, { why: data, workflow })}>{data.summary}</Sentence>{' '}
-              {nextStepOf(data)}
-            </p>
-          )}
-        </Loaded>
-        {isLostPart && <p class="prose">{LOST_PART_ADVICE}</p>}
+      {exception !== null && (
+        <p class="explanation">
+          <code class="bad">{exception}</code>
+        </p>
+      )}
+      {why.data === undefined ? (
+        <p class={why.error ? 'quiet' : 'quiet loading'}>{why.error?.message ?? 'Looking for the task…'}</p>
+      ) : (
+        <Explanation why={why.data} workflow={workflow} />
+      )}
+      {isLostPart && <p class="hint">{LOST_PART_ADVICE}</p>}
+      <Card title="Timeline">
+        {recorded.error?.status === 404 || task?.steps.length === 0 ? (
+          <p class="empty">
+            No event of this task is recorded. No worker has received it yet, its{' '}
+            <a href={link('workers')}>worker sends no events</a>, or it is older than the history.
+          </p>
+        ) : (
+          <Loaded from={recorded}>{(data) => <Timeline steps={data.task.steps} shownError={exception} />}</Loaded>
+        )}
       </Card>
       {workflow !== undefined &&
         (workflow.tasks.length > 1 || workflow.chords.length > 0 || drawn?.has_failed_chord) && (
@@ -73,21 +103,12 @@ export function TaskView({ id }: Route) {
           {related.error?.message ?? 'Looking for a chain or chord…'}
         </p>
       )}
-      <div class="columns">
-        <Card title="Details">
-          <Details id={id} task={task} why={why.data} isUnsent={drawn?.is_sent === false} />
-        </Card>
-        <Card title="Attempts">
-          {recorded.error?.status === 404 || task?.steps.length === 0 ? (
-            <p class="empty">
-              No event of this task is recorded. No worker has received it yet, its{' '}
-              <a href={link('workers')}>worker sends no events</a>, or it is older than the history.
-            </p>
-          ) : (
-            <Loaded from={recorded}>{(data) => <Timeline steps={data.task.steps} />}</Loaded>
-          )}
-        </Card>
-      </div>
+      <Card
+        title="Details"
+        aside={knownName !== null && <a href={link('statistics', knownName)}>Statistics of this task type</a>}
+      >
+        <Details id={id} task={task} why={why.data} isUnsent={drawn?.is_sent === false} />
+      </Card>
       {task?.traceback && (
         <Card title="Traceback">
           <Code>{task.traceback}</Code>
@@ -97,7 +118,26 @@ export function TaskView({ id }: Route) {
   );
 }
 
-interface ActionsProps {
+/** Says where the task is and what it waits for. The header has its name and its outcome. */
+function Explanation({ why, workflow }: { why: Whereabouts; workflow: Api<'WorkflowDocument'> | undefined }) {
+  const { task_id: id, task_name: name, summary, place, resumed_as, note } = why;
+  if (place === 'ended' && resumed_as === null)
+    return note === null || why.reason === 'stored' ? null : (
+      <p class="explanation">
+        <Advice>{note}</Advice>
+      </p>
+    );
+  const text = summary.replace(`Task ${name === null ? id : `${name}[${id}]`}`, 'This task');
+  const counts = why.counts.map((each) => ({ ...each, at: each.at + text.length - summary.length }));
+  return (
+    <p class="explanation">
+      <Sentence links={linksOf(counts, { why, workflow })}>{text}</Sentence> {why.task_state === 'UNKNOWN' && note}{' '}
+      {nextStepOf(why)}
+    </p>
+  );
+}
+
+interface Situation {
   readonly id: string;
   readonly name: string;
   readonly state: Task['state'];
@@ -108,33 +148,44 @@ interface ActionsProps {
   readonly isLostPart: boolean;
 }
 
-function Actions({ id, name, state, queue, task, why, isLostPart }: ActionsProps) {
-  if (state === 'LOST' && task === undefined) return null;
+/** Returns the actions that apply to the task, the main one first. */
+function actionsOf({ id, name, state, queue, task, why, isLostPart }: Situation): ComponentChildren[] {
+  if (state === 'LOST' && task === undefined) return [];
   const known = task ?? { id, name: why?.task_name, args: null, kwargs: null, worker: null };
   if (canRerun({ state, worker: known.worker, exception: task?.exception ?? why?.exception ?? null })) {
     const revoke = state === 'LOST' && <RevokeLost id={id} on={name} />;
-    return (
-      <>
-        {isLostPart && revoke}
-        <Rerun task={known} on={name} />
-        <SendTask name={known.name ?? ''} queue={queue ?? ''} replaced={known} />
-        {!isLostPart && revoke}
-      </>
-    );
+    const again = [
+      <Rerun task={known} on={name} />,
+      <SendTask name={known.name ?? ''} queue={queue ?? ''} replaced={known} />,
+    ];
+    return isLostPart ? [revoke, ...again] : [...again, revoke];
   }
-  if (!isRevocable(state) || why?.will_be_discarded) return null;
-  return state === 'STARTED' || state === 'PAUSED' ? (
+  if (!isRevocable(state) || why?.will_be_discarded) return [];
+  const hasStarted = state === 'STARTED' || state === 'PAUSED';
+  const revoke = hasStarted ? (
     <Revoke choice={{ ids: [id] }} on={name} />
   ) : (
     <RevokeWaiting tasks={[{ id, queue }]} on={name} />
   );
+  return [...(why === undefined ? [] : remediesOf(why, name)), revoke];
+}
+
+/** Returns the actions that end the task's wait. */
+function remediesOf(
+  { task_id: id, waits_for: waitsFor, queue, place, worker }: Whereabouts,
+  on: string,
+): ComponentChildren[] {
+  if (waitsFor?.kind === 'recovery' && worker?.is_alive === false) return [<Requeue id={id} on={on} />];
+  if (queue === null) return [];
+  if (waitsFor?.kind === 'queue-resume')
+    return [<Action label="Resume the queue" on={queue} run={() => post(path`cluster/queues/${queue}/resume`)} />];
+  const isParked = waitsFor?.kind === 'time' && place === 'scheduled' && worker === null;
+  return isParked ? [<StartNow tasks={[{ id, queue }]} on={on} />] : [];
 }
 
 function Details(props: { id: string; task: Task | undefined; why: Whereabouts | undefined; isUnsent: boolean }) {
   const { id, task, why, isUnsent } = props;
   const queue = task?.queue ?? why?.queue ?? null;
-  const exception = task?.exception ?? why?.exception;
-  const note = task?.note ?? why?.note;
   return (
     <DetailList
       items={{
@@ -151,36 +202,25 @@ function Details(props: { id: string; task: Task | undefined; why: Whereabouts |
           ),
         Worker: task?.worker && <a href={link('tasks', { worker: task.worker })}>{task.worker}</a>,
         Arguments: task?.args && <code>{task.args}</code>,
-        Keywords: task?.kwargs && <code>{task.kwargs}</code>,
+        Keywords: task?.kwargs && !isEmpty(task.kwargs) ? <code>{task.kwargs}</code> : null,
         Result: task?.result && <code>{task.result}</code>,
-        Error: exception && <code class="bad">{exception}</code>,
-        Ran: typeof task?.runtime === 'number' ? duration(task.runtime) : null,
-        Note: note && <Advice>{note}</Advice>,
       }}
     />
   );
 }
 
-/** Returns the button or link that corresponds to the advice of `celeriac why`. */
+/** Returns the link that corresponds to the advice of `celeriac why`. */
 function nextStepOf(why: Whereabouts): ComponentChildren {
-  const { task_id: id, task_name: name, waits_for: waitsFor, queue, place, worker, dead_letter, resumed_as } = why;
+  const { task_id: id, waits_for: waitsFor, queue, worker, dead_letter, resumed_as } = why;
   if (why.will_be_discarded !== null) return null;
   if (resumed_as !== null) return <a href={link('jobs', resumed_as)}>Open the resumed job</a>;
   if (dead_letter !== null) return <a href={link('dead-letters', { queue: queue ?? '' })}>Open the dead letters</a>;
-  if (worker?.is_alive === false && waitsFor?.kind === 'recovery') return <Requeue id={id} on={name ?? id} />;
-  if (worker?.is_alive === false) return <a href={link('workers')}>Open the workers</a>;
+  if (worker?.is_alive === false) return <a href={link('workers', worker.name)}>Open the worker</a>;
   switch (waitsFor?.kind) {
-    case 'queue-resume':
-      return (
-        queue !== null && (
-          <Action label="Resume the queue" on={queue} run={() => post(path`cluster/queues/${queue}/resume`)} />
-        )
-      );
     case 'job-resume':
       return <a href={link('jobs', id)}>Open the job</a>;
     case 'time':
-      if (worker !== null) return `${worker.name} keeps it in memory, so it cannot be run now.`;
-      return place === 'scheduled' && queue !== null && <StartNow tasks={[{ id, queue }]} on={name ?? id} />;
+      return worker !== null && 'That worker keeps it in memory, so it cannot be run now.';
     case 'limit': {
       if (waitsFor.reason === 'token')
         return (
@@ -228,9 +268,9 @@ function Workflow({ workflow, current }: { workflow: Api<'WorkflowDocument'>; cu
             <li key={id}>
               <State of={state ?? 'unknown'} /> <TaskLink id={id} name={name} />{' '}
               <span class="quiet">
-                {queue !== null && `in queue ${queue}`} {worker !== null && `on ${worker}`} {note}
+                {queue !== null && `in queue ${queue}`} {worker !== null && `on ${worker}`} {id !== current && note}
               </span>{' '}
-              {exception !== null && <code class="bad">{exception}</code>}
+              {id !== current && exception !== null && <code class="bad">{exception}</code>}
             </li>
           ))}
           {blocking.length > MAX_BLOCKING_SHOWN && (
@@ -246,27 +286,5 @@ function Workflow({ workflow, current }: { workflow: Api<'WorkflowDocument'>; cu
       <Canvas workflow={workflow} current={current} />
       <Unknowns items={workflow.unknowns} />
     </>
-  );
-}
-
-function Timeline({ steps }: { steps: readonly Step[] }) {
-  const start = Date.parse(steps[0]?.time ?? '');
-  // The steps are in causal order, but their times come from the clocks of different machines.
-  const elapsed = (time: string): string => `+${duration(Math.max(0, Date.parse(time) - start) / 1000)}`;
-  return (
-    <ol class="timeline">
-      {steps.map(({ state, time, worker, exception, is_derived, former_name }, at) => (
-        <li class={toneOf(state)}>
-          <time dateTime={time}>{at === 0 ? absolute(time) : elapsed(time)}</time>
-          <span>
-            <strong>{state === 'PENDING' && !is_derived ? 'sent' : state.toLowerCase()}</strong>{' '}
-            <span class="quiet">
-              {worker} {former_name !== null && `as ${former_name}`}
-            </span>{' '}
-            {exception !== null && <code>{exception}</code>}
-          </span>
-        </li>
-      ))}
-    </ol>
   );
 }

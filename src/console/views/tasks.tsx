@@ -13,6 +13,7 @@ import {
   SelectFilter,
   TextFilter,
 } from '../parts/filters.tsx';
+import { Menu } from '../parts/menu.tsx';
 import { RerunAll } from '../parts/rerun-actions.tsx';
 import { SendTask } from '../parts/send-task.tsx';
 import { SettingLink } from '../parts/sentence.tsx';
@@ -88,7 +89,11 @@ export function Tasks({ params }: Route) {
             <>
               {failed > 0 && <a href={link('errors', { search, name, queue, worker, since, until })}>Group by error</a>}
               {failed > 0 && <RerunAll total={failed} choice={choice} />}
-              {isRevocable(state ?? '') && <Revoke label="Revoke all" on={all} choice={choice} />}
+              {isRevocable(state ?? '') && (
+                <Menu on={all}>
+                  <Revoke label="Revoke all" on={all} choice={choice} />
+                </Menu>
+              )}
             </>
           );
           return (

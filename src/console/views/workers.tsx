@@ -1,31 +1,26 @@
 import { useState } from 'preact/hooks';
 import { path, post, useApi } from '../api.ts';
-import type { ActionResult, Api, Worker } from '../documents.ts';
+import type { ActionResult, Api, DepartedWorker, Worker } from '../documents.ts';
 import { duration, pluralize } from '../format.ts';
 import { Action, forEach, Warning, type Values } from '../parts/action.tsx';
 import { Card, Loaded, Page, Steady, Unknown } from '../parts/basics.tsx';
 import { EnableEvents } from '../parts/coverage.tsx';
+import { Menu } from '../parts/menu.tsx';
 import { Table } from '../parts/table.tsx';
 import { AcceptedCount, RunningCount, WorkerLink, SilentWorkers } from '../parts/worker-parts.tsx';
 import { link } from '../route.ts';
-import { DepartedWorkerCard, needsAttention, StoppedWorkers } from './departed-workers.tsx';
+import { DepartedWorkers, needsAttention } from './departed-workers.tsx';
 import { RunningTasks } from './running.tsx';
 
 export function Workers() {
   const response = useApi<Api<'WorkerList'>>('cluster/workers');
   const departed = useApi<Api<'DepartedWorkerList'>>('history/workers', 5000).data?.workers ?? [];
-  const reports = (isBack: boolean) => (
-    <Steady>
-      {departed
-        .filter((worker) => needsAttention(worker) && worker.is_back === isBack)
-        .map((worker) => (
-          <DepartedWorkerCard key={worker.id} worker={worker} />
-        ))}
-    </Steady>
-  );
+  const isMissed = (worker: DepartedWorker): boolean => needsAttention(worker) && !worker.is_back;
   return (
     <Page title="Workers">
-      {reports(false)}
+      <Steady>
+        <DepartedWorkers title="Missing workers" workers={departed.filter(isMissed)} />
+      </Steady>
       <Loaded from={response}>
         {(data) => {
           const workers = data.workers.filter(({ lost_since }) => lost_since === null);
@@ -40,8 +35,7 @@ export function Workers() {
           );
         }}
       </Loaded>
-      {reports(true)}
-      <StoppedWorkers workers={departed.filter((worker) => !needsAttention(worker))} />
+      <DepartedWorkers title="Workers that left" workers={departed.filter((worker) => !isMissed(worker))} />
     </Page>
   );
 }
@@ -125,11 +119,11 @@ function WorkerTable({ workers, keepsEventsOn }: { workers: readonly Worker[]; k
           title: 'Actions',
           kind: 'end',
           cell: (worker) => (
-            <>
+            <Menu on={worker.name}>
               {worker.can_resize && <Resize worker={worker} />}
               {worker.queues.length > 0 && <CancelQueue worker={worker} all={workers} />}
               <ShutDown chosen={[worker]} all={workers} on={worker.name} />
-            </>
+            </Menu>
           ),
         },
       ]}

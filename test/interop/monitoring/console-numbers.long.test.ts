@@ -119,7 +119,7 @@ async function listedIn(page: Page): Promise<number> {
   }
 
   test.each<[view: string, numbers: number[]]>([
-    ['', [7, 6, 3, 60, 2, 1, 1, 55, 4, 1, 3, 17, 2, 5]],
+    ['', [55, 4, 1, 3, 17, 2, 5, 7, 6, 3, 60, 5, 2, 1, 1]],
     ['queues', [55, 4, 2, 1, 1, 2, 1, 1, 1, 1, 3, 1, 1]],
     ['queues/archive', [55, 53, 2, 55]],
     ['queues/legacy', [0, 1, 2]],
@@ -127,6 +127,7 @@ async function listedIn(page: Page): Promise<number> {
     ['errors', [2, 1, 1]],
     ['statistics', [6, 5, 5, 1, 1, 1]],
     ['statistics?by=queue&period=1h', [10, 5, 3, 1]],
+    ['statistics/mails.send', [5, 0, 0]],
     ['tasks?step=FAILURE', [4, 1]],
   ])('each count on page #/%s links to a list of exactly that many tasks', async (view, numbers) => {
     const { page } = operator;
@@ -175,7 +176,7 @@ async function listedIn(page: Page): Promise<number> {
 
   test('clicking a count in a dialog closes the dialog and lists the tasks', async () => {
     await operator.open('queues');
-    await operator.button('Purge: archive').click();
+    await operator.choose('Purge: archive');
     await operator.follow('55 messages', operator.page.getByRole('dialog'));
     await operator.page.getByRole('dialog').waitFor({ state: 'hidden' });
     expect(await listedIn(operator.page)).toBe(55);
@@ -200,7 +201,7 @@ async function listedIn(page: Page): Promise<number> {
       while (!(await isPicked(`since=${encodeURIComponent(new Date(atMs).toISOString())}`)))
         await page.keyboard.press('ArrowLeft');
       while (!(await isPicked('step=FAILURE'))) await page.keyboard.press('ArrowDown');
-      await operator.sees(new RegExp(`^Open failed at [\\d:]+: ${failed}$`, 'u'), plot);
+      await operator.sees(new RegExp(`^Open failed at [\\d:]+: ${failed}(?: so far)?$`, 'u'), plot);
       await page.keyboard.press('Enter');
       expect(await opened()).toEqual(['FAILURE', atMs, 59_999, failed]);
     }
@@ -221,9 +222,10 @@ async function listedIn(page: Page): Promise<number> {
     expect((await opened()).at(-1)).toBe(Number(/counted=(\d+)/u.exec(page.url())?.[1]));
 
     await operator.open();
-    await plot.getByRole('link').click({ position: { x: 100, y: 80 } });
+    await plot.getByRole('link').click({ position: { x: 54, y: 80 } });
     const [, since, , listed] = await opened();
-    expect([Math.round((Date.now() - Number(since)) / 1_200_000), listed]).toEqual([3, 0]);
+    // The axis has its minimum of six minutes, because the rest of the hour has no data.
+    expect([Math.round((Date.now() - Number(since)) / 60_000 / 3), listed]).toEqual([2, 0]);
     await operator.sees('The history does not reach back to this interval');
   });
 
@@ -244,8 +246,7 @@ async function listedIn(page: Page): Promise<number> {
     await operator.sees('Only messages whose task name cannot be read.');
     expect(await listedIn(operator.page)).toBe(2);
     await operator.open();
-    const finding = operator.page.getByRole('listitem').filter({ hasText: queue });
-    await finding.waitFor();
+    const finding = await operator.condition(queue);
     expect(await finding.getByRole('link').allInnerTexts()).toEqual(['3 tasks wait', 'Open the queue']);
     await app.broker.command('DEL', queue);
   });
@@ -267,7 +268,7 @@ async function listedIn(page: Page): Promise<number> {
     const row = await operator.row('Workers', 'celery@shop-2').innerText();
     for (const text of ['2 workers have this name', 'Python, thread pid', 'Node.js, async pid', '2 of 6'])
       expect(row).toContain(text);
-    await operator.button('Shut down: celery@shop-2').click();
+    await operator.choose('Shut down: celery@shop-2');
     await operator.sees('This reaches the 2 workers that are named celery@shop-2', operator.page.getByRole('dialog'));
     await operator.inspect('numbers-dialog');
     await operator.page.keyboard.press('Escape');
@@ -279,7 +280,7 @@ async function listedIn(page: Page): Promise<number> {
     page.on('request', (request) => request.method() === 'POST' && posts.push(request.url()));
     await operator.open('workers');
     await operator.act('Resize: celery@shop-1', 'Nothing was changed.', yes);
-    await operator.button('Cancel a queue: celery@shop-2').click();
+    await operator.choose('Cancel a queue: celery@shop-2');
     const dialog = page.getByRole('dialog');
     await dialog.locator('[type=submit]').click();
     await dialog.getByRole('combobox').selectOption('spare');

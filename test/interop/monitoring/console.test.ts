@@ -94,7 +94,7 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     await redbeat.save({
       name: 'morning-digest',
       task: 'mails.send',
-      schedule: crontab({ hour: 6, minute: 30 }),
+      schedule: crontab({ hour: 6, minute: 30, timezone: 'Europe/Berlin' }),
       args: ['digest@example.com'],
     });
     await redbeat.save({ name: 'stock', task: 'stock.sync', schedule: 900 });
@@ -163,6 +163,7 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     ['tasks', () => 'tasks', ['mails.send']],
     ['failures', () => 'errors', ['the card has expired', 'TypeError']],
     ['statistics', () => 'statistics?period=1h', ['mails.send', 'tasks.add']],
+    ['task-type', () => 'statistics/orders.charge', ['in steps of 5 min', 'the card has expired', 'Latest tasks']],
     ['waiting', () => 'waiting', ['archive.pack', 'reports.part']],
     ['task', () => `tasks/${ids.retried}`, ['Traceback', 'retry', 'the warehouse does not answer']],
     ['canvas', () => `tasks/${ids.body}`, ['holds up the rest']],
@@ -171,7 +172,7 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     ['queues', () => 'queues', ['archive', 'Limit renderer', 'globex']],
     ['queue', () => 'queues/archive', ['Tasks that fill it', 'archive.pack']],
     ['dead-letters', () => 'dead-letters', ['Unreadable message']],
-    ['schedules', () => 'schedules', ['morning-digest']],
+    ['schedules', () => 'schedules', ['morning-digest', '30 6 * * * Europe/Berlin', 'every 15 minutes']],
     [
       'setting',
       () => 'settings/task_send_sent_event',
@@ -186,6 +187,64 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
       await operator.inspect(name);
     },
   );
+
+  test("a task's page has its state, duration and one action in the header, and gives its error once", async () => {
+    await operator.open(`tasks/${ids.retried}`);
+    await operator.button('Run again').waitFor();
+    await page.locator('.loading').first().waitFor({ state: 'hidden' });
+    expect(await page.locator('.page-head').innerText()).toMatch(
+      /^stock\.sync\s+failure\s+after [\d.]+ m?s\s+Run again\s*$/u,
+    );
+    expect((await page.locator('.timeline .state').allInnerTexts()).join(' ')).toMatch(
+      /^sent (?:.*started .*retry ){2}.*started failure$/u,
+    );
+    expect(await page.locator('.timeline time').first().innerText()).toMatch(/^\w{3} \d+ \d\d:\d\d:\d\d$/u);
+    expect(await page.getByText('the warehouse does not answer').and(page.locator(':not(pre)')).count()).toBe(1);
+    await operator.follow('Statistics of this task type');
+    await page.getByRole('img', { name: '0 succeeded, 1 failed, 2 were retried' }).waitFor();
+  });
+
+  test('no list shows a destructive button outside of a menu', async () => {
+    for (const view of ['queues', 'waiting', 'workers', 'jobs', 'dead-letters', 'tasks?state=STARTED']) {
+      await operator.open(view);
+      await page.locator('td [role=menuitem].danger').first().waitFor({ state: 'attached' });
+      expect([view, await page.locator('.danger:visible').count()]).toEqual([view, 0]);
+    }
+  });
+
+  test("a row's menu works by keyboard, and gets the focus back from its dialog", async () => {
+    const menu = 'Actions for archive';
+    await operator.open('queues');
+    await operator.button(menu).focus();
+    for (const [key, focused] of [
+      ['Enter', 'Pause: archive'],
+      ['ArrowDown', 'Purge: archive'],
+      ['ArrowDown', 'Pause: archive'],
+      ['End', 'Purge: archive'],
+      ['Home', 'Pause: archive'],
+      ['Escape', menu],
+      ['Space', 'Pause: archive'],
+      ['Tab', null],
+      ['Shift+Tab', menu],
+      ['ArrowUp', 'Purge: archive'],
+    ] as const) {
+      await page.keyboard.press(key);
+      expect([
+        key,
+        await page.evaluate('document.activeElement.ariaLabel'),
+        await page.getByRole('menu').count(),
+      ]).toEqual([key, focused, focused?.includes(':') ? 1 : 0]);
+    }
+    expect(await operator.accessibilityFindings()).toEqual([]);
+    await page.keyboard.press('Enter');
+    await page.getByRole('dialog', { name: 'Purge: archive' }).waitFor();
+    await page.keyboard.press('Escape');
+    await operator.button(menu).and(page.locator(':focus')).waitFor();
+    for (const menus of [1, 0]) {
+      await operator.button(menu).click();
+      expect(await page.getByRole('menu').count()).toBe(menus);
+    }
+  });
 
   test('HTML in task names and arguments is escaped, and secrets are masked', async () => {
     await operator.open(`tasks/${ids.hostile}`);
@@ -319,7 +378,7 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     async (button, fragment, check) => {
       await operator.open(fragment());
       const release = await hold(check);
-      await operator.button(button).click();
+      await operator.choose(button);
       const dialog = page.getByRole('dialog');
       await operator.sees('Checking…', dialog);
       await dialog.locator('form').dispatchEvent('submit');
@@ -419,19 +478,19 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     await operator.follow(/^> \d/u, operator.row('Queues', 'stale'));
     await operator.row('Waiting tasks', /expired.*a worker to discard it/su).waitFor();
     await operator.follow('archive.pack', operator.table('Waiting tasks'));
-    await operator.sees(/^Task .*expire/u);
-    expect(await operator.button('Revoke').count()).toBe(0);
+    await operator.sees(/^This task .*expire/u);
+    expect(await operator.action('Revoke').count()).toBe(0);
     await app.broker.command('DEL', 'stale');
   });
 
   test("the counts in a chord's description link to its header tasks", async () => {
-    for (const sentence of [/^Task /u, /^Chord /u]) {
+    for (const sentence of [/^This task /u, /^Chord /u]) {
       for (const [number, states] of [
         ['2', ['success', 'success']],
         ['3 parts', ['received', 'success', 'success']],
       ] as const) {
         await operator.open(`tasks/${ids.body}`);
-        await operator.follow(new RegExp(`^${number}$`, 'u'), page.locator('.prose').filter({ hasText: sentence }));
+        await operator.follow(new RegExp(`^${number}$`, 'u'), page.locator('p').filter({ hasText: sentence }));
         await operator.row('Tasks', 'north').waitFor();
         expect((await operator.table('Tasks').locator('.state').allInnerTexts()).toSorted()).toEqual(states);
       }
@@ -446,7 +505,7 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     await operator.sees('The workflow has failed at orders.charge[declined]');
     expect(await page.locator('.canvas [aria-current=true] .status').textContent()).toBe('failure · did not run');
     await operator.sees('ChordError');
-    expect(await operator.button('Run again').count()).toBe(0);
+    expect(await operator.action('Run again').count()).toBe(0);
     await operator.sees('None, because it was not sent');
     const node = page.getByRole('link', { name: 'orders.charge failure', exact: true });
     await node.click();
@@ -487,17 +546,46 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     await page.unrouteAll({ behavior: 'wait' });
   });
 
+  test("the overview keeps the manager's ranking, sorts the queues by it, and fits the first screen", async () => {
+    const since = new Date(Date.now() - 600_000).toISOString();
+    const warnings = ['spare', 'legacy', 'a', 'b', 'c', 'd', 'e'].map((subject) => ({
+      ...{ kind: 'stalled-queue', severity: 'critical', subject, since, affected: 141 },
+      ...{ summary: `Queue ${subject} has stalled`, next: 'Restart its workers' },
+    }));
+    const json = { warnings, redis: [{ name: 'broker', used_bytes: 2 ** 29, max_bytes: 2 ** 31 }] };
+    await page.route(/cluster\/warnings/u, (request) => request.fulfill({ json }));
+    await operator.open();
+    await operator.sees('7 problems need attention');
+    await operator.sees('2 more problems');
+    expect(await page.locator('.conditions li').first().innerText()).toMatch(
+      /^critical\s+Queue spare has stalled\.\s+Restart its workers\.\s+Open the queue\s+141 affected for 10 min$/u,
+    );
+    for (const part of [operator.table('Queues'), operator.table('Workers'), page.getByText('512 MiB of 2 GiB')]) {
+      const { y = Infinity, height = 0 } = (await part.boundingBox()) ?? {};
+      expect(y + height).toBeLessThan(800);
+    }
+    const order = /spare stalled.*legacy stalled.*archive no consumer.*celery/su;
+    expect(await operator.table('Queues').innerText()).toMatch(order);
+    await operator.follow('All queues');
+    await operator.button('Oldest').waitFor();
+    expect(await operator.table('Queues').innerText()).toMatch(order);
+    warnings.length = 0;
+    await operator.open();
+    await operator.sees('No problems found');
+    await page.unrouteAll({ behavior: 'wait' });
+  });
+
   test('an admin pauses, resumes and purges a queue, and Escape cancels a confirmation dialog', async () => {
     await operator.open('queues');
     await operator.act('Pause: celery', 'Queue celery is paused.', yes);
-    await operator.button('Pause: legacy').click();
+    await operator.choose('Pause: legacy');
     await operator.sees('consume the queue again after a restart: python@shop-2');
     await page.keyboard.press('Escape');
     const sent = await app.sendTask('mails.send', { args: ['late@example.com'] });
     expect((await app.why(sent.id)).waitsFor).toEqual({ kind: 'queue-resume' });
     await operator.act('Resume: celery', 'Queue celery is resumed.');
     expect(await result(sent.id)).toBe('sent to late@example.com');
-    await operator.button('Purge: archive').click();
+    await operator.choose('Purge: archive');
     await page.keyboard.press('Escape');
     await operator.act('Purge: archive', '12 messages deleted from archive.', yes);
     expect(await app.broker.command('LLEN', 'archive')).toBe(0);
@@ -516,6 +604,9 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     await operator.open('schedules');
     await operator.act('Run now: morning-digest', 'Sent morning-digest', yes);
     await until('its run', async () => (await app.history.list({ search: 'sent to digest@' })).total === 1);
+    const [run] = (await app.history.list({ search: 'sent to digest@' })).tasks;
+    await operator.row('Schedules', 'morning-digest').locator(`[href$="${run?.id}"]`).getByText('success').waitFor();
+    await operator.row('Schedules', 'stock').locator(`[href$="${ids.retried}"]`).getByText('failure').waitFor();
     await operator.act('Disable: morning-digest', 'is disabled.', yes);
     expect((await redbeat.load('morning-digest'))?.enabled).toBe(false);
     await operator.act('Enable: morning-digest', 'is enabled.');

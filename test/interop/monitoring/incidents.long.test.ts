@@ -8,7 +8,8 @@ import { join } from 'node:path';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { HistoryKeys } from '../../../src/features/history/keys.ts';
 import { TASK_RESOLUTIONS } from '../../../src/features/history/statistics/periods.ts';
-import { RUNS_BY_NAME } from '../../../src/features/history/statistics/runs.ts';
+import { countRun, RUNS_BY_NAME } from '../../../src/features/history/statistics/runs.ts';
+import { TableWriter } from '../../../src/features/history/statistics/table-writer.ts';
 import { bucketAt } from '../../../src/features/history/statistics/table.ts';
 import { Celeriac, RedBeat } from '../../../src/index.ts';
 import { COMMAND } from '../../support/commands.ts';
@@ -165,6 +166,29 @@ const sendPhotos = (count: number): Promise<unknown> =>
     await operator.sees('2 tasks in the history');
   });
 
+  test("a task type's page says since when it is slow, and a point of its chart opens the slow tasks", async () => {
+    const [keys, resolution] = [new HistoryKeys(new BrokerKeys()), TASK_RESOLUTIONS['1h']];
+    const writer = new TableWriter(app.broker, keys, RUNS_BY_NAME, 33_554_432);
+    const startOf = (stepsAgo: number, now: number): number =>
+      (bucketAt(now, resolution) - stepsAgo) * resolution.stepMs;
+    const now = Date.now();
+    for (const [at, seconds] of [1, 1, 1, 1, 8, 8, 8].entries()) {
+      const atMs = startOf(9 - at, now);
+      countRun(writer.row(atMs, 'labels.print'), { kind: 'succeeded', atMs, task: {}, seconds });
+    }
+    for (const { key, value } of await writer.flush(now)) await app.broker.command('SET', key, value, 'NX');
+    await operator.open('statistics?period=1h');
+    await operator.follow('labels.print');
+    const clock = (stepsAgo: number): string => new Date(startOf(stepsAgo, now)).toTimeString().slice(0, 5);
+    await operator.sees(new RegExp(`^Slower since .* ${clock(5)}: p95 rose from (?:1 s|9\\d\\d ms) to [78]`, 'u'));
+    await operator.page.getByRole('link', { name: 'the point succeeded at' }).press('End');
+    await operator.sees(/^Open succeeded at [\d:]+: 0 so far$/u);
+    await operator.page.getByRole('link', { name: 'the point p95 at' }).press('Home');
+    await operator.sees(`Open p95 at ${clock(9)}`);
+    await operator.page.keyboard.press('Enter');
+    await operator.sees(/Only tasks that ran for \d+ ms or longer/u);
+  });
+
   test('a search finds waiting and scheduled tasks, and the task page explains why one has not run', async () => {
     const [, , misrouted = ''] = await inPython(
       `[*(send('mails.send', queue, 'ann@acme.example', countdown=1800) for queue in QUEUES), send('mails.send', 'mials', 'ann@acme.example')]`,
@@ -187,16 +211,16 @@ const sendPhotos = (count: number): Promise<unknown> =>
   test("a queue's page shows its depth, rates, time until empty, and the task types that fill it", async () => {
     const workers = { destination: ['celeriac@shop-1', 'python@shop-2'], reply: true };
     const figures = operator.page.locator('.figures');
-    /** Waits until the figures match, and returns the rates in and out. */
+    /** Waits until the figures match, and returns the rates in and out per second. */
     const rates = async (rateIn: string, untilEmpty: string): Promise<number[]> => {
       const pattern = new RegExp(
-        String.raw`In\s+(${rateIn})/s\s+Out\s+(?!0/)([\d.]+)/s\s+Until empty\s+${untilEmpty}`,
+        String.raw`In\s+(${rateIn})/min\s+Out\s+(?!0/)([\d.,]+)/min\s+Until empty\s+${untilEmpty}`,
         'u',
       );
       let text = '';
       const matches = async (): Promise<boolean> => pattern.test((text = await figures.innerText()));
       await until(`the figures to match ${pattern.source}`, matches, 120_000);
-      return (pattern.exec(text) ?? []).slice(1).map(Number);
+      return (pattern.exec(text) ?? []).slice(1).map((perMinute) => Number(perMinute.replace(',', '')) / 60);
     };
     await app.control.addConsumer('photos', workers);
     try {
@@ -206,7 +230,7 @@ const sendPhotos = (count: number): Promise<unknown> =>
 
       // The workers' eight slots finish at most 320 tasks in the 40 seconds that the rates cover, and prefetch 32.
       await sendPhotos(600);
-      const [arriving = 0, leaving = 0] = await rates(String.raw`[\d.]+`, String.raw`grows by [\d.]+/s`);
+      const [arriving = 0, leaving = 0] = await rates(String.raw`[\d.,]+`, String.raw`grows by [\d.,]+/min`);
       expect(arriving).toBeGreaterThan(leaving);
       // In the shortest span, the 5 seconds between two samples, they take 40 tasks and those 32.
       expect(Math.max(draining, leaving)).toBeLessThan(15);
@@ -281,7 +305,9 @@ const sendPhotos = (count: number): Promise<unknown> =>
     );
     await reach('STARTED', [...ids, part]);
     const early = await inPython<string>(`send('mails.send', 'films', 'later@example.com', countdown=3600)`);
-    await reach('RECEIVED', [early]);
+    const parked = await app.sendTask('mails.send', { args: ['cy@example.com'], queue: 'videos', countdown: 3600 });
+    await reach('RECEIVED', [early, parked.id]);
+    await reach('SUCCESS', [(await app.sendTask('reports.part', { args: ['east'], queue: 'videos' })).id]);
     await until('the workers to store that they have started', async () =>
       (await Promise.all([...ids, part].map((id) => app.asyncResult(id).state()))).every(
         (state) => state === 'STARTED',
@@ -298,8 +324,8 @@ const sendPhotos = (count: number): Promise<unknown> =>
     await app.control.addConsumer('videos', { destination: ['celeriac@shop-1'], reply: true });
     await Promise.all([reach('LOST', [...ids.slice(0, 2), part]), reach('SUCCESS', ids.slice(2))]);
     await operator.open();
-    await operator.sees(/python@doomed/u, operator.page.getByRole('listitem'));
-    const hung = operator.page.getByRole('listitem').filter({ hasText: 'its part videos.encode was lost' });
+    await operator.condition('Worker python@doomed');
+    const hung = await operator.condition('its part videos.encode was lost');
     expect(await hung.getByRole('link', { name: 'See the lost part' }).getAttribute('href')).toContain(part);
     await operator.inspect('incident-overview');
     await operator.follow('2 tasks were lost');
@@ -316,22 +342,32 @@ const sendPhotos = (count: number): Promise<unknown> =>
       operator.sees('still waits for its ETA', dialog),
     );
     expect((await app.control.listWaiting({ queue: 'films', state: 'queued' })).tasks).toMatchObject([{ id: early }]);
-    await operator.open();
-    await operator.follow('See its tasks');
-    await operator.sees('It stopped responding without shutting down. It was last seen');
-    for (const name of ['celeriac@doomed', 'python@doomed'])
+    for (const name of ['python@doomed', 'celeriac@doomed']) {
+      await operator.open();
+      await operator.follow('See its tasks', await operator.condition(`Worker ${name}`));
+      await operator.sees('It stopped responding without shutting down. It was last seen');
       await operator
         .row(`Tasks of ${name}`, /videos\.encode.*running\s*lost/su)
         .first()
         .waitFor();
+    }
     await operator.row('Tasks of celeriac@doomed', /videos\.upload.*success.*celeriac@shop-1/su).waitFor();
+    expect(await operator.table('Tasks of celeriac@doomed').innerText()).toMatch(
+      /running.*running.*mails\.send \w+\s+waiting.*reports\.part \w+\s+ended\s+success/su,
+    );
+    await operator.inspect('incident-dead-worker');
+    await operator.open('workers');
+    await operator.row('Missing workers', 'python@doomed').waitFor();
     await operator.inspect('incident-workers');
     await operator.act('Dismiss: python@doomed', 'is no longer listed', yes);
-    await operator.table('Tasks of python@doomed').waitFor({ state: 'hidden' });
+    await operator.row('Missing workers', 'python@doomed').waitFor({ state: 'hidden' });
     await nodeWorker('celeriac@doomed', 'idle');
     await operator.sees(/responding workers.*An earlier process of celeriac@doomed/su, operator.page.locator('body'));
+    await operator.follow('An earlier process of celeriac@doomed');
     await operator.follow('videos.encode', operator.table('Tasks of celeriac@doomed'));
-    await operator.button('Send a task: videos.encode').click();
+    await operator.sees('This task was lost');
+    expect((await operator.page.locator('main').innerText()).match(/died/gu)).toHaveLength(1);
+    await operator.choose('Send a task: videos.encode');
     const sending = operator.page.getByRole('dialog');
     expect(await sending.getByLabel('Queue').inputValue()).toBe('videos');
     await operator.sees('does not complete its chord', sending);
@@ -374,7 +410,7 @@ const sendPhotos = (count: number): Promise<unknown> =>
     await app.broker.command('ZADD', 'redbeat::schedule', Date.now() / 1000 - 3600, 'redbeat:digest');
     await operator.open();
     await operator.page.reload();
-    await operator.follow('Open the schedules');
+    await operator.follow('Open the schedules', await operator.condition('No beat is running'));
     await operator.sees('No beat is running');
     await operator.row('Schedules', /overdue.*digest.*6\d min late/su).waitFor();
     await operator.inspect('incident-schedules');
@@ -428,7 +464,7 @@ const sendPhotos = (count: number): Promise<unknown> =>
       await operator.row('Tasks', 'orders.charge').waitFor();
     }
     await operator.open(`tasks/${id}`);
-    await operator.button('Send a task: orders.charge').waitFor();
+    await operator.action('Send a task: orders.charge').waitFor({ state: 'attached' });
     await operator.button('Run again').click();
     const dialog = operator.page.getByRole('dialog');
     await operator.sees('0 tasks would be sent again, 1 refused.', dialog);
