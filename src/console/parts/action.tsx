@@ -19,8 +19,8 @@ export const IsInMenu = createContext(false);
 /** Adds to the number of checks that the open dialog waits for. */
 const CountChecks = createContext<(change: number) => void>(() => undefined);
 
-/** Tells the open dialog that a check has found that the action would do nothing. */
-const Refuse = createContext<() => void>(() => undefined);
+/** Tells the open dialog whether a check has found that the action would do nothing. */
+const Refuse = createContext<(isRefused: boolean) => void>(() => undefined);
 
 interface Notice {
   /** The address of the page on which it appeared. */
@@ -202,15 +202,13 @@ export const Warning = ({ children }: { children: ComponentChildren }) => <p cla
 
 /**
  * Shows the warnings of a dialog that depend on requests. The dialog cannot be confirmed until each request has been
- * answered or has failed, and not at all once `isRefused` is true.
+ * answered or has failed, and not at all while `isRefused` is true.
  */
 export function Check(props: { of: readonly Resource<unknown>[]; isRefused?: boolean; children: ComponentChildren }) {
   const { of: requests, isRefused = false, children } = props;
   const countChecks = useContext(CountChecks);
   const refuse = useContext(Refuse);
-  useLayoutEffect(() => {
-    if (isRefused) refuse();
-  }, [isRefused]);
+  useLayoutEffect(() => refuse(isRefused), [isRefused]);
   const isRunning = requests.some(({ data, error }) => data === undefined && error === undefined);
   const failure = requests.find(({ data, error }) => data === undefined && error !== undefined)?.error;
   useLayoutEffect(() => {
@@ -284,6 +282,8 @@ function Dialog({ pending }: { pending: Confirmation }) {
   const mustWait = isBusy || checks > 0;
   useLayoutEffect(() => {
     if (dialog.current?.open === false) dialog.current.showModal();
+    // A check can end while the user types.
+    else if (document.activeElement?.matches('dialog input')) return;
     // The browser would focus a link in the title or the text.
     dialog.current?.querySelector<HTMLElement>('input, select, button')?.focus();
   }, [pending, isRefused]);
@@ -315,7 +315,7 @@ function Dialog({ pending }: { pending: Confirmation }) {
         <h2 id="question">{pending.title}</h2>
         <p id="question-text">{pending.text}</p>
         <CountChecks.Provider value={countChecks}>
-          <Refuse.Provider value={() => setRefused(true)}>{pending.fields}</Refuse.Provider>
+          <Refuse.Provider value={setRefused}>{pending.fields}</Refuse.Provider>
         </CountChecks.Provider>
         <p role="alert" class="bad">
           {failure !== '' && <Advice>{failure}</Advice>}

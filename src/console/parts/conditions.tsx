@@ -71,7 +71,7 @@ export function Verdict() {
           <Rows conditions={incidents.slice(0, ROWS_SHOWN)} />
           <div class="folds">
             <Fold title={pluralize(further.length, 'more problem')} conditions={further} />
-            <Fold title={`Findings about Redis, settings and this machine (${notes.length})`} conditions={notes} />
+            <Fold title={`Findings that are not incidents (${notes.length})`} conditions={notes} />
           </div>
         </Card>
       </div>

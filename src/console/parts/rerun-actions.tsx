@@ -1,12 +1,13 @@
 /** Buttons that run failed or lost tasks again: one, a selection, or all that match a filter. */
 import type { ComponentChildren } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
+import { useEffect, useRef, useState } from 'preact/hooks';
 import { post, preview, type ApiError, type Resource } from '../api.ts';
 import type { ActionResult, Task } from '../documents.ts';
 import { count, pluralize } from '../format.ts';
 import { jsonBody } from '../json-body.ts';
 import { Action, Check, detailsOf, linked, Warning, type Outcome } from './action.tsx';
 import { linkToTasks } from './count.tsx';
+import { enteredScope, ScopeFields } from './scope.tsx';
 import { Sentence } from './sentence.tsx';
 import { idsOf, linkToChoice, type TaskSelection } from './task-actions.tsx';
 import { argumentsOf } from './task-link.tsx';
@@ -15,6 +16,8 @@ import { argumentsOf } from './task-link.tsx';
 const LOST_PER_REQUEST = 3;
 /** A dry run checks several lost tasks at once, so it can have more. */
 const MAX_LOST_CHECKED = 50;
+
+const TYPING_PAUSE_MS = 400;
 
 const MANY_TEXT = 'The tasks run again under their ids, with their arguments.';
 
@@ -72,11 +75,14 @@ export function Rerun({ task, on }: { task: Pick<Task, 'id' | 'args' | 'kwargs'>
       label="Run again"
       on={on}
       asks="The task runs again under its id."
-      run={async (values) => rerun(jsonBody(choice, values))}
+      run={async ({ args, kwargs, ...others }) =>
+        rerun(jsonBody({ ...choice, scope: enteredScope(others) }, { args, kwargs }))
+      }
     >
       <RerunWarnings
         choice={choice}
         total={1}
+        takesScope
         ifRefused={
           text && <p>The history has only a text of its arguments, which may be masked or truncated: {text}</p>
         }
@@ -125,17 +131,16 @@ interface RerunWarningsProps {
   /** The dialog's fields. If no task would run, `ifRefused` is shown instead. */
   readonly children?: ComponentChildren;
   readonly ifRefused?: ComponentChildren;
+  /** If true, the dialog asks for a scope that the task needs. Several tasks may each need another one. */
+  readonly takesScope?: boolean;
 }
 
 /** Asks the manager how many of the tasks would run, and what a rerun would leave out or refuse. */
-function RerunWarnings({ choice, total, children, ifRefused }: RerunWarningsProps) {
-  const [dryRun, setDryRun] = useState<Resource<ActionResult>>({ data: undefined, error: undefined });
-  useEffect(() => {
-    preview<ActionResult>('history/rerun', { ...choice, dry_run: true }).then(
-      (data) => setDryRun({ data, error: undefined }),
-      (error: unknown) => setDryRun({ data: undefined, error: error as ApiError }),
-    );
-  }, []);
+function RerunWarnings({ choice, total, children, ifRefused, takesScope = false }: RerunWarningsProps) {
+  const [scope, setScope] = useState<object>();
+  const dryRun = useDryRun(choice, scope);
+  const scopeNames = useRef<string[] | undefined>(undefined);
+  if (takesScope) scopeNames.current ??= dryRun.data?.refused?.[0]?.needs_scope;
   const outcome = dryRun.data && withLinks(dryRun.data);
   // The manager checks only the first tasks of a long list.
   const checked = [...idsOf(outcome?.sent), ...idsOf(outcome?.refused)];
@@ -143,6 +148,7 @@ function RerunWarnings({ choice, total, children, ifRefused }: RerunWarningsProp
   const isRefused = outcome?.sent?.length === 0 && checked.length >= total;
   return (
     <>
+      <ScopeFields names={scopeNames.current ?? []} isRequired onInput={(values) => setScope(enteredScope(values))} />
       <Check of={[dryRun]} isRefused={isRefused}>
         {outcome && (
           <>
@@ -163,7 +169,27 @@ function RerunWarnings({ choice, total, children, ifRefused }: RerunWarningsProp
           </>
         )}
       </Check>
-      {isRefused ? ifRefused : children}
+      {isRefused && scopeNames.current === undefined ? ifRefused : children}
     </>
   );
+}
+
+/** Hook that checks a rerun, and checks it again for each new scope. It never returns the result for an earlier one. */
+function useDryRun(choice: TaskSelection, scope: object | undefined): Resource<ActionResult> {
+  const [latest, setLatest] = useState<Partial<Resource<ActionResult>> & { scope?: object | undefined }>({});
+  useEffect(() => {
+    let isCurrent = true;
+    const check = (): void =>
+      void preview<ActionResult>('history/rerun', { ...choice, scope, dry_run: true }).then(
+        (data) => isCurrent && setLatest({ scope, data }),
+        (error: unknown) => isCurrent && setLatest({ scope, error: error as ApiError }),
+      );
+    const timer = setTimeout(check, scope === undefined ? 0 : TYPING_PAUSE_MS);
+    return () => {
+      isCurrent = false;
+      clearTimeout(timer);
+    };
+  }, [scope]);
+  const { data, error } = latest.scope === scope ? latest : {};
+  return { data, error };
 }

@@ -6,6 +6,7 @@ import { jsonBody } from '../json-body.ts';
 import { link } from '../route.ts';
 import { Action, Check, Warning, type Values } from './action.tsx';
 import { Suggestions } from './filters.tsx';
+import { enteredScope, ScopeFields } from './scope.tsx';
 import { withStop } from './sentence.tsx';
 import { argumentsOf, isEmpty } from './task-link.tsx';
 
@@ -38,8 +39,13 @@ export function SendTask({ name = '', queue = '', replaced }: { name?: string; q
   );
 }
 
-async function send({ name, queue, countdown, args, kwargs }: Values): Promise<ActionResult> {
-  const plain = { name: name?.trim(), ...(queue && { queue }), ...(countdown && { countdown: Number(countdown) }) };
+async function send({ name, queue, countdown, args, kwargs, ...others }: Values): Promise<ActionResult> {
+  const plain = {
+    name: name?.trim(),
+    scope: enteredScope(others),
+    ...(queue && { queue }),
+    ...(countdown && { countdown: Number(countdown) }),
+  };
   const sent = await post<Api<'SendResult'>>('cluster/send-task', jsonBody(plain, { args, kwargs }));
   location.hash = link('tasks', sent.task_id);
   const warnings = sent.warnings.map((warning) => `Warning: ${withStop(warning)}`);
@@ -99,6 +105,7 @@ function Fields(props: { initialName: string; initialQueue: string; replaced: Ar
         Delay in seconds
         <input name="countdown" type="number" min={0} step="any" />
       </label>
+      <ScopeFields names={taskList.data?.scope_headers ?? []} isRequired={replaced !== undefined} />
       <Check of={[taskList, queueList]}>
         {isUnknown && (
           <Warning>

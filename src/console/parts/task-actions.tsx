@@ -1,4 +1,4 @@
-/** Buttons that revoke or start tasks: one, a selection, or all that match a filter. */
+/** Buttons that revoke or reschedule tasks: one, a selection, or all that match a filter. */
 import { path, post } from '../api.ts';
 import type { ActionResult, Api } from '../documents.ts';
 import { count } from '../format.ts';
@@ -16,6 +16,7 @@ export const linkToChoice = (choice: TaskSelection): string =>
 export const isRevocable = (state: string): boolean =>
   ['PENDING', 'RECEIVED', 'STARTED', 'RETRY', 'REJECTED', 'PAUSED'].includes(state);
 
+const TIME_ZONE = new Intl.DateTimeFormat().resolvedOptions().timeZone;
 const REVOKE_TEXT = 'Revoked tasks do not start. This cannot be undone.';
 
 export function Revoke({ choice, on, label = 'Revoke' }: { choice: TaskSelection; on: string; label?: string }) {
@@ -62,20 +63,44 @@ export function RevokeWaiting({ tasks, on }: { tasks: readonly { id: string; que
   return <Action label="Revoke" on={on} href={linkToTasks(ids)} isDangerous asks={REVOKE_TEXT} run={revoke} />;
 }
 
-export function StartNow({ tasks, on }: { tasks: readonly { id: string; queue: string }[]; on: string }) {
+interface ParkedProps {
+  readonly tasks: readonly { id: string; queue: string }[];
+  readonly on: string;
+}
+
+function move(tasks: ParkedProps['tasks'], to: { eta: string } | { countdown: 0 }, done: string): Promise<Outcome> {
+  return forEach(tasks, ({ id, queue }) => post(path`waiting/${id}/reschedule`, { ...to, queue }), {
+    noun: 'task',
+    done,
+    linkTo: (moved) => linkToTasks(idsOf(moved)),
+  });
+}
+
+export function StartNow({ tasks, on }: ParkedProps) {
   return (
     <Action
       label="Run now"
       on={on}
       href={linkToTasks(idsOf(tasks))}
       asks="A task that is run now no longer waits for its scheduled time. Its limits still apply."
-      run={() =>
-        forEach(tasks, ({ id, queue }) => post(path`waiting/${id}/start`, { queue }), {
-          noun: 'task',
-          done: 'released to run now',
-          linkTo: (released) => linkToTasks(idsOf(released)),
-        })
-      }
+      run={() => move(tasks, { countdown: 0 }, 'released to run now')}
     />
+  );
+}
+
+export function Reschedule({ tasks, on }: ParkedProps) {
+  return (
+    <Action
+      label="Reschedule"
+      on={on}
+      href={linkToTasks(idsOf(tasks))}
+      asks="A rescheduled task keeps its id and its arguments. If the new time has passed, it runs now."
+      run={({ time = '' }) => move(tasks, { eta: new Date(time).toISOString() }, 'rescheduled')}
+    >
+      <label>
+        New time, in {TIME_ZONE}
+        <input name="time" type="datetime-local" required max="9999-01-01T00:00" />
+      </label>
+    </Action>
   );
 }

@@ -5,6 +5,7 @@ import { duration, pluralize } from '../format.ts';
 import { RelativeTime, State } from './basics.tsx';
 import { Menu } from './menu.tsx';
 import { canRerun, Rerun, RerunSelected } from './rerun-actions.tsx';
+import { Scope } from './scope.tsx';
 import { Table } from './table.tsx';
 import { isRevocable, Revoke } from './task-actions.tsx';
 import { argumentsOf, labelOfTask, TaskLink } from './task-link.tsx';
@@ -25,6 +26,7 @@ export function TaskTable({ tasks, empty }: { tasks: readonly Task[]; empty: Com
           kind: 'wide',
           cell: (task) => (
             <>
+              <Scope of={task.scope} />
               {task.exception === null ? task.note : <code class="bad">{task.exception}</code>}{' '}
               <code class="quiet">{argumentsOf(task)}</code>
             </>

@@ -8,8 +8,9 @@ import { Card, Loaded, RelativeTime, State, Unknown } from './basics.tsx';
 import { Shortfall } from './count.tsx';
 import { Menu } from './menu.tsx';
 import { QueueLink } from './queue-parts.tsx';
+import { Scope } from './scope.tsx';
 import { Table } from './table.tsx';
-import { RevokeWaiting, StartNow } from './task-actions.tsx';
+import { Reschedule, RevokeWaiting, StartNow } from './task-actions.tsx';
 import { argumentsOf, labelOfTask, TaskLink } from './task-link.tsx';
 import { linkToAhead } from './task-phrases.ts';
 
@@ -123,15 +124,19 @@ function WaitingTable({ tasks, empty }: { tasks: readonly WaitingTask[]; empty: 
         {
           title: 'Arguments',
           kind: 'wide',
-          cell: (task) =>
-            task.args === null && task.kwargs === null ? (
-              <Unknown why="The arguments are hidden, or cannot be read" />
-            ) : (
-              <>
-                {task.is_truncated && <span class="quiet">(truncated) </span>}
-                <code class="quiet">{argumentsOf(task)}</code>
-              </>
-            ),
+          cell: (task) => (
+            <>
+              <Scope of={task.scope} />
+              {task.args === null && task.kwargs === null ? (
+                <Unknown why="The arguments are hidden, or cannot be read" />
+              ) : (
+                <>
+                  {task.is_truncated && <span class="quiet">(truncated) </span>}
+                  <code class="quiet">{argumentsOf(task)}</code>
+                </>
+              )}
+            </>
+          ),
         },
         { title: 'Queue', cell: ({ queue }) => <QueueLink name={queue} /> },
         { title: 'Waits for', cell: (task) => <WaitsFor task={task} /> },
@@ -180,7 +185,12 @@ function WaitingActions({ tasks, on }: { tasks: readonly WaitingTask[]; on: stri
   if (open.length === 0) return null;
   return (
     <Menu on={on}>
-      {tasks.every(({ can_start }) => can_start) && <StartNow tasks={open} on={on} />}
+      {tasks.every(({ can_start }) => can_start) && (
+        <>
+          <StartNow tasks={open} on={on} />
+          <Reschedule tasks={open} on={on} />
+        </>
+      )}
       <RevokeWaiting tasks={open} on={on} />
     </Menu>
   );

@@ -6,6 +6,7 @@ import { Loaded, Page, RelativeTime } from '../parts/basics.tsx';
 import { linkToTasks, Shortfall } from '../parts/count.tsx';
 import { Pager, TextFilter, useSuggestions } from '../parts/filters.tsx';
 import { Menu } from '../parts/menu.tsx';
+import { Scope } from '../parts/scope.tsx';
 import { Advice } from '../parts/sentence.tsx';
 import { Table } from '../parts/table.tsx';
 import { link, type Route } from '../route.ts';
@@ -68,8 +69,9 @@ function LetterTable({ letters }: { letters: readonly DeadLetter[] }) {
         {
           title: 'Reason',
           kind: 'wide',
-          cell: ({ reason, message, size }) => (
+          cell: ({ reason, message, size, scope }) => (
             <div class="lines">
+              <Scope of={scope} />
               <span class="bad">
                 <Advice>{reason}</Advice>
               </span>

@@ -5,6 +5,7 @@ import { Action, forEach } from '../parts/action.tsx';
 import { Card, Code, Empty, DetailList, Loaded, Page, State, RelativeTime } from '../parts/basics.tsx';
 import { optionsOf, Pager, SelectFilter, TextFilter } from '../parts/filters.tsx';
 import { Menu } from '../parts/menu.tsx';
+import { Scope } from '../parts/scope.tsx';
 import { SettingLink } from '../parts/sentence.tsx';
 import { Table } from '../parts/table.tsx';
 import { link, route, type Route } from '../route.ts';
@@ -91,6 +92,7 @@ export function JobView({ id }: Route) {
                   Status: <State of={job.status} />,
                   Progress: job.progress && <Progress job={job} />,
                   Owner: job.user_id,
+                  Scope: job.scope && <Scope of={job.scope} />,
                   Worker: job.worker,
                   Created: job.created_at && <RelativeTime time={job.created_at} />,
                   'Resumed as': job.resumed_as && <a href={link('jobs', job.resumed_as)}>{job.resumed_as}</a>,

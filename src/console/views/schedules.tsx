@@ -125,7 +125,7 @@ function Timing({ schedule }: { schedule: string }) {
 }
 
 function Outcome({ entry: { latest_outcome: run } }: { entry: Schedule }) {
-  if (run === null) return <Unknown why="The history has no ended run of this task" />;
+  if (run === null) return <Unknown why="No event shows how this task ended last" />;
   return (
     <a href={link('tasks', run.id)} title={run.exception ?? undefined}>
       <State of={run.state} /> <RelativeTime time={run.time} />

@@ -10,9 +10,10 @@ import { Unknowns } from '../parts/coverage.tsx';
 import { Menu } from '../parts/menu.tsx';
 import { QueueLink } from '../parts/queue-parts.tsx';
 import { canRerun, Requeue, Rerun } from '../parts/rerun-actions.tsx';
+import { Scope } from '../parts/scope.tsx';
 import { SendTask } from '../parts/send-task.tsx';
 import { Advice, Sentence } from '../parts/sentence.tsx';
-import { isRevocable, Revoke, RevokeLost, RevokeWaiting, StartNow } from '../parts/task-actions.tsx';
+import { isRevocable, Reschedule, Revoke, RevokeLost, RevokeWaiting, StartNow } from '../parts/task-actions.tsx';
 import { isEmpty, TaskLink } from '../parts/task-link.tsx';
 import { linksOf } from '../parts/task-phrases.ts';
 import { durationOf, Timeline } from '../parts/timeline.tsx';
@@ -42,7 +43,7 @@ export function TaskView({ id }: Route) {
   const knownName = task?.name ?? why.data?.task_name ?? drawn?.name ?? null;
   const name = knownName ?? 'Task';
   const queue = task?.queue ?? why.data?.queue ?? null;
-  const exception = task?.exception ?? why.data?.exception ?? null;
+  const exception = state === 'SUCCESS' ? null : (task?.exception ?? why.data?.exception ?? null);
   const isLostPart =
     state === 'LOST' &&
     workflow?.chords.some(({ group_id, size }) => group_id === drawn?.group_id && size !== null) === true;
@@ -56,7 +57,8 @@ export function TaskView({ id }: Route) {
       status={
         state !== null && (
           <>
-            <State of={state} /> {task?.state === state && durationOf(task)}
+            <State of={state} /> {task?.state === state && durationOf(task)}{' '}
+            <Scope of={task?.scope ?? why.data?.scope} />
           </>
         )
       }
@@ -180,7 +182,7 @@ function remediesOf(
   if (waitsFor?.kind === 'queue-resume')
     return [<Action label="Resume the queue" on={queue} run={() => post(path`cluster/queues/${queue}/resume`)} />];
   const isParked = waitsFor?.kind === 'time' && place === 'scheduled' && worker === null;
-  return isParked ? [<StartNow tasks={[{ id, queue }]} on={on} />] : [];
+  return isParked ? [StartNow, Reschedule].map((Move) => <Move tasks={[{ id, queue }]} on={on} />) : [];
 }
 
 function Details(props: { id: string; task: Task | undefined; why: Whereabouts | undefined; isUnsent: boolean }) {

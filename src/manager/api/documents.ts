@@ -532,6 +532,7 @@ export const QueueSample = z.object({
 });
 
 export const TaskRouteList = z.object({
+  scope_headers: z.array(z.string()).optional().describe('celeriac_scope_headers, if it is set'),
   tasks: z.array(
     z.object({
       name: z.string(),
@@ -690,7 +691,7 @@ const Schedule = z.object({
   overdue_seconds: z.int().nullable().describe('Null if it is not overdue, or if its last run is unknown'),
   latest_outcome: PastTask.pick({ id: true, state: true, time: true, exception: true })
     .nullable()
-    .describe('The latest ended run of a task with this name, whoever sent it; null if the history has none'),
+    .describe('The latest ended run of a task with this name, from any sender; null if that is unknown'),
 });
 
 export const ScheduleList = z.object({

@@ -3,6 +3,7 @@ import type { TaskRecord } from '../../features/history/record.ts';
 import type { Past } from '../base/past.ts';
 
 const OUTCOMES: ReadonlySet<string> = new Set(['SUCCESS', 'FAILURE', 'REVOKED', 'LOST', 'IGNORED']);
+const MAX_CLOCK_SKEW_MS = 5000;
 
 export function latestOutcomes(past: Past): Map<string, TaskRecord> {
   const latest = new Map<string, TaskRecord>();
@@ -13,4 +14,12 @@ export function latestOutcomes(past: Past): Map<string, TaskRecord> {
       if (name !== undefined && task.atMs >= (latest.get(name)?.atMs ?? 0)) latest.set(name, task);
   }
   return latest;
+}
+
+/** True if a run that was sent at `sentMs` may have succeeded unseen. A worker without events leaves only its failures. */
+export function mayBeOutdated({ steps, atMs }: TaskRecord, sentMs: number | null): boolean {
+  return (
+    steps.every(({ state }) => state === 'FAILURE' || state === 'PENDING') &&
+    atMs + MAX_CLOCK_SKEW_MS < (sentMs ?? Infinity)
+  );
 }

@@ -495,7 +495,7 @@ const sendPhotos = (count: number): Promise<unknown> =>
   test('the console shows a problem that doctor found, without the suggested shell command', async () => {
     await nodeWorker('python@plain', 'node');
     await operator.open();
-    await operator.page.getByText('Findings about Redis, settings and this machine').click();
+    await operator.page.getByText('Findings that are not incidents').click();
     await operator.sees(/Several workers are named python@plain.*give each its own name\.\s*$/u);
     expect(await operator.page.locator('main').innerText()).not.toMatch(COMMAND);
   });

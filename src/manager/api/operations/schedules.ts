@@ -5,7 +5,7 @@
 import { z } from 'zod';
 import { runEntryNow, setEntryEnabled } from '../../../beat/manage.ts';
 import { describeSchedule } from '../../../beat/overview.ts';
-import { latestOutcomes } from '../../../operations/history/latest-outcomes.ts';
+import { latestOutcomes, mayBeOutdated } from '../../../operations/history/latest-outcomes.ts';
 import * as documents from '../documents.ts';
 import { isoTime, NoInput, operation } from './operation.ts';
 
@@ -20,9 +20,10 @@ export const SCHEDULE_OPERATIONS = [
     async handle({ app }) {
       const { entries, beat } = await describeSchedule(app);
       const outcomes = latestOutcomes(await app.history.past());
-      const outcomeOf = (task: string | null) => {
+      const outcomeOf = (task: string | null, sentMs: number | null) => {
         const run = task === null ? undefined : outcomes.get(task);
-        return run ? { id: run.id, state: run.state, time: isoTime(run.atMs), exception: run.exception ?? null } : null;
+        if (run === undefined || mayBeOutdated(run, sentMs)) return null;
+        return { id: run.id, state: run.state, time: isoTime(run.atMs), exception: run.exception ?? null };
       };
       const schedules = entries.map(({ name, task, schedule, source, lastRunAt, nextRunAt, ...entry }) => ({
         name,
@@ -35,7 +36,7 @@ export const SCHEDULE_OPERATIONS = [
         last_run: lastRunAt === null ? null : isoTime(lastRunAt),
         next_run: nextRunAt === null ? null : isoTime(nextRunAt),
         overdue_seconds: entry.overdueSeconds,
-        latest_outcome: outcomeOf(task),
+        latest_outcome: outcomeOf(task, lastRunAt),
       }));
       return { schedules, beat };
     },

@@ -114,7 +114,8 @@ export const WAITING_OPERATIONS = [
         const queue = app.sender.queueOf(name, definition ? app.sendOptionsOf(definition) : {}) ?? null;
         return { name, queue, served_in: served.get(name) ?? [] };
       });
-      return { tasks };
+      const headers = app.config.celeriacScopeHeaders;
+      return { tasks, ...(headers.length > 0 && { scope_headers: headers }) };
     },
   }),
   operation({
