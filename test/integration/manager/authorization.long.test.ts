@@ -39,6 +39,7 @@ const RULES: Readonly<Record<string, Rule>> = {
   explainTask: 'viewer',
   getWorkflow: 'viewer',
   listDepartedWorkers: 'viewer',
+  listReceivedTasks: 'viewer',
   listPastTasks: 'viewer',
   getPastTask: 'viewer',
   listErrors: 'viewer',
