@@ -102,7 +102,9 @@ const TONES: Readonly<Record<string, string>> = {
 
 export const toneOf = (state: string): string => TONES[state.toLowerCase()] ?? 'quiet';
 
-export const State = ({ of }: { of: string }) => <span class={`state ${toneOf(of)}`}>{of.toLowerCase()}</span>;
+export const State = ({ of, isQuiet = false }: { of: string; isQuiet?: boolean }) => (
+  <span class={`state ${isQuiet ? 'quiet' : toneOf(of)}`}>{of.toLowerCase()}</span>
+);
 
 export function RelativeTime({ time }: { time: string | null }) {
   if (time === null) return <>–</>;

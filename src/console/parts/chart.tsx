@@ -175,7 +175,7 @@ function optionsOf(props: ChartProps, element: HTMLElement): uPlot.Options {
     cursor: { y: false, drag: { x: false, y: false } },
     hooks: { drawAxes: isSum ? [(plot) => markLastStep(plot, step, color('line', '99')(), color('quiet')())] : [] },
     scales: {
-      x: { range: (_plot, min, max) => [min, max + step / 2] },
+      x: { range: ({ data: [times] }) => [times[0] ?? 0, (times.at(-1) ?? 0) + step / 2] },
       y: { range: (_plot, _min, max) => [0, max > 0 ? max * 1.1 : 1] },
     },
     axes: [

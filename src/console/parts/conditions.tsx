@@ -65,7 +65,7 @@ export function Verdict() {
   const found = `${pluralize(incidents.length, noun)} ${incidents.length === 1 ? 'needs' : 'need'} attention`;
   return (
     <Steady>
-      <div class={`verdict ${all[0]?.severity ?? (isKnown ? 'healthy' : '')}`}>
+      <div class={`verdict ${incidents[0]?.severity ?? (isKnown && all.length === 0 ? 'healthy' : '')}`}>
         <Card title={incidents.length > 0 ? found : isKnown ? `No ${noun}s found` : 'Health is not known'}>
           {!isKnown && <p class={error ? 'prose quiet' : 'prose quiet loading'}>{error?.message ?? 'Checking…'}</p>}
           <Rows conditions={incidents.slice(0, ROWS_SHOWN)} />

@@ -25,18 +25,14 @@ export function worstFirst(queues: readonly Queue[], conditions: readonly Condit
 }
 
 /** A queue's name, with the reason if its tasks do not start. */
-export function QueueStatus({
-  queue: { name, paused_since, consumers },
-  conditions,
-}: {
-  queue: Queue;
-  conditions: readonly Condition[];
-}) {
+export function QueueStatus({ queue, conditions }: { queue: Queue; conditions: readonly Condition[] }) {
+  const { name, paused_since, consumers } = queue;
   const isStalled = conditionsOf(conditions, 'queue', name).some(({ kind }) => kind === 'stalled-queue');
   const status = paused_since === null ? (consumers.length === 0 ? 'no consumer' : isStalled && 'stalled') : 'paused';
   return (
     <>
-      <QueueLink name={name} /> {status && <State of={status} />}
+      <QueueLink name={name} />{' '}
+      {status && <State of={status} isQuiet={status === 'no consumer' && waitingIn(queue) === 0} />}
     </>
   );
 }

@@ -153,12 +153,15 @@ function Totals(props: { counts: Counts | undefined; queues: Queue[] | undefined
 
 function Memory() {
   const servers = useContext(Health).data?.redis ?? [];
+  const full = useConditions().flatMap(({ kind, subject }) => (kind.endsWith('-full') ? subject : []));
   if (servers.length === 0) return <Figure label="Redis memory">–</Figure>;
   return servers.map(({ name, used_bytes: used, max_bytes: max }) => (
     <Figure label={servers.length > 1 ? `Memory of the ${name}` : 'Redis memory'}>
       {used === null ? 'unknown' : bytes(used)}{' '}
       <small>{max ? `of ${bytes(max)}` : max === 0 ? 'no limit' : used !== null && 'limit unknown'}</small>
-      {used !== null && Boolean(max) && <progress max={max ?? 0} value={used} aria-label="Share in use" />}
+      {used !== null && Boolean(max) && (
+        <progress class={full.includes(name) ? 'bad' : 'busy'} max={max ?? 0} value={used} aria-label="Share in use" />
+      )}
     </Figure>
   ));
 }

@@ -21,8 +21,8 @@ const settings = { celeriacScopeHeaders: ['tenant'], celeriacKeepFailed: false, 
   beforeAll(async () => {
     const [broker, port] = [redis.freshDb(), String(await freePort())];
     app = autoClose(new Celeriac('client', { brokerUrl: broker, resultBackend: broker, ...settings }));
-    const manager = [join(root, 'dist', 'cli', 'main.js'), '-A', shop, 'manager', '--open-access', '--port', port];
-    const env = { INTEROP_BROKER: broker, INTEROP_BACKEND: broker, INTEROP_SETTINGS: JSON.stringify(settings) };
+    const manager = [join(root, 'dist', 'cli', 'main.js'), 'manager', '--open-access', '--port', port];
+    const env = { CELERY_BROKER_URL: broker, CELERY_RESULT_BACKEND: broker, CELERIAC_SCOPE_HEADERS: '["tenant"]' };
     [operator] = await Promise.all([
       Operator.start(`http://127.0.0.1:${port}`),
       launch(process.execPath, manager, env, /manager ready/u),
