@@ -13,7 +13,7 @@ export interface MovedTask extends Skeleton {
 }
 
 const MODULE = /\.[cm]?[jt]s$/u;
-const DEFINITION = /\btask\s*(?:<[^(]*>)?\(\s*(['"`])(.+?)\1/gu;
+const DEFINITION = /\b(?:task|batch)\s*(?:<[^(]*>)?\(\s*(['"`])(.+?)\1/gu;
 const CONSTANT = /[=:]\s*(['"`])(.+?)\1/gu;
 const UNWRITTEN = /^const isWritten\d*\s*=\s*false\b/mu;
 

@@ -25,6 +25,8 @@ export interface PythonTask {
   readonly result: string;
   /** The options that differ from those of the app's other tasks, under Celery's names. */
   readonly options: Readonly<Record<string, unknown>>;
+  /** `flush_every` and `flush_interval`, if it is a task of celery-batches. */
+  readonly batch?: { readonly size: number; readonly wait: number };
 }
 
 export interface PythonParameter {

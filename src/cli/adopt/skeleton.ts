@@ -64,6 +64,11 @@ const PICKLE_WARNING = `// Python sends this task with pickle. A call whose argu
 
 `;
 
+const BATCH_ADVICE = `// The handler gets the arguments of each call as a list. Python does not declare them, so if callers pass keywords, add their
+// names: params: ['url']. Return a value or an Error for each call, instead of mark_as_done(). See docs/write/batches.md.
+
+`;
+
 /** The options that list errors. */
 const ERROR_OPTIONS: ReadonlySet<string> = new Set(['autoretryFor', 'dontAutoretryFor', 'throws']);
 const ERRORS_WARNING = [
@@ -92,8 +97,9 @@ export function skeletons(adoption: Adoption, appFile: string): Map<string, Skel
  */
 function skeleton(task: PythonTask, name: string, adoption: Adoption, appFile: string): Omit<Skeleton, 'fileName'> {
   const flag = unusedName('isWritten', new Set([name]));
-  const { parameters, params } = handlerParameters(task, [name, flag]);
-  const options = Object.entries(task.options);
+  const { parameters, params } =
+    task.batch === undefined ? handlerParameters(task, [name, flag]) : batchParameters(name);
+  const options = Object.entries({ ...task.batch, ...task.options });
   const own = options.filter(
     ([option]) => !isSharedOption(camelCase(option), TASK_OPTIONS) || EXECUTION_OPTIONS.has(camelCase(option)),
   );
@@ -109,16 +115,17 @@ function skeleton(task: PythonTask, name: string, adoption: Adoption, appFile: s
   const untranslated = untranslatedOptions(task, adoption);
   const warnings =
     (isPickled(task, adoption.settings) ? PICKLE_WARNING : '') +
-    scopeWarning(adoption) +
+    (task.batch === undefined ? '' : BATCH_ADVICE) +
+    scopeWarning(task, adoption) +
     adviceComment('This Python code does not run in a celeriac worker:', left) +
     adviceComment('These options are not translated:', untranslated);
   const code = `${imports([task], `../${appFile}`)}
 // Set this to true when the task is written. Until then it is not registered, and workers leave its calls to Python.
 const ${flag} = false;
 
-${warnings}${comment(task.doc)}export const ${name} = ${flag} && app.task(
+${warnings}${comment(task.doc)}export const ${name} = ${flag} && app.${task.batch === undefined ? 'task' : 'batch'}(
   ${literal(task.name)},${lines.length === 0 ? '' : `\n  {\n${lines.map((line) => `    ${line}\n`).join('')}  },`}
-  async (${parameters.join(', ')}): Promise<${task.result === 'null' ? 'void' : task.result}> => {
+  async (${parameters.join(', ')}): Promise<${resultType(task)}> => {
     throw new Error(${literal(`${task.name} is not written yet`)});
   },
 );
@@ -134,6 +141,11 @@ ${warnings}${comment(task.doc)}export const ${name} = ${flag} && app.task(
   return { code, outline };
 }
 
+function resultType({ batch, result }: PythonTask): string {
+  if (batch !== undefined) return 'unknown[] | void';
+  return result === 'null' ? 'void' : result;
+}
+
 type Advice = readonly [subject: string, advice: string];
 
 function adviceComment(title: string, items: readonly Advice[]): string {
@@ -141,11 +153,14 @@ function adviceComment(title: string, items: readonly Advice[]): string {
   return lines.length === 0 ? '' : `// ${title}\n${lines.join('')}\n`;
 }
 
-function scopeWarning({ findings }: Adoption): string {
+function scopeWarning({ batch }: PythonTask, { findings }: Adoption): string {
   const [header] = findings.find(({ kind }) => kind === 'scope')?.details ?? [];
-  return header === undefined
-    ? ''
-    : `// No schema is selected for this task. With bind: true, its tenant is task.request.headers[${literal(header)}].\n\n`;
+  if (header === undefined) return '';
+  const where =
+    batch === undefined
+      ? 'With bind: true, its tenant is task.request'
+      : "In the handler's second argument, its tenant is requests[0]";
+  return `// No schema is selected for this task. ${where}.headers[${literal(header)}].\n\n`;
 }
 
 function subjectsOf(task: PythonTask, { findings }: Adoption, wanted: Finding['kind']): string[] {
@@ -240,6 +255,10 @@ function handlerParameters(
     parameters: [...(task.isBound ? [unusedName('task', used)] : []), ...declared.map(({ code }) => code)],
     params: declared.every(({ isRead: isInferable }) => isInferable) ? null : declared.map(({ param }) => param),
   };
+}
+
+function batchParameters(exported: string): ReturnType<typeof handlerParameters> {
+  return { parameters: [`${unusedName('calls', new Set([exported]))}: unknown[][]`], params: null };
 }
 
 function withDefault(name: string, parameter: PythonParameter): string {

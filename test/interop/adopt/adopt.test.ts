@@ -163,6 +163,36 @@ describe('an app with awkward names, defaults and options', () => {
   });
 });
 
+test('a task of celery-batches gets a batch skeleton, which --check follows after a rename', async () => {
+  const app = (size: number): string => `from celery import Celery
+from celery_batches import Batches
+app = Celery('clicks', broker='redis://127.0.0.1:1/0')
+@app.task(base=Batches, bind=True, flush_every=${size}, acks_late=True)
+def count(self, requests: list) -> None: pass`;
+  project.write('clicks.py', app(50));
+  const { stdout } = await adopt(['clicks', '--out', 'clicks-out', '--task', 'clicks.count'], '5.6');
+  expect(stdout.match(/^##+ .*/gmu)).toEqual(['## What was checked']);
+  expect(project.read('clicks-out/python-tasks.ts')).toContain('app.remote<[...args: Array<unknown>], unknown>');
+  const skeleton = project.read('clicks-out/moved/count.ts');
+  expect(skeleton.replace(/\s+/gu, ' ')).toContain(
+    "app.batch( 'clicks.count', { size: 50, wait: 30, acksLate: true, }",
+  );
+
+  rmSync(project.path('clicks-out/moved/count.ts'));
+  project.write(
+    'clicks-out/moved/tally.ts',
+    `import { runTask } from 'celeriac/testing';
+     ${skeleton.replace('= false', '= true').replace(/throw .*/u, 'return calls.map((call) => call.join());')}
+     console.log((await runTask(count, { args: ['a', 2] })).result);`,
+  );
+  const ran = await project.run(process.execPath, ['--import', 'tsx', 'clicks-out/moved/tally.ts']);
+  expect(ran.stdout + ran.stderr).toBe('a,2\n');
+  project.write('clicks.py', app(60));
+  expect((await adopt(['clicks', '--out', 'clicks-out', '--check'], '5.6')).stderr).toContain(
+    'tally.ts is out of date: size was 50, and is now 60',
+  );
+});
+
 test("the generated modules compile, and their types match Python's type hints", () => {
   project.write(
     'from-today/uses.ts',
@@ -193,7 +223,7 @@ test("the generated modules compile, and their types match Python's type hints",
      await cut.applyAsync({ kwargs: { path: 'a.mp4' } });
      await Promise.all([userDelete.delay(), report.delay({})]);`,
   );
-  const skeletons = ['from-today/moved', 'awkward-out/moved'].flatMap((folder) =>
+  const skeletons = ['from-today/moved', 'awkward-out/moved', 'clicks-out/moved'].flatMap((folder) =>
     readdirSync(project.path(folder)).map((name) => `${folder}/${name}`),
   );
   const program = ts.createProgram(

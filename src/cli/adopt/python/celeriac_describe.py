@@ -16,7 +16,7 @@ from kombu.transport.virtual.exchange import TopicExchange
 
 from celeriac_code import find_task_code, find_worker_code
 from celeriac_headers import add_header_settings
-from celeriac_options import find_other_options, own_options
+from celeriac_options import batch_of, find_other_options, own_options
 from celeriac_settings import Findings, settings_of
 from celeriac_types import hints_of, typescript, union
 from celeriac_values import path_of, plain
@@ -80,8 +80,10 @@ def describe_lock(task, parameters, settings, found):
 
 def describe_task(task, app, settings, found):
     function = inspect.unwrap(task.run)
-    hints = hints_of(function)
-    parameters = [describe_parameter(each, hints) for each in inspect.signature(task.run).parameters.values()]
+    batch = batch_of(task)
+    # The function of a batch task takes a list of requests, which says nothing about the arguments or the result of a call.
+    run, hints = (task.run, hints_of(function)) if batch is None else (lambda *args, **kwargs: None, {})
+    parameters = [describe_parameter(each, hints) for each in inspect.signature(run).parameters.values()]
     find_task_code(task, app, found)
     find_other_options(task, app, found)
     if [each["name"] for each in parameters][:2] == ["request", "exc"]:
@@ -89,10 +91,11 @@ def describe_task(task, app, settings, found):
     return {
         "name": task.name,
         "doc": (inspect.getdoc(function) or "").split("\n\n")[0],
-        "isBound": inspect.ismethod(getattr(task, "_orig_run", task.run)),  # autoretry_for wraps `run`
+        "isBound": batch is None and inspect.ismethod(getattr(task, "_orig_run", task.run)),  # autoretry_for wraps `run`
         "parameters": parameters,
         "result": typescript(hints["return"]) if "return" in hints else "unknown",
         "options": {**own_options(task, app), **describe_lock(task, parameters, settings, found)},
+        **({} if batch is None else {"batch": batch}),
     }
 
 
