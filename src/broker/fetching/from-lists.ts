@@ -163,8 +163,8 @@ export class FromLists {
     this.#forgetUnfiltered(marks, text === '' ? [] : sources.lists);
     if (lists.keys.length === 0) return { unacked, batch: [], hasLeftovers: false };
     const request = {
-      ...wanted,
       maxMessageBytes,
+      ...wanted,
       served: this.#served,
       queueRoom: queueRoom && Object.fromEntries([...queueRoom].map(([queue, room]) => [JSON.stringify(queue), room])),
     };

@@ -73,10 +73,10 @@ export const TAKE = defineScript({
     keys: [...holdKeys(keys, instance), keys.member(instance), ...lists.keys],
     args: [
       JSON.stringify({
+        width: lists.width,
         ...request,
         // The limit may be Infinity, which JSON.stringify would turn into null, so cap it at a finite number.
         maxMessageBytes: Math.min(request.maxMessageBytes, Number.MAX_SAFE_INTEGER),
-        width: lists.width,
       }),
       filters.skipped,
       filters.marks,

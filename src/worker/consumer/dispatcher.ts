@@ -159,7 +159,7 @@ export class Dispatcher {
     if (freeSlots > 0) memory.warnIfFull();
     const { prefetchRoom } = memory;
     const free = Math.min(wanted.free, max, Math.max(freeSlots, prefetchRoom));
-    return { ...wanted, free, room: Math.min(wanted.room, Math.max(0, prefetchRoom - free)), max };
+    return { free, room: Math.min(wanted.room, Math.max(0, prefetchRoom - free)), ahead: wanted.ahead, max };
   }
 
   /**
