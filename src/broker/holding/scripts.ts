@@ -94,8 +94,8 @@ export interface RequeueRequest {
     readonly field: string;
     readonly list: string;
     readonly message: Buffer;
-    /** The SHA-1 of the entry that `message` was made from. An entry that has changed since stays where it is. */
-    readonly digest?: string;
+    /** The entry that `message` was made from. An entry that has changed since stays where it is. */
+    readonly expected?: Buffer;
   }[];
 }
 
@@ -107,7 +107,7 @@ export const REQUEUE = defineScript({
       args: [
         to === 'front' ? 'RPUSH' : 'LPUSH',
         deadInstance,
-        ...messages.flatMap(({ field, list, message, digest = '' }) => [field, list, message, digest]),
+        ...messages.flatMap(({ field, list, message, expected = '' }) => [field, list, message, expected]),
       ],
     }),
   reply: reply.record({ count: reply.integer, isAlive: reply.flag }),

@@ -2,7 +2,6 @@
  * Moves a queue's messages that wait for an ETA (parked) or a limit (limited) back to its lists. Only celeriac workers
  * fetch such messages, so this lets Python workers run them when the queue has no celeriac worker left.
  */
-import { createHash } from 'node:crypto';
 import { markRedelivered } from '../../protocol/redelivery.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import { repeatable } from '../base/once.ts';
@@ -38,7 +37,7 @@ export async function requeueDeferred(
         list: lists[0] ?? keys.list(queue, 0),
         message,
         // A task may be rescheduled or replaced meanwhile. The loop below then finds it again.
-        digest: createHash('sha1').update(entry).digest('hex'),
+        expected: entry,
       }));
       returned += (await REQUEUE.run(redis, repeatable(keys), keys, { owner, to: 'front', messages })).count;
       // The script has removed the requeued messages from the set `owner`. Remove the missing and invalid ones too, or

@@ -4,7 +4,7 @@
 --
 -- KEYS  1 answers, 2 unacked, 3 unacked_index, 4 the owner set (held, parked or waiting), 5 members, 6... the lists
 -- ARGV  1 and 2 for `once`, 3 'LPUSH' (back of the queue) or 'RPUSH' (front), 4 an instance that must be dead, or '',
---       5... for each message: field, full key of its list, the message, the SHA-1 that its entry must have or ''
+--       5... for each message: field, full key of its list, the message, the entry that it must still have or ''
 -- Returns { number requeued, 1 if the instance in ARGV[4] is alive }. A field that the owner has lost is only removed
 -- from the owner set.
 
@@ -22,10 +22,10 @@ return once(function()
   if dead_instance ~= '' and has_lease(members_key, dead_instance, now_seconds) then return { 0, 1 } end
   local count = 0
   for i = 5, #ARGV, 4 do
-    local field, list_key, message, digest = unpack(ARGV, i, i + 3)
+    local field, list_key, message, expected = unpack(ARGV, i, i + 3)
     if not owns(index_key, owner_key, field) or redis.call('HEXISTS', unacked_key, field) == 0 then
       redis.call('ZREM', owner_key, field)
-    elseif digest == '' or digest == redis.sha1hex(redis.call('HGET', unacked_key, field)) then
+    elseif expected == '' or expected == redis.call('HGET', unacked_key, field) then
       redis.call(push, list_key, message)
       delete_entries(unacked_key, index_key, owner_key, field)
       count = count + 1
