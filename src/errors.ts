@@ -92,7 +92,11 @@ export class InvalidTaskError extends CeleriacError {
   }
 }
 
-/** A signature is invalid: it has no task name, has a field of the wrong type, or is nested too deeply. */
+/**
+ * A signature is invalid: it has no task name, has a field of the wrong type, or is nested too deeply. Also thrown if
+ * it cannot be used as asked, as with a signature without an app, a chord without a body, a chunk size below 1, a cycle
+ * of results, or a canvas as a periodic task.
+ */
 export class InvalidSignatureError extends CeleriacError {
   static readonly excType = 'InvalidSignatureError';
   static readonly excModule = 'celeriac.errors';

@@ -66,11 +66,11 @@ export interface LogOptions extends Templates {
   readonly file?: string;
   /** Rotates the log file before it exceeds this size in bytes. @defaultValue 0 (no rotation) */
   readonly maxBytes?: number;
-  /** Number of rotated files to keep. `file.1` is the newest. @defaultValue 5 */
+  /** Number of rotated files to keep, at least 1. `file.1` is the newest. @defaultValue 5 */
   readonly backupCount?: number;
   /**
-   * Set to false to disable colors. Otherwise colors are used if the output is a terminal and NO_COLOR is not
-   * set.
+   * Set to false to disable colors. Otherwise colors are used if the output is a terminal, NO_COLOR is not set, TERM is
+   * not `dumb`, and the format is not JSON.
    * @defaultValue true
    */
   readonly color?: boolean;

@@ -40,7 +40,7 @@ export abstract class BaseTask<App = unknown> extends TaskHandler<App> {
     return this.checkpoint.save(data);
   }
 
-  /** Returns the data that was saved last, or null if there is none. */
+  /** Returns the data that was saved last, or else the data that the job was resumed with, or null. */
   loadCheckpoint<Data = unknown>(): Promise<Data | null> {
     return this.checkpoint.load<Data>();
   }

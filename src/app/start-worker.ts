@@ -25,7 +25,7 @@ export interface StartWorkerOptions {
   /** The pool that runs tasks. @defaultValue the `worker_pool` setting */
   readonly pool?: PoolName;
   /**
-   * Maximum number of tasks that run at the same time. 0 selects the pool's default.
+   * Maximum number of tasks that run at the same time. 0 selects the pool's default. The `solo` pool always runs one.
    * @defaultValue the `worker_concurrency` setting
    */
   readonly concurrency?: number;

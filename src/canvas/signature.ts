@@ -155,7 +155,7 @@ export class Signature<in Accepts extends Args = Args, out Result = unknown> {
     return this.task;
   }
 
-  /** The task id, or null until the signature is frozen. */
+  /** The task id, or null until the signature is frozen or is given a `taskId`. */
   get id(): string | null {
     return textOrNull(this.options['task_id']);
   }
@@ -190,7 +190,7 @@ export class Signature<in Accepts extends Args = Args, out Result = unknown> {
    * Sends the task.
    *
    * @param options - `args` are prepended to the signature's arguments. `kwargs` and all other options override the
-   * signature's.
+   * signature's. An immutable signature ignores `args` and `kwargs`.
    * @throws InvalidSignatureError if the signature has no app. Also TypeError, ConfigError and EncodeError, like a
    * task's `applyAsync`.
    */

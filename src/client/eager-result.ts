@@ -35,7 +35,7 @@ export class EagerResult<Result = unknown> extends AsyncResult<Result> {
   }
 
   /**
-   * Returns the task's result, or null if the task threw Ignore or Reject.
+   * Returns the task's result, or null if the task threw Ignore, Reject or Pause.
    * @throws the task's error, unless `propagate` is false.
    */
   override async get({ propagate = true }: GetOptions = {}): Promise<Result> {

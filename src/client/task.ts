@@ -126,8 +126,9 @@ export class Task<
   }
 
   /**
-   * Runs the task immediately in this process, including its hooks. Retries run without a delay. With the `throw`
-   * option (default: `task_eager_propagates`), the call rejects with the task's error, even if it is a Retry.
+   * Runs the task immediately in this process, including its hooks. Retries run without a delay, but a snooze waits.
+   * With the `throw` option (default: `task_eager_propagates`), the call rejects with the task's error, even if it is a
+   * Retry.
    */
   async apply(options: EagerApplyOptions<Args, Kwargs> = {}): Promise<EagerResult<Result>> {
     checkOptions(arguments);

@@ -125,7 +125,8 @@ export interface BeatEntry {
   /** Options for sending the task, such as `queue`, `expires` or `priority`. */
   readonly options?: object;
   /**
-   * If true, an interval in seconds is aligned to the clock. For example, 60 runs at every full minute.
+   * If true, an interval in seconds is aligned to the clock: each run time is rounded down to a whole day, hour, minute
+   * or second, whichever is the largest that fits in the interval. For example, 60 runs at every full minute.
    * @defaultValue false
    */
   readonly relative?: boolean;

@@ -91,7 +91,7 @@ export class MonitoredTask {
 
   /**
    * Applies an event to this task. Events can arrive out of order, so an event for an earlier state only adds fields
-   * and does not change the state.
+   * and does not change the state. A change to or from RETRY is always applied.
    */
   update(subject: string, event: ReceivedEvent): void {
     const known = Object.hasOwn(STATES, subject) ? STATES[subject] : undefined;

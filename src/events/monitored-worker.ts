@@ -8,13 +8,13 @@ const EXPIRE_WINDOW = 2;
 /** Heartbeat interval in seconds that is assumed for a worker known only from task events. */
 const UNKNOWN_FREQUENCY = 60;
 
-/** A worker as a `ClusterState` knows it from its heartbeats. A field is null until an event reports it. */
+/** A worker as a `ClusterState` knows it from its heartbeats. A nullable field is null until an event reports it. */
 export class MonitoredWorker {
   /** The worker's node name, such as `celery@host`. */
   readonly hostname: string;
   /** The id of the worker's main process on its host. */
   pid: number | null = null;
-  /** Seconds between heartbeats. */
+  /** Seconds between heartbeats. It is 60 until an event reports it. */
   freq = UNKNOWN_FREQUENCY;
   /** The logical (Lamport) clock value of the latest event. */
   clock = 0;

@@ -17,7 +17,7 @@ export interface ClusterStateOptions {
   readonly maxWorkers?: number;
   /** Called before each event is applied. */
   readonly onEvent?: (state: ClusterState, event: ReceivedEvent) => void;
-  /** Called when a worker comes online or is seen for the first time. */
+  /** Called when a worker comes online or is first seen through a heartbeat. Task events do not call it. */
   readonly onNodeJoin?: (worker: MonitoredWorker) => void;
   /** Called when a worker reports that it is going offline. */
   readonly onNodeLeave?: (worker: MonitoredWorker) => void;
@@ -60,7 +60,7 @@ export class ClusterState {
     return [...this.workers.values()].filter((worker) => worker.isAlive(now));
   }
 
-  /** Returns the tasks, most recent first. */
+  /** Returns up to `limit` tasks, most recent first: by logical clock, and then by timestamp. */
   tasksByTime(limit = Infinity): MonitoredTask[] {
     const sorted = [...this.tasks.values()].sort(
       (a, b) => b.clock - a.clock || (b.timestamp ?? 0) - (a.timestamp ?? 0),

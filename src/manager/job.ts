@@ -50,13 +50,13 @@ export interface Job {
   readonly result: unknown;
   /** True if the result or error was left out of a job list because it is too large. Use `getJob` to read it. */
   readonly isResultOmitted?: boolean;
-  /** The error of a failed job, otherwise null. */
+  /** The error of a failed job, or of a cancelled job that has one stored. Otherwise null. */
   readonly error: JobError | null;
   /** The data that was stored with the job when it was created. */
   readonly metadata: Readonly<Record<string, unknown>>;
   /** Id of the job that this job resumes or restarts. */
   readonly originalJobId: string | null;
-  /** Id of the paused job that this job continues, or null if there is none. */
+  /** Id of the paused or failed job that this job continues, or null if there is none. */
   readonly resumedFrom: string | null;
   /** The time at which the job in `resumedFrom` was resumed. */
   readonly resumedAt: string | null;

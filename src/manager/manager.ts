@@ -168,7 +168,8 @@ export class JobManager {
   /**
    * Resumes a paused job, or a failed job that saved a checkpoint, and returns the id of the new job that continues
    * from the checkpoint. The callbacks, remaining chain and chord of a paused job move to the new job. Callers that
-   * wait for the old id receive the new job's outcome.
+   * wait for the old id receive the new job's outcome. If the job has not stopped yet and its pause can be withdrawn,
+   * it carries on, and its own id is returned.
    *
    * @throws JobNotFoundError if the job does not exist.
    * @throws JobConflictError if the job cannot be resumed.
@@ -179,10 +180,11 @@ export class JobManager {
 
   /**
    * Runs a job again from the beginning and returns the id of the new job. A paused job is replaced by the new job.
-   * Repeated calls return the same new job until it has finished, and for at least 10 seconds.
+   * Repeated calls return the same new job until it has finished, and for at least 10 seconds unless it is cancelled.
    *
    * @throws JobNotFoundError if the job does not exist.
-   * @throws JobConflictError if the job is waiting or running, or if its arguments are no longer known.
+   * @throws JobConflictError if the job is waiting, running or resumed under another id, or if its arguments are no
+   * longer known.
    */
   async restartJob(id: string): Promise<string> {
     return (await this.#open()).resumption.restart(id);

@@ -22,6 +22,7 @@ export interface WorkerInstance {
 
 /** The payload of `workerInit`, `workerReady`, `workerShutdown` and `heartbeatSent`. */
 export interface WorkerPayload extends SignalPayload {
+  /** The worker's node name. */
   readonly sender: string;
   /** The worker that sends the signal. */
   readonly instance: WorkerInstance;
@@ -35,6 +36,7 @@ export interface WorkerSetupPayload extends WorkerPayload {
 
 /** The payload of `workerShuttingDown`, sent as soon as the worker is asked to stop. */
 export interface ShuttingDownPayload extends SignalPayload {
+  /** The worker's node name. */
   readonly sender: string;
   /**
    * The process signal that triggered the shutdown, such as SIGTERM. Null if application code or a control command
@@ -79,6 +81,7 @@ export type AfterPublishPayload = Omit<BeforePublishPayload, 'properties'>;
 
 /** The payload of `taskReceived`: a task that has reached the worker and not yet started. */
 export interface ReceivedPayload extends SignalPayload {
+  /** The task's name. */
   readonly sender: string;
   /** The task's message headers. They do not include the decoded arguments. */
   readonly request: TaskHeaders;
@@ -86,6 +89,7 @@ export interface ReceivedPayload extends SignalPayload {
 
 /** The payload of `taskPrerun`: a run whose handler is about to be called. */
 export interface RunPayload extends SignalPayload {
+  /** The task's name. */
   readonly sender: string;
   /** The id of the task, as in `task.request.id`. */
   readonly taskId: string;
@@ -107,6 +111,7 @@ export interface PostrunPayload extends RunPayload {
 
 /** The payload of `taskSuccess`, sent after the result is stored. */
 export interface SuccessPayload extends SignalPayload {
+  /** The task's name. */
   readonly sender: string;
   /** The id of the task, as in `task.request.id`. */
   readonly taskId: string;
@@ -118,6 +123,7 @@ export interface SuccessPayload extends SignalPayload {
 
 /** The payload of `taskFailure`, sent after a task has failed permanently. */
 export interface FailurePayload extends SignalPayload {
+  /** The task's name. */
   readonly sender: string;
   /** The id of the task, as in `task.request.id`. */
   readonly taskId: string;
@@ -138,6 +144,7 @@ export interface FailurePayload extends SignalPayload {
 
 /** The payload of `taskRetry`, sent after the next attempt has been sent. */
 export interface RetryPayload extends SignalPayload {
+  /** The task's name. */
   readonly sender: string;
   /** The context of the running task, the same object that a bound task's handler receives. */
   readonly task: TaskContext;
@@ -149,6 +156,7 @@ export interface RetryPayload extends SignalPayload {
 
 /** The payload of `taskRevoked`: a task that was revoked or terminated, or has expired. */
 export interface RevokedPayload extends SignalPayload {
+  /** The task's name. */
   readonly sender: string;
   /** The headers of the revoked task's message. */
   readonly request: TaskHeaders;
@@ -178,6 +186,7 @@ export interface RejectedPayload extends SignalPayload {
 
 /** The payload of `taskUnknown`: a message for a task that this worker does not have. */
 export interface UnknownPayload extends SignalPayload {
+  /** The task's name. */
   readonly sender: string;
   /** The message as it was received. */
   readonly message: RefusedMessage;
@@ -191,6 +200,7 @@ export interface UnknownPayload extends SignalPayload {
 
 /** The payload of `taskInternalError`: a failure of the worker or of a hook, not of the task. */
 export interface InternalErrorPayload extends SignalPayload {
+  /** The task's name. */
   readonly sender: string;
   /** The id of the task, as in `task.request.id`. */
   readonly taskId: string;
@@ -212,6 +222,7 @@ export interface BeatInstance {
 
 /** The payload of `beatInit` and `beatEmbeddedInit`, sent before beat sends its first task. */
 export interface BeatPayload extends SignalPayload {
+  /** Always `beat`. */
   readonly sender: 'beat';
   /** The beat that has started. */
   readonly instance: BeatInstance;

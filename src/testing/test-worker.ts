@@ -50,8 +50,9 @@ export interface TestWorker {
   /** @internal */
   readonly worker: Worker;
   /**
-   * Resolves when all tasks sent so far, and all tasks that they sent, have finished and stored their results. Rejects
-   * with a TimeoutError that lists the remaining work.
+   * Resolves when all tasks sent so far, and all tasks that they sent, have finished and stored their results. It
+   * watches only this worker's queues, and waits for tasks that are due later only with `scheduled`. Rejects with a
+   * TimeoutError that lists the remaining work.
    */
   readonly idle: (options?: IdleOptions) => Promise<void>;
   /** Stops the worker and closes the app's connections. Idempotent. */

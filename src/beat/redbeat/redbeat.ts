@@ -89,8 +89,8 @@ export class CoreRedBeat {
   }
 
   /**
-   * Returns the names and due times of up to `limit` entries, earliest first. `dueAt` is null for an entry that is
-   * never due.
+   * Returns the names and due times of up to `limit` entries, earliest first. Entries that are never due come before
+   * all others, and their `dueAt` is null.
    */
   async dueTimes(limit = 1000): Promise<{ name: string; dueAt: Date | null }[]> {
     const scores = await this.#withStore((store) => store.scores(limit));

@@ -117,7 +117,10 @@ export class CoreControl {
     return this.broadcast('rate_limit', { task_name: taskName, rate_limit: rateLimit }, options);
   }
 
-  /** Changes a task's soft and hard time limits, in seconds. Null means no limit. */
+  /**
+   * Changes a task's soft and hard time limits, in seconds. A limit that is null or omitted is removed. Limits in a
+   * message take precedence, and a sender that defines the task puts its limits there.
+   */
   timeLimit(
     taskName: string,
     { soft = null, hard = null, ...options }: BroadcastOptions & { soft?: number | null; hard?: number | null } = {},

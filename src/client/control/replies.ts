@@ -55,13 +55,13 @@ export interface WorkerStats {
   readonly pid: number;
   /** The worker's logical (Lamport) clock, as text. */
   readonly clock: string;
-  /** Seconds since the worker started. */
+  /** Seconds since the worker started. A celeriac worker counts from the start of its process. */
   readonly uptime: number;
   /** The pool's details, such as `max-concurrency`. The fields depend on the pool. */
   readonly pool: Readonly<Record<string, unknown>>;
   /** The details of the broker connection, such as `hostname` and `port`. */
   readonly broker: Readonly<Record<string, unknown>>;
-  /** Maximum number of unacknowledged messages that the worker takes. */
+  /** Maximum number of unacknowledged messages that the worker takes, or 0 for no limit. */
   readonly prefetch_count: number;
   /**
    * The CPU time and memory that the process has used, as `getrusage` reports them. It is text if that is unavailable.

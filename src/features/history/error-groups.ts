@@ -9,7 +9,7 @@ export interface FailureGroup {
   readonly id: string;
   /** The class of the error, such as `KeyError`. */
   readonly type: string;
-  /** The innermost frame of the application in the latest failure, or null if it has no traceback. */
+  /** The innermost frame of the application in the latest failure, or null if no traceback shows such a frame. */
   readonly origin: ErrorOrigin | null;
   /** The error of the latest failure. */
   readonly exception: string;

@@ -39,7 +39,7 @@ export interface TaskFilter {
   readonly lacks?: 'name' | 'queue' | 'wait' | undefined;
 }
 
-/** A group of failed tasks whose error messages differ only in numbers and ids. */
+/** A group of failed tasks whose error messages differ only in numbers and ids, within their first 200 characters. */
 export interface ErrorGroup {
   /** The error message, with each number and id replaced by `#`. */
   readonly error: string;

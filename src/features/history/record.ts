@@ -119,9 +119,12 @@ export interface TaskRecord extends TaskFacts {
   state: HistoryState;
   /** Time at which the task entered its current state, in Unix milliseconds. */
   atMs: number;
-  /** The node name of the worker that had the task last, or null if none is known. */
+  /** The node name of the worker that had the task last. Null if none is known, and while the task is PENDING. */
   worker: string | null;
-  /** The task's state changes in the order in which they happened. Each has the time on its sender's clock. */
+  /**
+   * The task's state changes in the order in which they happened. Each has the time on its sender's clock. Of more than
+   * 60, the first and the latest are kept.
+   */
   readonly steps: TaskStep[];
   /** When the latest event was stored or confirmed, in Unix milliseconds. It does not depend on a worker's clock. */
   recordedAtMs?: number;

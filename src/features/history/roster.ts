@@ -26,7 +26,7 @@ export interface UnfinishedTask {
   readonly atMs: number;
   /** The task's latest known state, with its worker and its note. */
   readonly state: HistoryState;
-  /** The node name of the worker that had the task last, or null if none is known. */
+  /** The node name of the worker that had the task last. Null if none is known, and while the task is PENDING. */
   readonly worker: string | null;
   /** One sentence that explains a state which no event has reported. */
   readonly note: string | null;

@@ -42,7 +42,8 @@ const registered = globalSingleton('serializers', () => new Map<string, CustomSe
  * Call it in your app's module. You can then use the name in settings such as `accept_content` and `task_serializer`.
  * As in kombu, a serializer with the content type `application/json` decodes all messages of that type.
  *
- * @throws ConfigError if the name or content type belongs to a built-in serializer
+ * @throws ConfigError if the name or content type is invalid or belongs to a built-in serializer, except for
+ * `application/json`
  */
 export function registerSerializer(name: string, options: SerializerOptions): void {
   const { contentType, contentEncoding = 'utf-8', encode, decode } = options;

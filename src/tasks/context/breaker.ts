@@ -13,7 +13,7 @@ export interface CircuitBreakerOptions {
   readonly failures?: number;
   /** Seconds until an open breaker lets one test call through. @defaultValue 60 */
   readonly resetAfter?: number;
-  /** The errors that count as failures. @defaultValue all */
+  /** The errors that count as failures. Retry, Ignore, Reject and Pause never count. @defaultValue all */
   readonly errors?: readonly ErrorKind[];
 }
 

@@ -8,7 +8,7 @@ import type { TaskContext } from './context.ts';
 /**
  * A function that wraps a task run. `next()` calls the remaining middleware, `beforeStart` and the handler, and
  * resolves to the result or rejects with the error. The value that the middleware returns or throws becomes the task's
- * outcome. If it returns undefined, the outcome of `next()` is used.
+ * outcome. If it returns undefined, the outcome of `next()` is used, and the task fails if `next()` was not called.
  *
  * The result is stored after the middleware has returned. The hooks and signals that follow run in the async context in
  * which `next()` was called.

@@ -19,7 +19,8 @@ export interface RetryOptions extends RetryMessageOptions {
   /** The time of the next attempt, instead of `countdown`. A string must be ISO 8601 and is sent unchanged. */
   readonly eta?: Date | string | null;
   /**
-   * Overrides the maximum number of retries for this call. Null uses the task's value.
+   * Overrides the maximum number of retries for this call, and for an automatic retry of the same run. Null uses the
+   * task's value.
    * @defaultValue the task's maxRetries
    */
   readonly maxRetries?: number | null;

@@ -12,7 +12,10 @@ import { readRate, invalidRateMessage } from './rate.ts';
 export interface ThrottleOptions {
   /** Number of calls allowed at once after an idle period. Further calls are evenly spaced. @defaultValue 1 */
   readonly burst?: number;
-  /** Maximum wait in seconds. A longer wait throws TimeoutError. @defaultValue no limit */
+  /**
+   * Maximum wait in seconds. TimeoutError is thrown as soon as the wait is known to be longer.
+   * @defaultValue no limit
+   */
   readonly maxWait?: number;
 }
 

@@ -184,13 +184,13 @@ export interface TaskOptions<Context = TaskContext> extends TaskHooks<Context> {
   readonly pauseOnProgress?: boolean;
   /**
    * Cache results under a key built from the arguments: `{ key: 'name:{argument}', ttl: seconds }`. A later run with
-   * the same key returns the cached result.
+   * the same key and scope returns the cached result.
    * @defaultValue none
    */
   readonly cache?: CacheOptions;
   /**
-   * After several consecutive failures, fail all runs immediately for a while. Pass `{ failures, resetAfter, errors }`,
-   * or `true` for the defaults.
+   * After several consecutive failures, fail all runs immediately for a while. Each process or thread counts its own
+   * failures. Pass `{ failures, resetAfter, errors }`, or `true` for the defaults.
    * @defaultValue none
    */
   readonly circuitBreaker?: true | CircuitBreakerOptions;

@@ -45,9 +45,9 @@ export interface RetryMessageOptions {
   readonly priority?: number;
   /** Discard the retry if it has not started within this many seconds or by this time. */
   readonly expires?: number | Date | string;
-  /** Hard time limit in seconds. Null removes the limit. */
+  /** Hard time limit in seconds. Null removes the message's limit, so that the task's or the worker's applies. */
   readonly timeLimit?: number | null;
-  /** Soft time limit in seconds. Null removes the limit. */
+  /** Soft time limit in seconds. Null removes the message's limit, so that the task's or the worker's applies. */
   readonly softTimeLimit?: number | null;
   /** The format of the message body, such as `json` or `msgpack`. */
   readonly serializer?: string;

@@ -54,9 +54,9 @@ export interface TaskRequest {
   readonly errbacks: readonly RequestSignature[] | null;
   /** An alternative name for the task in events and logs. */
   readonly shadow: string | null;
-  /** Hard time limit in seconds. */
+  /** The message's hard time limit in seconds. If it is null, the task's or the worker's limit applies. */
   readonly timeLimit: number | null;
-  /** Soft time limit in seconds. */
+  /** The message's soft time limit in seconds. If it is null, the task's or the worker's limit applies. */
   readonly softTimeLimit: number | null;
   /** The message's `ignore_result` value. If it is null, the task's own option applies. */
   readonly ignoreResult: boolean | null;
@@ -90,7 +90,10 @@ export interface TaskRequest {
   readonly isEager: boolean;
   /** True if the task was called as a function (`task.run(...)`), without a message or a worker. */
   readonly calledDirectly: boolean;
-  /** The tasks that this run has sent so far, or undefined until it sends one. */
+  /**
+   * The tasks that this run has sent so far, or undefined until it sends one. They are not recorded with
+   * `trail: false`.
+   */
   children?: ResultTuple[];
 }
 

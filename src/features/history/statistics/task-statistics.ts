@@ -40,11 +40,13 @@ export interface Figures {
   readonly retried: number;
   /** `failed` divided by `count`, or null if no task has finished. */
   readonly failureRate: number | null;
-  /** Median run time of the successful tasks, in seconds. */
+  /** Median run time of the successful tasks, in seconds. Null if none succeeded. */
   readonly p50: number | null;
-  /** The run time in seconds that 95% of the successful tasks did not exceed. */
+  /** The run time in seconds that 95% of the successful tasks did not exceed. Null if none succeeded. */
   readonly p95: number | null;
-  /** Mean seconds from sending to the start, of the tasks for which that is known. */
+  /**
+   * Mean seconds from sending, or from the ETA, to the start, of the tasks for which that is known. Null without any.
+   */
   readonly wait: number | null;
 }
 
