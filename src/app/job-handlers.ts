@@ -15,7 +15,7 @@ import type {
 import type { TaskLogger } from '../tasks/outcome/task-logger.ts';
 import { defineResource, type Resource } from '../tasks/context/resources.ts';
 
-/** Base class for a handler whose every run is a job, with the methods that tasks of Python job managers have. */
+/** Base class for a handler whose every run is a job, with methods for progress, checkpoints and pausing. */
 export abstract class BaseTask<App = unknown> extends TaskHandler<App> {
   /** Marks every run of this task as a job. */
   readonly isJobTask = true;

@@ -87,7 +87,10 @@ export class QueuedRevokes {
   readonly #tags: LimitedSet;
   #tagsReadUpTo = 0;
   #unchecked: Unchecked = { revokes: new Map(), checks: new Map() };
-  /** The ids that were revoked after the last read of the log began, each with the number of that read. */
+  /**
+   * Revoked task ids that this worker has not read back from `revoke-log` yet, each with the value of `#reads` when it
+   * was stored. A read that was already in progress may miss the id, so only a later read removes it.
+   */
   readonly #unread = new Map<string, number>();
   #reads = 0;
   readonly #adding = new Set<string>();

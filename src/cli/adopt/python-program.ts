@@ -6,7 +6,10 @@ import { CommandError, EX_USAGE } from '../base/exit-codes.ts';
 
 const SHARED_MODULES = ['celeriac_values', 'celeriac_settings', 'celeriac_code', 'celeriac_headers'];
 
-/** Each program's modules, in the order of their imports. */
+/**
+ * Each program's modules. They are executed in this order and not from files, so each can import only earlier ones. The
+ * last one has `main`.
+ */
 const MODULES = {
   describe: [...SHARED_MODULES, 'celeriac_types', 'celeriac_options', 'celeriac_describe'],
   probe: [...SHARED_MODULES, 'celeriac_probe'],

@@ -9,7 +9,7 @@ export const JOBS = {
   celeriac_job_legacy_meta_prefix: row(
     text,
     'job_meta:',
-    'A second key prefix for job metadata, which a Python job manager may use. celeriac only reads these keys.',
+    'A second key prefix for job metadata, which your own Python code may write. celeriac only reads these keys.',
   ),
   celeriac_job_pause_prefix: row(text, 'job:pause:', 'Key prefix for pause flags.'),
   celeriac_job_pause_expires: row(

@@ -594,7 +594,7 @@ export const LimitList = z.object({
 export const PermitHolderList = z.object({
   holders: z.array(
     z.object({
-      id: nullableString.describe('Null if a worker of an earlier release has the permit'),
+      id: nullableString.describe('Null if the worker has not recorded which task has the permit'),
       name: nullableString.describe('Null if the history lacks the task'),
       state: z.enum(['running', 'reserved']).describe('reserved: the permit is kept for a task that is not running'),
       worker: nullableString,

@@ -26,7 +26,7 @@ export function requireShared(name: string): unknown {
 
 export interface SharedPackage<Exports> {
   readonly name: string;
-  /** Returns true if this copy has the state that the app has set up. */
+  /** Returns true if the app uses this copy, such as the copy of Sentry's SDK on which it has called `init`. */
   readonly isInUse: (copy: Exports) => boolean;
   /** Imports the package by a literal name, so that a bundle which contains celeriac finds the copy inside it. */
   readonly bundled: () => Promise<Exports | undefined>;

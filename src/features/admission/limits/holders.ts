@@ -1,4 +1,4 @@
-/** Finds the tasks that have the permits of concurrency limits. Read-only. */
+/** Lists the tasks that count against a concurrency limit, because they run or have a permit reserved. Read-only. */
 import { Leases } from '../../../broker/leases/leases.ts';
 import type { BrokerKeys } from '../../../broker/base/keys.ts';
 import type { RedisPort } from '../../../redis/base/port.ts';
