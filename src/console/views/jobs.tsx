@@ -173,10 +173,11 @@ function Progress({ job: { progress, status } }: { job: Job }) {
   const percent = status === 'completed' ? 100 : total === 0 ? null : percentage;
   const amount =
     typeof current === 'number' && typeof total === 'number' ? `${current}${total === 0 ? '' : ` of ${total}`}` : null;
+  const text = typeof message === 'string' ? message : '';
   return (
     <span class="progress">
       {typeof percent === 'number' && <progress max={100} value={percent} aria-label="Progress" />}
-      <span class="quiet">{[amount, typeof message === 'string' && message].filter(Boolean).join(' · ')}</span>
+      <span class="quiet">{[!text.endsWith(` ${amount}`) && amount, text].filter(Boolean).join(' · ')}</span>
     </span>
   );
 }

@@ -38,6 +38,7 @@ export function TaskView({ id }: Route) {
   const related = useApi<Api<'WorkflowDocument'>>(searchRoute('workflow'), SEARCH_EVERY_MS, state);
   const workflow = related.data;
   const drawn = workflow?.tasks.find((each) => each.id === id);
+  const isUnsent = drawn?.is_sent === false;
   // One search answers before the other. Until both have, the graph must not contradict the state above it.
   const isOutdated = (why.isStale || related.isStale) && drawn !== undefined && drawn.state !== state;
   const knownName = task?.name ?? why.data?.task_name ?? drawn?.name ?? null;
@@ -82,21 +83,23 @@ export function TaskView({ id }: Route) {
         <Explanation why={why.data} workflow={workflow} />
       )}
       {isLostPart && <p class="hint">{LOST_PART_ADVICE}</p>}
-      <Card title="Timeline">
-        {recorded.error?.status === 404 || task?.steps.length === 0 ? (
-          <p class="empty">
-            No event of this task is recorded. No worker has received it yet, its{' '}
-            <a href={link('workers')}>worker sends no events</a>, or it is older than the history.
-          </p>
-        ) : (
-          <Loaded from={recorded}>{(data) => <Timeline steps={data.task.steps} shownError={exception} />}</Loaded>
-        )}
-      </Card>
+      {(!isUnsent || Boolean(task?.steps.length)) && (
+        <Card title="Timeline">
+          {recorded.error?.status === 404 || task?.steps.length === 0 ? (
+            <p class="empty">
+              No event of this task is recorded. No worker has received it yet, its{' '}
+              <a href={link('workers')}>worker sends no events</a>, or it is older than the history.
+            </p>
+          ) : (
+            <Loaded from={recorded}>{(data) => <Timeline steps={data.task.steps} shownError={exception} />}</Loaded>
+          )}
+        </Card>
+      )}
       {workflow !== undefined &&
         (workflow.tasks.length > 1 || workflow.chords.length > 0 || drawn?.has_failed_chord) && (
           <Card title="Canvas" aside={isOutdated && <span class="quiet loading">Updating…</span>}>
             <div class={isOutdated ? 'outdated' : undefined}>
-              <Workflow workflow={workflow} current={id} />
+              <Workflow workflow={workflow} current={id} isExplained={why.data?.waits_for?.kind === 'chord'} />
             </div>
           </Card>
         )}
@@ -109,7 +112,7 @@ export function TaskView({ id }: Route) {
         title="Details"
         aside={knownName !== null && <a href={link('statistics', knownName)}>Statistics of this task type</a>}
       >
-        <Details id={id} task={task} why={why.data} isUnsent={drawn?.is_sent === false} />
+        <Details id={id} task={task} why={why.data} isUnsent={isUnsent} />
       </Card>
       {task?.traceback && (
         <Card title="Traceback">
@@ -250,11 +253,13 @@ function nextStepOf(why: Whereabouts): ComponentChildren {
   }
 }
 
-function Workflow({ workflow, current }: { workflow: Api<'WorkflowDocument'>; current: string }) {
+/** @param props.isExplained - true if the head of the page says what the workflow waits for */
+function Workflow(props: { workflow: Api<'WorkflowDocument'>; current: string; isExplained: boolean }) {
+  const { workflow, current, isExplained } = props;
   const blocking = useSteady(workflow.tasks.filter(({ is_blocking }) => is_blocking));
   return (
     <>
-      <p class="prose">
+      <p class="prose" hidden={isExplained && !workflow.is_truncated}>
         <Sentence links={linksOf(workflow.counts, { workflow })}>{workflow.summary}</Sentence>{' '}
         {workflow.is_truncated && (
           <>

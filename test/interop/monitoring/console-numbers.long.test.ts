@@ -61,7 +61,13 @@ async function listedIn(page: Page): Promise<number> {
     return ids;
   };
   const steps = (step: string, total: number): Promise<void> =>
-    until(`${total} steps ${step}`, async () => (await app.history.list({ step })).totalSteps === total);
+    until(`${total} steps ${step}`, async () => (await app.history.list({ step })).totalSteps === total).catch(
+      async (cause: unknown) => {
+        const { tasks } = await app.history.list();
+        const lines = tasks.map((task) => `${task.name}${task.args} ${task.steps.map(({ state }) => state).join(' ')}`);
+        throw new Error(`Not ${total} steps ${step}:\n${lines.join('\n')}`, { cause });
+      },
+    );
 
   beforeAll(async () => {
     const [broker, port] = [redis.freshDb(), String(await freePort())];
@@ -135,7 +141,12 @@ async function listedIn(page: Page): Promise<number> {
     const counts = page.locator(COUNTS).filter({ hasNotText: '%' });
     await operator.open(view);
     await loaded(page);
-    const shown = (await counts.allInnerTexts()).map((text) => Number(/\d+/u.exec(text)?.[0]));
+    let shown: number[] = [];
+    // A view lacks the figures of a worker that has not replied within a second, until its next poll.
+    await until('all counts', async () => {
+      shown = (await counts.allInnerTexts()).map((text) => Number(/\d+/u.exec(text)?.[0]));
+      return shown.length >= numbers.length;
+    });
     expect(shown).toEqual(numbers);
     expect(await page.evaluate(UNLINKED)).toEqual([]);
     const hrefs = await Promise.all(numbers.map((_number, at) => counts.nth(at).getAttribute('href')));

@@ -484,12 +484,16 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
   });
 
   test("the counts in a chord's description link to its header tasks", async () => {
-    for (const sentence of [/^This task /u, /^Chord /u]) {
+    const [part] = (await app.history.list({ name: 'reports.part', search: 'north' })).tasks;
+    for (const [id, sentence] of [
+      [ids.body, /^This task /u],
+      [part?.id, /^Chord /u],
+    ] as const) {
       for (const [number, states] of [
         ['2', ['success', 'success']],
         ['3 parts', ['received', 'success', 'success']],
       ] as const) {
-        await operator.open(`tasks/${ids.body}`);
+        await operator.open(`tasks/${id}`);
         await operator.follow(new RegExp(`^${number}$`, 'u'), page.locator('p').filter({ hasText: sentence }));
         await operator.row('Tasks', 'north').waitFor();
         expect((await operator.table('Tasks').locator('.state').allInnerTexts()).toSorted()).toEqual(states);
