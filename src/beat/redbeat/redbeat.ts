@@ -35,6 +35,9 @@ export interface RedBeatEntryOptions {
   readonly enabled?: boolean;
 }
 
+/** The fields that `load` adds. `save` ignores them, so that a loaded entry can be changed and saved. */
+const RUN_FIELDS = new Set<string>(['lastRunAt', 'totalRunCount', 'zone'] satisfies (keyof RedBeatEntry)[]);
+
 /** How many entries `list` requests at a time. */
 const LIST_BATCH = 500;
 
@@ -58,7 +61,8 @@ export class CoreRedBeat {
    * @throws ConfigError if the entry is invalid or redbeat does not support its schedule, or EncodeError if the
    * arguments are not JSON-serializable.
    */
-  async save({ name, enabled = true, ...fields }: RedBeatEntryOptions): Promise<void> {
+  async save({ name, enabled = true, ...given }: RedBeatEntryOptions): Promise<void> {
+    const fields = Object.fromEntries(Object.entries(given).filter(([field]) => !RUN_FIELDS.has(field)));
     const definition = { ...readFields(name, fields, 'redbeat'), enabled };
     await this.#withStore((store) => store.save([definition], Date.now()));
     warnIfFlattened(definition, this.#logger);

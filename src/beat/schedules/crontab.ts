@@ -92,6 +92,8 @@ const SHORTHANDS: Readonly<Record<string, string>> = {
  * `crontab.fromString('30 7 * * mon-fri', { timezone: 'Asia/Tokyo' })`.
  */
 crontab.fromString = (line: string, options: Pick<CrontabOptions, 'timezone'> = {}): Schedule => {
+  if (typeof options === 'string')
+    throw new ConfigError(`give the time zone of a crontab as { timezone: ${JSON.stringify(options)} }`);
   const trimmed = cleanEnvValue(line);
   const texts = (SHORTHANDS[trimmed.toLowerCase()] ?? trimmed).split(/\s+/);
   if (texts.length !== FIELD_NAMES.length) {

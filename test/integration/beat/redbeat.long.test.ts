@@ -630,3 +630,12 @@ test('a custom schedule gets a warning that names its entry', async () => {
   await programs().save({ name: 'b', task: 't', schedule: custom });
   expect(log.map((line) => /^WARN.* "(\w+)" has a custom schedule/.exec(line)?.[1])).toEqual(['a', 'b']);
 });
+
+test('a loaded entry can be changed and saved, and keeps a run that happened in between', async () => {
+  const redbeat = programs();
+  await redbeat.save({ name: 'bill', task: 'bill', schedule: crontab({ dayOfMonth: 'L' }), enabled: false });
+  const loaded = await redbeat.list();
+  await redbeat.reschedule('bill', new Date(START));
+  for (const entry of loaded) await redbeat.save({ ...entry, args: [7] });
+  expect(await redbeat.load('bill')).toMatchObject({ args: [7], enabled: false, lastRunAt: START });
+});

@@ -51,6 +51,7 @@ describe('the fields of a crontab', () => {
       crontab({ minute: 0, hour: 9, dayOfMonth: 1, monthOfYear: 'jan', dayOfWeek: 'mon-fri' }).toJSON(),
     );
     expect(() => crontab.fromString('0 9 * *')).toThrow('a crontab has 5 fields, "0 9 * *" has 4');
+    expect(() => crontab.fromString('0 9 * * *', 'UTC' as never)).toThrow('as { timezone: "UTC" }');
     expect(() => crontab.fromString('')).toThrow('"" has 0');
   });
 });
