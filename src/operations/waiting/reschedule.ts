@@ -54,6 +54,7 @@ export async function reschedule(
   id: string,
   options: RescheduleOptions,
 ): Promise<RescheduleReport | null> {
+  if (typeof id !== 'string') throw new TypeError('the task id must be a string, such as result.id');
   const { redis, settings } = ports;
   const eta = readEta(options);
   const refusal = (reason: string): InputError =>

@@ -170,6 +170,10 @@ test('monitors see each attempt once, and the new ETA of a rescheduled one', asy
   expect(seen('started').map((event) => Date.parse(String(event['celeriac_eta'])))).toContain(Number(report?.eta));
 });
 
+test('reschedule refuses a result object in place of its id', async () => {
+  await expect(app.control.reschedule(app.asyncResult('a') as never, { countdown: 1 })).rejects.toThrow('result.id');
+});
+
 test('a later debounced call replaces one that was rescheduled', async () => {
   const id = await send('echo', ['first'], { debounce: { key: 'k', wait: 600 } });
   await move(id, 900);
