@@ -113,7 +113,7 @@ export class Celeriac extends CoreApp {
    * `app.withScope({ tenant: 'acme' }, () => bill.delay(7))`
    *
    * @param scope - values for headers in `celeriac_scope_headers` or `celeriac_passed_headers`. Null stands for none.
-   * @throws InputError if neither setting lists a header, or if a value is undefined or empty.
+   * @throws InputError if neither setting lists a header, or if a value is undefined, empty, NaN or a promise.
    */
   withScope<Result>(scope: Readonly<Record<string, unknown>>, work: () => Result): Result {
     const { config } = this;

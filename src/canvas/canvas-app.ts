@@ -1,4 +1,5 @@
 /** The operations that signatures need from an app: sending tasks and creating results. `app.canvas` implements them. */
+import type { Backend } from '../backend/backend.ts';
 import type { Config } from '../config/config.ts';
 import type { ResultTuple } from '../protocol/result-meta.ts';
 import type { AsyncResult } from '../results/async-result.ts';
@@ -9,6 +10,8 @@ import type { WireOptions } from '../tasks/options/send-options.ts';
 export interface CanvasPort {
   readonly config: () => Pick<Config, 'taskAlwaysEager' | 'taskAllowErrorCbOnChordHeader'>;
   readonly results: ResultPorts;
+  /** Returns the backend in which a new chord is registered. It discards the chords that `runTask` records. */
+  chordBackend?(): Promise<Backend>;
   /**
    * Sends one task, using the call's options and the task's local definition, if any. Resolves when Redis has the
    * message. With `task_always_eager`, a locally registered task runs in this process instead.
@@ -24,6 +27,10 @@ export interface CanvasPort {
   queueOf?(call: TaskCall): string | undefined;
   /** Adds a result to the children of the currently running task, if there is one. */
   addTrail(result: ResultTuple): void;
+}
+
+export function chordBackendOf(port: CanvasPort): Promise<Backend> {
+  return port.chordBackend?.() ?? port.results.backend();
 }
 
 export interface TaskCall {

@@ -84,6 +84,8 @@ export function signature(task: string | SignatureLike, options: SignatureOption
     return merged.set(immutable === undefined ? rest : { ...rest, immutable });
   }
   if (task === '') throw new InvalidSignatureError('a signature needs the name of a task');
+  if (/^\{\s*"/.test(task))
+    throw new InvalidSignatureError('a signature needs the name of a task, not JSON text: pass JSON.parse(text)');
   return new Signature({ task, args, kwargs, options: toWireOptions(rest), immutable: immutable ?? false }, app);
 }
 

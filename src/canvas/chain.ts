@@ -7,7 +7,7 @@ import { BackendError } from '../errors.ts';
 import type { ResultBase } from '../results/result-base.ts';
 import type { SendOptions, WireOptions } from '../tasks/options/send-options.ts';
 import { checkNames, checkOptions, FREEZE_OPTIONS } from './call-checks.ts';
-import type { CanvasApp } from './canvas-app.ts';
+import { chordBackendOf, type CanvasApp } from './canvas-app.ts';
 import { Chord, earliestResult } from './chord.ts';
 import { withCallbacks } from './chord-options.ts';
 import { freezeLast, Group, isEmptyGroup, unrollSingle } from './group.ts';
@@ -245,7 +245,7 @@ export class Chain<in Accepts extends Args = Args, out Result = unknown> extends
    * a worker, where the caller would not see the error. Celery: ensure_chords_allowed.
    */
   async #assertChordsAllowed(): Promise<void> {
-    const backend = await this.port().results.backend();
+    const backend = await chordBackendOf(this.port());
     if (!backend.isEnabled) throw new BackendError('a chord needs a result backend: set result_backend');
   }
 

@@ -8,7 +8,7 @@ import { InvalidSignatureError } from '../errors.ts';
 import type { ResultBase } from '../results/result-base.ts';
 import type { SendOptions, WireOptions } from '../tasks/options/send-options.ts';
 import { checkNames, checkOptions, FREEZE_OPTIONS, isEmpty, ONE_SIGNATURE, rejectSurplus } from './call-checks.ts';
-import { isCanvasApp, type CanvasApp } from './canvas-app.ts';
+import { chordBackendOf, isCanvasApp, type CanvasApp } from './canvas-app.ts';
 import { bodyOptions, splitOptions, withCallbacks } from './chord-options.ts';
 import { freezeLast, Group, isEmptyGroup } from './group.ts';
 import { nested } from './nesting.ts';
@@ -262,7 +262,7 @@ export class Chord<in Accepts extends Args = Args, out Result = unknown> extends
       return bodyResult;
     }
     const delay = { ...own.delay, ...run.delay };
-    const { chords, groups } = await this.port().results.backend();
+    const { chords, groups } = await chordBackendOf(this.port());
     if (chords.needsUnlockTask === true) {
       // The unlock task sends the body in place of a part, so it must pass on the same headers.
       const config = headerConfigOf(this.app ?? findCurrentTask()?.app);

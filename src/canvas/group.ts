@@ -9,7 +9,7 @@ import { GroupResult } from '../results/group-result.ts';
 import type { ResultBase } from '../results/result-base.ts';
 import type { SendOptions, WireOptions } from '../tasks/options/send-options.ts';
 import { checkNames, checkOptions, FREEZE_OPTIONS, ONE_SIGNATURE, rejectSurplus } from './call-checks.ts';
-import { latestApp, type CanvasApp } from './canvas-app.ts';
+import { chordBackendOf, latestApp, type CanvasApp } from './canvas-app.ts';
 import { nested } from './nesting.ts';
 import {
   appOf,
@@ -246,7 +246,7 @@ export class Group<in Accepts extends Args = Args, out Results extends Args = Ar
     // the last task.
     if (body !== null && !this.#endsHeaderChain()) {
       const size = prepared.reduce((sum, { signature }) => sum + signature.chordSize(), 0);
-      const backend = await this.port().results.backend();
+      const backend = await chordBackendOf(this.port());
       await backend.chords.setSize(groupId, size);
     }
     for (let start = 0; start < prepared.length; start += BATCH_SIZE) {

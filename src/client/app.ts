@@ -53,6 +53,7 @@ import { registerBuiltins } from './builtins.ts';
 import { runEagerly } from './eager.ts';
 import { IgnoredResults } from './ignored-results.ts';
 import { localRuntime } from './local-runtime.ts';
+import { noResults } from './no-results.ts';
 import { PeriodicTasks, type PeriodicCall, type PeriodicOptions } from './periodic.ts';
 import { RemoteTask } from './remote-task.ts';
 import { TaskModules } from './task-modules.ts';
@@ -138,6 +139,10 @@ export abstract class CoreApp {
         (task) => (this.#ownOptionsOf(task) ?? this.#sender.routed(task, {})).ignoreResult,
       ),
       read: (tuple) => resultFromTuple(tuple, this.canvas.results),
+    },
+    chordBackend: () => {
+      const task = findCurrentTask();
+      return task?.isCapturing === true && task.app === this ? Promise.resolve(noResults()) : this.backend();
     },
     send: (call) => this.#sendSignature(call.task, optionsOf(call)),
     applyEagerly: (call) => this.#taskOf(this.registry.get(call.task)).apply(optionsOf(call)),

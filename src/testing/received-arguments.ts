@@ -45,7 +45,7 @@ export function receivedArguments(args: Args, kwargs: Kwargs, serializer: string
 
 type Convert = (value: unknown, path: string) => unknown;
 
-function mapMembers(value: unknown, path: string, convert: Convert): unknown {
+export function mapMembers(value: unknown, path: string, convert: Convert): unknown {
   if (Array.isArray(value)) return value.map((item, index) => convert(item, `${path}[${index}]`));
   const entry = <Key>([key, item]: [Key, unknown]): [Key, unknown] => [key, convert(item, `${path}.${String(key)}`)];
   if (types.isMap(value)) return new Map(Array.from(value, entry));

@@ -1,11 +1,10 @@
 /** Records the calls that an app sends, for tests of code that sends tasks. */
 import type { Celeriac } from '../app/app.ts';
-import { DisabledBackend, type Backend } from '../backend/backend.ts';
-import { NoChords } from '../backend/chords.ts';
-import { NoGroups } from '../backend/groups.ts';
+import { noResults } from '../client/no-results.ts';
 import type { CallRecorder } from '../client/send.ts';
-import { BackendError, IllegalStateError } from '../errors.ts';
+import { IllegalStateError } from '../errors.ts';
 import type { SentTask } from '../tasks/context/context.ts';
+import { mapMembers } from './received-arguments.ts';
 
 /** The calls that {@link recordCalls} has recorded. */
 export interface RecordedCalls {
@@ -47,28 +46,16 @@ export function recordCalls(app: Celeriac): RecordedCalls {
   };
 }
 
-/** Removes `ignoreResult` unless it is true: celeriac adds it to every call of the app's tasks, and no test expects that. */
+/**
+ * Copies a call, because its sender may reuse the arguments.
+ * Removes `ignoreResult` unless it is true: celeriac adds it to every call of the app's tasks, and no test expects that.
+ */
 export function asWritten({ options, ...call }: SentTask): SentTask {
   const { ignoreResult, ...others } = options;
-  return { ...call, options: ignoreResult === true ? options : others };
+  return snapshot({ ...call, options: ignoreResult === true ? options : others }) as SentTask;
 }
 
-/** Returns a backend that accepts the writes that sending a chord needs, and fails reads at once. */
-function noResults(): Backend {
-  const discard = (): Promise<void> => Promise.resolve();
-  const refuse = (): never => {
-    throw new BackendError(
-      'a recorded call does not run, so it has no result: use startTestWorker to test with results',
-    );
-  };
-  const reject = async (): Promise<never> => refuse();
-  return Object.assign<Backend, Partial<Backend>>(new DisabledBackend(), {
-    isEnabled: true,
-    chords: Object.assign(new NoChords(), { setSize: discard }),
-    groups: Object.assign(new NoGroups(), { save: discard }),
-    fetch: reject,
-    fetchMany: reject,
-    wait: reject,
-    watch: refuse,
-  });
+/** Copies arrays, plain objects and Maps. Other values keep their identity, and with it their class. */
+function snapshot(value: unknown, ancestors: readonly unknown[] = []): unknown {
+  return ancestors.includes(value) ? value : mapMembers(value, '', (member) => snapshot(member, [...ancestors, value]));
 }

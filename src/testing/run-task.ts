@@ -4,13 +4,16 @@
  */
 import { randomUUID } from 'node:crypto';
 import { MemoryKeyValue } from '../backend/key-value.ts';
+import { taskCanvas } from '../canvas/running-task.ts';
 import type { CoreApp } from '../client/app.ts';
+import { noResults } from '../client/no-results.ts';
 import type { Task } from '../client/task.ts';
 import { EncodeError } from '../errors.ts';
 import { encodePayload } from '../protocol/serializers/serializers.ts';
 import { Checkpoint } from '../features/jobs/run/checkpoint.ts';
 import { readFields, readMessage } from '../log/normalize-args.ts';
 import { TaskContext, type SentTask, type TaskLogger, type TaskRuntime } from '../tasks/context/context.ts';
+import { withPassedHeaders } from '../tasks/context/passed-headers.ts';
 import { describeError, tracebackOf } from '../tasks/outcome/failure.ts';
 import { keepThrown, lastThrown, runEndHooks, type Ending, type HookFailure } from '../tasks/hooks.ts';
 import type { RunOutcome } from '../tasks/outcome/outcome.ts';
@@ -111,11 +114,22 @@ export async function runTask<Args extends readonly unknown[], Result>(
   options: RunTaskOptions<NoInfer<Args>> = {},
 ): Promise<TaskRun<Result>> {
   const { definition } = task;
-  const recorded = new Recording(task.app, options.serializer ?? 'json');
+  const app = task.app as CoreApp;
+  warnOfUnknown(app, options);
+  const recorded = new Recording(app, options.serializer ?? 'json');
   const { request: fields = {}, controller } = options;
   const { args, kwargs } = argumentsOf(task, options);
   const id = fields.id ?? randomUUID();
-  const request = createRequest({ hostname: 'celery@test', ...fields, id, task: definition.name, args, kwargs });
+  const headers = withPassedHeaders(app.config, fields.headers ?? {});
+  const request = createRequest({
+    hostname: 'celery@test',
+    ...fields,
+    headers,
+    id,
+    task: definition.name,
+    args,
+    kwargs,
+  });
   const context = new TaskContext(definition, request, recorded.runtime, controller);
   const checkpoint = new Checkpoint(id, definition.name, () => recorded.values);
   if (options.checkpoint !== undefined) await checkpoint.save(options.checkpoint);
@@ -150,6 +164,16 @@ export async function runTask<Args extends readonly unknown[], Result>(
     checkpoint: await checkpoint.load(),
     steps: Object.fromEntries(Array.from(journal.results, ([name, text]) => [name, decodeResult(text)])),
   };
+}
+
+const OPTIONS = ['args', 'kwargs', 'request', 'checkpoint', 'steps', 'controller', 'serializer'];
+
+/** Does not throw, because a test may pass a row of its table, with the expected result, as the options. */
+function warnOfUnknown({ logger }: CoreApp, options: RunTaskOptions): void {
+  const unknown = Object.keys(options).filter((name) => !OPTIONS.includes(name));
+  if (unknown.length === 0) return;
+  const what = Array.isArray(options) ? 'a list' : unknown.join(', ');
+  logger.warn(`runTask ignores ${what}. Its options are ${OPTIONS.join(', ')}. Headers and retries go into request.`);
 }
 
 /** Returns the arguments as a worker would receive them, and warns of those that were not serialized. */
@@ -207,9 +231,10 @@ class Recording {
   readonly values = new MemoryKeyValue();
   readonly runtime: TaskRuntime;
 
-  constructor(app: unknown, serializer: string) {
+  constructor(app: CoreApp, serializer: string) {
     this.runtime = {
       app,
+      canvas: taskCanvas({ app, backend: noResults, features: [] }),
       loggerWith: (fields) => this.#logger(fields),
       // Serialize `meta` and discard the output, so that data that a real worker could not store throws in the test
       // too.

@@ -3,6 +3,7 @@
  * current task or from `sendingWith`, whichever began last.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
+import { types } from 'node:util';
 import type { Config } from '../../config/config.ts';
 import { InputError } from '../../errors.ts';
 import { joinedHeaders } from '../../protocol/task-message.ts';
@@ -67,8 +68,9 @@ export function checkScope(config: HeaderConfig, scope: Headers): void {
   for (const [name, value] of Object.entries(scope)) {
     if (!namesIn(config).includes(name))
       throw new InputError(`the scope has the header "${name}", which celeriac_scope_headers does not list`);
-    if (value === undefined || value === '')
+    if (value === undefined || value === '' || Number.isNaN(value))
       throw new InputError(`the scope has no value for "${name}". If there is none, give null`);
+    if (types.isPromise(value)) throw new InputError(`the scope has a promise for "${name}". Is an await missing?`);
   }
 }
 

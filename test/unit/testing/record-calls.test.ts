@@ -2,6 +2,7 @@ import { expect, test } from '@jest/globals';
 import { Celeriac, chain, chord, EncodeError, group, IllegalStateError } from '../../../src/index.ts';
 import { recordCalls, runTask } from '../../../src/testing/index.ts';
 import { autoClose } from '../../support/fixture.ts';
+import { keepingLogger } from '../../support/quiet-logger.ts';
 
 // No connection can be opened with these settings.
 const app = new Celeriac('web', {
@@ -50,4 +51,40 @@ test('an app has one recording at a time, and stop() ends only its own', async (
   first.stop();
   await echo.delay();
   expect([first.sent.length, second.sent.length]).toEqual([0, 1]);
+});
+
+test('a recorded call keeps its arguments if the sender reuses them', async () => {
+  const flush = app.task('flush', async () => {
+    const rows = [1];
+    await echo.delay({ rows });
+    rows.length = 0;
+  });
+  const { sent } = autoClose(recordCalls(app));
+  await flush.run();
+  for (const calls of [sent, (await runTask(flush)).sent]) expect(calls[0]?.args).toEqual([{ rows: [1] }]);
+});
+
+test.each([
+  ['task', () => echo.s(1)],
+  ['group', () => group([echo.s(1)])],
+  ['chord', () => chord([echo.s(1)], echo.s())],
+  ['chain', () => chain(echo.s(1), group(echo.s(), echo.s()), echo.s())],
+])('runTask records a %s without a result backend, also as a replacement', async (name, canvas) => {
+  const sends = app.task(`sends.${name}`, async () => (await canvas().applyAsync()).id);
+  const replaces = app.task(`replaces.${name}`, { bind: true }, (task) => task.replace(canvas()));
+  expect(await runTask(sends)).toMatchObject({ outcome: { kind: 'success' }, sent: [{ args: [1] }] });
+  expect(await runTask(replaces)).toMatchObject({ outcome: { kind: 'ignored' }, sent: [{ args: [1] }] });
+});
+
+test('runTask warns of options that it ignores', async () => {
+  const lines: string[] = [];
+  const other = new Celeriac('other');
+  other.configure({ logger: keepingLogger(lines) });
+  const task = other.task('one', () => 1);
+  for (const options of [{ args: [] }, { retries: 1 }, [1]]) await runTask(task, options as never);
+  expect(lines).toEqual([expect.stringContaining('ignores retries.'), expect.stringContaining('ignores a list.')]);
+});
+
+test('the JSON text of a signature is not taken for the name of a task', () => {
+  expect(() => app.signature(JSON.stringify(echo.s(1)))).toThrow('JSON.parse(text)');
 });

@@ -1,6 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { expect, test } from '@jest/globals';
 import { Celeriac, currentTask } from '../../../../src/index.ts';
+import { runTask } from '../../../../src/testing/index.ts';
 
 const app = new Celeriac('shop', { celeriacScopeHeaders: ['tenant'], celeriacPassedHeaders: ['trace'] });
 const headers = app.task('headers', () => currentTask().request.headers);
@@ -23,10 +24,19 @@ test('the innermost task or callback decides, and the other passed headers stay'
   expect(await result.get()).toEqual(['b', 'c', null].map((tenant) => ({ tenant, trace: 1 })));
 });
 
+test('runTask inherits the scope, and its own headers take precedence', async () => {
+  const run = await app.withScope({ tenant: 'a', trace: 1 }, () =>
+    runTask(headers, { request: { headers: { trace: 2 } } }),
+  );
+  expect(run.result).toEqual({ tenant: 'a', trace: 2 });
+});
+
 test.each<[unknown, string]>([
   [{ tennant: 'a' }, 'does not list'],
   [{ tenant: undefined }, 'no value'],
   [{ tenant: '' }, 'no value'],
+  [{ tenant: Number.NaN }, 'no value'],
+  [{ tenant: Promise.resolve('a') }, 'await'],
   [{}, 'must be an object'],
   ['acme', 'must be an object'],
 ])('withScope refuses %p', (scope, message) => {
