@@ -25,8 +25,9 @@ beforeEach(async () => {
 
 function setUp(taskOptions = {}, settings = {}) {
   const app = autoClose(new Celeriac('test', { brokerUrl: proxy.url, resultBackend: proxy.url, ...settings }));
-  app.configure({ logger: keepingLogger() });
-  const release = deferred<void>();
+  const lines: string[] = [];
+  app.configure({ logger: keepingLogger(lines) });
+  const release = deferred<undefined>();
   const seen = { started: [] as number[], running: 0, peak: 0 };
   const bulk = app.task('bulk', { queue: 'bulk', ...taskOptions }, async (n: number) => {
     seen.started.push(n);
@@ -39,8 +40,9 @@ function setUp(taskOptions = {}, settings = {}) {
   const queues = app.queues.select({ include: ['bulk', 'urgent'], nodename: 'test@h' });
   return {
     app,
+    lines,
     seen,
-    release: release.resolve,
+    release: () => release.resolve(undefined),
     send: (some: number[], options = {}) => Promise.all(some.map((n) => bulk.applyAsync({ args: [n], ...options }))),
     runUrgent: async () => (await urgent.delay()).get(),
     start: () => testWorker(app, { concurrency: 5, queues, queueConcurrency: { bulk: 3 } }).start(),
@@ -107,6 +109,13 @@ test.each([
 ])('a worker refuses queueConcurrency %j with the settings %j', async (queueConcurrency, settings, message) => {
   const { app } = setUp({}, settings);
   await expect(startWorker(app, { queues: ['bulk'], queueConcurrency } as never)).rejects.toThrow(message);
+});
+
+test('a worker warns about batches that the cap of their queue cannot fill', async () => {
+  const { app, lines, start } = setUp();
+  app.batch('many', { size: 4, wait: 1, queue: 'bulk' }, () => undefined);
+  await start();
+  expect(lines).toContainEqual(expect.stringContaining('batches of 4, but --queue-concurrency gives "bulk" only 3'));
 });
 
 test('--queue-concurrency takes a list, and can be repeated', () => {

@@ -7,7 +7,7 @@ export function batchWarnings(parts: Parts): WorkerFeature {
   return { start: async () => warn(parts) };
 }
 
-function warn({ types, pool, autoscaler, config, logger }: Parts): void {
+function warn({ types, pool, autoscaler, config, logger, queueSlots }: Parts): void {
   const hasChildren = pool.name === 'prefork' || pool.name === 'threads';
   const slots = hasChildren ? config.celeriacChildConcurrency : (autoscaler?.max ?? pool.concurrency);
   for (const { definition } of types.values()) {
@@ -21,6 +21,10 @@ function warn({ types, pool, autoscaler, config, logger }: Parts): void {
           `${pool.name === 'solo' ? 'Use the pool async' : `Raise ${flag}`}, or lower the option size`,
       );
     }
+    const { queue = config.taskDefaultQueue } = definition.options;
+    const cap = queueSlots?.room.get(queue) ?? Infinity;
+    if (cap < size)
+      logger.warn(`Task ${name} has batches of ${size}, but --queue-concurrency gives "${queue}" only ${cap} slot(s)`);
     const { timeLimit = config.taskTimeLimit, softTimeLimit = config.taskSoftTimeLimit } = definition.options;
     const limit = Math.min(timeLimit || Infinity, softTimeLimit || Infinity);
     if (limit <= waitSeconds)
