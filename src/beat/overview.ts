@@ -98,7 +98,7 @@ async function fromRedBeat(app: CoreApp, redbeat: CoreRedBeat): Promise<Schedule
   const beat = statusOfLock(app, await redbeat.isLocked(), entries);
   const [late] = lateExtended;
   if (late === undefined || beat.state === 'stopped') return { entries, beat };
-  const hint = `The entry ${late} is late: only an up-to-date celeriac beat sends a crontab with a time zone or "L".`;
+  const hint = `The entry ${late} is late: only the beat of an up-to-date celeriac sends a crontab with a time zone or "L".`;
   return { entries, beat: unknown(`${beat.detail} ${hint}`) };
 }
 

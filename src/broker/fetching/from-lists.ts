@@ -2,7 +2,6 @@
  * Takes batches of messages from the queues' lists with the TAKE script. Also takes the messages from blocking pops
  * that could not use the fast path (arrivals.ts).
  */
-import { setImmediate } from 'node:timers/promises';
 import { deferred } from '../../util/async/deferred.ts';
 import type { SourceLists, Sources } from '../base/sources.ts';
 import type { WaitListSource } from '../base/waiting.ts';
@@ -127,7 +126,7 @@ export class FromLists {
     // A second batch would not know that it is behind a message that the first has skipped in an inbox.
     const maySkipInInbox = inboxes.length > 0 && this.#options.skippedTasks.text !== '';
     const plan = new BatchPlan(fetch.demand, maySplit && !maySkipInInbox);
-    const done = deferred<void>();
+    const done = deferred<undefined>();
     this.#delivered = done.promise;
     let count = 0;
     try {
@@ -143,14 +142,14 @@ export class FromLists {
         // An error is thrown in the next round, after this batch has been delivered.
         pending?.catch(() => undefined);
         // Let the acks and results that are due go out first, so that Redis has work during the decoding.
-        await (hasNext ? setImmediate() : adopting);
+        await (hasNext ? new Promise((resolve) => setImmediate(resolve)) : adopting);
         await this.#intake.accept(unacked, batch, 'hidden');
         // Other workers cannot see a message in an inbox.
         if (hasLeftovers) await this.#inboxes.requeue(inboxes);
       }
       return count;
     } finally {
-      done.resolve();
+      done.resolve(undefined);
     }
   }
 

@@ -79,7 +79,7 @@ const ERRORS_WARNING = [
 /** Returns the skeleton of each task, by the task's name. */
 export function skeletons(adoption: Adoption, appFile: string): Map<string, Skeleton> {
   const names = exportNames(adoption.tasks);
-  // A moved task may import any name of python-tasks.ts.
+  // A moved task may import any name of the generated module of Python's tasks.
   const taken = new Set(names.values());
   return new Map(
     adoption.tasks.map((task) => {

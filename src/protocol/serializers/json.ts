@@ -107,21 +107,19 @@ function encodeArray(items: readonly unknown[], ancestors: object[]): void {
 }
 
 function encodeObject(value: object, ancestors: object[]): void {
+  // The checks for other classes call into V8, so plain objects skip them.
   const isPlain = Object.getPrototypeOf(value) === Object.prototype;
-  if (!isPlain) {
-    if (value instanceof EncodedJson) return output.raw(value.text);
-    const typed = encodeTyped(value);
-    if (typed !== null) return encodeRecord({ __type__: typed.type, __value__: typed.value ?? null }, ancestors);
-  }
-  const record = value as Record<string, unknown>;
-  if ('toJSON' in value && typeof value.toJSON === 'function')
-    return encode((value as { toJSON(): unknown }).toJSON(), ancestors);
-  if (!isPlain) {
-    if (types.isMap(value)) return encodeMap(value, ancestors);
-    if (types.isBoxedPrimitive(value)) return encode(value.valueOf(), ancestors);
+  const typed = isPlain || value instanceof EncodedJson ? null : encodeTyped(value);
+  if (value instanceof EncodedJson) output.raw(value.text);
+  else if (typed !== null) encodeRecord({ __type__: typed.type, __value__: typed.value ?? null }, ancestors);
+  else if ('toJSON' in value && typeof value.toJSON === 'function')
+    encode((value as { toJSON(): unknown }).toJSON(), ancestors);
+  else if (!isPlain && types.isMap(value)) encodeMap(value, ancestors);
+  else if (!isPlain && types.isBoxedPrimitive(value)) encode(value.valueOf(), ancestors);
+  else {
     assertEncodable(value);
+    encodeRecord(value as Record<string, unknown>, ancestors);
   }
-  encodeRecord(record, ancestors);
 }
 
 function encodeRecord(record: Readonly<Record<string, unknown>>, ancestors: object[]): void {

@@ -2,6 +2,7 @@
 import { beforeEach, expect, test } from '@jest/globals';
 import { TAKE } from '../../../src/broker/fetching/scripts.ts';
 import { Celeriac } from '../../../src/index.ts';
+import { decodeEnvelope } from '../../../src/protocol/envelope.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { envelope, testChannel, testPort } from '../../support/channel.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
@@ -89,5 +90,5 @@ test('messages over a rateLimit keep their order when several batches are requeu
   await until('the requeue', async () => Number(await redis.command('LLEN', 'celery')) > 290);
 
   const queued = ((await redis.command('LRANGE', 'celery', 0, -1)) as string[]).toReversed();
-  expect(queued.map((raw) => JSON.parse(raw).headers.id)).toEqual(tags(300).slice(-queued.length));
+  expect(queued.map((raw) => decodeEnvelope(raw).headers['id'])).toEqual(tags(300).slice(-queued.length));
 });
