@@ -6,6 +6,7 @@ import { IllegalStateError } from '../errors.ts';
 import { AsyncResult } from '../results/async-result.ts';
 import { noPorts } from '../results/no-ports.ts';
 import type { GetOptions } from '../results/result-base.ts';
+import { eagerStates } from '../results/result-set.ts';
 
 export interface EagerEnding {
   readonly id: string;
@@ -27,6 +28,7 @@ export class EagerResult<Result = unknown> extends AsyncResult<Result> {
   constructor(ending: EagerEnding) {
     super(ending.id, NO_BACKEND);
     this.#outcome = ending;
+    eagerStates.set(this, ending.state);
   }
 
   /** The task's name. */

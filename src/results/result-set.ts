@@ -9,6 +9,9 @@ import {
   type RevokeOptions,
 } from './result-base.ts';
 
+/** The states of eager results, which no backend has. */
+export const eagerStates = new WeakMap<object, string>();
+
 /** Several results that can be awaited, revoked or forgotten together. */
 export class ResultSet<Results extends readonly unknown[] = readonly unknown[]> {
   /** The result objects of the members, in their order. */
@@ -135,13 +138,20 @@ export class ResultSet<Results extends readonly unknown[] = readonly unknown[]> 
 
   /** Returns the states of all tasks, including those in nested groups. */
   protected async states(): Promise<string[]> {
-    if (this.results.length === 0) return [];
-    const metas = await (await this.backend()).fetchMany(this.taskIds());
-    return metas.map((meta) => {
+    const members = flattened(this.results);
+    const stored = members.filter((result) => !eagerStates.has(result)).flatMap((result) => result.taskIds());
+    const metas = stored.length === 0 ? [] : await (await this.backend()).fetchMany(stored);
+    const states = metas.map((meta) => {
       if (meta instanceof Error) throw meta;
       return meta.status;
     });
+    let at = 0;
+    return members.flatMap((result) => eagerStates.get(result) ?? states.slice(at, (at += result.taskIds().length)));
   }
+}
+
+function flattened(results: readonly ResultBase[]): ResultBase[] {
+  return results.flatMap((result) => (result instanceof ResultSet ? flattened(result.results) : [result]));
 }
 
 /**
