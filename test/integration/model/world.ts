@@ -350,7 +350,14 @@ function settingsOf({ hasDeadLetters, hasIncidents = false, replies }: Setup): R
 }
 
 function appOf(url: string, setup: Setup): Celeriac {
-  const app = new Celeriac('model', { brokerUrl: url, resultBackend: url, ...settingsOf(setup) });
+  // Losses less than two seconds apart count as one outage, and the relay can cause more of them than the default allows.
+  const taskPublishRetryPolicy = { max_retries: 10, interval_start: 0, interval_step: 0.2, interval_max: 0.2 };
+  const app = new Celeriac('model', {
+    brokerUrl: url,
+    resultBackend: url,
+    taskPublishRetryPolicy,
+    ...settingsOf(setup),
+  });
   app.configure({ logger: keepingLogger() });
   return app;
 }
