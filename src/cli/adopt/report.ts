@@ -103,7 +103,7 @@ const ADVICE: Readonly<Record<Finding['kind'], readonly [title: string, advice: 
   ],
   serializer: [
     'Serializers',
-    'If messages or results use one, register it in tasks.ts with `registerSerializer()`. For `auth`, call `app.setupSecurity()` instead.',
+    'If messages or results use one, register it in tasks.ts with `registerSerializer()`. For `auth`, call `app.setupSecurity()` instead. This report does not read tasks.ts, so the entry stays after that.',
   ],
   backend: [
     'A result backend of your own',
@@ -131,10 +131,6 @@ const ADVICE: Readonly<Record<Finding['kind'], readonly [title: string, advice: 
 
 /** Further advice for single findings, by kind and subject. */
 const MORE_ADVICE: ReadonlyMap<string, string> = new Map([
-  [
-    'signal before_task_publish',
-    'If a handler adds headers to messages, list them in `celeriac_passed_headers`, so that a moved task passes them on to the tasks that it sends.',
-  ],
   ['beat beat_scheduler', "The app's scheduler may change the schedule, but settings.json has only `beat_schedule`."],
 ]);
 

@@ -153,14 +153,16 @@ function adviceComment(title: string, items: readonly Advice[]): string {
   return lines.length === 0 ? '' : `// ${title}\n${lines.join('')}\n`;
 }
 
-function scopeWarning({ batch }: PythonTask, { findings }: Adoption): string {
-  const [header] = findings.find(({ kind }) => kind === 'scope')?.details ?? [];
+function scopeWarning({ batch }: PythonTask, { findings, settings }: Adoption): string {
+  const [schema] = findings.find(({ kind }) => kind === 'scope')?.details ?? [];
+  const header = schema ?? [settings['celeriac_scope_headers'] ?? []].flat()[0];
   if (header === undefined) return '';
   const where =
     batch === undefined
       ? 'With bind: true, its tenant is task.request'
       : "In the handler's second argument, its tenant is requests[0]";
-  return `// No schema is selected for this task. ${where}.headers[${literal(header)}].\n\n`;
+  const lack = schema === undefined ? 'No Python code selects the tenant of' : 'No schema is selected for';
+  return `// ${lack} this task. ${where}.headers[${literal(header)}].\n\n`;
 }
 
 function subjectsOf(task: PythonTask, { findings }: Adoption, wanted: Finding['kind']): string[] {

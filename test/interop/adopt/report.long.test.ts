@@ -98,6 +98,7 @@ def ping(): pass`,
     const report = project.read('worker/adopt-report.md');
     expect(report.split('\n').filter((line) => line.startsWith('- '))).toEqual([
       '- `shop.Wrapping.apply_async`',
+      '- `shop.index (before_task_publish)`',
       '- `task_serializer`',
       '- `shop.Wrapping (apply_async)`: shop.mail',
       '- `django.db.transaction.Atomic`: shop.mail',
@@ -160,6 +161,40 @@ def mail(): pass`);
   expect(output).toMatch(
     /\n\n- `shop.with_user \(apply_async\)`\n- `shop.with_user \(send_task\)`\n\n.*headers may be lost.*`celeriac_passed_headers`/u,
   );
+});
+
+test("adopt reports an app's own tenant handler, and a decorator without functools.wraps", async () => {
+  project.write('asgi_correlation_id.py', '');
+  const output = await adopt(
+    `${APP}
+import asgi_correlation_id
+from celery.signals import before_task_publish
+app.conf.celeriac_scope_headers = ['tenant']
+CORRELATION_ID_HEADER = 'CID'
+@before_task_publish.connect
+def transfer_correlation_id(**named): pass
+@before_task_publish.connect
+def add_tenant(**named): pass
+def locked(function):
+    def wrapper(*args, **kwargs): return function(*args, **kwargs)
+    return wrapper
+@app.task(name='shop.mail', bind=True, autoretry_for=[OSError])
+@locked
+def mail(self, to): pass
+def create_tasks(helper, value):
+    @app.task
+    def with_helper(x): helper(x)
+    @app.task
+    def with_value(*args, **kwargs): return value
+create_tasks(locked, 1)`,
+    ['shop.mail'],
+  );
+  expect(output).toContain('- `asgi-correlation-id`: CID\n');
+  expect(output).toMatch(/add headers\n\n- `shop.add_tenant \(before_task_publish\)`\n\n.*`celeriac_scope_headers`/u);
+  expect(output).toContain('task functions\n\n- `shop.locked (without functools.wraps)`: shop.mail\n\n');
+  const mail = project.read('worker/moved/mail.ts');
+  expect(mail).toContain('// - shop.locked (without functools.wraps): ');
+  expect(mail).toContain("its tenant is task.request.headers['tenant']");
 });
 
 test('adopt reports no problems for an ordinary Django project', async () => {

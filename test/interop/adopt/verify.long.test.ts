@@ -66,10 +66,10 @@ class Shop extends Project {
 const linesOf = (verdict: string, { stdout }: Ended): string[] =>
   stdout.split('\n').flatMap((line) => (line.startsWith(`${verdict} `) ? line.slice(verdict.length).trim() : []));
 
-function expectPassed(ended: Ended): void {
+function expectPassed(ended: Ended, untested: readonly unknown[] = []): void {
   const { code, stderr } = ended;
   const [failed, skipped] = [linesOf('FAILED', ended), linesOf('skipped', ended)];
-  expect({ code, stderr, failed, skipped }).toEqual({ code: 0, stderr: '', failed: [], skipped: [] });
+  expect({ code, stderr, failed, skipped }).toEqual({ code: 0, stderr: '', failed: [], skipped: untested });
   expect(linesOf('ok', ended)).toHaveLength(17);
 }
 
@@ -137,7 +137,7 @@ describe('a correctly configured project', () => {
 
       const ended = await shop.adopt('--verify');
 
-      expectPassed(ended);
+      expectPassed(ended, [expect.stringContaining('the headers that shop.note (before_task_publish) may add')]);
       expect(ended.stdout.split('\n').slice(0, 2)).toEqual([
         `Python:   broker ${shop.url}, results ${shop.url}`,
         `celeriac: broker ${shop.url}, results ${shop.url}`,
@@ -210,7 +210,7 @@ from kombu.serialization import register
 register('own', lambda value: '!' + json.dumps(value), lambda text: json.loads(text[1:]), 'application/x-own')
 app.conf.update(task_serializer='own', result_serializer='own', accept_content=['own'])`);
     const broken = await shop.adopt('--verify');
-    expect(broken.stdout).toMatch(/## Blockers[^#]*### Serializers\n\n- `own`/u);
+    expect(broken.stdout).toMatch(/## Blockers[^#]*### Serializers\n\n- `own`[^#]*the entry stays/u);
     expect([broken.code, linesOf('FAILED', broken)[0]]).toEqual([1, expect.stringContaining('registerSerializer()')]);
 
     shop.write(
@@ -235,9 +235,9 @@ class Stamping(Celery):
         return super().send_task(*args, headers={**(headers or {}), 'tenant': 'public', 'user': 7}, **options)
 app = Stamping('shop', broker=URL, backend=URL)
 app.conf.update(accept_content=['json', 'broken', 'tagged'], celeriac_scope_headers=['tenant'], celeriac_passed_headers=['trace'])
-for name in ('broken', 'tagged', 'unused'):
+for name in ('broken', 'missing', 'tagged', 'unused'):
     register(name, lambda value: json.dumps({'tag': value}), lambda text: json.loads(text)['tag'], f'application/x-{name}')
-for name in ('broken', 'tagged', 'yaml'):
+for name in ('broken', 'missing', 'tagged', 'yaml'):
     @app.task(name=name, serializer=name)
     def run(): pass`);
   await shop.adopt();
@@ -257,6 +257,7 @@ for name in ('broken', 'tagged', 'yaml'):
     1,
     expect.stringMatching(/^Python calls celeriac .* serializer broken: .*registerSerializer/u),
     expect.stringMatching(/^celeriac calls Python .* serializer broken: /u),
+    'the serializer missing: it is not registered. Call registerSerializer() in tasks.ts.',
     expect.stringMatching(/keeps tenant, trace: the last task did not get trace\. Change celeriac_passed_headers/u),
   ]);
   expect(linesOf('ok', ended).filter((line) => line.endsWith('serializer tagged'))).toHaveLength(2);

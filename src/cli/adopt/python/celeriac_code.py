@@ -36,6 +36,23 @@ def find_task_code(task, app, found):
     for decorator in map(decorator_of, wrappers_of(task)):
         if not decorator.startswith(CARRIED_OVER):
             found("decorator", decorator, task.name)
+    innermost = inspect.unwrap(task.run)
+    if is_bare_wrapper(innermost) and not decorator_of(innermost).startswith(CARRIED_OVER):
+        found("decorator", f"{decorator_of(innermost)} (without functools.wraps)", task.name)
+
+
+def is_bare_wrapper(function):
+    """Recognizes a wrapper without `functools.wraps` by its usual form: `*args`, `**kwargs` and a function in its closure."""
+    function = function.__func__ if inspect.ismethod(function) else function
+    variadic = inspect.CO_VARARGS | inspect.CO_VARKEYWORDS
+    if not inspect.isfunction(function) or function.__code__.co_flags & variadic != variadic:
+        return False
+    try:
+        enclosed = [cell.cell_contents for cell in function.__closure__ or ()]
+    except ValueError:
+        return False  # A variable of the enclosing function has no value.
+    # By `type`, which does not evaluate a proxy.
+    return types.FunctionType in map(type, enclosed)
 
 
 def decorator_of(wrapper):

@@ -15,14 +15,16 @@ def guid_headers():
     return [sys.modules["django_guid.config"].settings.guid_header_name]
 
 
-def correlation_headers():
+def correlation_header_of(handler):
     """Version 4 takes the name as an argument. With version 5, the app copies the handler and a constant from the README."""
-    for handler in handlers_of(signals.before_task_publish):
-        if inspect.isfunction(handler) and handler.__name__ == "transfer_correlation_id":
-            name = inspect.getclosurevars(handler).nonlocals.get("header_key") or handler.__globals__.get("CORRELATION_ID_HEADER")
-            if name:
-                return [name]
-    return ["CORRELATION_ID"]
+    if inspect.isfunction(handler) and handler.__name__ == "transfer_correlation_id" and is_used("asgi_correlation_id"):
+        return inspect.getclosurevars(handler).nonlocals.get("header_key") or handler.__globals__.get("CORRELATION_ID_HEADER")
+    return None
+
+
+def correlation_headers():
+    names = map(correlation_header_of, handlers_of(signals.before_task_publish))
+    return [next(filter(None, names), "CORRELATION_ID")]
 
 
 def datadog_headers():
@@ -48,7 +50,7 @@ def is_used(module):
 
 
 def add_header_settings(app, settings, found):
-    """Adds the headers of known add-ons to those that the app's settings list, and reports unknown overrides."""
+    """Adds the headers of known add-ons to those that the app's settings list, and reports other code that may add some."""
     for package, module, setting, read_headers in ADD_ONS:
         if is_used(module):
             headers, own = read_headers(), settings.get(setting, [])
@@ -58,6 +60,9 @@ def add_header_settings(app, settings, found):
     find_overrides([app], ["send_task"], found)
     find_overrides([app.amqp], ["as_task_v2", "_create_task_sender"], found)
     find_overrides(tasks, ["apply_async", "delay"], found)
+    for handler in handlers_of(signals.before_task_publish):
+        if not path_of(handler).startswith(KNOWN_CODE) and not correlation_header_of(handler):
+            found("sender", f"{path_of(handler)} (before_task_publish)")
 
 
 def find_overrides(instances, methods, found):

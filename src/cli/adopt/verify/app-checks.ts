@@ -1,6 +1,7 @@
 /** The checks of `celeriac adopt --verify` that depend on the app: its own serializers, and its headers in a chain. */
 import { isDeepStrictEqual } from 'node:util';
 import type { Config } from '../../../config/config.ts';
+import { contentTypeOf } from '../../../protocol/serializers/serializers.ts';
 import { deliver, expectCall, type Checker, type Direction } from './checks.ts';
 import { newProbe, type Headers, type Probe } from './probes.ts';
 import type { PythonSerializer, PythonSettings } from './python-side.ts';
@@ -18,6 +19,10 @@ export async function checkSerializers(
     const whyNot = isOwn ? (isUsed ? whyNoCalls : 'no task or setting names it') : "it is not one of the app's own";
     if (whyNot !== null) {
       checker.skip(`the serializer ${name}`, whyNot);
+      continue;
+    }
+    if (contentTypeOf(name) === undefined) {
+      checker.fail(`the serializer ${name}`, 'it is not registered. Call registerSerializer() in tasks.ts.');
       continue;
     }
     for (const direction of directions) {

@@ -7,6 +7,7 @@ import type { PythonSide } from './python-side.ts';
 export interface Checker {
   /** Runs a check and prints its line. Resolves to true if it has passed, which it does by not throwing. */
   check(title: string, topic: Topic, run: () => Promise<unknown>): Promise<boolean>;
+  fail(title: string, reason: string): void;
   skip(title: string, reason: string): void;
 }
 
