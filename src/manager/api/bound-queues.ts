@@ -15,6 +15,7 @@ export class BoundQueues {
   readonly #budget = new CommandBudget();
   #cached: Promise<readonly string[]> | undefined;
   #isScanning = false;
+  #isSmall = false;
 
   constructor(redis: RedisPort, config: Config, pace: Pace = PACES.requestedQueueScan) {
     this.#pace = pace;
@@ -32,15 +33,24 @@ export class BoundQueues {
     return this.#cached;
   }
 
+  /** Like `names`, but skips the cache while one SCAN command covers the database. */
+  freshNames(): Promise<readonly string[]> {
+    if (this.#isSmall && !this.#isScanning) this.#cached = undefined;
+    return this.names();
+  }
+
   async #scan(): Promise<readonly string[]> {
     const redis = this.#redis;
-    let count = 0;
+    let [count, pages] = [0, 0];
     const counted = <T>(commands: number, reply: T): T => {
       count += commands;
       return reply;
     };
     const counting = wrapPort(redis, {
-      command: (...command) => counted(1, redis.command(...command)),
+      command: (...command) => {
+        if (command[0] === 'SCAN') pages += 1;
+        return counted(1, redis.command(...command));
+      },
       run: (...call) => counted(1, redis.run(...call)),
       runBuffers: (...call) => counted(1, redis.runBuffers(...call)),
       pipeline: (commands) => counted(commands.length, redis.pipeline(commands)),
@@ -48,6 +58,7 @@ export class BoundQueues {
     });
     const queues = await boundQueues(counting, brokerSettings(this.#config, 'read').keys, this.#config);
     this.#budget.spend(count);
+    this.#isSmall = pages === 1;
     return queues;
   }
 }

@@ -5,6 +5,8 @@
 import { brokerSettings } from '../../broker/base/settings.ts';
 import { Places } from '../../broker/places/places.ts';
 import type { Celeriac } from '../../app/app.ts';
+import type { FleetPorts } from '../../operations/base/fleet.ts';
+import { fleetPortsOf } from '../../operations/health/reading/ports.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import { BoundQueues } from './bound-queues.ts';
 import { Workers } from './workers.ts';
@@ -69,6 +71,11 @@ export class System {
     ]);
     const counted = await this.#count([...new Set([...served, ...bound])].sort());
     return counted.filter(({ name, waiting, scheduled }) => served.has(name) || waiting + scheduled > 0);
+  }
+
+  /** Returns the ports for a view that is polled. Its scans share one budget, so it may see a new queue late. */
+  fleetPorts(): FleetPorts {
+    return { ...fleetPortsOf(this.#app), boundQueues: () => this.#bound.freshNames() };
   }
 
   async #count(queues: readonly string[]): Promise<QueueState[]> {

@@ -15,6 +15,8 @@ import type { OperationsPorts } from './ports.ts';
 
 export interface FleetPorts extends Pick<OperationsPorts, 'config' | 'redis' | 'queueNames' | 'broadcast'> {
   readonly settings: BrokerSettings;
+  /** Replaces the scan of `allQueues`, for a caller that caches it. */
+  readonly boundQueues?: () => Promise<readonly string[]>;
 }
 
 export class Fleet {
@@ -133,7 +135,7 @@ export class Fleet {
     const { redis, settings, config } = this.#ports;
     const [consumed, bound] = await Promise.all([
       this.consumedQueues(),
-      boundQueues(redis, settings.keys, config).catch((error: unknown) => {
+      (this.#ports.boundQueues?.() ?? boundQueues(redis, settings.keys, config)).catch((error: unknown) => {
         // Redis refused the command, for example because an ACL forbids SCAN. Continue with the queues that are known
         // from the settings and the workers.
         if (error instanceof RedisReplyError) return [];

@@ -2,8 +2,7 @@
 import { oldestIn } from '../../broker/places/oldest.ts';
 import { PausedQueues } from '../../broker/places/paused-queues.ts';
 import { Places } from '../../broker/places/places.ts';
-import { Fleet } from '../base/fleet.ts';
-import type { OperationsPorts } from '../base/ports.ts';
+import { Fleet, type FleetPorts } from '../base/fleet.ts';
 
 /** The message counts and consumers of one queue, as `app.control.listQueues()` reports them. */
 export interface QueueStatus {
@@ -46,10 +45,7 @@ export interface ListQueuesOptions {
 }
 
 /** Returns the status of every queue that is configured, consumed, paused or not empty, sorted by name. */
-export async function listQueues(
-  ports: OperationsPorts,
-  { timeout = 1 }: ListQueuesOptions = {},
-): Promise<QueueStatus[]> {
+export async function listQueues(ports: FleetPorts, { timeout = 1 }: ListQueuesOptions = {}): Promise<QueueStatus[]> {
   const { redis, settings } = ports;
   const places = new Places(redis, settings);
   const fleet = await Fleet.open(ports, timeout);

@@ -1,6 +1,7 @@
 /** The `/cluster` routes that manage queues. */
 import type { z } from 'zod';
 import type { PauseReport } from '../../../operations/queues/pausing.ts';
+import { listQueues } from '../../../operations/queues/queue-list.ts';
 import * as documents from '../documents.ts';
 import { NoInput, operation, pluralize } from './operation.ts';
 import { CONFIRM_TIMEOUT, INSPECT_TIMEOUT } from './replies.ts';
@@ -13,9 +14,11 @@ export const QUEUE_OPERATIONS = [
     summary: 'List queues, with their message counts by state',
     input: NoInput,
     output: documents.QueueList,
-    async handle({ app }) {
+    async handle({ app, system }) {
+      // Unlike the conditions, the list includes broadcast queues.
+      const queueNames = app.queues.select({ nodename: '' }).map(({ name }) => name);
       const [queues, inWorkers] = await Promise.all([
-        app.control.listQueues({ timeout: INSPECT_TIMEOUT }),
+        listQueues({ ...system.fleetPorts(), queueNames }, { timeout: INSPECT_TIMEOUT }),
         app.control.countWaitingInWorkers(),
       ]);
       return {
