@@ -1,6 +1,7 @@
 /** Reads the symptoms that a manager can see, for its warnings and its metrics. It reads only when it is asked. */
 import type { Celeriac } from '../../app/app.ts';
 import { describeSchedule } from '../../beat/overview.ts';
+import { readReports } from '../../beat/reports.ts';
 import { mayBeAlive } from '../../broker/places/members.ts';
 import type { TaskStatistics } from '../../features/history/statistics/task-statistics.ts';
 import { Fleet } from '../../operations/base/fleet.ts';
@@ -8,7 +9,9 @@ import type { Past } from '../../operations/base/past.ts';
 import { withParts, type Condition } from '../../operations/health/condition.ts';
 import { deriveConditions } from '../../operations/health/derive.ts';
 import { readBacklogs, type Fronts } from '../../operations/health/reading/backlogs.ts';
+import { beatStoppedSince } from '../../operations/health/reading/beat-stop.ts';
 import { runChecks } from '../../operations/health/reading/checks.ts';
+import { dropsIn } from '../../operations/health/reading/drops.ts';
 import { fleetPortsOf } from '../../operations/health/reading/ports.ts';
 import { runsByName } from '../../operations/health/reading/runs.ts';
 import { readBroker, readResultServer } from '../../operations/health/reading/server.ts';
@@ -40,7 +43,7 @@ export class Health {
 
   /**
    * Reads the present symptoms. Concurrent callers share one reading.
-   * @param discovery - `scan` searches Redis for queues that no setting or worker names, and `cached` finds them later
+   * @param discovery - `scan` searches a small Redis at once for queues that no setting or worker names, and `cached` finds them later
    */
   symptoms(discovery: Discovery): Promise<Symptoms> {
     return this.#reading.run(discovery, async () => (this.#latest = await this.#read(discovery)));
@@ -63,9 +66,16 @@ export class Health {
       tasks: async () => this.#tasks(await past),
       workers: async () => ({ deaths: await deaths }),
       chords: async () => ({ hungChords: await hungChords(app, await past, await deaths) }),
-      schedules: async () => ({ schedule: await describeSchedule(app) }),
+      schedules: () => this.#schedules(),
     };
     return runChecks(checks, app.logger);
+  }
+
+  async #schedules(): Promise<Partial<Symptoms>> {
+    const schedule = await describeSchedule(this.#app);
+    if (schedule.beat.state !== 'stopped') return { schedule };
+    const reports = await readReports(this.#app);
+    return { schedule, beatStoppedSinceMs: beatStoppedSince(schedule, reports, this.#latest, Date.now()) };
   }
 
   async #servers(): Promise<Partial<Symptoms>> {
@@ -82,7 +92,7 @@ export class Health {
   }
 
   async #queues(discovery: Discovery, roster: Past['workers']): Promise<Partial<Symptoms>> {
-    const ports = fleetPortsOf(this.#app);
+    const ports = this.#system.fleetPorts();
     const fleet = await Fleet.open(ports);
     const cached = async (): Promise<string[]> =>
       (await this.#system.queues()).flatMap(({ name, waiting }) => (waiting > 0 ? name : []));
@@ -106,7 +116,11 @@ export class Health {
       this.#statistics = await history.taskStatistics({ period: '6h', limit: 1000 });
     const tasks = runsByName(past.tasks(), sinceMs ?? Infinity, this.#statistics?.rows ?? []);
     // Without a recording, a task that has ended still seems to run.
-    return { isRecording, tasks: isRecording ? tasks : tasks.map((task) => ({ ...task, running: [] })) };
+    return {
+      isRecording,
+      drops: dropsIn(past.tasks()),
+      tasks: isRecording ? tasks : tasks.map((task) => ({ ...task, running: [] })),
+    };
   }
 }
 

@@ -1,5 +1,6 @@
 /** Derives the conditions of a system from its symptoms. Neither this file nor the rules read Redis or a clock. */
 import { condition, ranked, type Condition } from './condition.ts';
+import { dropConditions } from './rules/drops.ts';
 import { queueConditions } from './rules/queues.ts';
 import { redisConditions } from './rules/redis.ts';
 import { scheduleConditions } from './rules/schedules.ts';
@@ -9,8 +10,10 @@ import type { Symptoms } from './symptoms.ts';
 
 /** Returns the conditions, the worst first. */
 export function deriveConditions(symptoms: Symptoms): Condition[] {
-  const tasks = taskConditions(symptoms);
-  const failing = new Set(tasks.flatMap(({ kind, subject }) => (kind === 'failing-task' ? [subject] : [])));
+  const tasks = [...taskConditions(symptoms), ...dropConditions(symptoms)];
+  const failing = new Set(
+    tasks.flatMap(({ kind, subject }) => (kind === 'failing-task' || kind === 'dropped-task' ? [subject] : [])),
+  );
   // Such a broker stops the recording, the workers and their replies, so it is the one cause of all three.
   const isRefusing = symptoms.servers?.some(({ name, refusal }) => name === 'broker' && refusal !== null) === true;
   return ranked([

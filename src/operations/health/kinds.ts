@@ -21,6 +21,7 @@ export const CONDITION_KINDS = [
   'failing-task',
   'retrying-task',
   'slow-task',
+  'dropped-task',
   // The subject is a worker.
   'lost-worker',
   'crashing-worker',
@@ -29,6 +30,7 @@ export const CONDITION_KINDS = [
   // The subject is a periodic task.
   'overdue-schedule',
   'failed-schedule',
+  'duplicated-schedule',
   // The subject is the id of a lost part.
   'hung-chord',
   // The subject is the check that has no result.

@@ -15,12 +15,15 @@ export interface Symptoms {
   /** The workers that did not report any queue: they are busy, starting, shutting down or gone. */
   readonly absentWorkers?: readonly Pick<WorkerProcess, 'status' | 'lastSeenMs'>[];
   readonly tasks?: readonly TaskSymptoms[];
+  /** The oldest first. */
+  readonly drops?: readonly Drop[];
   readonly isRecording?: boolean;
   /** The latest first. */
   readonly deaths?: readonly Death[];
   readonly hungChords?: readonly HungChord[];
   readonly withoutEvents?: readonly string[];
   readonly schedule?: ScheduleOverview;
+  readonly beatStoppedSinceMs?: number;
   /** The parts that could not be read, such as `queues`. */
   readonly failedChecks?: readonly string[];
 }
@@ -70,7 +73,9 @@ export interface TaskSymptoms {
   readonly name: string;
   /** The attempts that events have reported, in the order of their ends. */
   readonly runs: readonly Run[];
-  readonly running: readonly { readonly id: string; readonly sinceMs: number }[];
+  readonly running: readonly { readonly id: string; readonly sinceMs: number; readonly worker?: string | null }[];
+  /** When each call that no other task has sent was first seen, in ascending order. */
+  readonly arrivals?: readonly number[];
   /** The call that ended last. Unless `isReported`, a later success may have gone unseen. */
   readonly latest: { readonly atMs: number; readonly hasSucceeded: boolean; readonly isReported: boolean } | null;
   /** From the statistics, if they reach further back than `runs`. */
@@ -84,6 +89,15 @@ export interface Run {
   readonly worker: string;
   readonly seconds?: number | undefined;
   readonly exception?: string | undefined;
+}
+
+/** A call that ended without a run. */
+export interface Drop {
+  readonly id: string;
+  /** Null if no event has named it, as with a call that had expired when a worker took it. */
+  readonly name: string | null;
+  readonly atMs: number;
+  readonly reason: 'expired' | 'unregistered';
 }
 
 export type Usual = Readonly<Record<Run['outcome'], number> & Record<'p50' | 'p95', number | null>>;

@@ -38,6 +38,8 @@ export const THRESHOLDS = {
   criticalShare: 0.9,
   /** Retries are meant to bridge short outages, so they count only if they go on for this long. */
   retryMs: 30_000,
+  /** Calls that expire together after a restart, or that precede their task in a deploy, take less time than this. */
+  dropMs: 30_000,
   /** A task has slowed down if this share of its runs has, each by at least `minSlowdownSeconds`. */
   slowShare: 0.8,
   minSlowdownSeconds: 0.5,
@@ -49,6 +51,13 @@ export const THRESHOLDS = {
   crashes: 3,
   /** The clocks of beat and a worker may differ by this much. */
   clockSkewMs: 5000,
+  /** Time that a stopped beat has to be replaced, unless an entry is overdue. */
+  beatRestartMs: MINUTE_MS,
+  /** A periodic task is duplicated if it arrives this many times in each of `duplicatePeriods` periods. */
+  duplicates: [2, 3, 4],
+  duplicatePeriods: 4,
+  /** The share of its period by which a periodic call may be early or late, up to `clockSkewMs`. */
+  jitterShare: 0.1,
 
   /** Further conditions of one kind share a row. */
   maxLost: 10,

@@ -2,6 +2,8 @@ import { expect, test } from '@jest/globals';
 import type { EntryOverview } from '../../../src/beat/overview.ts';
 import type { TaskRecord } from '../../../src/features/history/record.ts';
 import { deriveConditions } from '../../../src/operations/health/derive.ts';
+import { beatStoppedSince } from '../../../src/operations/health/reading/beat-stop.ts';
+import { dropsIn } from '../../../src/operations/health/reading/drops.ts';
 import { runsByName } from '../../../src/operations/health/reading/runs.ts';
 import type {
   Backlog,
@@ -72,6 +74,29 @@ function schedule(state: 'running' | 'stopped', ...overdue: (number | null)[]): 
   return { schedule: { entries, beat: { state, detail: '' } } };
 }
 const failedAt = (seconds: number) => ({ latest: { atMs: ago(seconds), hasSucceeded: false, isReported: false } });
+const stoppedFor = (seconds: number, overdue: number | null = null) => ({
+  ...schedule('stopped', overdue),
+  beatStoppedSinceMs: ago(seconds),
+});
+/** Returns calls at these offsets in each of four periods of the entry. */
+const periodic = (...offsets: number[]) => ({
+  ...schedule('running', null),
+  ...task('', { arrivals: [2400, 1800, 1200, 600].flatMap((start) => offsets.map((offset) => ago(start - offset))) }),
+});
+/** Returns the symptoms of calls that never started, three seconds apart. */
+function unrun(length: number, facts: Partial<TaskRecord>, endedSeconds = 0) {
+  const record = (_: unknown, at: number): TaskRecord => ({
+    id: `${at}`,
+    state: 'REVOKED',
+    atMs: ago(endedSeconds + 3 * at),
+    worker: 'a@h',
+    steps: [],
+    ...facts,
+  });
+  return { drops: dropsIn(Array.from({ length }, record)) };
+}
+const EXPIRED = { revokeReason: 'expired' } as const;
+const HUNG = { running: [{ id: 'a', sinceMs: ago(60), worker: 'b@h' }] };
 const DEPLOY = { hasWorkers: false, absentWorkers: [{ status: 'stopped', lastSeenMs: ago(5) }] } as const;
 const EVICTS = { eviction: 'evicts', evictionPolicy: 'allkeys-lru' } as const;
 
@@ -111,6 +136,17 @@ test.each<Case>([
   ['mixed run times', task('..S'.repeat(10) + '.SS'.repeat(7)), ''],
   ['a task that was always slow', task('S'.repeat(50)), ''],
   ['a run that hangs', task(GOOD, { running: [{ id: 'a', sinceMs: ago(60) }] }), 'warning slow-task'],
+  [
+    'a run whose result is refused',
+    { ...task(GOOD, HUNG), ...redis({ name: 'results', refusal: 'READONLY' }) },
+    'critical redis-refuses-writes',
+  ],
+
+  ['calls that keep expiring', unrun(20, EXPIRED), 'critical dropped-task'],
+  ['calls of which half expire', { ...unrun(20, EXPIRED), ...task(GOOD) }, 'warning dropped-task'],
+  ['calls that expire briefly', unrun(8, EXPIRED), ''],
+  ['expiries that have ended', { ...unrun(20, EXPIRED, 90), ...task(GOOD) }, ''],
+  ['revokes and duplicates', unrun(20, { revokeReason: 'duplicate' }), ''],
 
   ['a death without harm', { deaths: [death(10)] }, ''],
   ['a death', { deaths: [death(10, false)] }, 'warning lost-worker'],
@@ -118,6 +154,15 @@ test.each<Case>([
   ['repeated deaths', { deaths: [death(10), death(60), death(200)] }, 'critical crashing-worker'],
 
   ['a dead beat', schedule('stopped', 100, 200, 300), 'critical no-beat'],
+  ['a restart of beat', stoppedFor(59), ''],
+  ['a beat that does not return', stoppedFor(60), 'warning no-beat'],
+  ['a late entry of a beat that has just stopped', stoppedFor(1, 100), 'critical no-beat'],
+  ['one beat', periodic(0), ''],
+  ['two beats', periodic(0, 70), 'warning duplicated-schedule'],
+  ['three beats with a crontab', periodic(0, 0, 0), 'warning duplicated-schedule'],
+  ['duplicates long ago', { ...periodic(0, 70), nowMs: ago(-600) }, ''],
+  ['a period that was doubled', periodic(0, 300), ''],
+  ['two entries of one task', { ...periodic(0, 70), ...schedule('running', null, null) }, ''],
   ['one late entry', schedule('running', 100, null), 'warning overdue-schedule'],
   ['a failed periodic task', { ...schedule('running', null), ...task('', failedAt(590)) }, 'warning failed-schedule'],
   ['a later run without events', { ...schedule('running', null), ...task('', failedAt(900)) }, ''],
@@ -191,4 +236,27 @@ test('failures are not counted where the successes beside them are missing', () 
     failure('kept', 7, 'FAILURE'),
   ];
   expect(runsByName(all, 5, [])).toMatchObject([{ runs: [{ id: 'new' }], latest: { atMs: 7, isReported: false } }]);
+});
+
+test('an unregistered task is named by its error', () => {
+  expect(derive(unrun(20, { state: 'FAILURE', exception: "NotRegistered('shop.new')" }))).toMatchObject([
+    { kind: 'dropped-task', subject: 'shop.new', affected: 20 },
+  ]);
+});
+
+test('a worker that has all hanging calls is named', () => {
+  expect(derive(task(GOOD, HUNG))[0]?.summary).toMatch(/1 call on b@h$/u);
+});
+
+test("a beat's stop counts from its last report, or else from the first of continuous readings", () => {
+  const entry = { name: 'a', task: 'pay', schedule: '', lastRunAt: null, dueAt: null, nextRunAt: null };
+  const reports = [{ appName: 'shop', isRunning: false, reportedAt: ago(900), entries: [entry] }];
+  const since = (source: EntryOverview['source'], previous?: Symptoms): number => {
+    const entries = [{ ...entry, source, isEnabled: true, canRun: true, overdueSeconds: null }];
+    return beatStoppedSince({ entries, beat: { state: 'stopped', detail: '' } }, reports, previous, nowMs);
+  };
+  expect(since('settings')).toBe(ago(900));
+  expect(since('redbeat')).toBe(nowMs);
+  expect(since('redbeat', { nowMs: ago(20), beatStoppedSinceMs: ago(40) })).toBe(ago(40));
+  expect(since('redbeat', { nowMs: ago(600), beatStoppedSinceMs: ago(600) })).toBe(nowMs);
 });

@@ -13,6 +13,7 @@ const OUTCOMES: Readonly<Record<string, Run['outcome']>> = {
 interface Collected {
   readonly runs: Run[];
   readonly running: TaskSymptoms['running'][number][];
+  readonly arrivals: number[];
   latest: TaskSymptoms['latest'];
 }
 
@@ -30,11 +31,12 @@ export function runsByName(
     const { id, name, state, atMs, steps } = task;
     if (name === undefined) continue;
     let type = byName.get(name);
-    if (type === undefined) byName.set(name, (type = { runs: [], running: [], latest: null }));
+    if (type === undefined) byName.set(name, (type = { runs: [], running: [], arrivals: [], latest: null }));
     const isReported =
       (task.recordedAtMs ?? atMs) >= sinceMs &&
       steps.some((step) => step.state === 'STARTED' && step.isDerived !== true);
-    if (state === 'STARTED') type.running.push({ id, sinceMs: atMs });
+    if (state === 'STARTED') type.running.push({ id, sinceMs: atMs, worker: task.worker });
+    if (task.parentId === undefined) type.arrivals.push(task.sentAtMs ?? steps[0]?.atMs ?? atMs);
     const hasEnded = state === 'SUCCESS' || state === 'FAILURE' || state === 'LOST' || task.revokeReason === 'expired';
     if (hasEnded && atMs >= (type.latest?.atMs ?? 0))
       type.latest = { atMs, hasSucceeded: state === 'SUCCESS', isReported };
@@ -48,6 +50,7 @@ export function runsByName(
   const rows = new Map(statistics.map((row) => [row.name, row]));
   return [...byName].map(([name, type]) => {
     type.runs.sort((a, b) => a.atMs - b.atMs);
+    type.arrivals.sort((a, b) => a - b);
     return { name, ...type, usual: usualIn(rows.get(name), type.runs.length) };
   });
 }

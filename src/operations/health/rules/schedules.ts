@@ -1,37 +1,41 @@
 /** The conditions of periodic tasks: not sent, or sent without success. */
 import type { EntryOverview, ScheduleOverview } from '../../../beat/overview.ts';
 import { pluralize } from '../../../util/values/pluralize.ts';
-import { condition, type Condition, type Count } from '../condition.ts';
+import { condition, extentOf, type Condition, type Count } from '../condition.ts';
 import type { Symptoms, TaskSymptoms } from '../symptoms.ts';
 import { THRESHOLDS } from '../thresholds.ts';
 
+const ONE_BEAT = 'check that only one beat runs, including those inside workers';
+
 /** @param failing - the task names that have a condition of their own for their failures */
 export function scheduleConditions(
-  { schedule, tasks = [] }: Symptoms,
+  { schedule, tasks = [], beatStoppedSinceMs, nowMs }: Symptoms,
   failing: ReadonlySet<string | null>,
 ): Condition[] {
   if (schedule === undefined) return [];
   const enabled = schedule.entries.filter(({ isEnabled }) => isEnabled);
   const entriesOf = (name: string): EntryOverview[] => enabled.filter(({ task }) => task === name);
   return [
-    ...unsent(schedule),
+    ...unsent(schedule, beatStoppedSinceMs ?? null, nowMs),
+    ...merged(tasks.flatMap((task) => duplicated(task, entriesOf(task.name), nowMs))),
     ...tasks.flatMap((task) => (failing.has(task.name) ? [] : failed(task, entriesOf(task.name)))),
   ];
 }
 
-function unsent({ entries, beat }: ScheduleOverview): Condition[] {
+function unsent({ entries, beat }: ScheduleOverview, stoppedSinceMs: number | null, nowMs: number): Condition[] {
   const overdue = entries
     .filter(({ overdueSeconds }) => overdueSeconds !== null)
     .sort((a, b) => (b.overdueSeconds ?? 0) - (a.overdueSeconds ?? 0));
   const [first] = overdue;
   const all: Count = { text: `${overdue.length} periodic tasks`, count: overdue.length, list: 'schedules' };
   const extent = {
-    sinceMs: first?.nextRunAt ?? null,
+    sinceMs: first?.nextRunAt ?? stoppedSinceMs,
     affected: overdue.length,
     counts: overdue.length > 1 ? [all] : [],
   };
   const lateness = overdue.length > 1 ? `${all.text} are overdue` : first && latenessOf(first);
   if (beat.state === 'stopped' && entries.some(({ isEnabled }) => isEnabled)) {
+    if (first === undefined && nowMs - (stoppedSinceMs ?? 0) < THRESHOLDS.beatRestartMs) return [];
     const hasTwoBeats = ['redbeat', 'settings'].every((source) => entries.some((entry) => entry.source === source));
     const cause = hasTwoBeats
       ? 'A beat has stopped, so its periodic tasks are not sent'
@@ -52,6 +56,45 @@ function latenessOf({ name, overdueSeconds }: EntryOverview): string {
   const minutes = Math.floor((overdueSeconds ?? 0) / 60);
   const time = minutes < 120 ? pluralize(minutes, 'minute') : pluralize(Math.floor(minutes / 60), 'hour');
   return `The periodic task "${name}" is ${time} late`;
+}
+
+/** A message does not name its sender, so only calls that repeat with the entry's own period count as duplicates. */
+function duplicated({ arrivals = [] }: TaskSymptoms, entries: readonly EntryOverview[], nowMs: number): Condition[] {
+  const [entry] = entries;
+  if (entries.length > 1 || entry?.lastRunAt == null || entry.nextRunAt === null) return [];
+  const periodMs = entry.nextRunAt - entry.lastRunAt;
+  const jitterMs = Math.min(THRESHOLDS.clockSkewMs, THRESHOLDS.jitterShare * periodMs);
+  if (nowMs - (arrivals.at(-1) ?? 0) > periodMs + THRESHOLDS.clockSkewMs) return [];
+  for (const copies of THRESHOLDS.duplicates) {
+    const count = copies * THRESHOLDS.duplicatePeriods;
+    const times = arrivals.slice(-count);
+    const repeats = (lag: number, everyMs: number): boolean =>
+      times.slice(lag).every((ms, at) => Math.abs(ms - (times[at] as number) - everyMs) <= jitterMs);
+    // Evenly spaced calls come from one beat whose period was shorter, before a change or a gap in its crontab.
+    if (times.length < count || !repeats(copies, periodMs) || repeats(1, periodMs / copies)) continue;
+    return [
+      condition('duplicated-schedule', 'warning', {
+        ...{ cost: 'surprises', subject: entry.name, sinceMs: times[0] ?? null },
+        summary: `The periodic task "${entry.name}" is sent ${copies === 2 ? 'twice' : 'several times'} in each period`,
+        next: ONE_BEAT,
+      }),
+    ];
+  }
+  return [];
+}
+
+/** Joins the duplicated entries into one row, because a second beat duplicates them all. */
+function merged(all: Condition[]): Condition[] {
+  if (all.length < 2) return all;
+  const summary = 'Several periodic tasks are sent more than once in each period';
+  return [
+    condition('duplicated-schedule', 'warning', {
+      cost: 'surprises',
+      sinceMs: extentOf(all).sinceMs,
+      summary,
+      next: ONE_BEAT,
+    }),
+  ];
 }
 
 /** A message does not name its entry, so the entry that was sent last stands for all with this task. */

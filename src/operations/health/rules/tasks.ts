@@ -6,17 +6,21 @@ import { THRESHOLDS } from '../thresholds.ts';
 
 /** Without statistics, only the oldest runs count as usual, so that a lasting incident does not. */
 const OLDEST_RUNS = { min: 20, share: 0.1 };
-const MAX_LINKED = 100;
+export const MAX_LINKED = 100;
 
 interface Compared extends TaskSymptoms {
   readonly recent: readonly Run[];
   readonly nowMs: number;
 }
 
-export function taskConditions({ tasks = [], nowMs }: Symptoms): Condition[] {
+export function taskConditions({ tasks = [], servers = [], nowMs }: Symptoms): Condition[] {
+  // A task that has returned seems to hang while its result cannot be stored.
+  const isRefusing = servers.some(({ refusal }) => refusal !== null);
   const all = tasks.flatMap((symptoms) => {
     const task = compared(symptoms, nowMs);
-    return failingWorker(task) ?? failing(task) ?? retrying(task) ?? hanging(task) ?? slow(task) ?? [];
+    return (
+      failingWorker(task) ?? failing(task) ?? retrying(task) ?? (isRefusing ? null : hanging(task)) ?? slow(task) ?? []
+    );
   });
   // A broken worker fails several types.
   const bySubject = new Map<string, Condition>();
@@ -28,12 +32,17 @@ export function taskConditions({ tasks = [], nowMs }: Symptoms): Condition[] {
   return [...bySubject.values()];
 }
 
-function compared(task: TaskSymptoms, nowMs: number): Compared {
-  const { runs } = task;
-  const recent = runs.filter(
+/** @param runs - the oldest first */
+export function recentOf<T extends Pick<Run, 'atMs'>>(runs: readonly T[], nowMs: number): T[] {
+  return runs.filter(
     ({ atMs }, at) =>
       nowMs - atMs <= (runs.length - at <= THRESHOLDS.recentRuns ? THRESHOLDS.staleMs : THRESHOLDS.recentMs),
   );
+}
+
+function compared(task: TaskSymptoms, nowMs: number): Compared {
+  const { runs } = task;
+  const recent = recentOf(runs, nowMs);
   const count = Math.max(OLDEST_RUNS.min, OLDEST_RUNS.share * runs.length);
   const oldest = runs.slice(0, Math.min(count, runs.length - recent.length));
   const usual = [task.usual, figuresOf(oldest)].find((each) => (each?.succeeded ?? 0) >= THRESHOLDS.minRuns);
@@ -100,9 +109,11 @@ function hanging({ name, running, runs, nowMs, ...task }: Compared): Condition |
   if (hung[0] === undefined) return null;
   const ids = hung.slice(0, MAX_LINKED).map(({ id }) => id);
   const calls = taskCount(pluralize(ids.length, 'call'), ids);
+  const { worker } = hung[0];
+  const where = worker != null && hung.every((each) => each.worker === worker) ? ` on ${worker}` : '';
   return condition('slow-task', 'warning', {
     ...{ subject: name, sinceMs: hung[0].sinceMs, affected: hung.length, counts: [calls] },
-    summary: `Task ${name} usually ends within ${duration(usual.p95)}, but seems to hang in ${hung.length > ids.length ? 'over ' : ''}${calls.text}`,
+    summary: `Task ${name} usually ends within ${duration(usual.p95)}, but seems to hang in ${hung.length > ids.length ? 'over ' : ''}${calls.text}${where}`,
     next: 'check the services that it calls, and give it a time limit',
   });
 }

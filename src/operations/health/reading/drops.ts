@@ -1,0 +1,17 @@
+/** Collects the calls that a worker has taken, but not run. A deliberate revoke is not among them. */
+import type { TaskRecord } from '../../../features/history/record.ts';
+import type { Drop } from '../symptoms.ts';
+
+/** The event of an unregistered task has its name only in the error. */
+const NOT_REGISTERED = /^NotRegistered\((?:['"]([\w.:/-]{1,200})['"])?/u;
+
+export function dropsIn(tasks: Iterable<TaskRecord>): Drop[] {
+  const drops: Drop[] = [];
+  for (const { id, name = null, atMs, state, steps, revokeReason, exception = '' } of tasks) {
+    if (revokeReason === 'expired') drops.push({ id, name, atMs, reason: 'expired' });
+    if (state !== 'FAILURE' || steps.some((step) => step.state === 'STARTED' && step.isDerived !== true)) continue;
+    const match = NOT_REGISTERED.exec(exception);
+    if (match !== null) drops.push({ id, name: match[1] ?? name, atMs, reason: 'unregistered' });
+  }
+  return drops.sort((a, b) => a.atMs - b.atMs);
+}
