@@ -151,6 +151,8 @@ function phraseOf({ text, count: total, list, filter, ids }: Api<'Counted'>): Ph
 function remedyOf({ kind, subject }: Condition): ComponentChildren {
   if (kind.endsWith('-queue'))
     return <a href={link('queues', subject ?? {})}>Open the queue{subject === null && 's'}</a>;
+  // These calls have no runs in the statistics, and the summary links to them.
+  if (kind === 'dropped-task') return null;
   if (kind.endsWith('-task'))
     return <a href={link('statistics', subject ?? {}, { period: '1h' })}>Open the statistics</a>;
   if (kind.endsWith('-schedule') || kind === 'no-beat') return <a href={link('schedules')}>Open the schedules</a>;
