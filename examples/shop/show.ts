@@ -4,14 +4,16 @@ import { askForReviewIn, openStore, task } from './shop.ts';
 import { placeOrders, STORES } from './traffic.ts';
 
 const { ORDERS = 12, ORDERS_PER_SECOND = 10 } = process.env;
-const resultOf = (id: string): Promise<string> => app.asyncResult<string>(id).get({ timeout: 120 });
+/** Returns a task's result, or its error if it has failed. */
+const resultOf = async (id: string): Promise<string> =>
+  String(await app.asyncResult<string | Error>(id).get({ timeout: 120, propagate: false }));
 
 for (const [store, timezone] of Object.entries(STORES)) await openStore(store, timezone);
 
 const orders = await placeOrders(Number(ORDERS), Number(ORDERS_PER_SECOND));
 for (const { id, article, tasks } of orders) {
   console.log(`Order ${id}  ${article.padEnd(20)} ${await resultOf(tasks.confirmation)}`);
-  await resultOf(tasks.sale);
+  await app.asyncResult(tasks.sale).get({ timeout: 120 });
 }
 
 const [{ sales, inserts }] = await sql<[{ sales: string; inserts: string }]>`

@@ -1,12 +1,18 @@
 /** The worker's tasks. Each can run twice without harm, because both the relay and the worker repeat work after a crash. */
 import { taskCatalog, type Decimal } from 'celeriac';
 import { app, sql } from './app.ts';
+import { CardDeclined, chargeCard, MailRejected, sendMail } from './providers.ts';
 
 export { app };
 
-const retried = { autoretryFor: [Error], retryBackoff: true, maxRetries: 10 };
+class AddressUnknown extends Error {}
+
+// A retry cannot help with these errors, so they fail the task and end its chain.
+const permanent = [CardDeclined, AddressUnknown, MailRejected];
+const retried = { autoretryFor: [Error], dontAutoretryFor: permanent, retryBackoff: true, maxRetries: 10 };
 
 const capture = app.task('payments.capture', retried, async (orderId: number, amount: Decimal) => {
+  await chargeCard(orderId);
   await sql`INSERT INTO payments VALUES (${orderId}, ${amount.toString()}) ON CONFLICT DO NOTHING`;
 });
 
@@ -22,6 +28,7 @@ const book = app.task(
     // A busy carrier is no failure: use up no retry, and hold back the other bookings too.
     if (response.status === 429)
       throw task.snooze(Number(response.headers.get('Retry-After')) || 60, { postponeLimit: true });
+    if (response.status === 422) throw new AddressUnknown(`order ${orderId}: no such address`);
     if (!response.ok) throw new Error(`the carrier answered ${response.status}`);
     await sql`INSERT INTO shipments VALUES (${orderId}, ${tracking}) ON CONFLICT DO NOTHING`;
     return tracking;
@@ -29,6 +36,7 @@ const book = app.task(
 );
 
 async function mail(orderId: number, subject: string): Promise<string> {
+  await sendMail(orderId);
   await sql`INSERT INTO mails VALUES (${orderId}, ${subject}) ON CONFLICT DO NOTHING`;
   return subject;
 }
@@ -37,9 +45,10 @@ const confirm = app.task('mails.confirm', retried, (tracking: string, orderId: n
   mail(orderId, `Parcel ${tracking} is on its way`),
 );
 
-const askForReview = app.task('mails.ask_for_review', retried, (orderId: number) =>
-  mail(orderId, 'How was your order?'),
-);
+const askForReview = app.task('mails.ask_for_review', retried, async (orderId: number) => {
+  const shipped = await sql`SELECT FROM shipments WHERE order_id = ${orderId}`;
+  return shipped.count === 0 ? null : mail(orderId, 'How was your order?');
+});
 
 /** One INSERT serves up to 20 calls. */
 const recordSale = app.batch(
@@ -55,7 +64,7 @@ const recordSale = app.batch(
 const monthlySales = app.task('reports.monthly_sales', retried, async (store: string, timezone: string) => {
   const [report] = await sql<[{ orders: number; revenue: string }]>`
     SELECT count(*)::integer AS orders, coalesce(sum(total), 0) AS revenue
-    FROM sales JOIN orders ON id = order_id
+    FROM sales JOIN payments USING (order_id) JOIN orders ON id = order_id
     WHERE store = ${store} AND sold_at >= date_trunc('month', now(), ${timezone})`;
   return report;
 });
