@@ -1,7 +1,6 @@
 /** Drives the console in Chromium as an operator does, and checks each page for accessibility and clipped content. */
 import { expect } from '@jest/globals';
 import axe from 'axe-core';
-import { join } from 'node:path';
 import { chromium, type Browser, type Locator, type Page } from 'playwright-core';
 import { autoClose } from './cleanup.ts';
 import { executablePath } from './chromium.ts';
@@ -9,9 +8,6 @@ import { until } from './until.ts';
 
 /** Without a Chromium on the PATH, the console's tests count as skipped. */
 export const hasChromium = executablePath !== undefined;
-
-/** The output folder for `npm run screenshots`. */
-export const SCREENSHOTS = process.env['CELERIAC_TEST_SCREENSHOTS'];
 
 /** Lists what overflows the screen or its own box. Only the graph of a canvas may scroll sideways. */
 const CLIPPED = `[...document.querySelectorAll('header *, main *')]
@@ -147,8 +143,8 @@ export class Operator {
     return violations.flatMap(({ id, nodes }) => nodes.map(({ html }) => `${id}: ${html}`));
   }
 
-  /** Checks the page on a dark phone and on a light desktop. `name` names its screenshots. */
-  async inspect(name: string): Promise<void> {
+  /** Checks the page on a dark phone and on a light desktop. */
+  async inspect(): Promise<void> {
     const { page } = this;
     await until('all parts to be loaded', async () => (await page.locator('.loading').count()) === 0);
     for (const [look, colorScheme, width] of [
@@ -157,10 +153,7 @@ export class Operator {
     ] as const) {
       await page.emulateMedia({ colorScheme });
       await page.setViewportSize({ width, height: 800 });
-      const findings = await this.accessibilityFindings();
-      if (SCREENSHOTS !== undefined)
-        await page.screenshot({ path: join(SCREENSHOTS, `${name}-${look}.png`), fullPage: true });
-      expect(findings).toEqual([]);
+      expect(await this.accessibilityFindings()).toEqual([]);
       expect(await page.evaluate('document.documentElement.scrollWidth')).toBeLessThanOrEqual(width);
       if (look === 'phone') expect(await page.evaluate(CLIPPED)).toEqual([]);
     }

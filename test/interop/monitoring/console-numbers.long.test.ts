@@ -217,7 +217,7 @@ async function listedIn(page: Page): Promise<number> {
       expect(await opened()).toEqual(['FAILURE', atMs, 59_999, failed]);
     }
     expect(minutes.reduce((sum, { failed }) => sum + failed, 0)).toBe(6);
-    await operator.inspect('numbers-interval');
+    await operator.inspect();
 
     await operator.open();
     await until('the pointer to pick the latest runs', async () => {
@@ -245,7 +245,7 @@ async function listedIn(page: Page): Promise<number> {
     await operator.page.getByRole('link', { name: 'the point waiting at' }).press('Home');
     await operator.page.keyboard.press('Enter');
     await operator.sees(/The tasks that waited at .* cannot be listed/u);
-    await operator.inspect('numbers-past-depth');
+    await operator.inspect();
   });
 
   test("the count of unreadable messages links to them, and words in a queue's name never become links", async () => {
@@ -267,10 +267,10 @@ async function listedIn(page: Page): Promise<number> {
     ['permits', 'permits/ledger?key=a-17&state=reserved'],
     ['running', 'running?worker=celery%40shop-2'],
     ['namesakes', 'workers'],
-  ])('the list of %s passes the accessibility check and fits a phone screen', async (name, fragment) => {
+  ])('the list of %s passes the accessibility check and fits a phone screen', async (_name, fragment) => {
     await operator.open(fragment);
     await operator.page.locator('tbody tr').first().waitFor();
-    await operator.inspect(`numbers-${name}`);
+    await operator.inspect();
   });
 
   test('two workers with one name are shown as two, and a dialog warns that a command reaches both', async () => {
@@ -281,7 +281,7 @@ async function listedIn(page: Page): Promise<number> {
       expect(row).toContain(text);
     await operator.choose('Shut down: celery@shop-2');
     await operator.sees('This reaches the 2 workers that are named celery@shop-2', operator.page.getByRole('dialog'));
-    await operator.inspect('numbers-dialog');
+    await operator.inspect();
     await operator.page.keyboard.press('Escape');
   });
 
@@ -337,13 +337,13 @@ async function listedIn(page: Page): Promise<number> {
     const dialog = operator.page.getByRole('dialog');
     await operator.sees('3 tasks would be sent again.', dialog);
     expect(await dialog.getByRole('link').allInnerTexts()).toEqual(['3 tasks', '3 tasks']);
-    await operator.inspect('numbers-rerun');
+    await operator.inspect();
     await dialog.locator('[type=submit]').click();
     const href = await operator.page.getByRole('status').getByRole('link', { name: '3 tasks' }).getAttribute('href');
     await operator.open(href?.slice(2));
     await steps('FAILURE', 9);
     expect(await listedIn(operator.page)).toBe(3);
-    await operator.inspect('numbers-selection');
+    await operator.inspect();
   });
 
   test('a list that is shorter than the count that links to it shows a notice with both numbers', async () => {

@@ -67,7 +67,7 @@ const settings = { celeriacScopeHeaders: ['tenant'], celeriacKeepFailed: false, 
       await dialog.getByLabel('Keyword arguments').fill('{"confirmed": true}');
       await dialog.getByLabel('Scope header tenant').pressSequentially('42');
       await operator.sees('its other custom headers are lost', dialog);
-      await operator.inspect('rerun-scope');
+      await operator.inspect();
     });
     expect(await app.asyncResult(id).get({ timeout: 60 })).toBe(42);
   });
@@ -90,7 +90,7 @@ const settings = { celeriacScopeHeaders: ['tenant'], celeriacKeepFailed: false, 
     }
     expect(failed).toEqual([]);
     await operator.open();
-    await operator.inspect('redis-full');
+    await operator.inspect();
     await setLimit(0);
     await operator.open('?minutes=15');
     await page.getByText('Redis is out of memory').waitFor({ state: 'hidden' });

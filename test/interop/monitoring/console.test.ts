@@ -1,7 +1,7 @@
 /**
  * The console in a real browser, with a celeriac worker and a Python worker: every view passes the accessibility checker, and
- * every action does what it says. It is mounted under a prefix of another Express app. `npm run screenshots` runs this file
- * and saves the pictures. Without a Chromium on the PATH the tests count as skipped.
+ * every action does what it says. It is mounted under a prefix of another Express app. Without a Chromium on the PATH
+ * the tests count as skipped.
  */
 import { beforeAll, describe, expect, test } from '@jest/globals';
 import express from 'express';
@@ -14,7 +14,7 @@ import { taskDocument } from '../../../src/operations/history/task-document.ts';
 import { mountManager, type MountedManager } from '../../../src/express/index.ts';
 import { Celeriac, chord, crontab, JobManager, RedBeat } from '../../../src/index.ts';
 import { settingReference } from '../../../src/manager/api/setting-reference.ts';
-import { hasChromium, Operator, SCREENSHOTS, yes } from '../../support/console.ts';
+import { hasChromium, Operator, yes } from '../../support/console.ts';
 import { autoClose, onCleanup, useRedis } from '../../support/fixture.ts';
 import { API_KEYS } from '../../support/job-api.ts';
 import { startPythonWorker, startWorker, type RunningWorker } from '../../support/processes.ts';
@@ -115,16 +115,9 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
         app.signature('reports.join'),
       ).applyAsync()
     ).id;
-    // The charts of the screenshots need some minutes.
-    const end =
-      Date.now() + (SCREENSHOTS === undefined ? 0 : Number(process.env['CELERIAC_TEST_MINUTES'] ?? 0) * 60_000);
-    do {
-      const batch = Array.from({ length: 8 + Math.round(6 * Math.sin(Date.now() / 50_000)) }, (_, at) =>
-        app.sendTask('mails.send', { args: [`user${at}@example.com`], countdown: end > Date.now() ? 1 : 0 }),
-      );
-      for (const sent of await Promise.all([...batch, app.sendTask('tasks.add', { args: [2, 3], queue: 'legacy' })]))
-        await sent.get({ timeout: 60 });
-    } while (Date.now() < end);
+    const mails = Array.from({ length: 8 }, (_, at) => app.sendTask('mails.send', { args: [`user${at}@example.com`] }));
+    for (const sent of await Promise.all([...mails, app.sendTask('tasks.add', { args: [2, 3], queue: 'legacy' })]))
+      await sent.get({ timeout: 60 });
     await until('the failures to be recorded', async () => (await app.history.list({ state: 'FAILURE' })).total === 6);
   }
 
@@ -181,10 +174,10 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     ['workers', () => 'workers', ['python@shop-2', 'exports.render']],
   ])(
     'the %s view passes the accessibility check in light and dark mode, and fits a phone screen',
-    async (name, fragment, texts) => {
+    async (_name, fragment, texts) => {
       await operator.open(fragment());
       for (const text of texts) await operator.sees(text);
-      await operator.inspect(name);
+      await operator.inspect();
     },
   );
 

@@ -119,7 +119,7 @@ const sendPhotos = (count: number): Promise<unknown> =>
       /shop_app\.py:\d+ in ship\s+orders\.ship\s+4\s/u,
     );
     expect(await operator.row('Errors', 'LookupError').locator('time').count()).toBe(2);
-    await operator.inspect('incident-errors');
+    await operator.inspect();
 
     writeFileSync(gate, '');
     await operator.act(operator.row('Errors', 'RangeError').getByRole('button'), '4 tasks sent again.', yes);
@@ -127,7 +127,7 @@ const sendPhotos = (count: number): Promise<unknown> =>
     await operator.follow(/LookupError/u);
     await operator.sees('4 tasks in the history');
     for (const order of [1, 2]) await operator.row('Tasks', `order ${order} `).getByRole('checkbox').check();
-    await operator.inspect('incident-selection');
+    await operator.inspect();
     await operator.act('Run again: 2 tasks', '2 tasks sent again.', yes);
     await reach('SUCCESS', orders.slice(5, 7));
     expect((await app.history.list({ name: 'orders.ship', state: 'FAILURE' })).total).toBe(2);
@@ -157,7 +157,7 @@ const sendPhotos = (count: number): Promise<unknown> =>
     await operator.sees('steady', operator.row('Statistics', 'orders.ship'));
     await operator.page.getByRole('img', { name: 'p95 of invoices.print over time' }).waitFor();
     expect(await operator.row('Statistics', 'orders.charge').innerText()).toMatch(/\s2\s+2\s+100%/u);
-    await operator.inspect('incident-statistics');
+    await operator.inspect();
     await operator.button('p95').click();
     operator.clicks += 1;
     await operator.table('Statistics').locator('[aria-sort=descending]').getByText('p95', { exact: true }).waitFor();
@@ -201,11 +201,11 @@ const sendPhotos = (count: number): Promise<unknown> =>
     await operator.type('Find a task', 'ann@acme');
     await operator.row('Waiting tasks', /scheduled.*node/su).waitFor();
     await operator.row('Waiting tasks', /scheduled.*python/su).waitFor();
-    await operator.inspect('incident-search');
+    await operator.inspect();
     await operator.follow('mails.send', operator.row('Waiting tasks', 'mials'));
     await operator.sees('no responding worker consumes this queue');
     expect(operator.page.url()).toContain(misrouted);
-    await operator.inspect('incident-why');
+    await operator.inspect();
   });
 
   test("a queue's page shows its depth, rates, time until empty, and the task types that fill it", async () => {
@@ -240,7 +240,7 @@ const sendPhotos = (count: number): Promise<unknown> =>
       await operator.sees('celeriac@shop-1, python@shop-2');
       for (const worker of workers.destination)
         expect((await app.history.list({ name: 'photos.*', state: 'SUCCESS', worker })).total).toBeGreaterThan(0);
-      await operator.inspect('incident-queue');
+      await operator.inspect();
     } finally {
       await app.control.cancelConsumer('photos', workers);
     }
@@ -265,7 +265,7 @@ const sendPhotos = (count: number): Promise<unknown> =>
     await operator.open();
     await operator.follow('Waiting', operator.page.getByRole('navigation'));
     await operator.row('Waiting tasks', /bob@.*python@shop-2 keeps it in memory, so it cannot be run now/su).waitFor();
-    await operator.inspect('incident-waiting');
+    await operator.inspect();
     await operator.act(`Run now: mails.send ${later[0]?.slice(0, 8)}`, /now/u, yes);
     await reach('SUCCESS', later.slice(0, 1));
   });
@@ -285,7 +285,7 @@ const sendPhotos = (count: number): Promise<unknown> =>
         expect(await graph.getByRole('link', { name: 'holds up the rest' }).getAttribute('href')).toContain(parts[2]);
         await operator.sees('in queue reports', operator.page.getByRole('list', { name: 'Blocking tasks' }));
       }
-      await operator.inspect(`incident-chord-${queue}`);
+      await operator.inspect();
     },
   );
 
@@ -327,14 +327,14 @@ const sendPhotos = (count: number): Promise<unknown> =>
     await operator.condition('Worker python@doomed');
     const hung = await operator.condition('its part videos.encode was lost');
     expect(await hung.getByRole('link', { name: 'See the lost part' }).getAttribute('href')).toContain(part);
-    await operator.inspect('incident-overview');
+    await operator.inspect();
     await operator.follow('2 tasks were lost');
     await operator.table('Tasks').getByRole('checkbox', { name: 'Select all' }).check();
     expect(await operator.row('Tasks', /lost.*videos\.encode.*python@doomed/su).count()).toBe(2);
     await operator.button('Run again: 2 tasks').click();
     await operator.sees('2 tasks would be sent again.', operator.page.getByRole('dialog'));
     await operator.sees('Each of 2 tasks: Its worker died while it ran', operator.page.getByRole('dialog'));
-    await operator.inspect('incident-lost-selection');
+    await operator.inspect();
     await operator.follow('2 tasks', operator.page.getByRole('dialog'));
     await operator.page.getByRole('dialog').waitFor({ state: 'hidden' });
     await operator.open(`tasks/${early}`);
@@ -355,10 +355,10 @@ const sendPhotos = (count: number): Promise<unknown> =>
     expect(await operator.table('Tasks of celeriac@doomed').innerText()).toMatch(
       /running.*running.*mails\.send \w+\s+waiting.*reports\.part \w+\s+ended\s+success/su,
     );
-    await operator.inspect('incident-dead-worker');
+    await operator.inspect();
     await operator.open('workers');
     await operator.row('Missing workers', 'python@doomed').waitFor();
-    await operator.inspect('incident-workers');
+    await operator.inspect();
     await operator.act('Dismiss: python@doomed', 'is no longer listed', yes);
     await operator.row('Missing workers', 'python@doomed').waitFor({ state: 'hidden' });
     await nodeWorker('celeriac@doomed', 'idle');
@@ -413,7 +413,7 @@ const sendPhotos = (count: number): Promise<unknown> =>
     await operator.follow('Open the schedules', await operator.condition('No beat is running'));
     await operator.sees('No beat is running');
     await operator.row('Schedules', /overdue.*digest.*6\d min late/su).waitFor();
-    await operator.inspect('incident-schedules');
+    await operator.inspect();
     await startPythonBeat({ broker }, { settings: { redbeat_redis_url: broker } });
     await operator.sees('A beat is running');
     await operator.row('Schedules', /enabled.*digest/su).waitFor();
@@ -481,7 +481,7 @@ const sendPhotos = (count: number): Promise<unknown> =>
     await reach('SUCCESS', parts.slice(0, 2));
     await operator.open(`tasks/${parts[0]}`);
     await operator.sees('in queue reports', operator.page.getByRole('list', { name: 'Blocking tasks' }));
-    await operator.inspect('plain-chord');
+    await operator.inspect();
   });
 
   test('without redbeat, an entry is never overdue, and the state of the beat is unknown', async () => {
