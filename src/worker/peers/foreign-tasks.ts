@@ -86,7 +86,7 @@ export class ForeignTasks {
    * Unix milliseconds.
    */
   readonly #unconfirmedSince = new Map<string, number>();
-  /** The tasks of which the log has said that they wait for a Python worker. */
+  /** The tasks of which the log has said that they need a Python worker. */
   readonly #reported = new Set<string>();
   /**
    * The listed tasks for which a built-in task has arrived in a queue. Such messages, as those of `chunks`, often go to
@@ -225,7 +225,7 @@ export class ForeignTasks {
     const now = Date.now();
     for (const { queue, task, isKnown, isPythons } of skipped) {
       const id = idOf(queue, task);
-      if (isPythons) this.#reportWait(queue, task, queues.get(queue)?.tasks.has(task) === true);
+      if (isPythons) this.#reportMissingWorker(queue, task, queues.get(queue)?.tasks.has(task) === true);
       if (isPythons || isKnown) continue;
       const since = this.#unconfirmedSince.get(id) ?? now;
       this.#unconfirmedSince.set(id, since);
@@ -234,7 +234,7 @@ export class ForeignTasks {
     channel.poll();
   }
 
-  /** Returns true if the peers' replies are needed, to decide whether a task fails or to log that it waits. */
+  /** Returns true if the peers' replies are needed, to decide whether a task fails or to log that it has no worker. */
   async #mustDiscover(skipped: readonly SkippedTask[]): Promise<boolean> {
     const isOpen = ({ queue, task, isKnown, isPythons }: SkippedTask): boolean =>
       !isKnown && !(isPythons && this.#reported.has(idOf(queue, task)));
@@ -274,17 +274,20 @@ export class ForeignTasks {
     }));
   }
 
-  /** Logs that a task waits for Python, once for each time that its workers are gone. */
-  #reportWait(queue: string, task: string, hasWorker: boolean): void {
+  /**
+   * Logs that a task needs Python, once for each time that its workers are gone. A name stays in the skip filter after
+   * its last message has left, so it is unknown here whether any call waits.
+   */
+  #reportMissingWorker(queue: string, task: string, hasWorker: boolean): void {
     const id = idOf(queue, task);
     if (hasWorker) this.#reported.delete(id);
     if (hasWorker || this.#reported.has(id)) return;
     this.#reported.add(id);
     this.#options.logger.warn(
       task === ANY_PYTHON_TASK
-        ? `A task waits for a Python worker in queue "${queue}": celeriac cannot read its arguments. ` +
+        ? `Queue "${queue}" has no responding Python worker, so a call will wait if celeriac cannot read its arguments. ` +
             `Start a Python worker with -Q ${queue}. To run such calls here, send ids or plain values instead of Python objects`
-        : `Task ${task} waits for a Python worker in queue "${queue}": no responding worker of that queue has it. ` +
+        : `Task ${task} needs a Python worker in queue "${queue}": no responding worker of that queue has it, so any call of it will wait. ` +
             `Start a Python worker with -Q ${queue}. If you have moved the task, load its module in this worker, and set isWritten in its skeleton`,
     );
   }

@@ -91,7 +91,7 @@ test('chunks wait for Python in the default queue, even if their task is routed 
   const settings = { task_routes: { 'tasks.add': { queue: 'sums' } } };
   await send('add.chunks([(1, 2), (3, 4)], 1).apply_async()', settings);
   await startNode({ celeriacPythonQueues: { celery: ['tasks.fail'], sums: ['tasks.add'] } });
-  await until('the log says why', () => log.some((line) => line.includes('tasks.add waits for a Python worker')));
+  await until('the log says why', () => log.some((line) => line.includes('tasks.add needs a Python worker')));
   await expectLeft(2);
 });
 

@@ -46,7 +46,7 @@ const startPython = (queues: string): Promise<RunningWorker> =>
 
 const fails = (sent: AsyncResult): Promise<void> => expect(sent.get({ timeout: 60 })).rejects.toThrow(/NotRegistered/u);
 const waits = (queue: string): string[] =>
-  log.filter((line) => line.includes(`waits for a Python worker in queue "${queue}"`));
+  log.filter((line) => line.includes(`needs a Python worker in queue "${queue}"`));
 
 test('a known Python task waits in the queue that Python routes it to, and fails in any other queue', async () => {
   const waiting = await client.sendTask('py.only');
