@@ -58,6 +58,9 @@ export const THRESHOLDS = {
   duplicatePeriods: 4,
   /** The share of its period by which a periodic call may be early or late, up to `clockSkewMs`. */
   jitterShare: 0.1,
+  /** Beat reports a run up to this much later, and redbeat rounds a due time down by up to `dueRoundingMs`. */
+  beatReportMs: 15_000,
+  dueRoundingMs: 1000,
 
   /** Further conditions of one kind share a row. */
   maxLost: 10,

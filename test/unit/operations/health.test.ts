@@ -244,6 +244,18 @@ test('an unregistered task is named by its error', () => {
   ]);
 });
 
+test.each([
+  ['a due time that redbeat has rounded down', 2, 0.5, -0.6, 1],
+  ['a run that beat has not reported yet', 60, 74, 0, 1],
+  ['a longer period', 60, 4, -70, 0],
+  ['a shorter period', 60, 4, -40, 0],
+])('pairs of calls are compared with an entry that has %s', (_name, period, last, next, rows) => {
+  const { entries, beat } = schedule('running', null).schedule as NonNullable<Symptoms['schedule']>;
+  const timed = entries.map((entry) => ({ ...entry, lastRunAt: ago(last), nextRunAt: ago(next) }));
+  const arrivals = [3, 3, 2, 2, 1, 1, 0, 0].map((periods) => ago(periods * period + (last % period)));
+  expect(derive({ ...task(GOOD, { arrivals }), schedule: { entries: timed, beat } })).toHaveLength(rows);
+});
+
 test('a worker that has all hanging calls is named', () => {
   expect(derive(task(GOOD, HUNG))[0]?.summary).toMatch(/1 call on b@h$/u);
 });

@@ -62,16 +62,25 @@ function latenessOf({ name, overdueSeconds }: EntryOverview): string {
 function duplicated({ arrivals = [] }: TaskSymptoms, entries: readonly EntryOverview[], nowMs: number): Condition[] {
   const [entry] = entries;
   if (entries.length > 1 || entry?.lastRunAt == null || entry.nextRunAt === null) return [];
-  const periodMs = entry.nextRunAt - entry.lastRunAt;
-  const jitterMs = Math.min(THRESHOLDS.clockSkewMs, THRESHOLDS.jitterShare * periodMs);
-  if (nowMs - (arrivals.at(-1) ?? 0) > periodMs + THRESHOLDS.clockSkewMs) return [];
+  // The entry gives only bounds of its period. Once it is due, its next run is the present until beat reports again.
+  const gapMs = entry.nextRunAt - entry.lastRunAt;
+  const [minMs, maxMs] = [
+    gapMs - (entry.nextRunAt <= nowMs ? THRESHOLDS.beatReportMs : 0),
+    gapMs + THRESHOLDS.dueRoundingMs,
+  ];
   for (const copies of THRESHOLDS.duplicates) {
     const count = copies * THRESHOLDS.duplicatePeriods;
     const times = arrivals.slice(-count);
+    if (times.length < count) break;
+    const lastMs = times.at(-1) as number;
+    const periodMs = (lastMs - (times[copies - 1] as number)) / (THRESHOLDS.duplicatePeriods - 1);
+    const jitterMs = Math.min(THRESHOLDS.clockSkewMs, THRESHOLDS.jitterShare * periodMs);
+    if (periodMs < minMs - jitterMs || periodMs > maxMs + jitterMs) continue;
+    if (nowMs - lastMs > periodMs + THRESHOLDS.clockSkewMs) continue;
     const repeats = (lag: number, everyMs: number): boolean =>
       times.slice(lag).every((ms, at) => Math.abs(ms - (times[at] as number) - everyMs) <= jitterMs);
     // Evenly spaced calls come from one beat whose period was shorter, before a change or a gap in its crontab.
-    if (times.length < count || !repeats(copies, periodMs) || repeats(1, periodMs / copies)) continue;
+    if (!repeats(copies, periodMs) || repeats(1, periodMs / copies)) continue;
     return [
       condition('duplicated-schedule', 'warning', {
         ...{ cost: 'surprises', subject: entry.name, sinceMs: times[0] ?? null },
