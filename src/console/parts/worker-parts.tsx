@@ -1,6 +1,6 @@
 /** Links and figures of workers, which several views show. */
 import type { Worker } from '../documents.ts';
-import { count } from '../format.ts';
+import { count, pluralize } from '../format.ts';
 import { link } from '../route.ts';
 import { Count } from './count.tsx';
 
@@ -24,10 +24,17 @@ export function WorkerLink({ worker: { name, processes } }: { worker: Worker }) 
 }
 
 export function RunningCount({ worker: { name, running, concurrency } }: { worker: Worker }) {
+  const tasks = <Count of={running} href={link('running', { worker: name })} />;
+  if (concurrency !== null && running > concurrency) {
+    return (
+      <span title="Not every started task holds a slot. One that has returned counts until its result is stored.">
+        {tasks} unfinished <span class="quiet line">{pluralize(concurrency, 'slot')}</span>
+      </span>
+    );
+  }
   return (
     <>
-      <Count of={running} href={link('running', { worker: name })} /> of{' '}
-      {concurrency === null ? '?' : count(concurrency)}
+      {tasks} of {concurrency === null ? '?' : count(concurrency)}
     </>
   );
 }
