@@ -1,5 +1,6 @@
 /** Finds dead letters that could not run. Those of tasks that failed in the ordinary way are left out. */
 import type { DeadLetters } from '../../broker/admin/dead-letters.ts';
+import { NotRegisteredError } from '../../errors.ts';
 import { printable } from '../../log/celery-log-lines.ts';
 import { withCommand } from '../../util/values/command-advice.ts';
 import { pluralize } from '../../util/values/pluralize.ts';
@@ -14,13 +15,16 @@ const MAX_NAME_LENGTH = 200;
 
 export async function deadLetterFindings(deadLetters: Pick<DeadLetters, 'each'>): Promise<Finding[]> {
   const counts = new Map<string | null, number>();
+  const unregistered: string[] = [];
   let [letters, bytes, isPartial] = [0, 0, false];
-  for await (const { taskName, deadLetterQueue, message } of deadLetters.each({ limit: MAX_LETTERS + 1 })) {
+  for await (const { taskName, deadLetterQueue, message, reason } of deadLetters.each({ limit: MAX_LETTERS + 1 })) {
     isPartial = letters >= MAX_LETTERS || bytes >= MAX_BYTES;
     if (isPartial) break;
     letters += 1;
     bytes += message.length;
-    if (deadLetterQueue === null) counts.set(taskName, (counts.get(taskName) ?? 0) + 1);
+    if (deadLetterQueue !== null) continue;
+    counts.set(taskName, (counts.get(taskName) ?? 0) + 1);
+    if (taskName !== null && reason === new NotRegisteredError(taskName).message) unregistered.push(taskName);
   }
   if (counts.size === 0) return [];
 
@@ -42,5 +46,6 @@ export async function deadLetterFindings(deadLetters: Pick<DeadLetters, 'each'>)
   const text = withCommand(`${problem}. Check the reasons`, 'celeriac dead-letter list');
   // The console links each number to exactly what it counts, and its list of dead letters also has the failed tasks.
   const summary = 'There are dead letters that could not run. Their callers may have seen no error';
-  return [{ cost: 'delays', kind: 'dead-letters', subject: null, summary, text }];
+  const cause = unregistered.length === total && { unregistered: [...new Set(unregistered)] };
+  return [{ cost: 'delays', kind: 'dead-letters', subject: null, summary, text, ...cause }];
 }

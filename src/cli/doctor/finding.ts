@@ -18,6 +18,8 @@ export interface Finding {
   readonly summary?: string;
   /** The numbers in `summary`, in their order. The console links each to its tasks. */
   readonly counts?: Count[];
+  /** The task names, if the problem's only cause is that workers did not have these tasks. */
+  readonly unregistered?: readonly string[];
 }
 
 export const loses = (text: string): Finding => ({ cost: 'loses', text });

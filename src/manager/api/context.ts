@@ -17,7 +17,8 @@ import type { JobSockets } from './websocket.ts';
 export type Warning = Readonly<z.output<typeof WarningList>['warnings'][number]>;
 
 /** A finding of `celeriac doctor`. Only those that the console can act on have a kind, subject and summary. */
-export type Finding = Pick<Condition, 'cost' | 'text'> & Partial<Condition>;
+export type Finding = Pick<Condition, 'cost' | 'text'> &
+  Partial<Condition> & { readonly unregistered?: readonly string[] };
 
 export interface ApiContext {
   readonly manager: JobManager;

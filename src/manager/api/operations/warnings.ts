@@ -37,7 +37,9 @@ export const WARNING_OPERATIONS = [
       };
       const [symptoms, more] = await Promise.all([health.symptoms('scan'), runChecks(checks, app.logger)]);
       const failedChecks = [symptoms, more].flatMap((each) => each.failedChecks ?? []);
-      const conditions = [...deriveConditions({ ...more, ...symptoms, failedChecks }), ...findings.map(conditionOf)];
+      const derived = deriveConditions({ ...more, ...symptoms, failedChecks });
+      const dropped = new Set(derived.flatMap(({ kind, subject }) => (kind === 'dropped-task' ? [subject] : [])));
+      const conditions = [...derived, ...findings.map((finding) => conditionOf(finding, dropped))];
       return {
         warnings: ranked(conditions).map(({ sinceMs, parts: _, ...warning }) => {
           return { ...warning, since: sinceMs === null ? null : isoTime(sinceMs) };
@@ -48,9 +50,13 @@ export const WARNING_OPERATIONS = [
   }),
 ];
 
-function conditionOf({ kind = 'other', ...finding }: Finding): Condition {
+/** @param dropped - the task names with a `dropped-task` condition. Their dead letters are not a second incident */
+function conditionOf(
+  { kind = 'other', unregistered, ...finding }: Finding,
+  dropped: ReadonlySet<string | null>,
+): Condition {
   const [next = null, affected = null] = [NEXT_STEPS[kind], finding.counts?.[0]?.count];
-  const severity = next === null ? 'info' : 'warning';
+  const severity = next === null || unregistered?.every((name) => dropped.has(name)) === true ? 'info' : 'warning';
   const summary = withoutCommands(finding.text);
   return { kind, severity, subject: null, sinceMs: null, affected, summary, next, ...finding };
 }

@@ -12,7 +12,7 @@ const REASONS = {
   },
   unregistered: {
     cause: 'their worker does not have the task',
-    next: 'deploy the task to all workers of its queue, or correct its name or route',
+    next: 'deploy the task to all workers of its queue, or correct its name or route. Then check the dead letters',
   },
 } as const;
 
