@@ -47,7 +47,7 @@ function Pages({ filter, first }: { filter: Route['params']; first: number }) {
   const next = page.data !== undefined && before + page.data.tasks.length < first ? page.data.next_cursor : null;
   return (
     <Loaded from={page}>
-      {({ tasks, scanned, stopped_early, silent_workers }) => (
+      {({ tasks, scanned, stopped_early, silent_workers, may_miss_new_queues }) => (
         <>
           <Shortfall listed={next === null ? before + tasks.length : null}>
             The others have moved on since, or the count was an estimate.
@@ -57,7 +57,7 @@ function Pages({ filter, first }: { filter: Route['params']; first: number }) {
             empty={
               stopped_early
                 ? 'No match so far.'
-                : `No${cursors.length > 0 ? ' further' : ''} ${isSearch ? 'waiting task matches' : 'task waits'}.`
+                : `No${cursors.length > 0 ? ' further' : ''} ${isSearch ? 'waiting task matches' : 'task waits'}${may_miss_new_queues ? ' in the known queues' : ''}.`
             }
           />
           {silent_workers.length > 0 && (

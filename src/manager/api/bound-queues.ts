@@ -39,6 +39,11 @@ export class BoundQueues {
     return this.names();
   }
 
+  /** True if `freshNames` may return the names of an earlier scan. */
+  get mayBeStale(): boolean {
+    return !this.#isSmall;
+  }
+
   async #scan(): Promise<readonly string[]> {
     const redis = this.#redis;
     let [count, pages] = [0, 0];

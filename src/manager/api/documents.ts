@@ -520,6 +520,9 @@ export const WaitingTaskList = z.object({
   scanned: z.int().describe('Messages examined for this page'),
   stopped_early: z.boolean().describe('The time was up before the page was full. next_cursor continues the search'),
   silent_workers: z.array(z.string()).describe('Workers that did not reply. A reserved task may be running there'),
+  may_miss_new_queues: z
+    .boolean()
+    .describe('The queues may come from an earlier scan, which lacks a new one that no setting or worker names'),
 });
 
 export const QueueSample = z.object({

@@ -7,6 +7,7 @@ import { Places } from '../../broker/places/places.ts';
 import type { Celeriac } from '../../app/app.ts';
 import type { FleetPorts } from '../../operations/base/fleet.ts';
 import { fleetPortsOf } from '../../operations/health/reading/ports.ts';
+import { listWaiting, type WaitingPage, type WaitingQuery } from '../../operations/waiting/waiting-list.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import { BoundQueues } from './bound-queues.ts';
 import { Workers } from './workers.ts';
@@ -76,6 +77,21 @@ export class System {
   /** Returns the ports for a view that is polled. Its scans share one budget, so it may see a new queue late. */
   fleetPorts(): FleetPorts {
     return { ...fleetPortsOf(this.#app), boundQueues: () => this.#bound.freshNames() };
+  }
+
+  /** Lists waiting tasks within the budget for scans. A search is exempt, because it must find a misrouted task. */
+  async waiting(query: WaitingQuery): Promise<WaitingPage & { readonly mayMissNewQueues: boolean }> {
+    const app = this.#app;
+    if ((query.queue ?? query.search ?? query.name ?? query.problem) !== undefined)
+      return { ...(await app.control.listWaiting(query)), mayMissNewQueues: false };
+    const ports = {
+      ...this.fleetPorts(),
+      queueNames: app.queues.select({ nodename: '' }).map(({ name }) => name),
+      tasks: app.registry,
+      backend: () => app.backend(),
+      past: () => app.history.past(),
+    };
+    return { ...(await listWaiting(ports, query)), mayMissNewQueues: this.#bound.mayBeStale };
   }
 
   async #count(queues: readonly string[]): Promise<QueueState[]> {

@@ -10,7 +10,7 @@ import type { OperationsPorts } from './ports.ts';
 import { isLaterAttempt } from '../../protocol/origin.ts';
 
 /** Returns false for an expiry that stands for a revoke, and for a job that has started. */
-export async function hasExpired(ports: OperationsPorts, message: Found): Promise<boolean> {
+export async function hasExpired(ports: Pick<OperationsPorts, 'backend' | 'config'>, message: Found): Promise<boolean> {
   const { headers } = message.envelope;
   const expiresAtMs = timeIn(message, 'expires')?.getTime() ?? Infinity;
   if (headers['expires'] === LONG_EXPIRED || expiresAtMs >= Date.now()) return false;

@@ -13,7 +13,7 @@ import { waitListsOf } from '../../features/admission/limits/wait-position.ts';
 import { idString } from '../../protocol/typed-ids.ts';
 import { globToRegExp } from '../../util/values/glob.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
-import { Fleet } from '../base/fleet.ts';
+import { Fleet, type FleetPorts } from '../base/fleet.ts';
 import { openRunOf } from '../state/liveness.ts';
 import type { Past } from '../base/past.ts';
 import type { OperationsPorts } from '../base/ports.ts';
@@ -74,6 +74,8 @@ export interface QueueSample {
   readonly names: readonly { readonly name: string | null; readonly count: number; readonly share: number }[];
 }
 
+type ListPorts = FleetPorts & Pick<OperationsPorts, 'tasks' | 'backend' | 'past'>;
+
 /** Seconds to wait for workers. Short, because the list is complete without their replies. */
 export const REPLY_TIMEOUT = 0.5;
 /** Python workers can only list all their tasks at once, so they are not asked if workers hold more than this. */
@@ -88,7 +90,7 @@ const PLACES_OF: Readonly<Record<WaitingState | 'due', readonly BrowsedPlace[]>>
 };
 
 /** @throws InputError if the state or the cursor is invalid. */
-export async function listWaiting(ports: OperationsPorts, query: WaitingQuery = {}): Promise<WaitingPage> {
+export async function listWaiting(ports: ListPorts, query: WaitingQuery = {}): Promise<WaitingPage> {
   const { redis, settings, config } = ports;
   const { queue, state, limitName, limitKey, problem, limit = 50, timeout = 2 } = query;
   if (state !== undefined && !Object.hasOwn(PLACES_OF, state))
@@ -151,7 +153,7 @@ export async function listWaiting(ports: OperationsPorts, query: WaitingQuery = 
 function isAbandoned(
   { isWorkerLost }: WaitingTask,
   message: Browsed['message'],
-  { visibilityTimeoutSeconds }: OperationsPorts['settings'],
+  { visibilityTimeoutSeconds }: ListPorts['settings'],
 ): boolean {
   return isWorkerLost || (message.place === 'held' && message.since < Date.now() / 1000 - visibilityTimeoutSeconds);
 }
@@ -224,7 +226,7 @@ interface Holders {
   locate(task: WaitingTask, message: HeldMessage): Promise<WaitingTask | null>;
 }
 
-async function askHolders(ports: OperationsPorts, fleet: Fleet): Promise<Holders> {
+async function askHolders(ports: ListPorts, fleet: Fleet): Promise<Holders> {
   const { redis, settings } = ports;
   const memberOf = new Map(fleet.members.map((member) => [member.instance, member]));
   const [active, replying, taken] = await Promise.all([

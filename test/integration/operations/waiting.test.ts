@@ -2,7 +2,8 @@
 import { beforeEach, expect, test } from '@jest/globals';
 import type { WaitingQuery } from '../../../src/operations/waiting/waiting-list.ts';
 import { Celeriac } from '../../../src/index.ts';
-import { autoClose, useRedis } from '../../support/fixture.ts';
+import { PACES } from '../../../src/manager/command-budget.ts';
+import { autoClose, onCleanup, useRedis } from '../../support/fixture.ts';
 import { keyOf, startJobApi } from '../../support/job-api.ts';
 import { until } from '../../support/until.ts';
 
@@ -185,4 +186,22 @@ test("a task that an admin sends goes to the queue in the task's options, unless
   await Promise.all(bodies.map((body) => api.ask(keyOf('root'), 'POST', '/cluster/send-task', body)));
   const { body } = await api.ask(keyOf('vera'), 'GET', '/waiting');
   expect(body['tasks']).toMatchObject([{ queue: 'images' }, { queue: 'urgent' }]);
+});
+
+test('on a large database, /waiting reuses its scan and says so, and a search finds a new queue at once', async () => {
+  const api = await startJobApi(url);
+  const list = async (query = '') => (await api.ask(keyOf('vera'), 'GET', `/waiting${query}`)).body;
+  await send(['old'], 'mail', { queue: 'first' });
+  expect(await list()).toMatchObject({ tasks: [{ id: 'old' }], may_miss_new_queues: false });
+  await app.broker.command('MSET', ...range(0, 5000).flatMap((key) => [key, '']));
+  const pace = { ...PACES.requestedQueueScan };
+  onCleanup(() => Object.assign(PACES.requestedQueueScan, pace));
+  Object.assign(PACES.requestedQueueScan, { minPauseMs: 3_600_000 });
+  await list();
+  await send(['new'], 'sms', { queue: 'second' });
+  expect(await list()).toMatchObject({ tasks: [{ id: 'old' }], may_miss_new_queues: true });
+  for (const query of ['?search=new', '?name=sms', '?queue=second'])
+    expect(await list(query)).toMatchObject({ tasks: [{ id: 'new' }], may_miss_new_queues: false });
+  Object.assign(PACES.requestedQueueScan, { minPauseMs: 0, msPerCommand: 0 });
+  expect(await list()).toMatchObject({ tasks: [{ id: 'old' }, { id: 'new' }] });
 });

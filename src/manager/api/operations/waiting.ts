@@ -40,8 +40,8 @@ export const WAITING_OPERATIONS = [
       cursor: z.string().min(1).optional(),
     }),
     output: documents.WaitingTaskList,
-    async handle({ app, input: { limit_name: limitName, limit_key: limitKey, ...query } }) {
-      const page = await app.control.listWaiting({ ...query, limitName, limitKey });
+    async handle({ system, input: { limit_name: limitName, limit_key: limitKey, ...query } }) {
+      const page = await system.waiting({ ...query, limitName, limitKey });
       return snakeCaseKeys(page) as z.output<typeof documents.WaitingTaskList>;
     },
   }),
