@@ -1,6 +1,7 @@
 /** Starts the job manager's HTTP API on a free loopback port, and provides test credentials and request helpers. */
 import { SignJWT } from 'jose';
 import { Celeriac, JobManager } from '../../src/index.ts';
+import type { Finding } from '../../src/manager/api/context.ts';
 import { serve, type RunningServer } from '../../src/manager/api/server.ts';
 import { autoClose } from './cleanup.ts';
 import { keepingLogger } from './quiet-logger.ts';
@@ -55,6 +56,7 @@ export async function startJobApi(
   url: string,
   settings: Record<string, unknown> = {},
   setUp: (app: Celeriac) => void = () => undefined,
+  examine: (app: Celeriac) => Promise<readonly Finding[]> = async () => [],
 ): Promise<JobApi> {
   const lines: string[] = [];
   const app = new Celeriac('jobs', {
@@ -68,7 +70,7 @@ export async function startJobApi(
   app.configure({ logger: keepingLogger(lines) });
   setUp(app);
   const manager = new JobManager(app);
-  const server = autoClose(await serve(manager, { port: 0 }));
+  const server = autoClose(await serve(manager, { port: 0, examine: () => examine(app) }));
   const ask: JobApi['ask'] = async (caller, method, path, body) => {
     const response = await fetch(`${server.url}/api/v1${path}`, {
       method,

@@ -1,10 +1,13 @@
-/** Causes each condition with real workers, and sees it appear and clear. Each scenario has a manager of its own. */
+/**
+ * Causes each condition with real workers, and sees it appear and clear. Each scenario has a manager of its own.
+ * operator-actions.long.test.ts does so for `hung-chord`.
+ */
 import { beforeAll, describe, expect, test } from '@jest/globals';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Worker } from '../../../src/app/worker.ts';
 import { RedBeatScheduler } from '../../../src/beat/redbeat/scheduler.ts';
 import { Beat } from '../../../src/beat/service.ts';
-import { examine } from '../../../src/cli/doctor/examine.ts';
+import { examine, examineSetup } from '../../../src/cli/doctor/examine.ts';
 import { Celeriac, RedBeat } from '../../../src/index.ts';
 import type { Warning } from '../../../src/manager/api/context.ts';
 import { THRESHOLDS } from '../../../src/operations/health/thresholds.ts';
@@ -21,15 +24,17 @@ import { testWorker } from '../../support/worker.ts';
 
 const TIMEOUT_MS = 240_000;
 
-function appOf(url: string): Celeriac {
-  const app = autoClose(new Celeriac('shop', { brokerUrl: url, resultBackend: url, workerSendTaskEvents: true }));
+function appOf(url: string, settings = {}): Celeriac {
+  const app = autoClose(
+    new Celeriac('shop', { brokerUrl: url, resultBackend: url, workerSendTaskEvents: true, ...settings }),
+  );
   app.configure({ logger: keepingLogger(), env: {} });
   app.task('quick', () => 1);
   return app;
 }
 
 async function work(app: Celeriac, nodename = 'node@h', concurrency = 10): Promise<Worker> {
-  const worker = testWorker(app, { nodename, concurrency, prefetchMultiplier: 1 });
+  const worker = testWorker(app, { nodename, concurrency, prefetchMultiplier: 1, withoutGrace: true });
   await worker.start();
   return worker;
 }
@@ -41,12 +46,12 @@ async function run(app: Celeriac, name: string, count: number, options = {}): Pr
   await Promise.all((await send(app, name, count, options)).map((result) => result.get({ propagate: false })));
 }
 
-async function watch(url: string, settings = {}) {
-  const api = await startJobApi(url, settings);
+async function watch(url: string, settings = {}, { checksSetup = false } = {}) {
+  const api = await startJobApi(url, settings, undefined, async (app) => (checksSetup ? examineSetup(app, 1) : []));
   await until('the recording', async () => (await api.app.history.coverage()).isRecording);
   const get = (path: string) => api.ask(keyOf('root'), 'GET', path);
-  const incidents = async (): Promise<Warning[]> =>
-    ((await get('/cluster/warnings')).body['warnings'] as Warning[]).filter(({ severity }) => severity !== 'info');
+  const warnings = async () => (await get('/cluster/warnings')).body['warnings'] as Warning[];
+  const incidents = async () => (await warnings()).filter(({ severity }) => severity !== 'info');
   /** Waits until exactly these conditions are listed in this order, each given as its kind and subject. */
   async function shows(expected: string[], meanwhile?: () => Promise<unknown>): Promise<Warning[]> {
     let found: Warning[] = [];
@@ -64,7 +69,7 @@ async function watch(url: string, settings = {}) {
     until('a heartbeat', async () =>
       (await api.app.history.past()).workers.some((each) => each.pid === pid && each.heartbeatSeconds !== null),
     );
-  return { app: api.app, get, incidents, shows, series, sees };
+  return { app: api.app, get, warnings, incidents, shows, series, sees };
 }
 
 (findPython() === undefined ? describe.skip : describe)('conditions', () => {
@@ -80,6 +85,8 @@ async function watch(url: string, settings = {}) {
       recentMs: 0,
       recentRuns: 20,
       retryMs: 500,
+      dropMs: 500,
+      jitterShare: 0.2,
       hungMs: 20_000,
     });
   });
@@ -226,6 +233,91 @@ async function watch(url: string, settings = {}) {
       await shows([]);
     },
   );
+
+  scenario('calls of an unregistered task are one incident, and their dead letters remain after it', async (url) => {
+    const [{ app, shows, warnings }, release] = [await watch(url, {}, { checksSetup: true }), appOf(url)];
+    const old = await work(appOf(url), 'old@h');
+    const [dropped] = await shows(['dropped-task new'], () => run(app, 'new', 5));
+    expect(dropped).toMatchObject({ severity: 'critical', summary: expect.stringContaining('does not have the task') });
+    await until('the note', async () =>
+      (await warnings()).some(({ kind, severity }) => kind === 'dead-letters' && severity === 'info'),
+    );
+    await app.broker.command('LPUSH', 'celery', 'not a message');
+    await shows(['dropped-task new', 'dead-letters']);
+    for await (const { id, taskName } of app.deadLetters.each({ limit: 10_000 }))
+      if (taskName === null) await app.deadLetters.discard([id]);
+    release.task('new', () => 1);
+    await Promise.all([old.stop(), work(release)]);
+    await run(app, 'new', 20);
+    await shows(['dead-letters']);
+    for await (const { id } of app.deadLetters.each({ limit: 10_000 })) await app.deadLetters.discard([id]);
+    await shows([]);
+  });
+
+  scenario('a Python worker that drops expired calls, lacks a task, and abandons a message', async (url) => {
+    const [{ app, shows, incidents }, release] = [await watch(url, {}, { checksSetup: true }), appOf(url)];
+    const args = ['-E', '-n', 'py@h', '-P', 'threads', '--without-mingle'];
+    const worker = await startPythonWorker({ broker: url }, { args });
+    await shows(['dropped-task', 'dropped-task new'], () =>
+      Promise.all([
+        send(app, 'tasks.add', 10, { args: [1, 1], expires: new Date(Date.now() - 60_000) }),
+        send(app, 'new', 5),
+      ]),
+    );
+    await app.sendTask('tasks.add', { args: [1, 1], countdown: 3000 });
+    await run(app, 'tasks.add', 1, { args: [1, 1] });
+    await worker.kill();
+    await app.broker.command('DEL', 'unacked_mutex');
+    // Makes the messages older than the visibility timeout.
+    await app.broker.command('ZUNIONSTORE', 'unacked_index', 1, 'unacked_index', 'WEIGHTS', 0.5);
+    const kinds = async () => (await incidents()).map(({ kind }) => kind).join();
+    await until('the abandoned task', async () => (await kinds()).includes('abandoned-tasks'));
+    release.task('new', () => 1);
+    release.task('tasks.add', (x: number, y: number) => x + y);
+    await work(release);
+    await run(app, 'new', 20);
+    await until('both to clear', async () => !/abandoned-tasks|dropped-task|unknown/u.test(await kinds()));
+  });
+
+  scenario('a second beat duplicates a periodic task until it stops', async (url) => {
+    const [{ shows }, app] = [await watch(url, { beatScheduler: 'redbeat' }), appOf(url)];
+    let runs = 0;
+    app.task('tick', () => (runs += 1));
+    await work(app);
+    const startBeat = (settings = {}) => {
+      const own = appOf(url, { ...settings, beatSchedule: { often: { task: 'tick', schedule: 1 } } });
+      const beat = autoClose(new Beat(own, new RedBeatScheduler(own)));
+      void beat.run();
+      return { beat, entries: autoClose(new RedBeat(own)) };
+    };
+    const [first, second] = [startBeat(), startBeat({ redbeatKeyPrefix: 'other:' })];
+    // Intervals drift under load, and evenly spaced calls would look like those of one beat.
+    const keepInStep = async (): Promise<void> => {
+      const [one, other] = await Promise.all([first, second].map(({ entries }) => entries.load('often')));
+      if (one?.lastRunAt && other?.lastRunAt && Math.abs(one.lastRunAt - other.lastRunAt - 500) < 250)
+        await second.entries.reschedule('often', new Date(one.lastRunAt));
+    };
+    await shows(['duplicated-schedule often'], keepInStep);
+    await second.beat.stop();
+    runs = 0;
+    await until('the first beat to go on', () => runs >= 2);
+    await shows([]);
+  });
+
+  scenario('a misconfigured worker, and a check that fails', async (url) => {
+    const { app, shows, warnings } = await watch(url, { beatScheduler: 'redbeat' }, { checksSetup: true });
+    const settings = { workerSendTaskEvents: false, brokerTransportOptions: { visibility_timeout: 600 } };
+    const [, namesake] = await Promise.all([work(appOf(url)), work(appOf(url, settings))]);
+    const kinds = async () =>
+      (await warnings()).flatMap(({ kind, text }) => (text.includes('node@h') ? kind : [])).sort();
+    await app.broker.command('SET', 'redbeat::schedule', 'of another type');
+    await Promise.all([
+      shows(['unknown schedules']),
+      until('the findings', async () => (await kinds()).join() === 'no-events,other,visibility-timeout'),
+    ]);
+    await Promise.all([namesake.stop(), app.broker.command('DEL', 'redbeat::schedule')]);
+    await Promise.all([shows([]), until('the findings to clear', async () => (await kinds()).length === 0)]);
+  });
 
   scenario('a Redis that fills up, refuses writes or may evict', async () => {
     const [broker, results] = await Promise.all([startServer(), startServer()]);
