@@ -9,7 +9,7 @@ import { until } from '../../support/until.ts';
 let url: string;
 let api: JobApi;
 let worker: RunningWorker;
-let [failedId, jobId] = ['', ''];
+let [failedId, jobId, workerId] = ['', '', ''];
 
 beforeAll(async () => {
   url = `${(await startServer()).url}/0`;
@@ -18,6 +18,10 @@ beforeAll(async () => {
   const { app, manager } = api;
   failedId = (await app.sendTask('tasks.add', { kwargs: { unknown: 1 } })).id;
   await until('the failure to be kept', async () => (await app.history.get(failedId))?.state === 'FAILURE');
+  await until('the worker to be recorded', async () => {
+    workerId = (await app.history.past()).workers[0]?.id ?? '';
+    return workerId !== '';
+  });
   jobId = await manager.createJob('tasks.add', { args: [1, 2], queue: 'unserved' });
   await app.sendTask('tasks.add', { queue: 'password:reset' });
   // The job's index entry is stale from here on, and cannot be corrected.
@@ -31,7 +35,7 @@ test('every view loads, also from a manager that starts while Redis is full', as
   const idFor = (path: string): string =>
     path.startsWith('/jobs') ? jobId : path.includes('/queues/') ? 'unserved' : failedId;
   const paths = OPERATIONS.filter(({ method, id }) => method === 'get' && id !== 'streamJob').map(({ path }) =>
-    path.replace('{id}', idFor(path)),
+    path.replace('{id}', path.startsWith('/history/workers/') ? encodeURIComponent(workerId) : idFor(path)),
   );
   const answers = [api, await startJobApi(url)].flatMap((manager) =>
     [...paths, '/jobs?status=pending'].map(async (path) => {
