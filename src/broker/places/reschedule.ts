@@ -43,9 +43,16 @@ export async function startParked(
   { field, queue }: ParkedMessage,
 ): Promise<boolean> {
   const reader = new EntryReader(redis, keys, new Bindings(redis, keys), prioritySteps);
-  const { restorable } = await reader.read([field], (raw) => withEta(raw, new Date()));
-  const request = { owner: keys.parked(queue), to: 'front', messages: toFirstList(restorable) } as const;
-  return (await REQUEUE.run(redis, repeatable(keys), keys, request)).count > 0;
+  for (let tried: Buffer | undefined; ;) {
+    const { restorable } = await reader.read([field], (raw) => withEta(raw, new Date()));
+    const expected = restorable[0]?.entry;
+    // A revoke may edit the entry after it was read. If it is unchanged, the last try failed because it has moved.
+    if (expected === undefined || tried?.equals(expected) === true) return false;
+    const messages = toFirstList(restorable).map((message) => ({ ...message, expected }));
+    const request = { owner: keys.parked(queue), to: 'front', messages } as const;
+    if ((await REQUEUE.run(redis, repeatable(keys), keys, request)).count > 0) return true;
+    tried = expected;
+  }
 }
 
 /**

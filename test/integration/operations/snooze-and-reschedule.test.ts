@@ -1,6 +1,7 @@
 /** Snoozed and rescheduled tasks with the other features, on two workers. A reschedule ends each long snooze. */
 import { beforeAll, expect, test } from '@jest/globals';
 import { REQUEUE } from '../../../src/broker/holding/scripts.ts';
+import { LONG_EXPIRED } from '../../../src/broker/places/reschedule.ts';
 import { Celeriac, chord, JobManager, type SendOptions, type TaskContext } from '../../../src/index.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
 import { keyOf, startJobApi } from '../../support/job-api.ts';
@@ -213,4 +214,22 @@ test('a task keeps its new time if it is rescheduled while the last worker hands
   held.pass();
   await stopped;
   expect(await app.broker.command('LRANGE', 'lone', 0, -1)).toEqual([expect.stringContaining('2099-01-01')]);
+});
+
+test('starting a task now keeps the expiry that a revoke writes at the same moment', async () => {
+  const proxy = await Proxy.start(url);
+  const operator = autoClose(new Celeriac('shop', { brokerUrl: proxy.url, resultBackend: url }));
+  const id = await waiting(send('plain', ['raced'], { countdown: 600 }));
+  const [requeue, started] = [
+    proxy.hold('command', calls(REQUEUE)),
+    operator.control.startWaiting(id, { queue: 'celery' }),
+  ];
+  const held = await requeue;
+  const entry = await entryOf(id);
+  const [, tag = ''] = /"delivery_tag": "([^"]+)"/u.exec(entry) ?? [];
+  await app.broker.command('HSET', 'unacked', tag, entry.replace('"expires": null', `"expires": "${LONG_EXPIRED}"`));
+  held.pass();
+  await started;
+  await expect(result(id)).rejects.toThrow('expired');
+  expect(runsOf('raced')).toEqual([]);
 });
