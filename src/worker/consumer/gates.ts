@@ -46,7 +46,7 @@ export class Gates {
   admit(request: Request): Promise<void> | undefined {
     for (let gate; (gate = this.#order.onArrival[request.gatesPassed]) !== undefined;) {
       request.gatesPassed += 1;
-      const gateResult = gate(request);
+      const gateResult = this.#check(gate, request);
       if (gateResult === true) continue;
       if (gateResult === false) this.#ports.features.left(request);
       return gateResult instanceof Promise ? this.#awaitDecision(request, gateResult) : undefined;
@@ -83,6 +83,16 @@ export class Gates {
   /** Resolves when no request is waiting for a check in Redis. */
   async idle(): Promise<void> {
     while (this.#pending.size > 0) await Promise.allSettled(this.#pending);
+  }
+
+  /** A gate that throws ends the request like one that rejects, so that what earlier gates have counted is released. */
+  #check(gate: GateOrder['onArrival'][number], request: Request): GateResult | typeof LATER {
+    try {
+      return gate(request);
+    } catch (error) {
+      this.#ports.features.left(request);
+      throw error;
+    }
   }
 
   #awaitDecision(request: Request, gateResult: Promise<boolean>): Promise<void> {

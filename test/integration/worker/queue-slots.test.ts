@@ -1,10 +1,11 @@
 /** A worker with 5 slots, of which the queue `bulk` may use 3. */
-import { beforeEach, expect, test } from '@jest/globals';
+import { beforeEach, expect, jest, test } from '@jest/globals';
 import { TAKE } from '../../../src/broker/fetching/scripts.ts';
 import { numbersByName } from '../../../src/cli/base/options.ts';
 import { Celeriac, startWorker } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { deferred } from '../../../src/util/async/deferred.ts';
+import { CoreGates } from '../../../src/worker/gates/core-gates.ts';
 import { testPort } from '../../support/channel.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
 import { calls, Proxy } from '../../support/proxy.ts';
@@ -109,6 +110,19 @@ test.each([
 ])('a worker refuses queueConcurrency %j with the settings %j', async (queueConcurrency, settings, message) => {
   const { app } = setUp({}, settings);
   await expect(startWorker(app, { queues: ['bulk'], queueConcurrency } as never)).rejects.toThrow(message);
+});
+
+test('a message on which a later gate throws gives its slot back', async () => {
+  const { seen, send, start, release } = setUp();
+  const gate = jest.spyOn(CoreGates.prototype, 'reportReceived').mockImplementationOnce(() => {
+    throw new Error('broken');
+  });
+  await send(numbers(5));
+  await start();
+  await until('three bulk tasks', () => seen.running === 3);
+  expect(seen.started).toEqual([1, 2, 3]);
+  gate.mockRestore();
+  release();
 });
 
 test('a worker warns about batches that the cap of their queue cannot fill', async () => {
