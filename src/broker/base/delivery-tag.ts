@@ -6,7 +6,7 @@ import { randomBytes } from 'node:crypto';
 import { v7 as uuidv7 } from 'uuid';
 
 const UUID_BYTES = 16;
-/** One request for random bytes costs as much as encoding a message's headers, so each serves this many tags. */
+/** A request for random bytes takes about 5% of a send, so each serves this many tags. */
 const TAGS_PER_BLOCK = 256;
 
 let block = Buffer.alloc(0);

@@ -5,7 +5,7 @@
 import { MAX_BATCH, MAX_BATCH_BYTES, type Demand } from './demand.ts';
 
 /**
- * Smaller batches cost more in calls than they gain. Larger ones arrive faster than 100 slots start them, and then live
+ * Smaller batches gain nothing. Much larger ones arrive faster than 100 slots start them, and then live
  * long enough in the prefetch buffer to reach V8's old generation.
  */
 const BATCH = 64;
