@@ -51,7 +51,7 @@ export const BROKER = {
   broker_url: row(
     urls,
     'redis://localhost:6379/0',
-    "URL of the broker. If there are several, they are tried in turn. Celery's default is amqp.",
+    "URL of the broker. If there are several, they are tried in turn. If it is not set, REDIS_URL or REDIS_HOST applies before the default (run/configuration.md). Celery's default is amqp.",
     { flag: '-b, --broker' },
   ),
   broker_read_url: row(nullable(urls), null, 'Broker to consume from; null: broker_url.'),
@@ -72,7 +72,7 @@ export const BROKER = {
   broker_connection_max_retries: row(
     nullable(count()),
     100,
-    'Maximum number of consecutive connection attempts before the worker gives up; null or 0: no limit.',
+    'Maximum number of consecutive retries to connect before the worker gives up; null or 0: no limit.',
   ),
   broker_channel_error_retry: row(
     flag,

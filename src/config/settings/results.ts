@@ -24,7 +24,7 @@ export const RESULTS = {
   result_backend: row(
     nullable(text),
     null,
-    'Where results are stored: a Redis URL, django-db, django-cache or db+URL; null or "disabled": results are not stored.',
+    'Where results are stored: a Redis URL, django-db, django-cache or db+URL; null or "disabled": results are not stored. If it is not set, REDIS_BACKEND_URL or REDIS_HOST applies, or else the Redis of the broker if no broker URL is set either (run/configuration.md).',
     {
       flag: '--result-backend',
     },
@@ -48,18 +48,22 @@ export const RESULTS = {
   result_chord_expires: row(
     nullable(amount),
     null,
-    'How long the counters of a chord are kept; null: same as result_expires, 0: forever.',
+    'How long the counters of a chord are kept in Redis; null: same as result_expires, 0: forever.',
     SECONDS,
   ),
   result_failure_expires: row(
     nullable(amount),
     null,
-    'How long results of failed tasks are kept; null: same as result_expires, 0: forever.',
+    'How long results of failed tasks are kept; null: same as result_expires, 0: forever. It has no effect in a database.',
     SECONDS,
   ),
   result_extended: row(flag, false, 'Also store the name, arguments, worker, retries and queue of a task.'),
   result_serializer: row(serializer, 'json', 'Serializer for results.'),
-  result_compression: row(nullable(name), null, 'Compression of results: gzip, zlib, brotli or zstd; null: none.'),
+  result_compression: row(
+    nullable(name),
+    null,
+    'Compression of results: gzip, zlib, brotli or zstd; null: none. It has no effect in a database or with django-cache.',
+  ),
   celeriac_django_database_url: row(
     nullable(text),
     null,
@@ -89,14 +93,14 @@ export const RESULTS = {
   result_cache_max: row(
     nullable(integer),
     -1,
-    'How many results a client keeps in memory after it has read them; 0 or null: all, -1: none.',
+    'How many successful results a client keeps in memory after it has read them; 0 or null: all, -1: none.',
   ),
   result_chord_retry_interval: row(amount, 1, 'Interval between checks of whether a chord is complete.', SECONDS),
   result_chord_join_timeout: row(amount, 3, 'Timeout for reading the results of a chord.', SECONDS),
   result_backend_always_retry: row(
     flag,
     false,
-    'While the result backend is unavailable, workers and clients retry up to result_backend_max_retries times. If false, a worker retries forever and a client 20 times.',
+    'While the result backend is unavailable, workers and clients retry up to result_backend_max_retries times. If false, a worker retries forever and a client 20 times, or as often as retry_policy in result_backend_transport_options says.',
   ),
   result_backend_max_retries: row(
     amountOrInfinity,

@@ -72,7 +72,7 @@ export const TASKS = {
   task_publish_retry_policy: row(
     dict,
     { max_retries: 3, interval_start: 0, interval_max: 1, interval_step: 0.2 },
-    'How many times a client retries sending, and with which delays in seconds, before the call fails. max_retries null: no limit.',
+    'How many times a client retries sending, and with which delays in seconds, before the call fails. max_retries null or omitted: no limit.',
     {
       options: {
         max_retries: nullable(amountOrInfinity),

@@ -40,7 +40,7 @@ export const WORKER = {
     false,
     'A redelivered task that acknowledges late does not run again if it has succeeded.',
   ),
-  worker_disable_rate_limits: row(flag, false, 'Ignore rate limits.'),
+  worker_disable_rate_limits: row(flag, false, 'Ignore the rateLimit of tasks. Limits over all workers still apply.'),
   worker_enable_remote_control: row(flag, true, 'Reply to `celery inspect` and `celery control`.'),
   worker_send_task_events: row(flag, false, 'Send task events (-E).', { flag: 'worker -E, --task-events' }),
   worker_max_tasks_per_child: row(nullable(count(1)), null, 'Replace a child process after this many tasks.', {

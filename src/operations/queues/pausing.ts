@@ -27,8 +27,8 @@ export interface PauseReport {
   /** celeriac workers that have confirmed the change. */
   readonly confirmed: readonly string[];
   /**
-   * Workers that acknowledged `cancel_consumer` or `add_consumer` (Python and older celeriac workers). They still run
-   * the tasks that they have prefetched.
+   * Workers that acknowledged `cancel_consumer` or `add_consumer`, such as Python workers. They still run the tasks
+   * that they have prefetched.
    */
   readonly told: readonly string[];
   /** Consumers of the queue that did not confirm in time. */

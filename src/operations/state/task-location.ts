@@ -6,8 +6,9 @@ import type { CountedPhrase } from '../base/counted-text.ts';
 import type { TASK_PLACES } from '../base/task-places.ts';
 
 /**
- * Where `app.why()` has found a task. `limited` means that it waits for a limit, and `reserved` that a worker has taken
- * it but not started it.
+ * Where `app.why()` has found a task. `limited` means that it waits for a limit, its turn or a unique key. `scheduled`
+ * means that it waits for a time, or is a step of a workflow that has not been sent yet. `reserved` means that a worker
+ * has taken it, and is not known to have started it or has died. A lost task is `unknown`.
  */
 export type TaskPlace = (typeof TASK_PLACES)[number];
 
@@ -54,7 +55,7 @@ export type WaitsFor =
   | {
       /** The option `fairBy` serves the values of one argument round-robin, and the task is waiting for its turn. */
       readonly kind: 'turn';
-      /** The value of the task's `fairBy` argument. */
+      /** The value of the task's `fairBy` argument or header, masked if it is a secret. Null if it has none. */
       readonly key: string | null;
     }
   | {
@@ -65,25 +66,25 @@ export type WaitsFor =
        * `rateLimit/<task>`. `unsorted`: with `keepOrder`, a worker has taken an earlier message that may have the same key.
        */
       readonly reason: 'permit' | 'token' | 'unsorted';
-      /** The name of the limit, which by default is the task's name. */
+      /** The name of the limit, which by default is the task's name. That of a queue is `queue/<queue>`. */
       readonly name: string;
-      /** The value of the task argument by which the limit is counted (its `by` option), such as a customer id. */
+      /** The task's value for the limit's `by`, such as a customer id, masked if it is a secret. Null without `by`. */
       readonly key: string | null;
       /** Maximum number of tasks that may run at the same time, or null if the limit has only a rate. */
       readonly concurrency: number | null;
-      /** Number of running tasks that count against the limit. */
+      /** Number of running tasks that count against `concurrency`. It is 0 if the limit has only a rate. */
       readonly running: number;
       /** Number of permits that are kept for tasks that are not running, such as a task that waits for its retry. */
       readonly reserved: number;
       /** Up to 10 of the tasks that have a permit, the reserved ones first. */
       readonly holders: readonly { readonly taskId: string | null; readonly state: 'running' | 'reserved' }[];
-      /** The limit's rate, such as `10/s`, or null if it has none. */
+      /** The limit's rate, such as `10/s`, or null if it has none. Also null if `reason` is `token`. */
       readonly rate: string | null;
     }
   | {
-      /** Another task has the same unique key and must finish first. */
+      /** Another task has the same unique key and must release it first. */
       readonly kind: 'unique';
-      /** The unique key that is in use. */
+      /** The unique key that is in use: the task's name and, after a colon, its scope and `by` value if it has any. */
       readonly key: string;
       /** The id of the task that has the key, or that this call has joined. Null if it is not known. */
       readonly holder: string | null;
@@ -122,7 +123,7 @@ export interface Whereabouts {
   readonly taskId: string;
   /** The task's registered name, if it is known. */
   readonly taskName: string | null;
-  /** Its values for `celeriac_scope_headers`, if its message was found and has any. */
+  /** Its values for `celeriac_scope_headers`, if its message or its kept failure was found and has any. */
   readonly scope?: Readonly<Record<string, string>>;
   /** Where the task is, such as `queued` or `running`. */
   readonly place: TaskPlace;
@@ -130,29 +131,36 @@ export interface Whereabouts {
   readonly summary: string;
   /** The numbers in `summary`, each with what it counts. */
   readonly counts: readonly CountedPhrase[];
-  /** A suggested action, or null if none is needed. */
+  /** A suggested action, or null if there is none. */
   readonly advice: string | null;
-  /** The Celery state in the result backend, or null if there is none. It is PENDING if nothing is stored. */
+  /**
+   * The Celery state in the result backend, which is PENDING if nothing is stored. Null if there is no result backend,
+   * or the stored result cannot be decoded.
+   */
   readonly state: string | null;
   /** The task's state according to all sources, as the history shows it. Null if no source knows the task. */
   readonly taskState: HistoryState | null;
-  /** One sentence that says how `taskState` is known, unless an event has reported it. */
+  /** One sentence that says how `taskState` is known, or why the task was revoked. Null if an event says it all. */
   readonly note: string | null;
   /** The meaning of `note` as a code, such as `purged` or `worker-died`. */
   readonly reason: StateReason | null;
   /** The error of a failed task, with secrets masked. */
   readonly exception: string | null;
-  /** The task's queue, or null if it is not known. */
+  /** The queue of the task's message. Null if no message was found, as after the task was acknowledged. */
   readonly queue: string | null;
   /**
    * Number of messages ahead of the task in its queue, or among those that wait for the same concurrency or rate limit.
+   * Null if it is in neither list.
    */
   readonly ahead: number | null;
-  /** The workers that consume the task's queue, or null if the task is not waiting for a worker. */
+  /** The workers that consume the task's queue, or null unless its message is waiting in Redis. */
   readonly consumers: readonly string[] | null;
-  /** The worker that has the task. `isAlive` is null if it does not reply, and is not known to be dead. */
+  /**
+   * The worker that has the task or, if `place` is `unknown`, that started it. `isAlive` is null if it does not reply,
+   * and is not known to be dead.
+   */
   readonly worker: { readonly name: string; readonly isAlive: boolean | null } | null;
-  /** The reason why the task has not started, or null if it is not waiting. */
+  /** The reason why the task has not started, or null if it is not waiting or the reason is not known. */
   readonly waitsFor: WaitsFor | null;
   /** Set if the task's message still exists but will be discarded by the worker that receives it. */
   readonly willBeDiscarded: 'revoked' | 'expired' | null;
@@ -160,7 +168,9 @@ export interface Whereabouts {
   readonly deadLetter: { readonly id: string; readonly reason: string } | null;
   /** If the task is a job that was resumed under a new id, that id. */
   readonly resumedAs: string | null;
-  /** The searches that stopped at `maxMessages` before reaching the end of a list. */
+  /**
+   * The searches that stopped at `maxMessages` before reaching the end of a list. Empty unless `place` is `unknown`.
+   */
   readonly gaveUp: readonly SearchProgress[];
 }
 

@@ -39,8 +39,8 @@ export interface LoadPickleOptions {
 /**
  * Deserializes a pickle of protocol 2 to 5 as plain data. If the pickle is the result of a failed task, its exception
  * can be of any class and is returned as `{ exc_type, exc_message, exc_module }`, as with the JSON serializer.
- *
- * @throws DecodeError if the pickle is corrupt, is too large, or contains an object of an unsupported class.
+ * @throws DecodeError if the pickle is corrupt, is too large or too deep, contains itself, or contains an object of an
+ * unsupported class.
  */
 export function loadPickle(data: Uint8Array, options: LoadPickleOptions = {}): unknown {
   return load(data, (root) => ({

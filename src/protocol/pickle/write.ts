@@ -1,6 +1,7 @@
 /**
- * Serializes values as pickles that Python 3.4 and later can read. The output references only the classes hard-coded in
- * this file, so no value can make Python import or call anything else. Equal values produce identical bytes.
+ * Serializes values as pickles that Python 3.4 and later can read, or 3.9 with a named time zone. The output references
+ * only the classes hard-coded in this file, so no value can make Python import or call anything else. Equal values
+ * produce identical bytes if their keys and members are in the same order.
  */
 import { types } from 'node:util';
 import { toBuffer } from '../values/bytes.ts';

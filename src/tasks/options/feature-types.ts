@@ -12,16 +12,21 @@ export interface LimitOptions {
   /** Maximum number of tasks that run at the same time. @defaultValue no limit */
   readonly concurrency?: number;
   /**
-   * Applies the limit separately to each value of this argument. Accepts a name, a path such as `order.customer_id`, a
-   * header such as `header:tenant`, or a list of them.
+   * Applies the limit separately to each value of this argument. Accepts a name, a position, a path such as
+   * `order.customer_id`, a header such as `header:tenant`, or a list of them.
    * @defaultValue one limit for all calls
    */
   readonly by?: KeyNames;
-  /** The name of the limit. Tasks that use the same name share one limit. @defaultValue the task's name */
+  /**
+   * The name of the limit. Tasks that use the same name share one limit, and must give it the same `rate` and
+   * `concurrency`.
+   * @defaultValue the task's name
+   */
   readonly name?: string;
   /**
-   * If true, tasks with the same `by` value start in the order of their queue, on any number of workers. A task still
-   * counts against `concurrency` while it waits for a retry, so later ones cannot overtake it. Requires `concurrency`.
+   * If true, tasks with the same `by` value start in the order of their queue, on any number of workers. The order
+   * holds within one queue and one priority. A task still counts against `concurrency` while it waits for a retry, so
+   * later ones cannot overtake it. Requires `concurrency`.
    * @defaultValue false
    */
   readonly keepOrder?: boolean;
@@ -37,7 +42,8 @@ export type OnDuplicate = 'skip' | 'join' | 'after';
 /** Allows only one task at a time for each key, and says what happens to the other calls. */
 export interface UniqueOptions {
   /**
-   * The argument whose value is the key: a name, a path such as `order.customer_id`, or a list of them.
+   * The argument whose value is the key: a name, a position, a path such as `order.customer_id`, a header such as
+   * `header:tenant`, or a list of them. Calls that differ in `celeriac_scope_headers` never share a key.
    * @defaultValue one key for all calls
    */
   readonly by?: KeyNames;
@@ -70,7 +76,7 @@ export interface PythonLock {
   readonly params?: readonly string[];
   /** The parameters that form the lock key, as in `once={"keys": [...]}` or `unique_on`. @defaultValue all arguments */
   readonly keys?: readonly string[];
-  /** Release the lock when the run starts. Applies only to celery-once. @defaultValue false */
+  /** Release the lock when the run starts, like celery-once's `unlock_before_run`. @defaultValue false */
   readonly unlockBeforeRun?: boolean;
   /** The value of celery-singleton's `singleton_key_prefix`. @defaultValue 'SINGLETONLOCK_' */
   readonly keyPrefix?: string;

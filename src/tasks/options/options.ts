@@ -132,8 +132,8 @@ export interface TaskOptions<Context = TaskContext> extends TaskHooks<Context> {
    */
   readonly limits?: LimitOptions;
   /**
-   * Allows only one waiting or running task per value of the `by` argument, across all workers (write/unique.md):
-   * `{ by: 'order_id', until: 'done', onDuplicate: 'skip' }`.
+   * By default, allows only one waiting or running task per value of the `by` argument, across all workers
+   * (write/unique.md): `{ by: 'order_id', until: 'done', onDuplicate: 'skip' }`.
    * @defaultValue none
    */
   readonly unique?: UniqueOptions;

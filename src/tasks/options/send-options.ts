@@ -20,8 +20,8 @@ export interface SendOptions {
   /** The earliest time at which the task may start. */
   readonly eta?: Date | string;
   /**
-   * Debounces calls with the same key: only the last one runs, `wait` seconds after it was made but at most `maxWait`
-   * seconds after the first call. All these calls share one task id.
+   * Debounces calls with the same key: only the last one runs. It is due `wait` seconds after it was made but at most
+   * `maxWait` seconds after the first call. All these calls share one task id.
    */
   readonly debounce?: {
     readonly key: string | number;

@@ -13,7 +13,11 @@ import { checkOptionNames } from '../../../tasks/options/row.ts';
 
 /** The options of one queue in the `celeriac_queue_limits` setting. */
 export interface QueueLimitOptions extends Omit<LimitOptions, 'name'> {
-  /** Schedules tasks round-robin across the values of this argument or header. @defaultValue first come, first served */
+  /**
+   * Schedules tasks round-robin across the values of this argument or header, unless a Python worker consumes the
+   * queue.
+   * @defaultValue first come, first served
+   */
   readonly fairBy?: KeyNames;
 }
 
