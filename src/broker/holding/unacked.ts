@@ -63,6 +63,7 @@ export class Unacked implements Holder {
   readonly #calls: IdempotentCalls;
   readonly #acks = new Batcher({ maxItems: MAX_BATCH, run: (fields: string[]) => this.#ackAll(fields) });
   readonly #parkings = new Batcher({ maxItems: MAX_BATCH, run: (parkings: ParkRequest[]) => this.#parkAll(parkings) });
+  #lastAck = Promise.resolve(true);
   #parking = 0;
   #claimed = 0;
 
@@ -87,7 +88,13 @@ export class Unacked implements Holder {
 
   /** Acknowledges a message by deleting it from `unacked`. */
   ack(field: string): Promise<boolean> {
-    return this.#acks.add(field);
+    this.#lastAck = this.#acks.add(field);
+    return this.#lastAck;
+  }
+
+  /** Resolves when the latest ack so far has succeeded or failed. */
+  afterLastAck(): Promise<unknown> {
+    return this.#lastAck.catch(() => undefined);
   }
 
   async #ackAll(fields: string[]): Promise<boolean[]> {

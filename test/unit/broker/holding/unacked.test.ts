@@ -4,11 +4,11 @@ import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
 import { Unacked } from '../../../../src/broker/holding/unacked.ts';
 import type { RedisPort } from '../../../../src/redis/base/port.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
+import { Claim } from '../../../../src/broker/holding/claim.ts';
+import { deferred } from '../../../../src/util/async/deferred.ts';
 
-/** @returns the number of messages still being parked at each notification. */
-async function parkThree(run: () => Promise<unknown>): Promise<number[]> {
-  const heard: number[] = [];
-  const unacked: Unacked = new Unacked({
+function unackedWith(run: () => Promise<unknown>, onParked: () => void = () => undefined): Unacked {
+  return new Unacked({
     redis: { run } as unknown as RedisPort,
     keys: new BrokerKeys(),
     entries: {} as unknown as EntryReader,
@@ -17,8 +17,14 @@ async function parkThree(run: () => Promise<unknown>): Promise<number[]> {
     closed: new AbortController().signal,
     quarantineMaxLength: 10,
     onEnded: () => undefined,
-    onParked: () => heard.push(unacked.parking),
+    onParked,
   });
+}
+
+/** @returns the number of messages still being parked at each notification. */
+async function parkThree(run: () => Promise<unknown>): Promise<number[]> {
+  const heard: number[] = [];
+  const unacked: Unacked = unackedWith(run, () => heard.push(unacked.parking));
   await Promise.allSettled(['a', 'b', 'c'].map((field) => unacked.park(field, 'q', 1)));
   return heard;
 }
@@ -29,4 +35,18 @@ test('the count of messages being stored until their ETA drops before the listen
 
 test('the count of messages being stored until their ETA also drops if storing fails permanently', async () => {
   expect(await parkThree(() => Promise.reject(new Error('a bug of ours')))).toEqual([2, 1, 0]);
+});
+
+test('the ack of a message from a blocking pop does not overtake an ack that is still in its batch', async () => {
+  const [sent, reply] = [deferred<true>(), deferred<unknown>()];
+  const unacked = unackedWith(() => (sent.resolve(true), reply.promise));
+  const claim = new Claim(unacked, 'second');
+  const order: string[] = [];
+  const acks = [unacked.ack('first').then(() => order.push('first')), claim.ack().then(() => order.push('second'))];
+  claim.markSent();
+  claim.markReplied('second');
+  await sent.promise;
+  reply.resolve([]);
+  await Promise.all(acks);
+  expect(order).toEqual(['first', 'second']);
 });
