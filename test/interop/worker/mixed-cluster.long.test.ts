@@ -156,9 +156,11 @@ print(json.dumps(seen))`,
           .map(([id, list]) => [id.slice(prefix.length), list.map(maskedEvent)]),
       );
     expect(Object.keys(told('js-') as object)).toHaveLength(6);
-    // Only a celeriac worker reports the queue.
+    // Only a celeriac worker reports the queue, and the ETA at the start.
     const [received] = events['js-tasks.add-2-'] ?? [];
     expect(received).toMatchObject({ type: 'task-received', queue: 'js' });
+    const [delayed, started] = events['js-tasks.add-2-countdown'] ?? [];
+    expect(Date.parse(String(started?.['celeriac_eta'])) - Date.parse(String(delayed?.['eta']))).toBe(0);
     expect(told('js-')).toEqual(told('py-'));
   });
 
@@ -214,7 +216,7 @@ function maskedEvent(event: Record<string, unknown>): unknown {
   const fixed = ['type', 'name', 'args', 'kwargs', 'result', 'exception', 'retries', 'terminated', 'signum', 'expired'];
   return Object.fromEntries(
     Object.entries(event)
-      .filter(([name]) => name !== 'queue')
+      .filter(([name]) => name !== 'queue' && name !== 'celeriac_eta')
       .toSorted(([a], [b]) => (a < b ? -1 : 1))
       .map(([name, value]) => [
         name,
