@@ -17,7 +17,7 @@ import { ensurePython } from '../bootstrap/python.mjs';
 import { putOnPath } from '../bootstrap/redis/redis-path.mjs';
 import { VALKEY } from '../bootstrap/redis/redis.mjs';
 import { runWithPostgresql } from '../conformance/with-postgresql.mjs';
-import { runJest } from '../test/jest-run.mjs';
+import { FILES_AT_ONCE, runJest } from '../test/jest-run.mjs';
 import { describeUnsteady, tallyOfUnsteady } from '../test/second-try.mjs';
 import { closingLine, isGood, sum } from '../test/tally.mjs';
 
@@ -78,7 +78,7 @@ try {
     const results = await runJest({
       projects: ['integration', 'interop'],
       paths: paths.length > 0 ? paths : PARTS,
-      workers: 1,
+      workers: FILES_AT_ONCE,
       env,
     });
     const tally = sum([...results.values()].map((result) => result.tally));

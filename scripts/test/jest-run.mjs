@@ -3,12 +3,19 @@
  * process runs the remaining files. Jest's own report goes to the terminal.
  */
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { availableParallelism } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { BootstrapError } from '../bootstrap/log.mjs';
 import { hasEnded, startProgram, killGroup } from '../bootstrap/processes.mjs';
 import { inCache, inRoot } from '../bootstrap/paths.mjs';
 import { run } from '../bootstrap/run.mjs';
 import { clock, JOURNAL, readJournal } from './journal.mjs';
+
+/**
+ * More than the number of cores, because tests often wait for leases to expire or for Python to start. Capped, because
+ * each file has its own Redis and workers.
+ */
+export const FILES_AT_ONCE = Math.min(Math.ceil(availableParallelism() * 1.5), 12);
 
 /** How long Jest may take to exit after its last test. A socket that a test left open keeps it alive. */
 const LINGER_MS = 20_000;

@@ -12,7 +12,6 @@
  * CELERIAC_BOOTSTRAP_SKIP (scripts/bootstrap/skip.mjs).
  */
 import '../bootstrap/node-version.mjs';
-import { availableParallelism } from 'node:os';
 import { delimiter, relative } from 'node:path';
 import { build } from '../bootstrap/build.mjs';
 import { withoutCelerySettings } from '../bootstrap/environment.mjs';
@@ -27,17 +26,11 @@ import { startRedis } from '../bootstrap/redis/redis.mjs';
 import { readArguments, suiteOf } from './arguments.mjs';
 import { writeDurations } from './durations.mjs';
 import { describeSlowest, testFilesOf } from './files.mjs';
-import { runJest } from './jest-run.mjs';
+import { FILES_AT_ONCE, runJest } from './jest-run.mjs';
 import { describeUnsteady, tallyOfUnsteady, tryAgain } from './second-try.mjs';
 import { runStaticChecks } from './static-checks.mjs';
 import { closingLine, isGood, NOTHING, sum } from './tally.mjs';
 import { inPythonZone, NODE_ZONE } from './time-zones.mjs';
-
-/**
- * More than the number of cores, because tests often wait for leases to expire or for Python to start. Capped, because
- * each file has its own Redis and workers.
- */
-const FILES_AT_ONCE = Math.min(Math.ceil(availableParallelism() * 1.5), 12);
 
 const startedAt = performance.now();
 const lifetime = openLifetime();
