@@ -131,6 +131,10 @@ async function reschedule(id: string, eta: Date, { queue }: QueueFlag, command: 
     eta > new Date() ? control.reschedule(id, { eta, queue }) : control.startWaiting(id, { queue }),
   );
   if (report === null)
-    throw new CommandError(EX_FAILURE, `Error: task ${id} is not scheduled. To see where it is: celeriac why ${id}`);
+    throw new CommandError(
+      EX_FAILURE,
+      `Error: task ${id} is not scheduled. A task with an ETA can be moved only after a celeriac worker has received it, ` +
+        `and before it is due. To see where it is: celeriac why ${id}`,
+    );
   print(describeReschedule(id, { eta: null, ...report }));
 }
