@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import type { HistoryState, TaskRecord } from '../../../src/features/history/record.ts';
 import { NO_PAST } from '../../../src/operations/base/past.ts';
-import { latestOutcomes, mayBeOutdated } from '../../../src/operations/history/latest-outcomes.ts';
+import { latestOutcomes, mayBeOutdated } from '../../../src/operations/health/latest-outcomes.ts';
 
 function run(atMs: number, state: HistoryState, before: HistoryState[] = ['STARTED']): TaskRecord {
   const steps = [...before, state].map((each) => ({ state: each, atMs, worker: 'w' }));

@@ -5,7 +5,7 @@
 import { z } from 'zod';
 import { runEntryNow, setEntryEnabled } from '../../../beat/manage.ts';
 import { describeSchedule } from '../../../beat/overview.ts';
-import { latestOutcomes, mayBeOutdated } from '../../../operations/history/latest-outcomes.ts';
+import { latestOutcomes, mayBeOutdated } from '../../../operations/health/latest-outcomes.ts';
 import * as documents from '../documents.ts';
 import { isoTime, NoInput, operation } from './operation.ts';
 
