@@ -47,22 +47,23 @@ export interface ScheduleOverview {
 }
 
 const MAX_ENTRIES = 1000;
-/** An entry is overdue after this delay. It allows for clock skew, and for the interval of beat's reports. */
-const GRACE_MS = 60_000;
 
-/** Lists the periodic tasks. With redbeat, returns only the 1,000 entries that are due first. */
-export async function describeSchedule(app: CoreApp): Promise<ScheduleOverview> {
-  const { entries, beat } = await fromSchedulers(app);
+/**
+ * Lists the periodic tasks. With redbeat, returns only the 1,000 entries that are due first.
+ * @param overdueMs - the delay after which an entry is overdue
+ */
+export async function describeSchedule(app: CoreApp, overdueMs: number): Promise<ScheduleOverview> {
+  const { entries, beat } = await fromSchedulers(app, overdueMs);
   const listed = new Set(entries.map(({ name }) => name));
-  return { entries: [...entries, ...pythonEntries(app).filter(({ name }) => !listed.has(name))], beat };
+  return { entries: [...entries, ...pythonEntries(app, overdueMs).filter(({ name }) => !listed.has(name))], beat };
 }
 
 /** During a migration, Python's beat may use redbeat while a celeriac beat sends the entries of its settings. */
-async function fromSchedulers(app: CoreApp): Promise<ScheduleOverview> {
-  if (!(await usesRedBeat(app))) return fromSettings(app);
-  const stored = await withRedBeat(app, (redbeat) => fromRedBeat(app, redbeat));
+async function fromSchedulers(app: CoreApp, overdueMs: number): Promise<ScheduleOverview> {
+  if (!(await usesRedBeat(app))) return fromSettings(app, overdueMs);
+  const stored = await withRedBeat(app, (redbeat) => fromRedBeat(app, redbeat, overdueMs));
   if (runsRedBeat(app)) return stored;
-  const configured = await fromSettings(app);
+  const configured = await fromSettings(app, overdueMs);
   return hasOwnEntries(app) || configured.beat.state !== 'unknown' ? merge([configured, stored]) : stored;
 }
 
@@ -81,16 +82,16 @@ function merge(sources: readonly [ScheduleOverview, ScheduleOverview]): Schedule
   return { entries: [...byName.values()], beat: { state, detail: beats.map(({ detail }) => detail).join(' ') } };
 }
 
-async function fromRedBeat(app: CoreApp, redbeat: CoreRedBeat): Promise<ScheduleOverview> {
+async function fromRedBeat(app: CoreApp, redbeat: CoreRedBeat, overdueMs: number): Promise<ScheduleOverview> {
   const lateExtended: string[] = [];
   const overviews = (await redbeat.dueTimes(MAX_ENTRIES)).map(async ({ name, dueAt }): Promise<EntryOverview[]> => {
     const entry = await redbeat.load(name).catch(() => undefined);
     if (entry === null) return [];
     const { task = null, schedule = 'only Python can read it', enabled = true } = entry ?? {};
     const lastRunAt = entry === undefined || entry.totalRunCount === 0 ? null : entry.lastRunAt;
-    const times = timesOf({ lastRunAt, dueAt: enabled ? (dueAt?.getTime() ?? null) : null });
+    const times = timesOf({ lastRunAt, dueAt: enabled ? (dueAt?.getTime() ?? null) : null }, overdueMs);
     const canRun = entry !== undefined;
-    const isLate = enabled && dueAt !== null && Date.now() - dueAt.getTime() > GRACE_MS;
+    const isLate = enabled && dueAt !== null && Date.now() - dueAt.getTime() > overdueMs;
     if (isLate && canRun && kindOf(entry) === 'extended') lateExtended.push(name);
     return [{ name, task, schedule: schedule.toString(), source: 'redbeat', isEnabled: enabled, canRun, ...times }];
   });
@@ -116,7 +117,7 @@ function statusOfLock(app: CoreApp, isLocked: boolean | null, entries: readonly 
     : { state: 'running', detail: "A beat holds redbeat's lock." };
 }
 
-async function fromSettings(app: CoreApp): Promise<ScheduleOverview> {
+async function fromSettings(app: CoreApp, overdueMs: number): Promise<ScheduleOverview> {
   const all = await readReports(app);
   // A manager that was started without an app shows the beats of all apps.
   const reports = hasOwnEntries(app) ? all.filter(({ appName }) => appName === app.name) : all;
@@ -126,11 +127,17 @@ async function fromSettings(app: CoreApp): Promise<ScheduleOverview> {
     const [local, remote] = [timesFromRuns(app, schedule, runs?.get(name)), reported.get(name)];
     const isCurrent = remote?.schedule === schedule.toString() && (remote.lastRunAt ?? 0) >= (local.lastRunAt ?? 0);
     reported.delete(name);
-    return { name, task, schedule: schedule.toString(), canRun: true, ...timesOf(isCurrent ? remote : local) };
+    return {
+      name,
+      task,
+      schedule: schedule.toString(),
+      canRun: true,
+      ...timesOf(isCurrent ? remote : local, overdueMs),
+    };
   });
   const others = [...reported.values()].map(({ name, task, schedule, ...times }) => ({
     ...{ name, task, schedule, canRun: false },
-    ...timesOf(times),
+    ...timesOf(times, overdueMs),
   }));
   return {
     entries: [...own, ...others].map((entry) => ({ ...entry, source: 'settings', isEnabled: true })),
@@ -154,18 +161,22 @@ function statusOfReports(reports: readonly BeatReport[]): BeatStatus {
 const unknown = (detail: string): BeatStatus => ({ state: 'unknown', detail });
 
 /** Returns the entries of `celeriac_python_beat_schedule`. Only Python's beat knows when they last ran. */
-function pythonEntries(app: CoreApp): EntryOverview[] {
+function pythonEntries(app: CoreApp, overdueMs: number): EntryOverview[] {
   return Object.entries(app.config.celeriacPythonBeatSchedule).map(([name, given]) => {
     const fields = isPlainObject(given) ? given : {};
     const task = textOrNull(fields['task']);
     const entry = { name, task, source: 'python', isEnabled: true, canRun: false } as const;
     try {
       const { schedule } = readEntry(name, { task, schedule: fields['schedule'], relative: fields['relative'] });
-      return { ...entry, schedule: schedule.toString(), ...timesOf(timesFromRuns(app, schedule, undefined)) };
+      return {
+        ...entry,
+        schedule: schedule.toString(),
+        ...timesOf(timesFromRuns(app, schedule, undefined), overdueMs),
+      };
     } catch (error) {
       if (!(error instanceof ConfigError)) throw error;
       const schedule = textOrNull(fields['schedule']) ?? 'only Python can read it';
-      return { ...entry, schedule, ...timesOf({ lastRunAt: null, dueAt: null }) };
+      return { ...entry, schedule, ...timesOf({ lastRunAt: null, dueAt: null }, overdueMs) };
     }
   });
 }
@@ -187,10 +198,13 @@ function timesFromRuns({ config }: CoreApp, schedule: Schedule, runs: EntryRuns 
   };
 }
 
-function timesOf({ lastRunAt, dueAt }: Times): Pick<EntryOverview, 'lastRunAt' | 'nextRunAt' | 'overdueSeconds'> {
+function timesOf(
+  { lastRunAt, dueAt }: Times,
+  overdueMs: number,
+): Pick<EntryOverview, 'lastRunAt' | 'nextRunAt' | 'overdueSeconds'> {
   const now = Date.now();
   if (dueAt === null) return { lastRunAt, nextRunAt: null, overdueSeconds: null };
-  return lastRunAt !== null && now - dueAt > GRACE_MS
+  return lastRunAt !== null && now - dueAt > overdueMs
     ? { lastRunAt, nextRunAt: dueAt, overdueSeconds: Math.round((now - dueAt) / 1000) }
     : { lastRunAt, nextRunAt: Math.max(dueAt, now), overdueSeconds: null };
 }

@@ -8,6 +8,7 @@ import { readBacklogs } from '../../operations/health/reading/backlogs.ts';
 import { runChecks } from '../../operations/health/reading/checks.ts';
 import { fleetPortsOf } from '../../operations/health/reading/ports.ts';
 import type { ServerSymptoms } from '../../operations/health/symptoms.ts';
+import { THRESHOLDS } from '../../operations/health/thresholds.ts';
 import type { Finding } from './finding.ts';
 
 /** @param canAsk - false if the broker has failed a check without which the workers cannot be asked */
@@ -23,7 +24,7 @@ export async function conditionFindings(
       const backlogs = await readBacklogs(ports, fleet, await fleet.allQueues());
       return { backlogs, hasWorkers: (await fleet.queuesByNode()).size > 0 };
     },
-    schedules: async () => ({ schedule: await describeSchedule(app) }),
+    schedules: async () => ({ schedule: await describeSchedule(app, THRESHOLDS.overdueMs) }),
   };
   const symptoms = await runChecks(canAsk ? checks : {}, app.logger);
   return withParts(deriveConditions({ ...symptoms, servers })).map(({ cost, text, kind, subject, summary, counts }) => {

@@ -2,6 +2,7 @@
 import { Leases } from '../../broker/leases/leases.ts';
 import type { BrokerSettings } from '../../broker/base/settings.ts';
 import { waitingCount } from '../../operations/health/condition.ts';
+import { THRESHOLDS } from '../../operations/health/thresholds.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import { linked, type Finding } from './finding.ts';
 
@@ -19,20 +20,15 @@ export interface UnackedFacts {
   readonly overdue: number;
 }
 
-/**
- * Grace period before abandoned messages are reported. Running workers recover the messages of a dead celeriac worker
- * within 30 seconds, and check for messages of dead Python workers about every two minutes.
- */
-const GRACE_SECONDS = 180;
-
 export async function unackedFacts(
   redis: RedisPort,
   { keys, visibilityTimeoutSeconds }: BrokerSettings,
 ): Promise<UnackedFacts> {
   const [now] = (await redis.command('TIME')) as [string, string];
-  const cutoff = Number(now) - GRACE_SECONDS;
+  const graceSeconds = THRESHOLDS.abandonedMs / 1000;
+  const cutoff = Number(now) - graceSeconds;
   const { leases } = await Leases.of(redis).read(keys);
-  const dead = leases.filter(({ secondsLeft }) => secondsLeft <= -GRACE_SECONDS);
+  const dead = leases.filter(({ secondsLeft }) => secondsLeft <= -graceSeconds);
   const held = await redis.pipeline(dead.map(({ instance }) => ['ZCARD', keys.held(instance)] as const));
   // During an outage, live workers could not refresh the timestamps of their messages either.
   const isUndecided = leases.some(({ liveness }) => liveness === 'unknown');

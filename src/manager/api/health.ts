@@ -72,7 +72,7 @@ export class Health {
   }
 
   async #schedules(): Promise<Partial<Symptoms>> {
-    const schedule = await describeSchedule(this.#app);
+    const schedule = await describeSchedule(this.#app, THRESHOLDS.overdueMs);
     if (schedule.beat.state !== 'stopped') return { schedule };
     const reports = await readReports(this.#app);
     return { schedule, beatStoppedSinceMs: beatStoppedSince(schedule, reports, this.#latest, Date.now()) };

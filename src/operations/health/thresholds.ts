@@ -49,6 +49,13 @@ export const THRESHOLDS = {
 
   /** A worker keeps dying from this many deaths within `staleMs`. */
   crashes: 3,
+  /**
+   * A dead worker's message is abandoned after this time. Workers recover those of celeriac within 30 seconds, and check
+   * for those of Python about every two minutes.
+   */
+  abandonedMs: 3 * MINUTE_MS,
+  /** A periodic task is overdue after this delay. It allows for clock skew, and for the interval of beat's reports. */
+  overdueMs: MINUTE_MS,
   /** The clocks of beat and a worker may differ by this much. */
   clockSkewMs: 5000,
   /** Time that a stopped beat has to be replaced, unless an entry is overdue. */

@@ -18,6 +18,7 @@ import type { Settings } from '../../../src/config/config.ts';
 import { ConfigError } from '../../../src/errors.ts';
 import type { RedisCommand, RedisPort } from '../../../src/redis/base/port.ts';
 import { signals } from '../../../src/signals/signals.ts';
+import { THRESHOLDS } from '../../../src/operations/health/thresholds.ts';
 import { testPort } from '../../support/channel.ts';
 import { autoClose, onCleanup, useRedis } from '../../support/fixture.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
@@ -607,7 +608,7 @@ describe('crontabs that Python cannot read', () => {
     await redbeat.save({ name: 'a', ...tokyo });
     await admin.command('SET', LOCK, 'python');
     await admin.command('ZADD', EXTENDED, 1, 'redbeat:a');
-    expect(await describeSchedule(app)).toMatchObject({
+    expect(await describeSchedule(app, THRESHOLDS.overdueMs)).toMatchObject({
       entries: [{ schedule: '<crontab: 1 21 * * * (m/h/dM/MY/d) Asia/Tokyo>' }],
       beat: { state: 'unknown', detail: expect.stringContaining('The entry a is late') },
     });

@@ -6,6 +6,7 @@ import { z } from 'zod';
 import { runEntryNow, setEntryEnabled } from '../../../beat/manage.ts';
 import { describeSchedule } from '../../../beat/overview.ts';
 import { latestOutcomes, mayBeOutdated } from '../../../operations/health/latest-outcomes.ts';
+import { THRESHOLDS } from '../../../operations/health/thresholds.ts';
 import * as documents from '../documents.ts';
 import { isoTime, NoInput, operation } from './operation.ts';
 
@@ -18,7 +19,7 @@ export const SCHEDULE_OPERATIONS = [
     input: NoInput,
     output: documents.ScheduleList,
     async handle({ app }) {
-      const { entries, beat } = await describeSchedule(app);
+      const { entries, beat } = await describeSchedule(app, THRESHOLDS.overdueMs);
       const outcomes = latestOutcomes(await app.history.past());
       const outcomeOf = (task: string | null, sentMs: number | null) => {
         const run = task === null ? undefined : outcomes.get(task);
