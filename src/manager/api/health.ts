@@ -111,14 +111,15 @@ export class Health {
 
   async #tasks(past: Past): Promise<Partial<Symptoms>> {
     const { history } = this.#app;
-    const { isRecording, sinceMs, hasEvents } = await history.coverage();
+    const { isRecording = false, sinceMs, hasEvents = false } = past.coverage ?? {};
     if (hasEvents && Date.now() - (this.#statistics?.toMs ?? 0) > STATISTICS_CACHE_MS)
       this.#statistics = await history.taskStatistics({ period: '6h', limit: 1000 });
-    const tasks = runsByName(past.tasks(), sinceMs ?? Infinity, this.#statistics?.rows ?? []);
+    const records = [...past.tasks()];
+    const tasks = runsByName(records, sinceMs ?? Infinity, this.#statistics?.rows ?? []);
     // Without a recording, a task that has ended still seems to run.
     return {
       isRecording,
-      drops: dropsIn(past.tasks()),
+      drops: dropsIn(records),
       tasks: isRecording ? tasks : tasks.map((task) => ({ ...task, running: [] })),
     };
   }

@@ -1,4 +1,5 @@
 /** The interface through which operations read the task history. */
+import type { Coverage } from '../../features/history/coverage.ts';
 import type { TaskRecord } from '../../features/history/record.ts';
 import type { WorkerProcess } from '../../features/history/roster.ts';
 
@@ -8,6 +9,8 @@ export interface Past {
   tasks(): Iterable<TaskRecord>;
   /** The worker processes that a manager has seen, in the order in which they came online. */
   readonly workers: readonly WorkerProcess[];
+  /** Absent if there is no history. */
+  readonly coverage?: Coverage;
   /** True if events may be missing between the two times. Without `toMs`, the period lasts until now. */
   hasGap(fromMs: number, toMs?: number): boolean;
 }

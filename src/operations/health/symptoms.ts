@@ -3,6 +3,7 @@ import type { ScheduleOverview } from '../../beat/overview.ts';
 import type { UnfinishedTask, WorkerProcess } from '../../features/history/roster.ts';
 import type { ServerMemory } from '../../redis/memory/usage.ts';
 import type { NeededWorker } from '../base/needed-worker.ts';
+import type { LatestOutcome } from './latest-outcomes.ts';
 
 /** A part that is absent was not examined. */
 export interface Symptoms {
@@ -76,8 +77,7 @@ export interface TaskSymptoms {
   readonly running: readonly { readonly id: string; readonly sinceMs: number; readonly worker?: string | null }[];
   /** When each call that no other task has sent was first seen, in ascending order. */
   readonly arrivals?: readonly number[];
-  /** The call that ended last. Unless `isReported`, a later success may have gone unseen. */
-  readonly latest: { readonly atMs: number; readonly hasSucceeded: boolean; readonly isReported: boolean } | null;
+  readonly latest: LatestOutcome | null;
   /** From the statistics, if they reach further back than `runs`. */
   readonly usual: Usual | null;
 }

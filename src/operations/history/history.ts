@@ -237,8 +237,8 @@ export class TaskHistory {
 
   /** @internal */
   async past(): Promise<Past> {
-    const { isRecording } = await this.coverage();
-    return this.#sources().states.past(isRecording);
+    const coverage = await this.coverage();
+    return { ...(await this.#sources().states.past(coverage.isRecording)), coverage };
   }
 
   /**

@@ -73,7 +73,9 @@ function schedule(state: 'running' | 'stopped', ...overdue: (number | null)[]): 
   }));
   return { schedule: { entries, beat: { state, detail: '' } } };
 }
-const failedAt = (seconds: number) => ({ latest: { atMs: ago(seconds), hasSucceeded: false, isReported: false } });
+const failedAt = (seconds: number, state: TaskRecord['state'] = 'FAILURE') => ({
+  latest: { id: 'a', state, atMs: ago(seconds), isReported: false },
+});
 const stoppedFor = (seconds: number, overdue: number | null = null) => ({
   ...schedule('stopped', overdue),
   beatStoppedSinceMs: ago(seconds),
@@ -165,6 +167,7 @@ test.each<Case>([
   ['two entries of one task', { ...periodic(0, 70), ...schedule('running', null, null) }, ''],
   ['one late entry', schedule('running', 100, null), 'warning overdue-schedule'],
   ['a failed periodic task', { ...schedule('running', null), ...task('', failedAt(590)) }, 'warning failed-schedule'],
+  ['a revoked periodic task', { ...schedule('running', null), ...task('', failedAt(590, 'REVOKED')) }, ''],
   ['a later run without events', { ...schedule('running', null), ...task('', failedAt(900)) }, ''],
 
   ['enough memory', redis({}), ''],

@@ -20,7 +20,8 @@ export const SCHEDULE_OPERATIONS = [
     output: documents.ScheduleList,
     async handle({ app }) {
       const { entries, beat } = await describeSchedule(app, THRESHOLDS.overdueMs);
-      const outcomes = latestOutcomes(await app.history.past());
+      const past = await app.history.past();
+      const outcomes = latestOutcomes(past.tasks(), past.coverage?.sinceMs ?? Infinity);
       const outcomeOf = (task: string | null, sentMs: number | null) => {
         const run = task === null ? undefined : outcomes.get(task);
         if (run === undefined || mayBeOutdated(run, sentMs)) return null;

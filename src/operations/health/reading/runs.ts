@@ -1,6 +1,7 @@
 /** Collects the runs of each task type from the history. */
 import type { TaskRecord } from '../../../features/history/record.ts';
 import type { TaskStatisticsRow } from '../../../features/history/statistics/task-statistics.ts';
+import { latestOutcomes } from '../latest-outcomes.ts';
 import type { Run, TaskSymptoms } from '../symptoms.ts';
 import { THRESHOLDS } from '../thresholds.ts';
 
@@ -14,32 +15,31 @@ interface Collected {
   readonly runs: Run[];
   readonly running: TaskSymptoms['running'][number][];
   readonly arrivals: number[];
-  latest: TaskSymptoms['latest'];
 }
+
+const empty = (): Collected => ({ runs: [], running: [], arrivals: [] });
 
 /**
  * Failures are kept longer than successes, and also for workers without events. Those would distort the shares, so a
  * run counts only if its start was reported, and if it was stored since `sinceMs`, as the oldest event was.
  */
 export function runsByName(
-  tasks: Iterable<TaskRecord>,
+  tasks: readonly TaskRecord[],
   sinceMs: number,
   statistics: readonly TaskStatisticsRow[],
 ): TaskSymptoms[] {
-  const byName = new Map<string, Collected>();
+  const latest = latestOutcomes(tasks, sinceMs);
+  const byName = new Map([...latest.keys()].map((name) => [name, empty()]));
   for (const task of tasks) {
     const { id, name, state, atMs, steps } = task;
     if (name === undefined) continue;
     let type = byName.get(name);
-    if (type === undefined) byName.set(name, (type = { runs: [], running: [], arrivals: [], latest: null }));
+    if (type === undefined) byName.set(name, (type = empty()));
     const isReported =
       (task.recordedAtMs ?? atMs) >= sinceMs &&
       steps.some((step) => step.state === 'STARTED' && step.isDerived !== true);
     if (state === 'STARTED') type.running.push({ id, sinceMs: atMs, worker: task.worker });
     if (task.parentId === undefined) type.arrivals.push(task.sentAtMs ?? steps[0]?.atMs ?? atMs);
-    const hasEnded = state === 'SUCCESS' || state === 'FAILURE' || state === 'LOST' || task.revokeReason === 'expired';
-    if (hasEnded && atMs >= (type.latest?.atMs ?? 0))
-      type.latest = { atMs, hasSucceeded: state === 'SUCCESS', isReported };
     for (const step of isReported ? steps : []) {
       const outcome = OUTCOMES[step.state];
       if (outcome === undefined) continue;
@@ -51,7 +51,7 @@ export function runsByName(
   return [...byName].map(([name, type]) => {
     type.runs.sort((a, b) => a.atMs - b.atMs);
     type.arrivals.sort((a, b) => a - b);
-    return { name, ...type, usual: usualIn(rows.get(name), type.runs.length) };
+    return { name, ...type, latest: latest.get(name) ?? null, usual: usualIn(rows.get(name), type.runs.length) };
   });
 }
 

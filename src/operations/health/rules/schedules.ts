@@ -2,6 +2,7 @@
 import type { EntryOverview, ScheduleOverview } from '../../../beat/overview.ts';
 import { pluralize } from '../../../util/values/pluralize.ts';
 import { condition, extentOf, type Condition, type Count } from '../condition.ts';
+import { mayBeOutdated } from '../latest-outcomes.ts';
 import type { Symptoms, TaskSymptoms } from '../symptoms.ts';
 import { THRESHOLDS } from '../thresholds.ts';
 
@@ -109,8 +110,8 @@ function merged(all: Condition[]): Condition[] {
 /** A message does not name its entry, so the entry that was sent last stands for all with this task. */
 function failed({ name, latest }: TaskSymptoms, entries: readonly EntryOverview[]): Condition[] {
   const [entry] = entries.toSorted((a, b) => (b.lastRunAt ?? 0) - (a.lastRunAt ?? 0));
-  if (entry === undefined || latest === null || latest.hasSucceeded) return [];
-  if (!latest.isReported && latest.atMs + THRESHOLDS.clockSkewMs < (entry.lastRunAt ?? Infinity)) return [];
+  if (entry === undefined || latest === null || mayBeOutdated(latest, entry.lastRunAt)) return [];
+  if (latest.state !== 'FAILURE' && latest.state !== 'LOST' && latest.revokeReason !== 'expired') return [];
   return [
     condition('failed-schedule', 'warning', {
       ...{ cost: 'loses', subject: entry.name, sinceMs: latest.atMs, affected: 1 },
