@@ -131,7 +131,8 @@ function Rows({ conditions, hasLinks = true }: { conditions: readonly Condition[
                 {!isCounted && `${count(affected)} affected `}
                 {since !== null && (
                   <time dateTime={since} title={absolute(since)}>
-                    for {duration(Math.max(1, secondsSince(since)))}
+                    for {condition.since_is_first_seen && 'at least '}
+                    {duration(Math.max(1, secondsSince(since)))}
                   </time>
                 )}
               </p>

@@ -25,6 +25,7 @@ import { openApiDocument } from './openapi.ts';
 import { consoleRoutes } from './operations/console-page.ts';
 import { OPERATIONS } from './operations/operations.ts';
 import { notAllowed, operationRoutes } from './operations/routes.ts';
+import { workersWithoutEvents } from './operations/workers.ts';
 import { pageRoutes } from './page.ts';
 import { taskRule } from './principal.ts';
 import { problem, problemHandler, sendProblem } from './problem.ts';
@@ -73,13 +74,14 @@ export async function createApi(
   const hasJobs = (await manager.app.backend()).redis !== null;
   const redis = hasJobs ? (await manager.parts()).store.redis : broker;
   const system = new System(manager.app, broker);
-  const conditions = new Health(manager.app, system);
+  const senders = new EventSenders(manager.app, enableEvents);
+  const conditions = new Health(manager.app, system, () => workersWithoutEvents(manager.app, senders));
   const context: ApiContext = {
     manager,
     hasJobs,
     audit: new Audit(redis, config, logger),
     system,
-    eventSenders: new EventSenders(manager.app, enableEvents),
+    eventSenders: senders,
     health: conditions,
     metrics: new ApiMetrics(manager, hasJobs, system, conditions),
     redisHealth: new RedisHealth([redis, broker]),

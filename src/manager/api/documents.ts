@@ -629,7 +629,10 @@ const Warning = z.object({
   subject: nullableString.describe(
     "The name of the queue, task, worker, schedule, Redis or check that the kind refers to, or the id of a chord's lost part. Null if the warning covers several",
   ),
-  since: nullableString.describe('When it began at the latest; null if that is unknown'),
+  since: z.string().describe('When it began at the latest'),
+  since_is_first_seen: z
+    .boolean()
+    .describe('True if the start is unknown, and `since` is when this manager first saw it'),
   affected: z.int().nullable().describe('The number of tasks affected; null if that is unknown'),
   summary: z.string().describe('The problem, without advice for the command line'),
   next: nullableString.describe('The next step, as a sentence without commands. Null if `summary` includes it'),

@@ -8,6 +8,7 @@ import { Fleet } from '../../operations/base/fleet.ts';
 import type { Past } from '../../operations/base/past.ts';
 import { withParts, type Condition } from '../../operations/health/condition.ts';
 import { deriveConditions } from '../../operations/health/derive.ts';
+import { Onsets } from '../../operations/health/onsets.ts';
 import { readBacklogs, type Fronts } from '../../operations/health/reading/backlogs.ts';
 import { beatStoppedSince } from '../../operations/health/reading/beat-stop.ts';
 import { runChecks } from '../../operations/health/reading/checks.ts';
@@ -20,6 +21,7 @@ import { THRESHOLDS } from '../../operations/health/thresholds.ts';
 import { departedWorkers, isRecentlyLost, type DepartedWorker } from '../../operations/history/departed-workers.ts';
 import { sharedServerCheck } from '../../redis/memory/shared-server.ts';
 import { SingleFlight } from '../../util/async/single-flight.ts';
+import { CommandBudget, PACES } from '../command-budget.ts';
 import type { System } from './system.ts';
 
 /** A scrape reuses symptoms up to this age, so that its cost does not grow with the number of scrapes. */
@@ -28,17 +30,27 @@ const STATISTICS_CACHE_MS = 600_000;
 
 type Discovery = 'scan' | 'cached';
 
+/** True for the findings of `doctor` about the setup, and for the failures of the checks that only the warnings report. */
+const isUnscraped = ({ kind, subject }: Condition): boolean =>
+  ['abandoned-tasks', 'visibility-timeout', 'dead-letters', 'other'].includes(kind) ||
+  (kind === 'unknown' && (subject === 'setup' || subject === 'events'));
+
 export class Health {
+  readonly onsets = new Onsets();
   readonly #app: Celeriac;
   readonly #system: System;
   readonly #fronts: Fronts = new Map();
   readonly #reading = new SingleFlight<Symptoms>();
+  readonly #findWithoutEvents: () => Promise<string[]>;
+  readonly #eventsBudget = new CommandBudget();
+  #withoutEvents: readonly string[] = [];
   #latest: Symptoms | undefined;
   #statistics: TaskStatistics | undefined;
 
-  constructor(app: Celeriac, system: System) {
+  constructor(app: Celeriac, system: System, findWithoutEvents: () => Promise<string[]>) {
     this.#app = app;
     this.#system = system;
+    this.#findWithoutEvents = findWithoutEvents;
   }
 
   /**
@@ -53,7 +65,19 @@ export class Health {
   async conditions(): Promise<Condition[]> {
     const latest = this.#latest;
     const isFresh = latest !== undefined && Math.abs(Date.now() - latest.nowMs) < SCRAPE_CACHE_MS;
-    return withParts(deriveConditions(isFresh ? latest : await this.symptoms('cached')));
+    const [symptoms] = await Promise.all([
+      isFresh ? latest : this.symptoms('cached'),
+      // The previous answer stands if Redis refuses the broadcast.
+      this.#eventsBudget.allows(PACES.workerSetup) && this.workersWithoutEvents().catch(() => null),
+    ]);
+    const conditions = deriveConditions({ ...symptoms, withoutEvents: this.#withoutEvents });
+    return withParts(this.onsets.record(conditions, Date.now(), isUnscraped));
+  }
+
+  /** Asks the workers whether they send task events. Scrapes reuse the answer. */
+  async workersWithoutEvents(): Promise<readonly string[]> {
+    this.#eventsBudget.spend(1);
+    return (this.#withoutEvents = await this.#findWithoutEvents());
   }
 
   #read(discovery: Discovery): Promise<Symptoms> {

@@ -69,6 +69,9 @@ export const THRESHOLDS = {
   beatReportMs: 15_000,
   dueRoundingMs: 1000,
 
+  /** A condition may have cleared between two readings that are further apart. */
+  readingGapMs: 2 * MINUTE_MS,
+
   /** Further conditions of one kind share a row. */
   maxLost: 10,
   maxChords: 5,

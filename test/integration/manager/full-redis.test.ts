@@ -56,6 +56,13 @@ test('the length of a queue without workers leaves the metrics once the queue is
   expect((await api.ask(keyOf('vera'), 'GET', '/metrics')).text).not.toContain('length{queue="password:reset"}');
 });
 
+test('the full Redis is dated from when it was first seen', async () => {
+  const beforeMs = Date.now();
+  const [first] = (await api.ask(keyOf('vera'), 'GET', '/cluster/warnings')).body['warnings'] as [{ since: string }];
+  expect(first).toMatchObject({ kind: 'redis-full', since_is_first_seen: true });
+  expect(Date.parse(first.since)).toBeLessThan(beforeMs);
+});
+
 test('a change that needs memory is refused with the cause', async () => {
   const { body } = await api.ask(keyOf('root'), 'POST', '/jobs', { task_name: 'tasks.add', args: [1, 2] });
   expect(body).toMatchObject({ status: 503, detail: expect.stringContaining('Redis is out of memory') });

@@ -305,7 +305,7 @@ async function watch(url: string, settings = {}, { checksSetup = false } = {}) {
   });
 
   scenario('a misconfigured worker, and a check that fails', async (url) => {
-    const { app, shows, warnings } = await watch(url, { beatScheduler: 'redbeat' }, { checksSetup: true });
+    const { app, shows, warnings, series } = await watch(url, { beatScheduler: 'redbeat' }, { checksSetup: true });
     const settings = { workerSendTaskEvents: false, brokerTransportOptions: { visibility_timeout: 600 } };
     const [, namesake] = await Promise.all([work(appOf(url)), work(appOf(url, settings))]);
     const kinds = async () =>
@@ -315,6 +315,7 @@ async function watch(url: string, settings = {}, { checksSetup = false } = {}) {
       shows(['unknown schedules']),
       until('the findings', async () => (await kinds()).join() === 'no-events,other,visibility-timeout'),
     ]);
+    expect(await series()).toContain('celeriac_condition{kind="no-events",severity="info",subject="node@h"} 1');
     await Promise.all([namesake.stop(), app.broker.command('DEL', 'redbeat::schedule')]);
     await Promise.all([shows([]), until('the findings to clear', async () => (await kinds()).length === 0)]);
   });

@@ -1,15 +1,11 @@
 /** The route for the console's overview: the system's conditions, and the findings of `celeriac doctor` about its setup. */
-import type { Celeriac } from '../../../app/app.ts';
 import { ranked, type Condition } from '../../../operations/health/condition.ts';
 import { deriveConditions } from '../../../operations/health/derive.ts';
 import { runChecks } from '../../../operations/health/reading/checks.ts';
 import { withoutCommands } from '../../../util/values/command-advice.ts';
 import type { Finding } from '../context.ts';
 import * as documents from '../documents.ts';
-import type { EventSenders } from '../event-senders.ts';
 import { isoTime, NoInput, operation } from './operation.ts';
-import { broadcastToProcesses } from './replies.ts';
-import { sendsEvents } from './workers.ts';
 
 /** The findings that concern tasks rather than the setup, with their next steps. */
 const NEXT_STEPS: Partial<Record<Condition['kind'], string>> = {
@@ -25,11 +21,11 @@ export const WARNING_OPERATIONS = [
     summary: 'List the conditions of Redis, queues, tasks, workers and schedules, and the findings of celeriac doctor',
     input: NoInput,
     output: documents.WarningList,
-    async handle({ app, health, examine, eventSenders }) {
+    async handle({ app, health, examine }) {
       let findings: readonly Finding[] = [];
       // These are too costly for every scrape of the metrics.
       const checks = {
-        events: async () => ({ withoutEvents: await workersWithoutEvents(app, eventSenders) }),
+        events: async () => ({ withoutEvents: await health.workersWithoutEvents() }),
         async setup() {
           findings = await examine();
           return {};
@@ -41,9 +37,11 @@ export const WARNING_OPERATIONS = [
       const dropped = new Set(derived.flatMap(({ kind, subject }) => (kind === 'dropped-task' ? [subject] : [])));
       const conditions = [...derived, ...findings.map((finding) => conditionOf(finding, dropped))];
       return {
-        warnings: ranked(conditions).map(({ sinceMs, parts: _, ...warning }) => {
-          return { ...warning, since: sinceMs === null ? null : isoTime(sinceMs) };
-        }),
+        warnings: health.onsets
+          .record(ranked(conditions), Date.now())
+          .map(({ sinceMs, isFirstSeen, parts: _, ...warning }) => {
+            return { ...warning, since: isoTime(sinceMs), since_is_first_seen: isFirstSeen };
+          }),
         redis: (symptoms.servers ?? []).map(({ name, used, limit }) => ({ name, used_bytes: used, max_bytes: limit })),
       };
     },
@@ -59,10 +57,4 @@ function conditionOf(
   const severity = next === null || unregistered?.every((name) => dropped.has(name)) === true ? 'info' : 'warning';
   const summary = withoutCommands(finding.text);
   return { kind, severity, subject: null, sinceMs: null, affected, summary, next, ...finding };
-}
-
-async function workersWithoutEvents(app: Celeriac, eventSenders: EventSenders): Promise<string[]> {
-  if (app.config.celeriacHistoryMaxBytes === 0) return [];
-  const stats = await broadcastToProcesses(app, 'stats');
-  return [...stats.keys()].filter((node) => sendsEvents(eventSenders, node, stats.get(node) ?? []) === false).sort();
 }

@@ -1,5 +1,6 @@
 /** The `/cluster` routes that list and control workers, celeriac's and Python's. */
 import { z } from 'zod';
+import type { Celeriac } from '../../../app/app.ts';
 import { backlogOwner } from '../../../broker/base/keys.ts';
 import type { WorkerProcess } from '../../../features/history/roster.ts';
 import { InputError } from '../../../errors.ts';
@@ -130,7 +131,7 @@ export const WORKER_OPERATIONS = [
  * it. Events do not say which of several workers with one name has sent them.
  * @param replies - the `stats` of each of these workers
  */
-export function sendsEvents(eventSenders: EventSenders, node: string, replies: readonly unknown[]): boolean | null {
+function sendsEvents(eventSenders: EventSenders, node: string, replies: readonly unknown[]): boolean | null {
   const reported = replies.map((stats) => fieldsOf(fieldsOf(stats)['celeriac'])['sends_task_events']);
   if (reported.includes(false)) return false;
   if (reported.length > 0 && reported.every((each) => each === true)) return true;
@@ -138,6 +139,12 @@ export function sendsEvents(eventSenders: EventSenders, node: string, replies: r
   // A worker without heartbeats shows only here that it accepts tasks.
   if ('total' in fieldsOf(replies[0])) eventSenders.counted(node, acceptedOf(replies[0]));
   return eventSenders.sendsEvents(node);
+}
+
+export async function workersWithoutEvents(app: Celeriac, eventSenders: EventSenders): Promise<string[]> {
+  if (app.config.celeriacHistoryMaxBytes === 0) return [];
+  const stats = await broadcastToProcesses(app, 'stats');
+  return [...stats.keys()].filter((node) => sendsEvents(eventSenders, node, stats.get(node) ?? []) === false).sort();
 }
 
 function processOf(name: string, stats: unknown, roster: readonly WorkerProcess[], askedAtMs: number): Process {

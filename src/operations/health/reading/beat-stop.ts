@@ -14,7 +14,7 @@ export function beatStoppedSince(
   const names = new Set(entries.flatMap(({ name, source }) => (source === 'settings' ? name : [])));
   const stopped = reports.filter((report) => !report.isRunning && report.entries.some(({ name }) => names.has(name)));
   // Beat may have run between two readings that are far apart.
-  const isContinuous = previous !== undefined && nowMs - previous.nowMs <= 2 * THRESHOLDS.beatRestartMs;
+  const isContinuous = previous !== undefined && nowMs - previous.nowMs <= THRESHOLDS.readingGapMs;
   if (stopped.length > 0) return Math.min(...stopped.map(({ reportedAt }) => reportedAt));
   return (isContinuous ? previous.beatStoppedSinceMs : undefined) ?? nowMs;
 }
