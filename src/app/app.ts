@@ -52,7 +52,7 @@ export class Celeriac extends CoreApp {
   /** Lists past tasks and reruns failed ones. Not in Celery. */
   readonly history: TaskHistory = new TaskHistory(() => {
     const { bindings, events } = this[appParts].broker();
-    return { ...this.#operations(), app: this, bindings, events };
+    return { ...operationsPortsOf(this), app: this, bindings, events };
   });
 
   /**
@@ -124,7 +124,7 @@ export class Celeriac extends CoreApp {
 
   /** Remote control of workers: inspect their tasks, change limits and revoke tasks. Celery: app.control. */
   get control(): Control {
-    this.#control ??= new Control(this[appParts], () => this.#operations());
+    this.#control ??= new Control(this[appParts], () => operationsPortsOf(this));
     return this.#control;
   }
 
@@ -134,7 +134,7 @@ export class Celeriac extends CoreApp {
    */
   async why(taskId: string, options: WhyOptions = {}): Promise<Whereabouts> {
     const { why } = await import('../operations/history/on-demand.ts');
-    return why(this.#operations(), taskId, options);
+    return why(operationsPortsOf(this), taskId, options);
   }
 
   /**
@@ -156,28 +156,29 @@ export class Celeriac extends CoreApp {
     const [options, handler] = rest.length === 2 ? rest : [{}, rest[0]];
     this.commands.add(kind, name, options, handler as CommandHandler<CoreApp>);
   }
+}
 
-  #operations(): OperationsPorts {
-    const { redis, settings } = this[appParts].broker();
-    return {
-      config: this.config,
-      redis,
-      settings: { ...settings, keys: new ReleasedKeys(settings.keys) },
-      tasks: this.registry,
-      queueNames: this.queues.select({ nodename: '' }).map(({ name }) => name),
-      logger: this.logger,
-      backend: () => this.backend(),
-      past: () => this.history.past(),
-      pastAbout: (id) => this.history.pastAbout(id),
-      followUps: async () => ({
-        app: this,
-        backend: await this.backend(),
-        runtime: this[appParts].taskPorts.runtime,
-        logger: this.logger,
-      }),
-      broadcast: (method, args, options) => this.control.broadcast(method, args, options),
-    };
-  }
+/** Returns the parts of an app that the operations use. */
+export function operationsPortsOf(app: Celeriac): OperationsPorts {
+  const { redis, settings } = app[appParts].broker();
+  return {
+    config: app.config,
+    redis,
+    settings: { ...settings, keys: new ReleasedKeys(settings.keys) },
+    tasks: app.registry,
+    queueNames: app.queues.select({ nodename: '' }).map(({ name }) => name),
+    logger: app.logger,
+    backend: () => app.backend(),
+    past: () => app.history.past(),
+    pastAbout: (id) => app.history.pastAbout(id),
+    followUps: async () => ({
+      app,
+      backend: await app.backend(),
+      runtime: app[appParts].taskPorts.runtime,
+      logger: app.logger,
+    }),
+    broadcast: (method, args, options) => app.control.broadcast(method, args, options),
+  };
 }
 
 type CommandDefinition =

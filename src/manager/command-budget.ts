@@ -14,6 +14,7 @@ export const PACES = {
   queueScan: { minPauseMs: 5000, msPerCommand: 3000 },
   requestedQueueScan: { minPauseMs: 5000, msPerCommand: 250 },
   members: { minPauseMs: 5000, msPerCommand: 2000 },
+  memberQueues: { minPauseMs: 5000, msPerCommand: 6000 },
   /** The broadcasts with which a scrape asks the workers about their setup. */
   workerSetup: { minPauseMs: 300_000, msPerCommand: 0 },
 } as const satisfies Record<string, Pace>;

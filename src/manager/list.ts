@@ -4,6 +4,7 @@
  * of truth. If the index is stale, the job is omitted and its index entry is corrected, or removed if the job no longer
  * exists.
  */
+import { sizes } from '../broker/places/count.ts';
 import { InputError, RedisReplyError } from '../errors.ts';
 import { FIRST_CURSOR, type IndexPlace } from '../features/jobs/store/job-index.ts';
 import { JOB_STATUSES, type JobStatus } from '../features/jobs/store/status.ts';
@@ -148,10 +149,11 @@ export class JobList {
 
   async counts(): Promise<Record<string, number>> {
     const { redis, keys } = this.#ports.store;
-    const replies = await redis.pipeline(
+    const replies = await sizes(
+      redis,
       JOB_STATUSES.map((status) => ['ZCARD', keys.index('status', status)] as const),
     );
-    return Object.fromEntries(JOB_STATUSES.map((status, i) => [status, Number(replies[i]) || 0]));
+    return Object.fromEntries(JOB_STATUSES.map((status, i) => [status, replies[i] ?? 0]));
   }
 
   /** Returns the index sets that a job must be in to match the query, smallest first. */

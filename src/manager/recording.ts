@@ -3,16 +3,13 @@
  * fast.
  */
 import { brokerSettings } from '../broker/base/settings.ts';
-import { readMembers, type Member } from '../broker/places/members.ts';
 import type { Celeriac } from '../app/app.ts';
 import { HistoryKeys } from '../features/history/keys.ts';
 import { Recorder } from '../features/history/recorder.ts';
 import { periodic } from '../util/async/periodic.ts';
 import { withTimeout } from '../util/async/with-timeout.ts';
-import { CommandBudget, PACES } from './command-budget.ts';
 import { newEventsCheck } from './watching/new-events.ts';
 import { Watcher } from './watching/watcher.ts';
-import { BoundQueues } from './api/bound-queues.ts';
 import type { EventSenders } from './api/event-senders.ts';
 
 const REFRESH_SECONDS = 5;
@@ -21,7 +18,11 @@ const STOP_MS = 2000;
 const IDLE_REFRESH_MS = 60_000;
 
 /** Starts recording task events. Returns a function that stops the recording. */
-export function startRecording(app: Celeriac, eventSenders: EventSenders): () => Promise<void> {
+export function startRecording(
+  app: Celeriac,
+  eventSenders: EventSenders,
+  queues: () => Promise<string[]>,
+): () => Promise<void> {
   const { config, logger } = app;
   const places = brokerSettings(config, 'write');
   const recorder = new Recorder({
@@ -41,7 +42,7 @@ export function startRecording(app: Celeriac, eventSenders: EventSenders): () =>
     hidesArguments: config.celeriacHideArguments,
     secretNames: config.celeriacSecretNames,
     recorded: () => app.history.recorded(),
-    queues: queueFinder(app),
+    queues,
     logger,
     receiver: (onEvent, onListening) =>
       app.events.receiver({ '*': onEvent }, { routingKey: 'task.#', wakeup: false, onListening }),
@@ -81,24 +82,4 @@ async function keepHistoryLoaded(app: Celeriac, keys: HistoryKeys, signal: Abort
   };
   await refresh().catch(() => undefined);
   await periodic(REFRESH_SECONDS, signal, refresh, () => undefined);
-}
-
-/** Returns a function that lists the queues that are configured, bound, or consumed by a celeriac worker. */
-function queueFinder({ broker, config, queues }: Celeriac): () => Promise<string[]> {
-  const { keys } = brokerSettings(config, 'write');
-  const bound = new BoundQueues(broker, config, PACES.queueScan);
-  const budget = new CommandBudget();
-  let members: readonly Member[] = [];
-  const cachedMembers = async (): Promise<readonly Member[]> => {
-    if (!budget.allows(PACES.members)) return members;
-    members = await readMembers(broker, keys);
-    budget.spend(2 + members.length);
-    return members;
-  };
-  return async () => [
-    ...queues.select({ nodename: '' }).map(({ name }) => name),
-    ...(await cachedMembers()).flatMap((member) => member.queues),
-    // The Redis user may not be allowed to run SCAN.
-    ...(await bound.names().catch(() => [])),
-  ];
 }

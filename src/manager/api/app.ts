@@ -171,7 +171,7 @@ function createLifecycle({ manager, hasJobs, system, eventSenders, sockets, stre
       if (hasJobs) await manager.start();
       system.workers.start((event) => eventSenders.observe(event));
       eventSenders.start();
-      stopRecording = startRecording(manager.app, eventSenders);
+      stopRecording = startRecording(manager.app, eventSenders, () => system.queueNames());
     },
     closeStreams() {
       sockets.close();

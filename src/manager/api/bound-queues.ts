@@ -8,24 +8,26 @@ import type { RedisPort } from '../../redis/base/port.ts';
 import { wrapPort } from '../../redis/base/wrap-port.ts';
 import { CommandBudget, PACES, type Pace } from '../command-budget.ts';
 
+const MAX_SEARCHES = 1000;
+
 export class BoundQueues {
   readonly #redis: RedisPort;
   readonly #config: Config;
-  readonly #pace: Pace;
   readonly #budget = new CommandBudget();
+  /** The searches that have had their own scan. */
+  readonly #searches = new Set<string>();
   #cached: Promise<readonly string[]> | undefined;
   #isScanning = false;
   #isSmall = false;
 
-  constructor(redis: RedisPort, config: Config, pace: Pace = PACES.requestedQueueScan) {
-    this.#pace = pace;
+  constructor(redis: RedisPort, config: Config) {
     this.#redis = redis;
     this.#config = config;
   }
 
   /** Returns the names of the bound queues, from the cache unless the budget allows another scan. */
-  names(): Promise<readonly string[]> {
-    if (this.#cached === undefined || (!this.#isScanning && this.#budget.allows(this.#pace))) {
+  names(pace: Pace): Promise<readonly string[]> {
+    if (this.#cached === undefined || (!this.#isScanning && this.#budget.allows(pace))) {
       this.#isScanning = true;
       this.#cached = this.#scan().finally(() => (this.#isScanning = false));
       this.#cached.catch(() => (this.#cached = undefined));
@@ -33,15 +35,20 @@ export class BoundQueues {
     return this.#cached;
   }
 
-  /** Like `names`, but skips the cache while one SCAN command covers the database. */
-  freshNames(): Promise<readonly string[]> {
-    if (this.#isSmall && !this.#isScanning) this.#cached = undefined;
-    return this.names();
+  /**
+   * Returns the names for a request.
+   * @param search - identifies a search for tasks. Its first request always scans, because it must find a misrouted task
+   */
+  freshNames(search?: string): Promise<readonly string[]> {
+    if (!this.mayBeStale(search) && !this.#isScanning) this.#cached = undefined;
+    if (this.#searches.size >= MAX_SEARCHES) this.#searches.clear();
+    if (search !== undefined) this.#searches.add(search);
+    return this.names(PACES.requestedQueueScan);
   }
 
-  /** True if `freshNames` may return the names of an earlier scan. */
-  get mayBeStale(): boolean {
-    return !this.#isSmall;
+  /** True if `freshNames` may return the names of an earlier scan. It never does while one SCAN covers the database. */
+  mayBeStale(search?: string): boolean {
+    return !this.#isSmall && (search === undefined || this.#searches.has(search));
   }
 
   async #scan(): Promise<readonly string[]> {

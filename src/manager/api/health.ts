@@ -116,16 +116,17 @@ export class Health {
   }
 
   async #queues(discovery: Discovery, roster: Past['workers']): Promise<Partial<Symptoms>> {
-    const ports = this.#system.fleetPorts();
-    const fleet = await Fleet.open(ports);
-    const cached = async (): Promise<string[]> =>
-      (await this.#system.queues()).flatMap(({ name, waiting }) => (waiting > 0 ? name : []));
-    const names = await (discovery === 'scan' ? fleet.allQueues() : cached());
-    const backlogs = await readBacklogs(ports, fleet, [...new Set([...names, ...this.#fronts.keys()])], this.#fronts);
-    const hasLease = fleet.members.some((member) => mayBeAlive(member) && member.queues.length > 0);
     const isHeard = roster.some(
       ({ status, lastSeenMs }) => status === 'online' && Date.now() - lastSeenMs < THRESHOLDS.stallMs,
     );
+    const filled =
+      discovery === 'scan' ? null : (await this.#system.scrapedQueues()).filter(({ waiting }) => waiting > 0);
+    if (isHeard && filled?.length === 0 && this.#fronts.size === 0) return { backlogs: [], hasWorkers: true };
+    const ports = this.#system.fleetPorts();
+    const fleet = await Fleet.open(ports);
+    const names = filled?.map(({ name }) => name) ?? (await fleet.allQueues());
+    const backlogs = await readBacklogs(ports, fleet, [...new Set([...names, ...this.#fronts.keys()])], this.#fronts);
+    const hasLease = fleet.members.some((member) => mayBeAlive(member) && member.queues.length > 0);
     if (backlogs.length === 0 && (hasLease || isHeard)) return { backlogs, hasWorkers: true };
     const replies = await fleet.queuesByNode();
     // A worker that has restarted under the same name is not absent.

@@ -46,7 +46,7 @@ export class ApiMetrics {
       labelNames: ['queue'],
       registers: [this.#registry],
       async collect() {
-        const queues = await system.queues();
+        const queues = await system.scrapedQueues();
         // An empty queue without a consumer is not listed, and must not keep its last length.
         this.reset();
         for (const { name, waiting } of queues) this.set({ queue: name }, waiting);

@@ -4,11 +4,13 @@
  */
 import { brokerSettings } from '../../broker/base/settings.ts';
 import { Places } from '../../broker/places/places.ts';
-import type { Celeriac } from '../../app/app.ts';
+import { operationsPortsOf, type Celeriac } from '../../app/app.ts';
 import type { FleetPorts } from '../../operations/base/fleet.ts';
+import type { OperationsPorts } from '../../operations/base/ports.ts';
 import { fleetPortsOf } from '../../operations/health/reading/ports.ts';
 import { listWaiting, type WaitingPage, type WaitingQuery } from '../../operations/waiting/waiting-list.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
+import { CommandBudget, PACES } from '../command-budget.ts';
 import { BoundQueues } from './bound-queues.ts';
 import { Workers } from './workers.ts';
 
@@ -24,6 +26,8 @@ export class System {
   readonly workers: Workers;
   readonly #bound: BoundQueues;
   readonly #configured: ReadonlySet<string>;
+  readonly #membersBudget = new CommandBudget();
+  #cachedMemberQueues: readonly string[] = [];
 
   constructor(app: Celeriac, broker: RedisPort) {
     this.#app = app;
@@ -63,15 +67,22 @@ export class System {
       this.workers.cachedQueues().catch(() => []),
       // Find further queues by scanning Redis for kombu's binding keys. Continue without them if that fails, because
       // the Redis user may not be allowed to run SCAN.
-      this.#bound.names().catch(() => []),
+      this.#bound.freshNames().catch(() => []),
     ]);
-    const served = new Set([
-      ...this.#app.queues.select({ nodename: '' }).map(({ name }) => name),
-      ...members,
-      ...consumed,
-    ]);
-    const counted = await this.#count([...new Set([...served, ...bound])].sort());
-    return counted.filter(({ name, waiting, scheduled }) => served.has(name) || waiting + scheduled > 0);
+    return this.#count([...this.#ownQueues(), ...members, ...consumed], bound);
+  }
+
+  /** Like `queues`, for a scrape. The counts are current, but new queues are found at the pace of the background work. */
+  async scrapedQueues(): Promise<QueueState[]> {
+    const [known, consumed] = await Promise.all([this.queueNames(), this.workers.scrapedQueues()]);
+    return this.#count([...this.#ownQueues(), ...this.#cachedMemberQueues, ...consumed], known);
+  }
+
+  /** Lists the queues that are configured, bound, or consumed by a celeriac worker, within the background budgets. */
+  async queueNames(): Promise<string[]> {
+    if (this.#membersBudget.allows(PACES.memberQueues)) await this.#memberQueues();
+    const bound = await this.#bound.names(PACES.queueScan).catch(() => []);
+    return [...this.#ownQueues(), ...this.#cachedMemberQueues, ...bound];
   }
 
   /** Returns the ports for a view that is polled. Its scans share one budget, so it may see a new queue late. */
@@ -79,32 +90,35 @@ export class System {
     return { ...fleetPortsOf(this.#app), boundQueues: () => this.#bound.freshNames() };
   }
 
-  /** Lists waiting tasks within the budget for scans. A search is exempt, because it must find a misrouted task. */
-  async waiting(query: WaitingQuery): Promise<WaitingPage & { readonly mayMissNewQueues: boolean }> {
-    const app = this.#app;
-    if ((query.queue ?? query.search ?? query.name ?? query.problem) !== undefined)
-      return { ...(await app.control.listWaiting(query)), mayMissNewQueues: false };
-    const ports = {
-      ...this.fleetPorts(),
-      queueNames: app.queues.select({ nodename: '' }).map(({ name }) => name),
-      tasks: app.registry,
-      backend: () => app.backend(),
-      past: () => app.history.past(),
-    };
-    return { ...(await listWaiting(ports, query)), mayMissNewQueues: this.#bound.mayBeStale };
+  /** Returns the ports for a search, such as that for a task's id. Only its first request scans outside the budget. */
+  searchPorts(search: string | undefined): OperationsPorts & Pick<FleetPorts, 'boundQueues'> {
+    return { ...operationsPortsOf(this.#app), boundQueues: () => this.#bound.freshNames(search) };
   }
 
-  async #count(queues: readonly string[]): Promise<QueueState[]> {
-    const counts = await this.#places.count(queues);
-    return [...counts].map(([name, { queued, limited, parked }]) => ({
-      name,
-      scheduled: parked,
-      waiting: queued + limited,
-    }));
+  /** Lists waiting tasks within the budget for scans. */
+  async waiting(query: WaitingQuery): Promise<WaitingPage & { readonly mayMissNewQueues: boolean }> {
+    const search = query.search ?? query.name ?? query.problem;
+    const mayUseCache = query.queue === undefined && this.#bound.mayBeStale(search);
+    const page = await listWaiting(this.searchPorts(search), query);
+    return { ...page, mayMissNewQueues: mayUseCache && this.#bound.mayBeStale() };
+  }
+
+  /** Counts the `served` queues, and those of the others that are not empty. */
+  async #count(served: readonly string[], others: readonly string[]): Promise<QueueState[]> {
+    const listed = new Set(served);
+    return [...(await this.#places.count([...new Set([...served, ...others])].sort()))]
+      .map(([name, { queued, limited, parked }]) => ({ name, scheduled: parked, waiting: queued + limited }))
+      .filter(({ name, waiting, scheduled }) => listed.has(name) || waiting + scheduled > 0);
+  }
+
+  #ownQueues(): string[] {
+    return this.#app.queues.select({ nodename: '' }).map(({ name }) => name);
   }
 
   /** Returns the queues that celeriac workers currently consume. Each worker registers its queues in Redis. */
   async #memberQueues(): Promise<readonly string[]> {
-    return (await this.#places.members()).flatMap(({ queues }) => queues);
+    const members = await this.#places.members();
+    this.#membersBudget.spend(2 + members.length);
+    return (this.#cachedMemberQueues = members.flatMap(({ queues }) => queues));
   }
 }

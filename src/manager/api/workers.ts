@@ -12,6 +12,7 @@ import type { EventHandler, EventReceiver } from '../../events/receiver.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import { nearestName } from '../../util/values/nearest.ts';
+import { PACES } from '../command-budget.ts';
 import { coalesce, withTimeout } from './coalesced-inspect.ts';
 
 /**
@@ -42,6 +43,8 @@ export class Workers {
   /** Registered tasks and consumed queues by node name. */
   readonly #infoByNode = new Map<string, WorkerInfo>();
   #refreshedAt = -Infinity;
+  /** True if a worker has appeared or left since the last broadcast. */
+  #hasChanged = false;
   #isStopping = false;
   /** Returns the node names of all live workers, including Python workers. */
   readonly names: () => Promise<readonly string[]>;
@@ -61,6 +64,7 @@ export class Workers {
   start(observe: EventHandler): void {
     const onEvent: EventHandler = (event) => {
       const { type, hostname, local_received: at } = event;
+      if (type !== 'worker-heartbeat' || !this.#lastHeartbeat.has(hostname)) this.#hasChanged = true;
       // A worker that restarts under the same name may run new code. Forget its cached tasks and queues, so that they
       // are fetched again.
       if (type === 'worker-online' || type === 'worker-offline') this.#infoByNode.delete(hostname);
@@ -114,6 +118,13 @@ export class Workers {
     return this.#knownQueues();
   }
 
+  /** Like `queues`, but rarely asks while the workers stay the same. If that fails, their last replies stand. */
+  async scrapedQueues(): Promise<ReadonlySet<string>> {
+    if (this.#hasChanged || performance.now() - this.#refreshedAt > PACES.workerSetup.minPauseMs)
+      await this.#refresh().catch(() => undefined);
+    return this.#knownQueues();
+  }
+
   #knownQueues(): ReadonlySet<string> {
     return new Set([...this.#infoByNode.values()].flatMap(({ queues }) => [...queues]));
   }
@@ -163,6 +174,7 @@ export class Workers {
   }
 
   async #inspect(): Promise<void> {
+    this.#hasChanged = false;
     const inspect = this.#app.control.inspect({ timeout: REPLY_TIMEOUT_SECONDS });
     const pending = Promise.all([inspect.registered(), inspect.activeQueues()]);
     const [[registered, consumed], alive] = await Promise.all([

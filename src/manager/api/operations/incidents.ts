@@ -3,6 +3,7 @@ import { z } from 'zod';
 import type { Celeriac } from '../../../app/app.ts';
 import { isRecentlyLost, type DepartedWorker } from '../../../operations/history/departed-workers.ts';
 import { receivedTasks } from '../../../operations/history/received-tasks.ts';
+import { workflow } from '../../../operations/workflow/workflow.ts';
 import { snakeCaseKeys } from '../../../util/values/snake-case.ts';
 import { coverageOfTasks } from '../coverage.ts';
 import * as documents from '../documents.ts';
@@ -20,8 +21,8 @@ export const INCIDENT_OPERATIONS = [
       id: "The id of any task of the workflow, or of the group that is a chord's header",
       responses: { 200: 'The workflow, even if nothing but the id is known', 404: null },
     },
-    handle: async ({ app, id }) =>
-      snakeCaseKeys(await app.history.workflow(id)) as z.output<typeof documents.WorkflowDocument>,
+    handle: async ({ system, id }) =>
+      snakeCaseKeys(await workflow(system.searchPorts(id), id)) as z.output<typeof documents.WorkflowDocument>,
   }),
   operation({
     id: 'listDepartedWorkers',

@@ -1,5 +1,6 @@
 /** Routes that describe the system and the caller: registered tasks, queues, workers, and where a task is. */
 import type { z } from 'zod';
+import { why } from '../../../operations/why/why.ts';
 import { snakeCaseKeys } from '../../../util/values/snake-case.ts';
 import { principalOf } from '../context.ts';
 import * as documents from '../documents.ts';
@@ -44,7 +45,8 @@ export const SYSTEM_OPERATIONS = [
       id: 'The id of a task or job',
       responses: { 200: 'The explanation, even if the task was not found', 404: null },
     },
-    handle: async ({ app, id }) => snakeCaseKeys(await app.why(id)) as z.output<typeof documents.WhereaboutsDocument>,
+    handle: async ({ system, id }) =>
+      snakeCaseKeys(await why(system.searchPorts(id), id)) as z.output<typeof documents.WhereaboutsDocument>,
   }),
   operation({
     id: 'getCaller',
