@@ -272,9 +272,9 @@ export class BrokerKeys {
     return this.#own(`purging:${id}`);
   }
 
-  /** String with the time at which `celeriac queues` first saw this message at the front of its queue. */
-  firstSeen(deliveryTag: string): string {
-    return this.#own(`first-seen:${deliveryTag}`);
+  /** String with the times at which some of a queue's messages without a send time were first seen. */
+  firstSeen(queue: string): string {
+    return this.#own(`first-seen:${queue}`);
   }
 
   /** String that exists while a celeriac client waits for remote-control replies on this routing key. */

@@ -29,7 +29,7 @@ export interface QueueStatus {
   readonly deadLetters: number;
   /**
    * Age of the oldest message counted in `queued` or `limited`, or null if there is none. Messages from Python have no
-   * send time, so their age is counted from the first `listQueues` call that saw them at the front of the queue, and
+   * send time, so their age is counted from when `listQueues` or a worker's metrics first saw them, and
    * `isExact` is false.
    */
   readonly oldest: { readonly seconds: number; readonly isExact: boolean } | null;

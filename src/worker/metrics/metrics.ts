@@ -174,7 +174,7 @@ export class WorkerMetrics {
       length.set({ queue }, found.length);
       limited.set({ queue }, found.limited);
       lengthAlias.set({ queue }, found.length);
-      oldest.set({ queue }, found.oldestSeconds);
+      if (found.oldestSeconds !== null) oldest.set({ queue }, found.oldestSeconds);
     }
   }
 

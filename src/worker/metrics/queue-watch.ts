@@ -27,7 +27,8 @@ export interface QueueStats {
   readonly length: number;
   /** How many of the messages in `length` are waiting for a limit or for fair scheduling. */
   readonly limited: number;
-  readonly oldestSeconds: number;
+  /** Null if messages wait, and nothing is known about their age. */
+  readonly oldestSeconds: number | null;
 }
 
 /** The field in a worker's Redis hash that stores the time of its last metrics scrape, in Unix seconds. */
@@ -55,7 +56,11 @@ export class QueueWatch {
     const counts = await this.#places.count(await this.#queuesToReport(consumed));
     const figures = [...counts].map(async ([queue, { queued, limited }]) => {
       const oldest = queued + limited === 0 ? null : await oldestIn(this.#options.redis, this.#options, queue);
-      return [queue, { length: queued + limited, limited, oldestSeconds: oldest?.seconds ?? 0 }] as const;
+      const isKnown = queued + limited === 0 || (oldest !== null && (oldest.isExact || oldest.seconds > 0));
+      return [
+        queue,
+        { length: queued + limited, limited, oldestSeconds: isKnown ? (oldest?.seconds ?? 0) : null },
+      ] as const;
     });
     return new Map(await Promise.all(figures));
   }

@@ -1,11 +1,11 @@
 /** Only one of a queue's workers exports its metrics to Prometheus, so that a sum over all workers is correct. */
-import { beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, jest, test } from '@jest/globals';
 import { brokerSettings } from '../../../src/broker/base/settings.ts';
 import { Celeriac } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { QueueWatch } from '../../../src/worker/metrics/queue-watch.ts';
-import { testPort } from '../../support/channel.ts';
-import { useRedis } from '../../support/fixture.ts';
+import { envelope, testPort } from '../../support/channel.ts';
+import { autoClose, onCleanup, useRedis } from '../../support/fixture.ts';
 import { startWorker } from '../../support/processes.ts';
 import { until } from '../../support/until.ts';
 
@@ -38,4 +38,38 @@ test("the oldest worker exports a queue's metrics, and the next worker takes ove
     'the second worker to export both queues',
     async () => (await two.collect(['celery', 'mails'])).size === 2,
   );
+});
+
+test('a moving queue of messages without a send time has the same age in the metrics and the listing', async () => {
+  const app = autoClose(new Celeriac('test', { brokerUrl: redis.freshDb() }));
+  const { broker } = app;
+  const { keys, prioritySteps } = brokerSettings(app.config, 'read');
+  const watch = new QueueWatch({ redis: broker, keys, prioritySteps });
+  const age = async () => (await watch.collect(['celery'])).get('celery')?.oldestSeconds;
+  const clock = jest.spyOn(Date, 'now').mockReturnValue(1.8e12);
+  onCleanup(() => clock.mockRestore());
+  expect(await age()).toBe(0);
+  await broker.command('LPUSH', 'celery', ...Array.from({ length: 60 }, () => envelope()));
+  expect(await age()).toBeNull();
+
+  // One message arrives and one leaves with each scrape, so each waits for 900 seconds.
+  const ages: number[] = [];
+  for (let scrape = 0; scrape < 180; scrape += 1) {
+    clock.mockReturnValue(Date.now() + 15_000);
+    await broker.pipeline([
+      ['LPUSH', 'celery', envelope()],
+      ['RPOP', 'celery'],
+    ]);
+    ages.push(Number(await age()));
+  }
+  expect(Math.min(...ages.slice(60))).toBeGreaterThan(650);
+  expect(Math.max(...ages)).toBeLessThanOrEqual(900);
+  expect(await app.control.listQueues()).toMatchObject([{ oldest: { seconds: ages.at(-1), isExact: false } }]);
+  expect(await broker.command('KEYS', keys.firstSeen('*'))).toHaveLength(1);
+
+  await broker.pipeline([
+    ['DEL', 'celery'],
+    ['LPUSH', 'celery', envelope()],
+  ]);
+  expect(await age()).toBeNull();
 });
