@@ -29,7 +29,7 @@ export class BoundQueues {
   names(pace: Pace): Promise<readonly string[]> {
     if (this.#cached === undefined || (!this.#isScanning && this.#budget.allows(pace))) {
       this.#isScanning = true;
-      this.#cached = this.#scan().finally(() => (this.#isScanning = false));
+      this.#cached = this.scan().finally(() => (this.#isScanning = false));
       this.#cached.catch(() => (this.#cached = undefined));
     }
     return this.#cached;
@@ -51,7 +51,13 @@ export class BoundQueues {
     return !this.#isSmall && (search === undefined || this.#searches.has(search));
   }
 
-  async #scan(): Promise<readonly string[]> {
+  /** True during the pause that a scan of more than one page has earned. */
+  get isOverBudget(): boolean {
+    return !this.#isSmall && !this.#budget.allows(PACES.requestedQueueScan);
+  }
+
+  /** Scans without the cache, and charges the budget. */
+  async scan(): Promise<readonly string[]> {
     const redis = this.#redis;
     let [count, pages] = [0, 0];
     const counted = <T>(commands: number, reply: T): T => {

@@ -14,6 +14,7 @@ import { Fleet } from '../../operations/base/fleet.ts';
 import type { WatchPorts } from '../../operations/history/task-states.ts';
 import { unfinishedTasks } from '../../operations/history/departed-workers.ts';
 import { QUIET_MS, StateChecker } from '../../operations/state/reconcile.ts';
+import { BoundQueues } from '../api/bound-queues.ts';
 import { CommandBudget, PACES } from '../command-budget.ts';
 import { newEventsCheck } from './new-events.ts';
 import { WorkerTracker, type Identity } from './worker-tracker.ts';
@@ -40,6 +41,7 @@ export class Watcher {
   readonly #ports: WatcherPorts;
   readonly #roster: Roster;
   readonly #checker: StateChecker;
+  readonly #bound: BoundQueues;
   readonly #token = randomUUID();
   /** Null while another manager has the lock. */
   #tracker: WorkerTracker | null = null;
@@ -60,7 +62,9 @@ export class Watcher {
 
   constructor(ports: WatcherPorts) {
     this.#ports = ports;
-    this.#checker = new StateChecker(ports);
+    this.#bound = new BoundQueues(ports.operations.redis, ports.operations.config);
+    const operations = { ...ports.operations, boundQueues: () => this.#bound.scan() };
+    this.#checker = new StateChecker({ ...ports, operations });
     this.#roster = new Roster(ports.operations.redis, ports.keys);
     this.#hasNewEvents = newEventsCheck(ports.operations.redis, ports.keys);
   }
@@ -155,7 +159,8 @@ export class Watcher {
     // Events may come from a new worker without heartbeats, which only the fleet shows.
     if ((await this.#hasNewEvents()) || hasDeparture) [this.#revision, this.#fleet] = [undefined, undefined];
     if (this.#revision !== this.#ports.tasks.revision) await this.#refreshTasks(processes);
-    await this.#checker.checkDue();
+    // Only a fresh scan shows that a task is in no queue, so the checks wait for the budget.
+    if (!this.#bound.isOverBudget) await this.#checker.checkDue();
   }
 
   /** Refreshes the history, and derives from it the unfinished tasks of the workers that have left. */

@@ -10,6 +10,8 @@ test.each([
   let scans = 0;
   const redis = { command: async () => [String((scans += 1) % pages), []], pipeline: async () => [] };
   const bound = new BoundQueues(redis as unknown as RedisPort, new Celeriac('client').config);
+  expect(bound.isOverBudget).toBe(false);
   for (let request = 0; request < 10; request += 1) await bound.freshNames();
   expect(scans).toBe(expected);
+  expect(bound.isOverBudget).toBe(pages > 1);
 });
