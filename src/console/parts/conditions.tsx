@@ -129,12 +129,10 @@ function Rows({ conditions, hasLinks = true }: { conditions: readonly Condition[
               <p>{hasLinks && remedyOf(condition)}</p>
               <p class="quiet">
                 {!isCounted && `${count(affected)} affected `}
-                {since !== null && (
-                  <time dateTime={since} title={absolute(since)}>
-                    for {condition.since_is_first_seen && 'at least '}
-                    {duration(Math.max(1, secondsSince(since)))}
-                  </time>
-                )}
+                <time dateTime={since} title={absolute(since)}>
+                  for {condition.since_is_first_seen && 'at least '}
+                  {duration(Math.max(1, secondsSince(since)))}
+                </time>
               </p>
             </div>
           </li>
