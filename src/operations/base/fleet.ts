@@ -102,9 +102,13 @@ export class Fleet {
    * dead is included even if it does not reply.
    */
   async consumersOf(queue: string): Promise<string[]> {
-    const leased = this.members.filter((member) => mayBeAlive(member) && member.queues.includes(queue));
     const replying = [...(await this.queuesByNode())].filter(([, queues]) => queues.some(({ name }) => name === queue));
-    return [...new Set([...leased.map(({ node }) => node), ...replying.map(([node]) => node)])].sort();
+    return [...new Set([...this.celeriacConsumersOf(queue), ...replying.map(([node]) => node)])].sort();
+  }
+
+  /** Returns the celeriac workers among the queue's consumers. Only they take messages that are parked or limited. */
+  celeriacConsumersOf(queue: string): string[] {
+    return this.members.filter((member) => mayBeAlive(member) && member.queues.includes(queue)).map(({ node }) => node);
   }
 
   /**

@@ -42,6 +42,7 @@ export interface Backlog {
   readonly limited: number;
   readonly pausedSinceMs: number | null;
   readonly consumers: readonly Consumer[];
+  readonly hasOnlyPython: boolean;
   /** False if the first messages wait for their ETA, or all wait for a limit. */
   readonly isDue: boolean;
   /** Since when the queue has been seen to stand still. Null if it was not watched. */

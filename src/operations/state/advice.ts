@@ -17,6 +17,8 @@ export function advice(facts: Facts): string | null {
     return `Start a worker with -Q ${queue ?? ''}`;
   switch (waitsFor?.kind) {
     case 'consumer':
+      if (waitsFor.needs === undefined)
+        return `Start a celeriac worker with -Q ${queue ?? ''}. To leave the task to Python, which ignores limits: celeriac recover`;
       return (
         `Start such a worker with -Q ${queue ?? ''}. If one runs, it is too busy to reply` +
         (waitsFor.needs === 'python' && waitsFor.isUnreadable !== true ? `. ${MOVED_TASK}` : '')

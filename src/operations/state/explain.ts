@@ -112,7 +112,8 @@ export function describeProgress({ place, queue, looked }: SearchProgress): Coun
 function obstacle({ waitsFor, consumers, taskName }: Facts): Text {
   switch (waitsFor?.kind) {
     case 'consumer': {
-      if (waitsFor.needs === undefined) return ', and no responding worker consumes this queue';
+      if (waitsFor.needs === undefined)
+        return `, and no ${(consumers?.length ?? 0) > 0 ? 'celeriac' : 'responding'} worker consumes this queue`;
       const waits = `, and waits for ${describeNeeded(waitsFor.needs)}`;
       if (waitsFor.isUnreadable === true) return `${waits}: celeriac cannot read its arguments`;
       const task = taskName?.startsWith('celery.') === true ? 'the task that it calls' : 'it';

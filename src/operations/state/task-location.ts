@@ -15,7 +15,7 @@ export type TaskPlace = (typeof TASK_PLACES)[number];
 /** The reason why a task is waiting. */
 export type WaitsFor =
   | {
-      /** No worker that has the task is consuming its queue. */
+      /** No worker that has the task is consuming its queue. A task that is parked or in a wait list needs a celeriac worker. */
       readonly kind: 'consumer';
       /**
        * Set if the queue has workers, but none of them has this task: it waits for a Python worker (`python`), or for

@@ -141,7 +141,8 @@ class TaskLocator {
     const own = await waitReason(this.#ports, message, () => asked.obstacles());
     if (own.waitsFor.kind === 'time' && own.waitsFor.until.getTime() > Date.now()) return own;
     if (isPaused) return { ...own, waitsFor: { kind: 'queue-resume' } };
-    if (consumers.length === 0) return { ...own, waitsFor: { kind: 'consumer' } };
+    const takers = message.place === 'queued' ? consumers : this.#fleet.celeriacConsumersOf(message.queue);
+    if (takers.length === 0) return { ...own, waitsFor: { kind: 'consumer' } };
     const needs = await asked.neededWorker();
     if (needs === null) return own;
     const isUnreadable = neededTask(message) === ANY_PYTHON_TASK;

@@ -3,7 +3,10 @@
  * operator-actions.long.test.ts does so for `hung-chord`.
  */
 import { beforeAll, describe, expect, test } from '@jest/globals';
+import { execFile } from 'node:child_process';
+import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { promisify } from 'node:util';
 import type { Worker } from '../../../src/app/worker.ts';
 import { RedBeatScheduler } from '../../../src/beat/redbeat/scheduler.ts';
 import { Beat } from '../../../src/beat/service.ts';
@@ -22,6 +25,7 @@ import { startServer } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 import { testWorker } from '../../support/worker.ts';
 
+const CLI = join(import.meta.dirname, '..', '..', '..', 'dist', 'cli', 'main.js');
 const TIMEOUT_MS = 240_000;
 
 function appOf(url: string, settings = {}): Celeriac {
@@ -89,6 +93,27 @@ async function watch(url: string, settings = {}, { checksSetup = false } = {}) {
       jitterShare: 0.2,
       hungMs: 20_000,
     });
+  });
+
+  scenario('limited tasks that are left with only a Python worker are named until they are recovered', async (url) => {
+    const [{ app, shows }, shop] = [await watch(url), appOf(url)];
+    shop.task('tasks.add', { limits: { rate: '1/h' } }, (x: number, y: number) => x + y);
+    const worker = await work(shop);
+    await run(shop, 'tasks.add', 1, { args: [1, 1] });
+    const left = await shop.sendTask('tasks.add', { args: [1, 2] });
+    await until('the wait list', async () => (await app.why(left.id)).place === 'limited');
+    await worker.stop();
+    await startPythonWorker({ broker: url }, { args: ['-E', '-n', 'py@h', '-c', '1'] });
+    const [stranded] = await shows(['unconsumed-queue celery']);
+    expect(stranded?.text).toMatch(/^1 task waits for a limit .* no celeriac worker consumes.*celeriac recover/u);
+    expect(await app.why(left.id, { timeout: 30 })).toMatchObject({
+      summary: expect.stringContaining('no celeriac worker consumes this queue'),
+      advice: expect.stringContaining('celeriac recover'),
+    });
+    await until('doctor', async () => (await examine(app, 1)).some(({ text }) => text === stranded?.text));
+    await promisify(execFile)(process.execPath, [CLI, '-b', url, 'recover']);
+    expect(await left.get({ timeout: 60 })).toBe(3);
+    await shows([]);
   });
 
   scenario('a Python worker that stops reading is named by the warnings, the metrics, doctor and why', async (url) => {

@@ -24,7 +24,7 @@ const derive = (symptoms: Partial<Symptoms>) => deriveConditions({ nowMs, ...sym
 function queue(states: Consumer['state'][], stillSeconds: number, more: Partial<Backlog> = {}) {
   const consumers = states.map((state) => ({ name: `${state}@h`, state }));
   const times = { stillSinceMs: ago(stillSeconds), waitingSinceMs: ago(stillSeconds), pausedSinceMs: null };
-  const backlog = { queue: 'q', queued: 141, limited: 0, isDue: true, depths: [], awaited: [] };
+  const backlog = { queue: 'q', queued: 141, limited: 0, isDue: true, hasOnlyPython: false, depths: [], awaited: [] };
   return { backlogs: [{ ...backlog, consumers, ...times, ...more }] };
 }
 const depths = (...all: number[]) => ({

@@ -72,6 +72,7 @@ export async function readBacklogs(
     );
     return {
       ...{ queue, queued, limited, consumers, isDue: due !== undefined, ...times },
+      hasOnlyPython: names.length > 0 && fleet.celeriacConsumersOf(queue).length === 0,
       pausedSinceMs: paused === undefined ? null : paused.since * 1000,
       depths: movements.get(queue)?.depths ?? [],
       awaited: await awaitedTasks({ ...ports, places }, queue, heads, registered),

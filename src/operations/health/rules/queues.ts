@@ -10,7 +10,7 @@ import { isNearlyFull } from './redis.ts';
 /** Returns null if the rule does not apply. */
 type Rule = (backlog: Backlog, symptoms: Symptoms) => Condition[] | null;
 
-const RULES: readonly Rule[] = [paused, unconsumed, awaiting, stalled, growing];
+const RULES: readonly Rule[] = [paused, unconsumed, awaiting, stalled, stranded, growing];
 
 /** Maximum number of task names, and of queues or workers, in one sentence. */
 const MAX_TASKS = 20;
@@ -111,6 +111,19 @@ function stalled(backlog: Backlog, { nowMs, servers = [] }: Symptoms): Condition
   if (busy === '' || stillMs < THRESHOLDS.busyMs) return null;
   const next = withCommand('add workers, or look for running tasks that hang', 'celeriac inspect active');
   return stall('warning', `with no slot known to be free on ${busy}`, next);
+}
+
+/** Python workers do not read wait lists, so those stand still when the last celeriac worker has gone. */
+function stranded({ queue, limited, hasOnlyPython }: Backlog, symptoms: Symptoms): Condition[] | null {
+  if (limited === 0 || !hasOnlyPython || expectsWorker(symptoms)) return null;
+  const tasks = tasksWait(limited, { queue, state: 'limited' });
+  return [
+    condition('unconsumed-queue', limited < THRESHOLDS.criticalBacklog ? 'warning' : 'critical', {
+      ...{ subject: queue, affected: limited, counts: [tasks] },
+      summary: `${tasks.text} for a limit in queue "${queue}", which no celeriac worker consumes`,
+      next: withCommand('start one, or requeue the tasks for Python, which ignores limits', 'celeriac recover'),
+    }),
+  ];
 }
 
 function growing(backlog: Backlog, { nowMs }: Symptoms): Condition[] | null {
