@@ -17,11 +17,11 @@ const SENT_EVENT = 'task_send_sent_event';
 const UNKNOWNS: Readonly<Record<keyof Unknowns, (tasks: string) => Pick<Missing, 'setting' | 'text'>>> = {
   queue: (tasks) => ({
     setting: SENT_EVENT,
-    text: `The queue of ${tasks} is not known, so no queue includes them. Python workers do not report it. Set ${SENT_EVENT} where the tasks are sent.`,
+    text: `The queue of ${tasks} is not known, so no queue includes them. If Python workers run them, set ${SENT_EVENT} where they are sent.`,
   }),
   wait: (tasks) => ({
     setting: SENT_EVENT,
-    text: `The wait of ${tasks} is not known, and is left out. Messages from Python have no time of sending, and Python workers report none. Set ${SENT_EVENT} where the tasks are sent.`,
+    text: `The wait of ${tasks} is not known, and is left out. If Python sends or runs them, set ${SENT_EVENT} where they are sent. Missed events and clocks that differ can also cause this.`,
   }),
   name: (tasks) => ({
     setting: SENT_EVENT,

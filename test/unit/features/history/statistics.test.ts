@@ -72,6 +72,12 @@ describe("a task's queue wait time", () => {
       [received(19_000, { sentAtMs: 10_000 }), started, sent(10_000)],
       [10],
     ],
+    [
+      'counts from a sent event that comes after the success',
+      [received(19_000), started, step('SUCCESS', 20_001), sent(10_000)],
+      [10],
+    ],
+    ['includes the time before a requeue', [sent(10_000), received(11_000), received(19_000), started], [10]],
     ['counts from an ETA that was still ahead', [received(1000, { eta }), started], [5]],
     ['is not known from an ETA that had passed', [received(19_000, { eta }), started], []],
     ["is not known if the sender's clock is ahead", [sent(90_000), received(19_000), started], []],
@@ -103,6 +109,46 @@ describe("a task's queue wait time", () => {
     const tracker = new Tracker(() => undefined);
     const occurrences = changes.flatMap((change) => tracker.observe([change], 100_000).occurrences);
     expect(occurrences.filter(({ kind }) => kind === 'waited').map(({ seconds }) => seconds)).toEqual(waits);
+  });
+
+  test('is counted at the time of the start, even if the sent event comes last', () => {
+    const { occurrences } = new Tracker(() => undefined).observe([received(19_000), started, sent(10_000)], 100_000);
+    expect(occurrences).toMatchObject([
+      { kind: 'started', atMs: 20_000 },
+      { kind: 'waited', atMs: 20_000 },
+    ]);
+  });
+
+  /** Returns every order of arrival in which each sender's events keep their own order. */
+  function arrivals(senders: Change[][]): Change[][] {
+    const orders = senders.flatMap(([first, ...rest], at) =>
+      first === undefined ? [] : arrivals(senders.with(at, rest)).map((order) => [first, ...order]),
+    );
+    return orders.length === 0 ? [[]] : orders;
+  }
+
+  test.each([
+    ['retry', 'with', { retries: 1 }],
+    ['retry', 'without', { retries: 1 }],
+    ['snooze', 'with', {}],
+    ['snooze', 'without', {}],
+  ])('is known for an immediate %s on another worker, %s sent events, in any order', (_kind, sentEvents, facts) => {
+    const next = { ...facts, eta: new Date(21_000).toISOString() };
+    const senders: Change[][] = [
+      [received(21_002, next), step('RETRY', 21_003)],
+      [
+        ['a', 'STARTED', 21_500, 'other'],
+        ['a', 'SUCCESS', 21_600, 'other'],
+      ],
+      sentEvents === 'with' ? [sent(21_000, next)] : [],
+    ];
+    for (const order of arrivals(senders)) {
+      const tracker = new Tracker(() => undefined);
+      const waits = [received(19_000, { sentAtMs: 10_000 }), started, ...order]
+        .flatMap((change) => tracker.observe([change], 100_000).occurrences)
+        .flatMap(({ kind, seconds }) => (kind === 'waited' ? [seconds] : []));
+      expect({ order, waits }).toEqual({ order, waits: [10, 0.5] });
+    }
   });
 
   test('is still measured if another manager takes over before the task starts', () => {
