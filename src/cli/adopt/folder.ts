@@ -136,9 +136,7 @@ export class AdoptedFolder {
       ...generated.filter((name) => !this.has(name)).map((name) => `${join(this.#path, name)} is missing`),
     ];
     if (changed.size > 0 && isOutdated(lock))
-      changes.push(
-        `${LOCK_FILE} is from an earlier release, for which another order of the same values is a change too.`,
-      );
+      changes.push(`${LOCK_FILE} has a format in which another order of the same values counts as a change.`);
     const proposed = filesInMoved(this.#path, /\.new$/u).map((name) => name.slice(0, -'.new'.length));
     const unmerged = [...generated.filter((name) => this.has(`${name}.new`)), ...proposed].map((name) => {
       const path = join(this.#path, name);

@@ -60,8 +60,7 @@ function HolderTable({ holders }: Pick<Api<'PermitHolderList'>, 'holders'>) {
         {
           title: 'Task',
           kind: 'wide',
-          cell: ({ id, name }) =>
-            id === null ? 'A task on a worker of an earlier release' : <TaskLink id={id} name={name} />,
+          cell: ({ id, name }) => (id === null ? 'A task whose id was not recorded' : <TaskLink id={id} name={name} />),
         },
         { title: 'Worker', cell: ({ worker }) => worker ?? '–' },
       ]}

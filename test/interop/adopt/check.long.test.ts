@@ -131,7 +131,7 @@ describe('migrated tasks', () => {
       project.write('shop.py', source.replace('max_retries=5', 'max_retries=8'));
       const { stderr } = await adopt(['--check']);
       expect(stderr).toContain(`${FILE} is out of date`);
-      expect(stderr).toContain('adopt.lock is from an earlier release');
+      expect(stderr).toContain('adopt.lock has a format in which another order');
       await adopt();
       expect(project.read(`${FILE}.new`)).toContain('maxRetries: 8,');
       expect(existsSync(project.path('worker/moved/cut.ts.new'))).toBe(false);
