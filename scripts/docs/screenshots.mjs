@@ -18,7 +18,7 @@ import { readExample } from '../example/declaration.mjs';
 import { runExample } from '../example/run.mjs';
 
 /** The name of each picture, and its view in the console. */
-const PICTURES = { overview: '?minutes=15', failures: 'errors' };
+const PICTURES = { overview: '', failures: 'errors' };
 
 const lifetime = openLifetime();
 try {

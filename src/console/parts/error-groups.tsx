@@ -14,7 +14,7 @@ function Origin({ group: { origin } }: { group: ErrorGroup }) {
   return (
     <code class="quiet" title={file}>
       {file.replace(/^.+(\/[^/]+\/[^/]+)$/u, '…$1')}:{line}
-      {name !== null && ` in ${name}`}
+      {name !== null && name !== '<anonymous>' && ` in ${name}`}
     </code>
   );
 }

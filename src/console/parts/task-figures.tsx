@@ -86,17 +86,17 @@ function Trend({ row: { name, p95, previous, series }, href }: { row: TaskFigure
   const times = (value: number): string => `${Number(value.toPrecision(2))}×`;
   return (
     <a class="trend" href={href}>
-      <span title={factor === null ? undefined : `p95 was ${duration(previous?.p95 ?? null)} in the period before`}>
-        {factor === null ? (
-          <span class="quiet">no earlier runs</span>
-        ) : factor >= NOTABLE_FACTOR ? (
-          <span class="bad">{times(factor)} slower</span>
-        ) : factor <= 1 / NOTABLE_FACTOR ? (
-          <span class="good">{times(1 / factor)} faster</span>
-        ) : (
-          <span class="quiet">steady</span>
-        )}
-      </span>
+      {factor !== null && (
+        <span title={`p95 was ${duration(previous?.p95 ?? null)} in the period before`}>
+          {factor >= NOTABLE_FACTOR ? (
+            <span class="bad">{times(factor)} slower</span>
+          ) : factor <= 1 / NOTABLE_FACTOR ? (
+            <span class="good">{times(1 / factor)} faster</span>
+          ) : (
+            <span class="quiet">steady</span>
+          )}
+        </span>
+      )}
       <Sparkline values={series.p95} label={`p95 of ${name} over time`} />
     </a>
   );

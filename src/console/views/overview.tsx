@@ -1,4 +1,4 @@
-import { useContext } from 'preact/hooks';
+import { useContext, useRef } from 'preact/hooks';
 import { query, useApi } from '../api.ts';
 import type { Api, Counts, Queue, Worker } from '../documents.ts';
 import { bytes, count, pluralize, duration } from '../format.ts';
@@ -33,13 +33,13 @@ const ROWS_SHOWN = 5;
 
 export function Overview({ params }: Route) {
   const minutes = params['minutes'] ?? '60';
-  const since = Number(minutes) % 60 === 0 ? `${Number(minutes) / 60}h` : `${minutes}m`;
   // The shortest period of the statistics that covers the chosen span.
   const period = Number(minutes) <= 60 ? '1h' : Number(minutes) <= 360 ? '6h' : '24h';
   const counts = useApi<Counts>(`history/counts${query({ minutes })}`, 5000);
   const queues = useApi<Api<'QueueList'>>('cluster/queues', 5000);
   const workers = useApi<Api<'WorkerList'>>('cluster/workers', 10_000);
-  const errors = useApi<Api<'ErrorGroupList'>>(`history/error-groups${query({ since })}`, 5000);
+  // The counters have whole minutes. The errors start with the first of those, so that both count the same failures.
+  const since = counts.data?.minutes[0]?.time ?? (counts.error && `${minutes}m`);
   return (
     <Page
       title="Overview"
@@ -74,18 +74,7 @@ export function Overview({ params }: Route) {
       {workers.data && <LongestRunning workers={workers.data.workers} />}
       <Loaded from={counts}>{(data) => <Throughput counts={data} />}</Loaded>
       <div class="columns">
-        <Card title="Errors" aside={<All what="errors" total={errors.data?.total} href={link('errors', { since })} />}>
-          <Loaded from={errors}>
-            {({ groups }) => (
-              <ErrorGroups
-                groups={groups.slice(0, ROWS_SHOWN)}
-                filter={{ since }}
-                empty="No failure is recorded for this period."
-                isBrief
-              />
-            )}
-          </Loaded>
-        </Card>
+        <RecentErrors key={minutes} since={since} />
         <RunTimes period={period} />
       </div>
     </Page>
@@ -232,6 +221,31 @@ function Throughput({ counts }: { counts: Counts }) {
       </div>
       <CoverageNotes of={counts.coverage} filter={{ since: counts.minutes[0]?.time }} />
     </>
+  );
+}
+
+function RecentErrors({ since }: { since: string | undefined }) {
+  const latest = useApi<Api<'ErrorGroupList'>>(
+    since === undefined ? null : `history/error-groups${query({ since })}`,
+    5000,
+  );
+  // `since` moves on every minute. The rows stay until the next response.
+  const shown = useRef({ errors: latest, filter: { since } });
+  if ((latest.data ?? latest.error) !== undefined) shown.current = { errors: latest, filter: { since } };
+  const { errors, filter } = shown.current;
+  return (
+    <Card title="Errors" aside={<All what="errors" total={errors.data?.total} href={link('errors', filter)} />}>
+      <Loaded from={errors}>
+        {({ groups }) => (
+          <ErrorGroups
+            groups={groups.slice(0, ROWS_SHOWN)}
+            filter={filter}
+            empty="No failure is recorded for this period."
+            isBrief
+          />
+        )}
+      </Loaded>
+    </Card>
   );
 }
 
