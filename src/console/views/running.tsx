@@ -39,9 +39,11 @@ export const runningColumns: readonly Column<RunningTask>[] = [
   },
   { title: 'Worker', cell: ({ worker }) => worker, sortBy: ({ worker }) => worker },
   {
-    title: 'Running for',
+    // Not a run time: the task may have ended since its worker replied.
+    title: 'Started',
     kind: 'number',
-    cell: ({ started }) => (started === null ? <Unknown /> : duration(Math.max(0, Date.now() / 1000 - started))),
+    cell: ({ started }) =>
+      started === null ? <Unknown /> : `${duration(Math.max(0, Date.now() / 1000 - started))} ago`,
     sortBy: ({ started }) => (started === null ? null : -started),
   },
 ];
@@ -57,7 +59,7 @@ export function RunningTasks({ workers }: { workers: readonly Worker[] }) {
         rows={rows}
         keyOf={({ key }) => key}
         pageSize={20}
-        sortedBy="Running for"
+        sortedBy="Started"
         empty="No task is running."
         selection={{
           labelOf: labelOfTask,
