@@ -43,6 +43,7 @@ const GROUPS = Object.keys(CAPACITY) as Group[];
 const GROUP_OF: Partial<Record<HistoryState, Group>> = {
   PENDING: 'sent',
   FAILURE: 'failed',
+  // A short task can finish before the events of its sender arrive.
   SUCCESS: 'finished',
   REVOKED: 'finished',
 };
@@ -77,11 +78,12 @@ export class Tracker {
       const kind = KINDS[state];
       const seconds = state === 'SUCCESS' ? facts?.runtime : undefined;
       if (kind !== undefined) observation.occurrences.push({ kind, atMs: counted(atMs), task, seconds });
-      for (const wait of tracked.waits.observe(change, task.steps))
-        observation.occurrences.push({ kind: 'waited', atMs: counted(wait.startedAtMs), task, seconds: wait.seconds });
+      tracked.waits.observe(change, task.steps);
     }
     for (const tracked of changed.values()) {
       const { record, wasFailed } = tracked;
+      for (const { startedAtMs, seconds } of tracked.waits.take(record.steps))
+        observation.occurrences.push({ kind: 'waited', atMs: counted(startedAtMs), task: record, seconds });
       tracked.wasFailed = record.state === 'FAILURE';
       if (tracked.wasFailed) observation.failed.push(record);
       else if (wasFailed) observation.resolved.push(record.id);
@@ -103,8 +105,6 @@ export class Tracker {
   #keep(tracked: Tracked): void {
     const { record } = tracked;
     const group = GROUP_OF[record.state] ?? 'received';
-    // A short task can finish before its sender's event arrives.
-    if (group === 'finished' && !tracked.waits.isIncomplete) return;
     // The worker reports the arguments again.
     if (group === 'sent' && record.steps.length === 1) Object.assign(record, { args: undefined, kwargs: undefined });
     this.#groups[group].set(record.id, tracked);

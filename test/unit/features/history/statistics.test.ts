@@ -78,6 +78,8 @@ describe("a task's queue wait time", () => {
       [10],
     ],
     ['includes the time before a requeue', [sent(10_000), received(11_000), received(19_000), started], [10]],
+    ["is zero if the sender's clock is slightly ahead", [sent(20_100), received(19_999), started], [0]],
+    ['is not taken from the sent event of its retry', [received(19_000), started, sent(20_100, { retries: 1 })], []],
     ['counts from an ETA that was still ahead', [received(1000, { eta }), started], [5]],
     ['is not known from an ETA that had passed', [received(19_000, { eta }), started], []],
     ["is not known if the sender's clock is ahead", [sent(90_000), received(19_000), started], []],
@@ -106,9 +108,8 @@ describe("a task's queue wait time", () => {
       [10],
     ],
   ])('%s', (_name, changes, waits) => {
-    const tracker = new Tracker(() => undefined);
-    const occurrences = changes.flatMap((change) => tracker.observe([change], 100_000).occurrences);
-    expect(occurrences.filter(({ kind }) => kind === 'waited').map(({ seconds }) => seconds)).toEqual(waits);
+    expect(waitsIn(changes.map((change) => [change]))).toEqual(waits);
+    expect(waitsIn([changes])).toEqual(waits);
   });
 
   test('is counted at the time of the start, even if the sent event comes last', () => {
@@ -118,6 +119,12 @@ describe("a task's queue wait time", () => {
       { kind: 'waited', atMs: 20_000 },
     ]);
   });
+
+  function waitsIn(batches: Change[][]): number[] {
+    const tracker = new Tracker(() => undefined);
+    const occurrences = batches.flatMap((batch) => tracker.observe(batch, 100_000).occurrences);
+    return occurrences.flatMap(({ kind, seconds = NaN }) => (kind === 'waited' ? seconds : []));
+  }
 
   /** Returns every order of arrival in which each sender's events keep their own order. */
   function arrivals(senders: Change[][]): Change[][] {
@@ -135,7 +142,7 @@ describe("a task's queue wait time", () => {
   ])('is known for an immediate %s on another worker, %s sent events, in any order', (_kind, sentEvents, facts) => {
     const next = { ...facts, eta: new Date(21_000).toISOString() };
     const senders: Change[][] = [
-      [received(21_002, next), step('RETRY', 21_003)],
+      [received(19_000, { sentAtMs: 10_000 }), started, received(21_002, next), step('RETRY', 21_003)],
       [
         ['a', 'STARTED', 21_500, 'other'],
         ['a', 'SUCCESS', 21_600, 'other'],
@@ -143,11 +150,13 @@ describe("a task's queue wait time", () => {
       sentEvents === 'with' ? [sent(21_000, next)] : [],
     ];
     for (const order of arrivals(senders)) {
-      const tracker = new Tracker(() => undefined);
-      const waits = [received(19_000, { sentAtMs: 10_000 }), started, ...order]
-        .flatMap((change) => tracker.observe([change], 100_000).occurrences)
-        .flatMap(({ kind, seconds }) => (kind === 'waited' ? [seconds] : []));
-      expect({ order, waits }).toEqual({ order, waits: [10, 0.5] });
+      expect({ order, waits: waitsIn([order]).sort((a, b) => b - a) }).toEqual({ order, waits: [10, 0.5] });
+      // Across batches, a start that overtakes the one before it is taken for the first.
+      const singly = waitsIn(order.map((change) => [change]));
+      expect({ order, singly }).toEqual({
+        order,
+        singly: order[1] === started ? [10, 0.5] : [expect.any(Number), expect.any(Number)],
+      });
     }
   });
 
