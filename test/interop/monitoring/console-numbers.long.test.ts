@@ -10,6 +10,7 @@ import { HistoryKeys } from '../../../src/features/history/keys.ts';
 import { Celeriac } from '../../../src/index.ts';
 import { hasChromium, Operator, yes } from '../../support/console.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
+import { untilRecording } from '../../support/history.ts';
 import { launch, startPythonWorker, startWorker } from '../../support/processes.ts';
 import { freePort } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
@@ -82,7 +83,7 @@ async function listedIn(page: Page): Promise<number> {
       startWorker({ broker }, { app: shop, args: ['-E', '-n', 'celery@shop-2', '-Q', 'media,spare', '-c', '5'], env }),
       startPythonWorker({ broker }, { app: 'shop_app', args: python, env }),
     ]);
-    await until('the manager to record', async () => (await app.history.coverage()).isRecording);
+    await untilRecording(app);
     await fill();
   });
 
@@ -164,6 +165,16 @@ async function listedIn(page: Page): Promise<number> {
       expect([href, await listedIn(page), await page.locator('.shortfall').count()]).toEqual([href, numbers[at], 0]);
       await operator.open(view);
     }
+  });
+
+  test("the overview's errors cover the same minutes as its count of failures", async () => {
+    const sinceOf = async (name: string): Promise<string | null> => {
+      const href = await operator.page.getByRole('link', { name }).getAttribute('href');
+      return new URLSearchParams(href?.split('?')[1]).get('since');
+    };
+    await operator.open();
+    await until('the same start', async () => (await sinceOf('Failed 6')) === (await sinceOf('All errors')));
+    expect(await sinceOf('All errors')).toMatch(/:00\.000Z$/u);
   });
 
   test('a count within a sentence links to a list of exactly that many tasks', async () => {

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { Celeriac } from '../../../src/index.ts';
 import { hasChromium, Operator, yes } from '../../support/console.ts';
 import { autoClose, onCleanup, useRedis } from '../../support/fixture.ts';
+import { untilRecording } from '../../support/history.ts';
 import { launch, startWorker } from '../../support/processes.ts';
 import { freePort } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
@@ -28,7 +29,7 @@ const settings = { celeriacScopeHeaders: ['tenant'], celeriacKeepFailed: false, 
       launch(process.execPath, manager, env, /manager ready/u),
       startWorker({ broker }, { app: shop, args: ['-E'], settings }),
     ]);
-    await until('the manager to record', async () => (await app.history.coverage()).isRecording);
+    await untilRecording(app);
   });
 
   const scheduled = async () => (await app.control.listWaiting({ state: 'scheduled' })).tasks;

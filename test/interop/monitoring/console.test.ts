@@ -16,6 +16,7 @@ import { Celeriac, chord, crontab, JobManager, RedBeat } from '../../../src/inde
 import { settingReference } from '../../../src/manager/api/setting-reference.ts';
 import { hasChromium, Operator, yes } from '../../support/console.ts';
 import { autoClose, onCleanup, useRedis } from '../../support/fixture.ts';
+import { untilRecording } from '../../support/history.ts';
 import { API_KEYS } from '../../support/job-api.ts';
 import { startPythonWorker, startWorker, type RunningWorker } from '../../support/processes.ts';
 import { Proxy } from '../../support/proxy.ts';
@@ -83,6 +84,7 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
       Operator.start(home()),
       startWorker({ broker }, { app: fixture, args: ['-E', '-n', 'celeriac@shop-1'] }),
     ]);
+    await untilRecording(app);
     await fill();
     ({ page } = operator);
   });

@@ -15,6 +15,7 @@ import { Celeriac, RedBeat } from '../../../src/index.ts';
 import { COMMAND } from '../../support/commands.ts';
 import { hasChromium, Operator, yes } from '../../support/console.ts';
 import { autoClose, tempFolder, useRedis } from '../../support/fixture.ts';
+import { untilRecording } from '../../support/history.ts';
 import { launch, python, startPythonBeat, startPythonWorker, startWorker } from '../../support/processes.ts';
 import { freePort } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
@@ -42,7 +43,7 @@ async function start(settings: Record<string, unknown>, managerEnv: NodeJS.Proce
     Operator.start(`http://127.0.0.1:${port}`),
     launch(process.execPath, [join(root, 'dist', 'cli', 'main.js'), ...command], managerEnv, /manager ready/u),
   ]);
-  await until('the manager to record', async () => (await app.history.coverage()).isRecording);
+  await untilRecording(app);
 }
 
 const nodeWorker = (name: string, queue: string, more: Parameters<typeof startWorker>[1] = {}) =>
