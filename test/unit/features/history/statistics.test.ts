@@ -80,6 +80,11 @@ describe("a task's queue wait time", () => {
     ['includes the time before a requeue', [sent(10_000), received(11_000), received(19_000), started], [10]],
     ["is zero if the sender's clock is slightly ahead", [sent(20_100), received(19_999), started], [0]],
     ['is not taken from the sent event of its retry', [received(19_000), started, sent(20_100, { retries: 1 })], []],
+    [
+      'is known if the sent event of its retry overtakes the start',
+      [sent(10_000), received(19_000), sent(20_005, { retries: 1 }), started],
+      [10],
+    ],
     ['counts from an ETA that was still ahead', [received(1000, { eta }), started], [5]],
     ['is not known from an ETA that had passed', [received(19_000, { eta }), started], []],
     ["is not known if the sender's clock is ahead", [sent(90_000), received(19_000), started], []],
