@@ -7,6 +7,7 @@ import { envelope } from '../../support/channel.ts';
 import { autoClose, onCleanup, useRedis } from '../../support/fixture.ts';
 import { keyOf, startJobApi } from '../../support/job-api.ts';
 import { until } from '../../support/until.ts';
+import { untilRecording } from '../../support/history.ts';
 
 const server = useRedis();
 
@@ -18,7 +19,7 @@ test('secret limit and unique keys are masked in API responses, and the masked k
     app.task('sync', { params: ['token'], unique: { by: 'token', onDuplicate: 'after' } }, run);
     app.task('bill', { params: ['tenant'], limits: { by: 'tenant', concurrency: 1 } }, run);
   });
-  await until('the manager to record', async () => (await api.app.history.coverage()).isRecording);
+  await untilRecording(api.app);
   autoClose(await startTestWorker(api.app, { concurrency: 10 }));
   const ask = (path: string) => api.ask(keyOf('root'), 'GET', path);
   onCleanup(() => gate.resolve(null));

@@ -24,6 +24,7 @@ import { keepingLogger } from '../../support/quiet-logger.ts';
 import { startServer } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 import { testWorker } from '../../support/worker.ts';
+import { untilRecording } from '../../support/history.ts';
 
 const CLI = join(import.meta.dirname, '..', '..', '..', 'dist', 'cli', 'main.js');
 const TIMEOUT_MS = 240_000;
@@ -52,7 +53,7 @@ async function run(app: Celeriac, name: string, count: number, options = {}): Pr
 
 async function watch(url: string, settings = {}, { checksSetup = false } = {}) {
   const api = await startJobApi(url, settings, undefined, async (app) => (checksSetup ? examineSetup(app, 1) : []));
-  await until('the recording', async () => (await api.app.history.coverage()).isRecording);
+  await untilRecording(api.app);
   const get = (path: string) => api.ask(keyOf('root'), 'GET', path);
   const warnings = async () => (await get('/cluster/warnings')).body['warnings'] as Warning[];
   const incidents = async () => (await warnings()).filter(({ severity }) => severity !== 'info');
