@@ -1,4 +1,4 @@
-/** The result backend rejects a worker's writes for a starting job, temporarily or permanently. */
+/** The result backend rejects a worker's writes for a job, temporarily or permanently. */
 import { beforeAll, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
 import { Celeriac, JobManager } from '../../../src/index.ts';
@@ -6,10 +6,12 @@ import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
 import { startWorker, type RunningWorker } from '../../support/processes.ts';
-import { Proxy } from '../../support/proxy.ts';
+import { calls, Proxy } from '../../support/proxy.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { startServer, type TestServer } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
+import { testWorker } from '../../support/worker.ts';
+import { SHELVE } from '../../../src/features/jobs/store/scripts.ts';
 
 const redis = useRedis();
 let results: TestServer;
@@ -38,6 +40,61 @@ test('a job waits while the result backend is out of memory, and runs afterwards
   expect(await new JobManager(app).getJob(id)).toMatchObject({ status: 'completed' });
   expect(worker.output()).not.toContain('INTERNAL ERROR');
 });
+
+test.each<[string, (words: readonly string[]) => boolean]>([
+  ['meta', (words) => words.some((word) => /"status": ?"completed"/u.test(word))],
+  ['record', (words) => words[0] === 'HSET' && words.includes('completed')],
+  ['index', (words) => words.filter((word) => word === 'completed').length === 2],
+])('a job is recorded as completed although the result backend is full at the write to its %s', async (_, isWrite) => {
+  const proxy = await Proxy.start(`${results.url}/0`);
+  const own = autoClose(new Celeriac('own', { brokerUrl: redis.freshDb(), resultBackend: proxy.url }));
+  own.configure({ logger: keepingLogger() });
+  const job = own.task('work', { job: true }, () => 1);
+  await testWorker(own).start();
+  const writing = proxy.hold('command', isWrite);
+  const { id } = await job.delay();
+  const held = await writing;
+  await port.command('CONFIG', 'SET', 'maxmemory', '1');
+  const repeating = proxy.hold('command', (words) => words.some((word) => /"status": ?"completed"/u.test(word)));
+  held.pass();
+  const repeated = await repeating;
+  await port.command('CONFIG', 'SET', 'maxmemory', '0');
+  repeated.pass();
+  await until('the index', async () => (await port.command('ZSCORE', 'celeriac:jobs:status:completed', id)) !== null);
+  expect(await port.command('HVALS', `celeriac:job:${id}`)).toContain('completed');
+});
+
+test.each(['recovers', 'is still refusing when the worker stops'])(
+  'a job that pauses is kept if the result backend refuses writes and %s',
+  async (end) => {
+    const brokerUrl = redis.freshDb();
+    const own = autoClose(new Celeriac('own', { brokerUrl, resultBackend: `${results.url}/0` }));
+    own.configure({ logger: keepingLogger() });
+    const manager = new JobManager(own);
+    const proxy = await Proxy.start(`${results.url}/0`);
+    const worked = autoClose(new Celeriac('own', { brokerUrl, resultBackend: proxy.url }));
+    worked.configure({ logger: keepingLogger() });
+    worked.task('work', { job: true, bind: true }, async (task) => {
+      await manager.pauseJob(task.request.id as string);
+      for (let step = 0; ; step += 1) await task.step(`step ${step}`, () => step);
+    });
+    const stopping = testWorker(worked);
+    await stopping.start();
+    await port.command('SCRIPT', 'LOAD', SHELVE.lua);
+    const shelving = proxy.hold('command', calls(SHELVE));
+    const id = await manager.createJob('work');
+    const held = await shelving;
+    await port.command('CONFIG', 'SET', 'min-replicas-to-write', '1');
+    const repeating = proxy.hold('command', calls(SHELVE));
+    held.pass();
+    (await repeating).pass();
+    if (end !== 'recovers') await stopping.stop();
+    await port.command('CONFIG', 'SET', 'min-replicas-to-write', '0');
+    if (end !== 'recovers') await testWorker(worked).start();
+    await until('the job to be shelved', async () => (await own.asyncResult(id).state()) === 'PAUSED');
+    expect(await port.command('HEXISTS', `celeriac:job:${id}`, 'held_at')).toBe(1);
+  },
+);
 
 test("a job still runs if its record's key has the wrong Redis type", async () => {
   const id = randomUUID();

@@ -25,6 +25,7 @@ import {
 import type { Candidate, ReadLimits, ShelveResult, StartResult } from './scripts.ts';
 import type { JobStatus } from './status.ts';
 import { readJobs, textOf, type SizedJob, type StoredJob } from './stored-job.ts';
+import { isOutage } from '../../../redis/base/classify-error.ts';
 
 export type { ShelveResult as Shelving, SizedJob, StartResult as Start, StoredJob };
 
@@ -239,7 +240,7 @@ export class JobStore {
     // A failed job can be resumed for as long as it is kept.
     const isExtended = end.status === 'failed' && isCheckpointTtlGiven !== true;
     const progressSeconds = isExtended ? Math.max(checkpointSeconds, metaSeconds) : checkpointSeconds;
-    await this.redis.pipeline([
+    const replies = await this.redis.pipeline([
       ['DEL', keys.pause(id)],
       ['HSET', keys.record(id), FIELD.hasEnded, '1', FIELD.endedAs, end.status, FIELD.endedAt, end.completedAt],
       ['HDEL', keys.record(id), FIELD.shelvedAt, FIELD.instance, FIELD.worker, FIELD.acksLate, FIELD.isSucceeding],
@@ -248,6 +249,8 @@ export class JobStore {
       ['EXPIRE', keys.checkpoint(id), progressSeconds],
       ['EXPIRE', keys.results(id), progressSeconds],
     ]);
+    const refusal = replies.find(isOutage);
+    if (refusal instanceof Error) throw refusal;
   }
 
   #ttlAfter(timeMs: number | null): number {

@@ -12,12 +12,15 @@ import type { FollowUps } from '../../../worker/canvas/follow-ups.ts';
 import { writeJobStatus } from '../store/status-writer.ts';
 import type { Succession } from './job-succession.ts';
 import { mirrorOutcome } from '../../../worker/canvas/mirror-outcome.ts';
+import { untilWritten } from './until-written.ts';
 
 export interface AlreadyDonePorts {
   readonly store: JobStore;
   readonly backend: Backend;
   readonly followUps: FollowUps;
   readonly logger: Logger;
+  /** Aborted when the worker stops. */
+  readonly signal: AbortSignal;
 }
 
 export async function completeWithOutcome(
@@ -25,14 +28,14 @@ export async function completeWithOutcome(
   { outcome, continues }: Extract<Succession, { kind: 'ended' }>,
   ports: AlreadyDonePorts,
 ): Promise<void> {
-  const { store, logger } = ports;
+  const { store, logger, signal } = ports;
   const { id, name, headers, body } = request;
   const status = STATUS_OF_STATE.get(outcome.status) ?? 'completed';
   const message = recordOf(headers, body, request.deliveryInfo);
-  await store.storeMessage(id, message);
+  await untilWritten(() => store.storeMessage(id, message), signal);
   await mirrorOutcome(request, outcome, { ...ports, ids: [...continues, id] });
-  await writeJobStatus(store, id, message, { status });
+  await untilWritten(() => writeJobStatus(store, id, message, { status }), signal);
   const ending = { status, startedAt: null, completedAt: nowIso() };
-  for (const one of [...continues, id]) await closeJob(store, one, ending);
+  for (const one of [...continues, id]) await untilWritten(() => closeJob(store, one, ending), signal);
   logger.info(`Job ${name}[${id}] does not run: it gets the outcome of a job that is ${status}`, request.logFields);
 }

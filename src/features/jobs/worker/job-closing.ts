@@ -14,12 +14,15 @@ import type { ResultRecord, TaskMeta } from '../../../protocol/result-meta.ts';
 import { FAILURE } from '../../../protocol/states.ts';
 import type { FollowUps } from '../../../worker/canvas/follow-ups.ts';
 import type { Request } from '../../../worker/request/request.ts';
+import { untilWritten } from './until-written.ts';
 
 export interface JobClosingPorts {
   readonly store: JobStore;
   readonly backend: Backend;
   readonly followUps: FollowUps;
   readonly logger: Logger;
+  /** Aborted when the worker stops. */
+  readonly signal: AbortSignal;
 }
 
 export interface StartedJob {
@@ -34,18 +37,18 @@ export async function closeStartedJob(
   { id, continues, startedAt }: StartedJob,
   status: JobStatus,
   outcome: Omit<ResultRecord, 'taskId'>,
-  { store, backend, logger }: JobClosingPorts,
+  { store, backend, logger, signal }: JobClosingPorts,
 ): Promise<void> {
   const ending: JobEnding = { status, startedAt, completedAt: nowIso() };
   for (const old of continues) {
     try {
       await backend.store({ ...outcome, taskId: old });
-      await closeJob(store, old, ending);
+      await untilWritten(() => closeJob(store, old, ending), signal);
     } catch (error) {
       logger.error(`Job ${id}: its outcome could not be stored for ${old}, which it continues`, { error });
     }
   }
-  await closeJob(store, id, ending).catch((error: unknown) => {
+  await untilWritten(() => closeJob(store, id, ending), signal).catch((error: unknown) => {
     logger.error(`Job ${id}: its final state could not be recorded`, { error });
   });
 }

@@ -20,12 +20,13 @@ import { isOutage } from '../../../redis/base/classify-error.ts';
 import { JobAdmission, type JobAdmissionPorts } from './job-admission.ts';
 import { completeWithOutcome } from './job-already-done.ts';
 import { closeIfFailed, closeStartedJob, type StartedJob } from './job-closing.ts';
-import { writeJobStatus } from '../store/status-writer.ts';
+import { writeJobStatus, type StatusUpdate } from '../store/status-writer.ts';
 import { jobStopMessage } from './job-log-messages.ts';
 import { decideRevoked } from './job-revoked.ts';
 import { prunePeriodically } from './job-pruning.ts';
 import type { DiscardReason } from '../../../worker/request/end.ts';
 import type { Request } from '../../../worker/request/request.ts';
+import { untilWritten } from './until-written.ts';
 
 export interface JobGatePorts extends Omit<JobAdmissionPorts, 'start' | 'shelve' | 'cancel' | 'forget'> {
   readonly nodename: string;
@@ -85,12 +86,12 @@ export class JobGate {
    * instead. The result indicates what happened.
    */
   async shelve(request: Request, progress: unknown): Promise<Shelving> {
-    const { store, backend } = this.#ports;
+    const { store, backend, signal } = this.#ports;
     const { id, headers, body, deliveryInfo } = request;
     this.#running.delete(request.delivery);
     const checkpoint = checkpointFromKwargs(request.kwargs) ?? null;
     const message = recordOf(headers, body, deliveryInfo);
-    const shelving = await store.shelve(id, message, checkpoint);
+    const shelving = await untilWritten(() => store.shelve(id, message, checkpoint), signal);
     if (shelving === 'cancelled') await this.#cancel(id, message);
     if (shelving !== 'shelved') return shelving;
     request.isShelved = true;
@@ -106,11 +107,12 @@ export class JobGate {
       // Store the state without a TTL, because a job can stay paused for longer than results are normally kept.
       { expiresSeconds: 0 },
     );
-    await writeJobStatus(store, id, message, {
+    const update: StatusUpdate = {
       status: 'paused',
       change: (meta) => ({ paused_at: meta.paused_at ?? nowIso() }),
       isPersistent: true,
-    });
+    };
+    await untilWritten(() => writeJobStatus(store, id, message, update), signal);
     return 'shelved';
   }
 
@@ -240,10 +242,13 @@ export class JobGate {
 
   /** Marks a job that is not running as cancelled, and fails the chain or chord in its message. */
   async #cancel(id: string, message: MessageRecord | null, reason: DiscardReason = 'revoked'): Promise<void> {
-    const { store, backend, followUps } = this.#ports;
+    const { store, backend, followUps, signal } = this.#ports;
     const follow: IdleJobPorts['follow'] = (...of) => followUps.followCancelled(...of);
     const exception = toWireException(new TaskRevokedError(reason));
-    await finishIdleJob({ store, backend, follow }, id, message, { state: REVOKED, exception });
+    await untilWritten(
+      () => finishIdleJob({ store, backend, follow }, id, message, { state: REVOKED, exception }),
+      signal,
+    );
   }
 
   async #start(request: Request, stored: StoredJob): Promise<Start> {

@@ -18,6 +18,7 @@ import { JobStore } from '../store/store.ts';
 import { JobGate } from './job-gate.ts';
 import { jobStopMessage } from './job-log-messages.ts';
 import { JobSuccession } from './job-succession.ts';
+import { isOutage } from '../../../redis/base/classify-error.ts';
 
 export function isJob({ type, headers, kwargs }: Request): boolean {
   return type.definition.options.job === true || isJobMessage(headers.custom, kwargs);
@@ -110,7 +111,11 @@ export class Jobs implements WorkerFeature {
   /** Shelves a job and stores PAUSED. If it was resumed or cancelled while its handler stopped, it is requeued or revoked. */
   async #pause(gate: JobGate, request: Request, progress: unknown): Promise<void> {
     const { ports } = this.#parts.settlement;
-    const shelving = await gate.shelve(request, progress);
+    const shelving = await gate.shelve(request, progress).catch((error: unknown) => {
+      if (!isOutage(error)) throw error;
+      // The worker is stopping, and the message may be the job's only copy. The next worker shelves it.
+      return 'runs on' as const;
+    });
     if (shelving === 'runs on') return endHold(request, 'requeue', ports);
     await endHold(request, 'ack', ports);
     if (shelving === 'cancelled') ports.events.revoked(request.type, request.id, 'revoked', null);
