@@ -101,7 +101,8 @@ async function expectOwnPackages(
   for (const user of users) await client.sendTask('pay', { kwargs: { user, price: '9.90' } });
   await until('all tasks have failed', () => worker.output().match(/raised unexpected/g)?.length === users.length);
   expect(await (await fetch(`http://127.0.0.1:${port}/metrics`)).text()).toContain('\nshop_starts_total 1\n');
-  expect(await worker.stop()).toBe(0);
+  const code = await worker.stop();
+  expect(code ?? `${worker.child.signalCode} after:\n${worker.output()}`).toBe(0);
 
   const errors = sink.errors.map(({ user, exception }) => `${user?.id}: ${exception.values[0]?.value}`);
   expect(errors.sort()).toEqual(users.map((user) => `${user}: 9.90 declined`));
