@@ -47,7 +47,7 @@ export async function play(url: string, { setup, steps }: Scenario, timeoutMs: n
     const activities = ACTIVITIES.filter((activity) => mayVanish || activity !== 'vanished unique calls');
     await expectNoKeys(() => world.leakedKeys(activities, 'running'), timeoutMs);
     // A worker that has lost a connection waits for one lease before it recovers a killed one.
-    const isRecovered = async (): Promise<boolean> => (await world.memberCount()) === states[0].workers.length;
+    const isRecovered = async (): Promise<boolean> => (await world.instanceCount()) === states[0].workers.length;
     await until('the killed workers to be recovered', isRecovered, timeoutMs);
     await Promise.all(states[0].workers.map((worker) => world.do({ do: 'stop', worker })));
     await expectNoKeys(() => world.leakedKeys(activities, 'stopped'), timeoutMs);

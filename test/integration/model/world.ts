@@ -20,6 +20,7 @@ import {
   type Setup,
 } from './model.ts';
 import { Relay } from './relay.ts';
+import { admissionKeys } from '../../../src/features/admission/keys.ts';
 
 /** The observable state of a call. */
 export interface Sight {
@@ -192,8 +193,10 @@ export class World {
     return leakedKeys(this.#redis, activities, workers);
   }
 
-  async memberCount(): Promise<number> {
-    return (await this.#redis.command('ZCARD', keys.members)) as number;
+  /** Counts the processes that Redis knows. Separate periodic checks remove a dead one's membership and its permits. */
+  async instanceCount(): Promise<number> {
+    return ((await this.#redis.command('ZUNION', 2, keys.members, admissionKeys.permitOwners(keys))) as string[])
+      .length;
   }
 
   async discardDeadLetters(): Promise<void> {
