@@ -11,6 +11,7 @@ import { HistoryKeys } from '../../../../src/features/history/keys.ts';
 import type { HistoryState } from '../../../../src/features/history/record.ts';
 import { Celeriac } from '../../../../src/index.ts';
 import { EventSenders } from '../../../../src/manager/api/event-senders.ts';
+import { StateChecker } from '../../../../src/operations/state/reconcile.ts';
 import { startTestWorker } from '../../../../src/testing/index.ts';
 import { autoClose, onCleanup, useRedis } from '../../../support/fixture.ts';
 import { startJobApi } from '../../../support/job-api.ts';
@@ -63,7 +64,7 @@ test('the index of failures is read again only after it has changed', async () =
 test('an idle manager does not rescan its tasks, but still checks a new one', async () => {
   await record('done', 'SUCCESS');
   const walks = jest.spyOn(TaskStates.prototype, Symbol.iterator);
-  const rounds = jest.spyOn(TaskStates.prototype, 'past');
+  const rounds = jest.spyOn(StateChecker.prototype, 'checkDue');
   await startJobApi(url);
   await until('three rounds of checks', () => rounds.mock.calls.length >= 3);
   expect(walks).toHaveBeenCalledTimes(1);
