@@ -10,6 +10,7 @@ import { decompress } from './compression/compression.ts';
 import { dumps, loads } from './serializers/json.ts';
 import { decodePayload } from './serializers/serializers.ts';
 import { isPlainObject } from '../util/values/objects.ts';
+import { transient } from '../util/values/transient.ts';
 
 export interface Envelope {
   /** The payload, in the encoding named by `properties.body_encoding`. */
@@ -54,13 +55,13 @@ export function toEnvelope(message: unknown): Envelope {
   if (typeof tag !== 'string') {
     throw new DecodeError(`envelope has a delivery tag that is ${nameOf(tag)} instead of a string`);
   }
-  return {
+  return transient({
     body,
     contentType: optionalString(message, 'content-type'),
     contentEncoding: optionalString(message, 'content-encoding'),
     headers,
     properties,
-  };
+  });
 }
 
 /**

@@ -12,6 +12,7 @@ import { signatureNamed } from './signature.ts';
 import { idString, receivedId } from './typed-ids.ts';
 import { dateIsoformat } from './values/typed-values.ts';
 import { isPlainObject } from '../util/values/objects.ts';
+import { transient } from '../util/values/transient.ts';
 
 /** The headers of a task message in Celery's protocol 2, with names in camelCase. */
 export interface TaskHeaders {
@@ -173,7 +174,7 @@ export function readTaskBody(decoded: unknown): TaskBody {
     throw new InvalidTaskError(`task body must be [args, kwargs, embed], found ${found}`);
   }
   const [args, kwargs, embed] = decoded as unknown[];
-  return { args: readArgs(args), kwargs: readKwargs(kwargs), embed: readEmbed(embed ?? {}) };
+  return transient({ args: readArgs(args), kwargs: readKwargs(kwargs), embed: readEmbed(embed ?? {}) });
 }
 
 /**
@@ -204,7 +205,7 @@ export function liftProtocol1(envelope: Envelope, decodedBody: unknown): LiftedT
 function parseHeaders(headers: Record<string, unknown>, { properties }: Envelope): TaskHeaders {
   const correlationId = idString(properties['correlation_id']);
   const stampedHeaders = headers['stamped_headers'] ?? null;
-  return {
+  return transient({
     lang: optionalString(headers, 'lang'),
     task: requiredString(headers, 'task'),
     id: requiredString(headers, 'id', receivedId),
@@ -226,7 +227,7 @@ function parseHeaders(headers: Record<string, unknown>, { properties }: Envelope
     stampedHeaders: stampedHeaders === null ? null : stringArray(stampedHeaders, 'stamped_headers'),
     stamps: optionalObject(headers, 'stamps'),
     custom: customHeaders(headers),
-  };
+  });
 }
 
 /** Returns the headers that Celery does not define. */

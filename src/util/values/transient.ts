@@ -53,3 +53,12 @@ export class TransientSet<Value> extends TransientMap<Value, Value> {
     this.set(value, value);
   }
 }
+
+/**
+ * Returns a copy of an object literal, for the parts of a message that wait in the prefetch buffer. If most objects of
+ * a literal once survive a collection, V8 allocates all later ones in its old generation (pretenuring), where they keep
+ * finished tasks' arguments alive. It does not track copies.
+ */
+export function transient<Value extends object>(literal: Value): Value {
+  return { ...literal };
+}

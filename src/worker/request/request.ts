@@ -12,6 +12,7 @@ import type { RequestOutcome } from './end.ts';
 import { ACK_DONE, ACK_OWED, nextPhase, type Ack, type Phase, type PhaseEvent } from './lifecycle.ts';
 import { deliveryInfoOf, taskRequestOf, type OpenedEnvelope } from './task-request.ts';
 import type { TaskType } from './task-type.ts';
+import { transient } from '../../util/values/transient.ts';
 
 export class Request {
   readonly type: TaskType;
@@ -89,7 +90,7 @@ export class Request {
     this.type = fields.type;
     this.acksLate = fields.type.acksLate;
     this.delivery = fields.delivery;
-    this.envelope = { properties: fields.envelope.properties };
+    this.envelope = transient({ properties: fields.envelope.properties });
     this.crashes = readCrashes(fields.envelope.properties);
     this.headers = fields.headers;
     this.body = fields.body;
