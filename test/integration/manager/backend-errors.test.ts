@@ -1,5 +1,6 @@
 /** The result backend rejects a worker's writes for a job, temporarily or permanently. */
 import { beforeAll, expect, test } from '@jest/globals';
+import { spawnSync } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { Celeriac, JobManager } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
@@ -64,7 +65,10 @@ test.each<[string, (words: readonly string[]) => boolean]>([
   expect(await port.command('HVALS', `celeriac:job:${id}`)).toContain('completed');
 });
 
-test.each(['recovers', 'is still refusing when the worker stops'])(
+// Redis 6 lets scripts write in spite of `min-replicas-to-write`, so it cannot cause this refusal.
+const isRedis6 = String(spawnSync('redis-server', ['--version']).stdout).includes(' v=6.');
+
+(isRedis6 ? test.skip : test).each(['recovers', 'is still refusing when the worker stops'])(
   'a job that pauses is kept if the result backend refuses writes and %s',
   async (end) => {
     const brokerUrl = redis.freshDb();
