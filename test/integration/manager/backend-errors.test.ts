@@ -79,7 +79,7 @@ const isRedis6 = String(spawnSync('redis-server', ['--version']).stdout).include
     const worked = autoClose(new Celeriac('own', { brokerUrl, resultBackend: proxy.url }));
     worked.configure({ logger: keepingLogger() });
     worked.task('work', { job: true, bind: true }, async (task) => {
-      await manager.pauseJob(task.request.id as string);
+      await manager.pauseJob(task.request.id);
       for (let step = 0; ; step += 1) await task.step(`step ${step}`, () => step);
     });
     const stopping = testWorker(worked);
