@@ -57,6 +57,7 @@ export function unlimitedRetries(maxMs = SETTINGS.result_backend_max_sleep_betwe
 
 function transportMaxRetries(config: Config): number {
   const option = config.resultBackendTransportOptions['retry_policy'] as { readonly max_retries?: unknown } | undefined;
+  if (option?.max_retries === null) return Infinity;
   const maxRetries = option?.max_retries ?? CELERY_MAX_RETRIES;
   if (typeof maxRetries === 'number' && maxRetries >= 0) return maxRetries;
   throw new ConfigError('result_backend_transport_options: retry_policy.max_retries must be a number from 0, or null');

@@ -3,7 +3,7 @@ import { retryPolicy } from '../../../src/backend/retry-policy.ts';
 import type { Config } from '../../../src/config/config.ts';
 import { configWith } from './config-with.ts';
 
-const withTransportRetries = (count: number): Config =>
+const withTransportRetries = (count: number | null): Config =>
   configWith({ resultBackendTransportOptions: { retry_policy: { max_retries: count } } });
 
 describe("the result backend's retry policy", () => {
@@ -12,6 +12,10 @@ describe("the result backend's retry policy", () => {
     expect(policy.maxRetries).toBe(20);
     expect([1, 2, 3, 20].map((retry) => policy.pauseMs(retry))).toEqual([0, 1000, 1000, 1000]);
     expect(retryPolicy(withTransportRetries(3)).maxRetries).toBe(3);
+  });
+
+  test('a client retries forever if max_retries is null, as in Celery', () => {
+    expect(retryPolicy(withTransportRetries(null))).toMatchObject({ maxRetries: Infinity, maxOutageMs: Infinity });
   });
 
   test('a worker retries forever, unless result_backend_always_retry is set together with a retry limit', () => {
