@@ -1,13 +1,12 @@
 /** The result backend rejects a worker's writes for a job, temporarily or permanently. */
 import { beforeAll, expect, test } from '@jest/globals';
-import { spawnSync } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { Celeriac, JobManager } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
 import { startWorker, type RunningWorker } from '../../support/processes.ts';
-import { calls, Proxy } from '../../support/proxy.ts';
+import { calls, Proxy, type Matcher } from '../../support/proxy.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { startServer, type TestServer } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
@@ -65,10 +64,41 @@ test.each<[string, (words: readonly string[]) => boolean]>([
   expect(await port.command('HVALS', `celeriac:job:${id}`)).toContain('completed');
 });
 
-// Redis 6 lets scripts write in spite of `min-replicas-to-write`, so it cannot cause this refusal.
-const isRedis6 = String(spawnSync('redis-server', ['--version']).stdout).includes(' v=6.');
+/** Starts a worker whose result backend refuses the first command that matches. */
+async function refusingOnce(isWrite: Matcher, define: (app: Celeriac) => void) {
+  const proxy = await Proxy.start(`${results.url}/0`);
+  const own = autoClose(new Celeriac('own', { brokerUrl: redis.freshDb(), resultBackend: proxy.url }));
+  own.configure({ logger: keepingLogger() });
+  define(own);
+  let attempts = 0;
+  proxy.fail((command) => isWrite(command) && ++attempts === 1);
+  await testWorker(own).start();
+  return { own, repeated: () => until('the write to be repeated', () => attempts > 1) };
+}
 
-(isRedis6 ? test.skip : test).each(['recovers', 'is still refusing when the worker stops'])(
+test('a job that waits for its retry has no worker, although the result backend first refuses that write', async () => {
+  const { own, repeated } = await refusingOnce(
+    (words) => words[0] === 'HDEL' && words.includes('instance'),
+    (app) => app.task('work', { job: true, bind: true }, (task) => task.retry({ countdown: 600 })),
+  );
+  const { id } = await own.sendTask('work');
+  await repeated();
+  await until('no worker', async () => (await port.command('HEXISTS', `celeriac:job:${id}`, 'instance')) === 0);
+  expect(await own.asyncResult(id).state()).toBe('RETRY');
+});
+
+test('an expired job is recorded as cancelled, although the result backend first refuses that write', async () => {
+  const { own, repeated } = await refusingOnce(
+    (words) => words.includes('cancelled'),
+    (app) => app.task('work', { job: true }, () => 1),
+  );
+  const { id } = await own.sendTask('work', { expires: new Date(1000) });
+  await repeated();
+  await until('the index', async () => (await port.command('ZSCORE', 'celeriac:jobs:status:cancelled', id)) !== null);
+  expect(await new JobManager(own).getJob(id)).toMatchObject({ status: 'cancelled' });
+});
+
+test.each(['recovers', 'is still refusing when the worker stops'])(
   'a job that pauses is kept if the result backend refuses writes and %s',
   async (end) => {
     const brokerUrl = redis.freshDb();
@@ -84,16 +114,12 @@ const isRedis6 = String(spawnSync('redis-server', ['--version']).stdout).include
     });
     const stopping = testWorker(worked);
     await stopping.start();
-    await port.command('SCRIPT', 'LOAD', SHELVE.lua);
-    const shelving = proxy.hold('command', calls(SHELVE));
+    let refusals = 0;
+    proxy.fail((command) => calls(SHELVE)(command) && ++refusals > 0);
     const id = await manager.createJob('work');
-    const held = await shelving;
-    await port.command('CONFIG', 'SET', 'min-replicas-to-write', '1');
-    const repeating = proxy.hold('command', calls(SHELVE));
-    held.pass();
-    (await repeating).pass();
+    await until('the write to be repeated', () => refusals > 1);
     if (end !== 'recovers') await stopping.stop();
-    await port.command('CONFIG', 'SET', 'min-replicas-to-write', '0');
+    proxy.fail(null);
     if (end !== 'recovers') await testWorker(worked).start();
     await until('the job to be shelved', async () => (await own.asyncResult(id).state()) === 'PAUSED');
     expect(await port.command('HEXISTS', `celeriac:job:${id}`, 'held_at')).toBe(1);

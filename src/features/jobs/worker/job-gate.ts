@@ -139,7 +139,7 @@ export class JobGate {
    * resumed.
    */
   async #ended(delivery: Delivery, record: ResultRecord): Promise<void> {
-    const { store } = this.#ports;
+    const { store, signal } = this.#ports;
     const running = this.#running.get(delivery);
     if (running === undefined) return;
     const { id } = running;
@@ -148,7 +148,7 @@ export class JobGate {
       // The state is not final (such as RETRY), so only clear the record of which worker runs the job: the next attempt
       // may run elsewhere. Keep the job in `#running`, because this method is called again with a failure if the retry
       // cannot be sent.
-      await store.clearWorker(id).catch((error: unknown) => this.#report(id, error));
+      await untilWritten(() => store.clearWorker(id), signal).catch((error: unknown) => this.#report(id, error));
       return;
     }
     this.#running.delete(delivery);
