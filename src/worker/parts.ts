@@ -7,7 +7,6 @@
 import type { Backend } from '../backend/backend.ts';
 import { brokerSettings, type BrokerSettings } from '../broker/base/settings.ts';
 import { Channel } from '../broker/channel.ts';
-import type { Delivery } from '../broker/holding/delivery.ts';
 import type { CoreApp } from '../client/app.ts';
 import type { Feature } from '../client/feature.ts';
 import type { Config } from '../config/config.ts';
@@ -30,6 +29,7 @@ import { budgetBytes, MemoryBudget } from './consumer/memory-budget.ts';
 import { prefetchBytes } from './consumer/prefetch-bytes.ts';
 import type { Receiver } from './consumer/receiver.ts';
 import { RevokedMessages } from './consumer/revoked-messages.ts';
+import { Transit } from './consumer/transit.ts';
 import type { CommandTable } from './control/command.ts';
 import { FallbackResponder } from './control/fallback-responder.ts';
 import { mailboxBinding } from './control/remote-control.ts';
@@ -111,6 +111,8 @@ export class Parts {
   readonly revoked: RevokedMessages;
   readonly acceptance: Acceptance = new Acceptance(this);
   readonly unfinished: UnfinishedTasks = new UnfinishedTasks(this);
+  readonly transit: Transit = new Transit(this);
+  readonly park = this.transit.park;
   readonly pauses: QueuePauses = new QueuePauses(this);
 
   // `open` sets the following fields. No message arrives before that, but the worker can be stopped.
@@ -175,13 +177,6 @@ export class Parts {
     if (this.#backend === undefined) throw new IllegalStateError('the worker is not started');
     return this.#backend;
   }
-
-  /** Leaves a message in Redis, owned by no worker, until its ETA (Unix seconds). */
-  readonly park = async (delivery: Delivery, etaSeconds: number): Promise<void> => {
-    this.channel.backpressure?.parking(delivery);
-    await delivery.park(etaSeconds);
-    this.channel.wakeAt(etaSeconds);
-  };
 
   /** Creates the components that need the app's tasks or the result backend. */
   open(backend: Backend, compose: (parts: Parts) => Composition): void {
@@ -386,6 +381,7 @@ export class Parts {
       onRevoked: async (ids) => {
         for (const feature of this.features.all) await feature.revoked?.(ids);
       },
+      transit: this.transit,
       readPauses: () => this.pauses.readSoon(),
       shutdown: this.#lifecycle.shutdownRequested,
       beforeHeartbeat: () => {

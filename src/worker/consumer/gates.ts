@@ -80,9 +80,14 @@ export class Gates {
     return true;
   }
 
+  /** Resolves when the checks in Redis that are under way have ended. */
+  async decided(): Promise<void> {
+    await Promise.allSettled(this.#pending);
+  }
+
   /** Resolves when no request is waiting for a check in Redis. */
   async idle(): Promise<void> {
-    while (this.#pending.size > 0) await Promise.allSettled(this.#pending);
+    while (this.#pending.size > 0) await this.decided();
   }
 
   /** A gate that throws ends the request like one that rejects, so that what earlier gates have counted is released. */

@@ -17,6 +17,7 @@ import type { Autoscaler } from '../pool/base/autoscale.ts';
 import type { CommandTable } from './command.ts';
 import { commandTable } from './panel.ts';
 import type { Dispatcher } from '../consumer/dispatcher.ts';
+import type { Transit } from '../consumer/transit.ts';
 import { LoopDelayMeter } from '../metrics/loop-delay.ts';
 import { Pidbox } from '../../client/control/pidbox.ts';
 import type { Pool } from '../pool/base/pool.ts';
@@ -38,6 +39,7 @@ export interface RemoteControlOptions {
   readonly state: WorkerState;
   readonly pool: Pool;
   readonly dispatcher: Dispatcher;
+  readonly transit: Transit;
   readonly rateLimits: RateLimits;
   readonly types: ReadonlyMap<string, TaskType>;
   readonly events: EventDispatcher;

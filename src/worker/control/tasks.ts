@@ -9,6 +9,7 @@ import type { Config } from '../../config/config.ts';
 import { OBSTACLE_ATTRIBUTE, type Obstacle } from '../../client/control/obstacles.ts';
 import { relationTo } from '../../canvas/unsent-ids.ts';
 import type { ErrorKind } from '../../tasks/outcome/failure.ts';
+import type { Transit } from '../consumer/transit.ts';
 import type { RateLimits } from '../gates/rate-limits.ts';
 import type { Pool } from '../pool/base/pool.ts';
 import type { Request } from '../request/request.ts';
@@ -26,18 +27,23 @@ export interface TaskCommandPorts {
   readonly types: ReadonlyMap<string, TaskType>;
   readonly config: Config;
   readonly deferred: DeferredTasks;
+  readonly transit: Pick<Transit, 'catchUp'>;
 }
 
 export function taskCommands(ports: TaskCommandPorts): CommandTable {
-  const { state, rateLimits, types, deferred } = ports;
+  const { state, rateLimits, types, deferred, transit } = ports;
   const waiting = (): Request[] => [...state.starting, ...state.reserved, ...rateLimits.waiting()];
   const active = command('active', ['safe?', ANY_KWARGS], ({ safe }) =>
     [...state.active].map((request) => requestInfo(request, isTruthy(safe))),
   );
-  const reserved = command('reserved', [ANY_KWARGS], () => waiting().map((request) => requestInfo(request)));
-  const schedule = command('scheduled', [ANY_KWARGS], async () =>
-    (await deferred.scheduled()).map(({ reply }) => reply),
-  );
+  const reserved = command('reserved', [ANY_KWARGS], async () => {
+    await transit.catchUp();
+    return waiting().map((request) => requestInfo(request));
+  });
+  const schedule = command('scheduled', [ANY_KWARGS], async () => {
+    await transit.catchUp();
+    return (await deferred.scheduled()).map(({ reply }) => reply);
+  });
   const registered = command(
     'registered',
     ['taskinfoitems?', 'builtins?', ANY_KWARGS],
@@ -74,6 +80,7 @@ export function taskCommands(ports: TaskCommandPorts): CommandTable {
           ...related(id, 'active', state.active),
         ]);
       }
+      await transit.catchUp();
       const found = new Map<unknown, unknown>();
       for (const request of waiting())
         if (wanted.has(request.id)) found.set(request.id, ['reserved', requestInfo(request)]);
