@@ -21,7 +21,7 @@ export interface SendOptions {
   readonly eta?: Date | string;
   /**
    * Debounces calls with the same key: only the last one runs. It is due `wait` seconds after it was made but at most
-   * `maxWait` seconds after the first call. All these calls share one task id.
+   * `maxWait` seconds after the first call. All these calls share one task id. A signature refuses this option.
    */
   readonly debounce?: {
     readonly key: string | number;
@@ -209,6 +209,8 @@ function unknownOption(name: string): TypeError {
   // The nearest name would be `retries`, which uses retries up instead of allowing them.
   if (/^max_?retr(?:y|ies)$/iu.test(name))
     return new TypeError(`unknown option "${name}" (maxRetries is an option of the task: set it in app.task())`);
+  if (name === 'debounce')
+    return new TypeError("a signature or canvas cannot be debounced: pass debounce to the task's own applyAsync()");
   const nearest = names.get(name) ?? nearestOption(name, OWN_NAMES);
   const hint = bullmqHint(name, 'call') || (nearest === null ? '' : ` (did you mean "${nearest}"?)`);
   return new TypeError(`unknown option "${name}"${hint}`);

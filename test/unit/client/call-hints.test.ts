@@ -93,3 +93,9 @@ test.each(['maxRetries', 'max_retries'])("the hint for %s in a call names the ta
     new TypeError(`unknown option "${name}" (maxRetries is an option of the task: set it in app.task())`),
   );
 });
+
+test('a signature refuses debounce, and says where to pass it', () => {
+  expect(() => app.signature('hook', { debounce: { key: 'note 7', wait: 5 } })).toThrow(
+    new TypeError("a signature or canvas cannot be debounced: pass debounce to the task's own applyAsync()"),
+  );
+});
