@@ -64,11 +64,11 @@ export interface TaskOptions<Context = TaskContext> extends TaskHooks<Context> {
   readonly dontAutoretryFor?: readonly ErrorKind[];
   /**
    * Enables exponential backoff for automatic retries. `true` starts at 1 second, and a number sets the first delay in
-   * seconds. It does not apply to `task.retry()`.
+   * whole seconds: as in Celery, 0.5 and 1.5 both count as 1. It does not apply to `task.retry()`.
    * @defaultValue false
    */
   readonly retryBackoff?: boolean | number;
-  /** Maximum backoff delay of automatic retries, in seconds. @defaultValue 600 */
+  /** Maximum backoff delay of automatic retries, in whole seconds. @defaultValue 600 */
   readonly retryBackoffMax?: number;
   /** Randomize each backoff delay between 0 and its computed value. @defaultValue true */
   readonly retryJitter?: boolean;
