@@ -2,7 +2,6 @@
  * A message is in transit from its fetch until it is reserved or parked, and no listing shows it. In Celery that step is
  * synchronous, so a program that sends a task and then inspects the worker expects to see it.
  */
-import { setImmediate } from 'node:timers/promises';
 import type { Channel } from '../../broker/channel.ts';
 import type { Delivery } from '../../broker/holding/delivery.ts';
 import { withTimeout } from '../../util/async/with-timeout.ts';
@@ -40,7 +39,7 @@ export class Transit {
 
   async #ended(): Promise<void> {
     // The reply to a blocking pop can arrive in the same event loop iteration as the caller's command.
-    await setImmediate();
+    await new Promise((resolve) => setImmediate(resolve));
     await this.#ports.channel.whenDelivered();
     await this.#ports.gates.decided();
     await this.#lastPark;
