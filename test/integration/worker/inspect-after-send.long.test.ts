@@ -21,26 +21,27 @@ beforeEach(async () => {
   const app = autoClose(new Celeriac('worker', { brokerUrl: proxy.url, resultBackend: url }));
   onCommand = () => undefined;
   const debug = (line: string): void => {
-    if (/^pidbox received method (scheduled|query_task)/u.test(line)) onCommand();
+    if (/^pidbox received method (scheduled|reserved|query_task)/u.test(line)) onCommand();
   };
   app.configure({ logger: { ...keepingLogger(), debug } });
   app.task('plain', () => 1);
   app.task('unique', { unique: {} }, () => 1);
   app.task('job', { job: true }, () => 1);
+  app.task('hourly', { unique: {}, rateLimit: '1/h' }, () => 1);
   await testWorker(app).start();
 });
 
 const inspect = () => client.control.inspect({ destination: ['test@h'], timeout: 60 });
 
-/** Sends an ETA task, and keeps it in transit until the worker has received a command. */
-async function sendSlowly(name: string): Promise<string> {
+/** Sends a task, and keeps it in transit until the worker has received a command. */
+async function sendSlowly(name: string, countdown = 600): Promise<string> {
   // The first run loads code and scripts, which can take longer than a command waits.
   await (await client.sendTask(name)).get({ timeout: 60 });
   const taking = proxy.hold(
     'reply',
     (command, reply) => calls(CLAIM)(command) || (calls(TAKE)(command) && reply?.includes('"eta"') === true),
   );
-  const { id } = await client.sendTask(name, { countdown: 600 });
+  const { id } = await client.sendTask(name, { countdown });
   const held = await taking;
   onCommand = () => held.pass();
   return id;
@@ -54,6 +55,16 @@ test.each(['plain', 'unique', 'job'])('inspect scheduled lists a %s task that is
 test('inspect query_task finds a task that is still being parked', async () => {
   const id = await sendSlowly('plain');
   expect(await inspect().queryTask(id)).toMatchObject({ 'test@h': { [id]: ['scheduled', { id }] } });
+});
+
+test('inspect reserved lists a task that is still acquiring its unique key', async () => {
+  const id = await sendSlowly('hourly', 0);
+  expect(await inspect().reserved()).toMatchObject({ 'test@h': [{ id }] });
+});
+
+test('inspect query_task finds a task that is still acquiring its unique key', async () => {
+  const id = await sendSlowly('hourly', 0);
+  expect(await inspect().queryTask(id)).toMatchObject({ 'test@h': { [id]: ['reserved', { id }] } });
 });
 
 test('inspect scheduled replies although Redis keeps refusing to park a task', async () => {
