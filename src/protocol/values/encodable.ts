@@ -5,6 +5,7 @@
 import { types } from 'node:util';
 import { EncodeError } from '../../errors.ts';
 import { errorMessage } from '../../util/values/error-message.ts';
+import { noteIfEmptied } from './emptied.ts';
 import { isTooLongInt, formatNumber } from './python-number.ts';
 
 /**
@@ -55,7 +56,7 @@ export function mapKey(key: unknown): string {
 
 /**
  * Throws for objects that would silently be encoded as `{}` or lose their type, such as promises, sets and errors.
- * kombu rejects the Python equivalents too.
+ * kombu rejects the Python equivalents too. Other objects that become `{}` only cause a warning (emptied.ts).
  */
 export function assertEncodable(value: object): void {
   if (Object.getPrototypeOf(value) === Object.prototype) return;
@@ -73,6 +74,7 @@ export function assertEncodable(value: object): void {
   ) {
     throw new Refusal(`${describe(value)} is not serializable`, value);
   }
+  noteIfEmptied(value);
 }
 
 /** Describes a value's type for an error message, such as `an object of type Foo` or `a function`. */

@@ -1,0 +1,58 @@
+/**
+ * Warns about objects that are encoded as `{}` although they may hold data, such as a `Response`, a `Blob` or an
+ * instance with only private fields. They are not refused, because a program may return one and never read it.
+ */
+import { globalSingleton } from '../../util/values/global-singleton.ts';
+
+/** The task whose value is encoded. A `TaskContext` fits. */
+export interface ValueOwner {
+  readonly name: string;
+  readonly logger: { warn(message: string): void };
+}
+
+/** Bounds the memory of a program that generates task names. */
+const MAX_REMEMBERED = 10_000;
+
+const warned = globalSingleton('emptiedValues', () => new Set<string>());
+/** The classes that the innermost `warnIfEmptied` has met: null for none yet, undefined outside of it. */
+let found: Set<string> | null | undefined;
+
+/**
+ * Returns the result of `encode`, and warns once per task and class about objects that it has emptied, at any depth.
+ * @param what - the value's role in the task, such as `its result` or `the result of step "charge"`
+ * @param encode - only its synchronous part is observed
+ */
+export function warnIfEmptied<Encoded>(task: ValueOwner, what: string, encode: () => Encoded): Encoded {
+  const outer = found;
+  found = null;
+  try {
+    const encoded = encode();
+    const classes = found as Set<string> | null;
+    found = undefined;
+    if (classes !== null) for (const className of classes) warnOnce(task, what, className);
+    return encoded;
+  } finally {
+    found = outer;
+  }
+}
+
+/** Notes an object that is about to be encoded as its own properties, if it is an instance that has none. */
+export function noteIfEmptied(value: object): void {
+  if (found === undefined) return;
+  const prototype = Object.getPrototypeOf(value) as { constructor?: unknown } | null;
+  // Dictionaries, and plain objects from another realm, have no class between them and the end of their prototype chain.
+  if (prototype === null || Object.getPrototypeOf(prototype) === null || Object.keys(value).length > 0) return;
+  const { constructor } = prototype;
+  (found ??= new Set()).add((typeof constructor === 'function' && constructor.name) || '(anonymous)');
+}
+
+function warnOnce(task: ValueOwner, what: string, className: string): void {
+  const key = JSON.stringify([task.name, className]);
+  if (warned.has(key)) return;
+  if (warned.size >= MAX_REMEMBERED) warned.clear();
+  warned.add(key);
+  task.logger.warn(
+    `Task ${task.name}: an object of type ${className} in ${what} is serialized as {}, because it has no enumerable properties. ` +
+      'Use the data that you need from it instead, or give its class a toJSON() method. Further occurrences are not logged',
+  );
+}
