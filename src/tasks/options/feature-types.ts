@@ -5,10 +5,16 @@ import type { KeyNames } from '../arguments/argument-key.ts';
 export interface LimitOptions {
   /**
    * Maximum average start rate, evenly spaced: `'10/s'`, `'100/m'`, `'1000/h'`, or a number per second. A single period
-   * can have slightly more starts, so stay below a hard quota.
+   * can have slightly more starts, unless you set `strictRate`.
    * @defaultValue no limit
    */
   readonly rate?: string | number;
+  /**
+   * If true, no second, minute or hour has more permits than `rate` allows, as a hard quota requires. The limit then
+   * runs 2% below `rate`, and does not make up for late starts. Requires `rate`.
+   * @defaultValue false
+   */
+  readonly strictRate?: boolean;
   /** Maximum number of tasks that run at the same time. @defaultValue no limit */
   readonly concurrency?: number;
   /**
@@ -18,8 +24,8 @@ export interface LimitOptions {
    */
   readonly by?: KeyNames;
   /**
-   * The name of the limit. Tasks that use the same name share one limit, and must give it the same `rate` and
-   * `concurrency`.
+   * The name of the limit. Tasks that use the same name share one limit, and must give it the same `rate`,
+   * `strictRate` and `concurrency`.
    * @defaultValue the task's name
    */
   readonly name?: string;

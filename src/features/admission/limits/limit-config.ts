@@ -22,6 +22,8 @@ export interface LimitConfig {
    * workers that poll slightly late, which would otherwise lower the effective rate.
    */
   readonly tolerance?: number;
+  /** Set if the rate never catches up. The scripts then derive the tolerance from `interval`. */
+  readonly strictRate?: true;
 }
 
 /**

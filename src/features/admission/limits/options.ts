@@ -21,7 +21,7 @@ export interface QueueLimitOptions extends Omit<LimitOptions, 'name'> {
   readonly fairBy?: KeyNames;
 }
 
-const OPTIONS = ['rate', 'concurrency', 'by', 'name', 'keepOrder', 'onBadKey'];
+const OPTIONS = ['rate', 'strictRate', 'concurrency', 'by', 'name', 'keepOrder', 'onBadKey'];
 /**
  * Minimum timing tolerance of a rate limit, in seconds. Workers check for rate-limited tasks at most every 10 ms, so at
  * a high rate one check must be able to start several tasks.
@@ -63,11 +63,15 @@ function checkOptions(
 }
 
 function checkValues(where: string, limits: Readonly<Record<string, unknown>>): void {
-  const { rate, concurrency, by, fairBy, name, keepOrder, onBadKey } = limits;
+  const { rate, strictRate, concurrency, by, fairBy, name, keepOrder, onBadKey } = limits;
   parseLimitConfig(where, { rate, concurrency });
   checkBy(`${where}.by`, by);
   if (name !== undefined && (typeof name !== 'string' || name === ''))
     throw new ConfigError(`${where}.name must be a name`);
+  if (strictRate !== undefined && typeof strictRate !== 'boolean')
+    throw new ConfigError(`${where}.strictRate must be true or false`);
+  if (strictRate === true && rate === undefined)
+    throw new ConfigError(`${where}.strictRate has no effect without "rate"`);
   if (keepOrder !== undefined && typeof keepOrder !== 'boolean')
     throw new ConfigError(`${where}.keepOrder must be true or false`);
   if (keepOrder === true && concurrency === undefined)
@@ -89,7 +93,7 @@ export function checkBy(where: string, by: unknown): void {
 /** Converts `rate` and `concurrency` to a limit config. @throws ConfigError if either is invalid or 0. */
 export function parseLimitConfig(
   where: string,
-  { rate, concurrency }: { rate?: unknown; concurrency?: unknown },
+  { rate, strictRate, concurrency }: { rate?: unknown; strictRate?: unknown; concurrency?: unknown },
 ): LimitConfig {
   if (concurrency !== undefined && !(Number.isSafeInteger(concurrency) && Number(concurrency) > 0))
     throw new ConfigError(
@@ -98,6 +102,7 @@ export function parseLimitConfig(
   return {
     ...(concurrency === undefined ? {} : { concurrency: Number(concurrency) }),
     ...(rate === undefined ? {} : parseRateConfig(where, rate)),
+    ...(strictRate === true ? { strictRate } : {}),
   };
 }
 

@@ -85,11 +85,11 @@ function limitConfigsOf(
   queueLimits: ReadonlyMap<string, QueueLimitOptions>,
 ): Map<string, LimitConfig> {
   const limitConfigs = new Map<string, LimitConfig>();
-  for (const [queue, { rate, concurrency }] of queueLimits) {
+  for (const [queue, { rate, strictRate, concurrency }] of queueLimits) {
     if (rate !== undefined || concurrency !== undefined)
       limitConfigs.set(
         queueLimitName(queue),
-        parseLimitConfig(`celeriac_queue_limits, "${queue}"`, { rate, concurrency }),
+        parseLimitConfig(`celeriac_queue_limits, "${queue}"`, { rate, strictRate, concurrency }),
       );
   }
   const declaredBy = new Map<string, string>();

@@ -75,6 +75,17 @@ test('restoreLimits rewrites missing limits, and keeps runtime changes', async (
   expect(await readLimitConfig(redis, keys, 'changed')).toEqual({ concurrency: 9, given });
 });
 
+test('a worker declares strictRate for its tasks and its queues', async () => {
+  const url = server.freshDb();
+  const limits = { rate: '5/s', strictRate: true };
+  const app = autoClose(new Celeriac('limited', { brokerUrl: url, celeriacQueueLimits: { celery: limits } }));
+  app.configure({ logger: keepingLogger() });
+  app.task('api', { limits }, () => undefined);
+  autoClose(await startTestWorker(app));
+  for (const name of ['api', 'queue/celery'])
+    expect(await readLimitConfig(testPort(url), keys, name)).toMatchObject(limits);
+});
+
 test('a running worker restores and enforces its limits after Redis loses its data', async () => {
   const url = server.freshDb();
   const redis = testPort(url);

@@ -42,6 +42,30 @@ test('a rate of 10/s lets at most 11 tasks start in any second', async () => {
   expect((starts.at(-1) as number) - (starts[0] as number)).toBeGreaterThan(4.1);
 });
 
+test.each([
+  ['5/s', 5],
+  ['200/s', 200],
+])('a strict rate of %s has no more than %i permits in any second, also after pauses', async (rate, count) => {
+  const url = server.freshDb();
+  const redis = testPort(url);
+  await declareLimits(redis, keys, new Map([['api', parseLimitConfig('limits', { rate: '1/h', strictRate: true })]]));
+  await changeLimitConfig(redis, keys, ['celery'], 'api', parseLimitConfig('limit', { rate }));
+  await redis.command('HSET', keys.member('w'), 'node', 'w');
+  const lines = autoClose(openLines(url, redis));
+  await Promise.all(Array.from({ length: 3 * count }, (_, i) => stand(lines, redis, `m${i}`, 'api')));
+  await lines.idle();
+  const random = seededRandom(11);
+  const starts: number[] = [];
+  for (let hasPaused = false; starts.length < 3 * count;) {
+    for (const { permit } of await lines.take('w', ['celery'], 100, 1e6))
+      starts.push(Number(/\/([\d.]+):/u.exec(permit ?? '')?.[1]));
+    const pauses: boolean = !hasPaused && starts.length >= count;
+    hasPaused ||= pauses;
+    await new Promise((resolve) => setTimeout(resolve, pauses ? 700 : random.below(10)));
+  }
+  expect(Math.min(...starts.slice(count).map((at, i) => at - (starts[i] as number)))).toBeGreaterThan(0.9989);
+});
+
 test('a limit with corrupt configuration admits all tasks, and does not affect other limits', async () => {
   const url = server.freshDb();
   const redis = testPort(url);

@@ -34,6 +34,8 @@ describe('task registration rejects limits', () => {
     ['keyed by an invalid name', { concurrency: 1, by: -1 }, 'limits.by must be the name of an argument'],
     ['that keep order without a concurrency', { rate: '1/s', keepOrder: true }, 'add concurrency: 1'],
     ['with a non-boolean keepOrder', { concurrency: 1, keepOrder: 'yes' }, 'keepOrder must be true or false'],
+    ['with strictRate but no rate', { concurrency: 1, strictRate: true }, 'strictRate has no effect without "rate"'],
+    ['with a non-boolean strictRate', { rate: 1, strictRate: 'yes' }, 'strictRate must be true or false'],
     ['with onBadKey but no key', { concurrency: 1, onBadKey: 'fail' }, 'has no effect without "by"'],
     [
       'with an invalid onBadKey',
@@ -60,6 +62,12 @@ test.each([
   ['0.5/s', 2, 0.4],
 ])('the rate %s allows one task every %s seconds', (rate, interval, tolerance) => {
   expect(parseLimitConfig('limits', { rate })).toMatchObject({ interval, tolerance });
+});
+
+test('strictRate: false leaves the stored config as it is, so that a change made at runtime survives', () => {
+  expect(parseLimitConfig('limits', { rate: 1, strictRate: false })).toStrictEqual(
+    parseLimitConfig('limits', { rate: 1 }),
+  );
 });
 
 test('limitName escapes colons and percent signs', () => {

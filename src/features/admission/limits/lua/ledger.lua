@@ -3,7 +3,7 @@
 --
 -- A limit key identifies one counter: the limit's name, optionally followed by a colon and a key (`tasks.export:acme`).
 --
---   limits               name -> JSON with `concurrency`, `interval` and `tolerance` (seconds)
+--   limits               name -> JSON with `concurrency`, `interval`, `tolerance` (seconds) and `strictRate`
 --   running:<limit key>  number of permits in use, including the retained ones
 --   rate:<limit key>     when the next start is due at the steady rate, and at the peak rate used to catch up
 
@@ -16,6 +16,9 @@ local HEADROOM_CONCURRENCY = 20
 -- If tasks start later than their rate limit allows, the following ones may start slightly faster to make up for it: at
 -- PEAK_INTERVAL_RATIO times the normal interval. At most MAX_LATENESS seconds of delay are made up.
 local MAX_LATENESS, PEAK_INTERVAL_RATIO = 1, 0.96
+-- With `strictRate`, the peak interval is longer than the normal one by this fraction instead. A start may then come
+-- early by the same fraction of the rate's window, and n + 1 starts at a rate of n per window still span the window.
+local STRICT_SLACK = 0.02
 
 -- `prefix` is that of celeriac's keys. `ignored` is an optional JSON object whose keys are the names of limits to treat
 -- as unlimited, because they were removed from the caller's code.
@@ -44,10 +47,16 @@ end
 local function read_config(ledger, name)
   local is_valid, limit = pcall(cjson.decode, redis.call('HGET', key_limits(ledger.prefix), name) or '{}')
   if not is_valid or type(limit) ~= 'table' then return {} end
+  local interval, tolerance, peak_ratio = tonumber(limit.interval), tonumber(limit.tolerance) or 0, PEAK_INTERVAL_RATIO
+  if interval and limit.strictRate == true then
+    -- A window is at least a second, and at least one interval.
+    tolerance, peak_ratio = STRICT_SLACK * math.max(interval, 1), 1 + STRICT_SLACK
+  end
   return {
     concurrency = tonumber(limit.concurrency),
-    interval = tonumber(limit.interval),
-    tolerance = tonumber(limit.tolerance) or 0,
+    interval = interval,
+    tolerance = tolerance,
+    peak_ratio = peak_ratio,
   }
 end
 
@@ -120,7 +129,7 @@ local function count_start(ledger, limit_key)
   local counter = counter_of(ledger, limit_key)
   local due, peak, interval = counter.due, counter.peak, counter.limit.interval
   counter.due = math.max(due, ledger.now - MAX_LATENESS) + interval
-  counter.peak = math.max(peak, ledger.now) + interval * PEAK_INTERVAL_RATIO
+  counter.peak = math.max(peak, ledger.now) + interval * counter.limit.peak_ratio
   counter.is_paced = true
   return { due, peak, counter.due }
 end
