@@ -18,6 +18,7 @@ import { jobsRedis } from '../features/jobs/store/jobs-redis.ts';
 import { jobKeysAt } from '../features/jobs/store/keys.ts';
 import { forgetJob } from '../features/jobs/store/forget.ts';
 import { FINAL_STATUSES, PAUSED, readStatus } from '../features/jobs/store/status.ts';
+import { canvasWarnings } from '../features/jobs/store/succession.ts';
 import { JobStore, nowIso, type StoredJob } from '../features/jobs/store/store.ts';
 import { loads } from '../protocol/serializers/json.ts';
 import { REVOKED } from '../protocol/states.ts';
@@ -167,27 +168,36 @@ export class JobManager {
 
   /**
    * Resumes a paused job, or a failed job that saved a checkpoint, and returns the id of the new job that continues
-   * from the checkpoint. The callbacks, remaining chain and chord of a paused job move to the new job. Callers that
-   * wait for the old id receive the new job's outcome. If the job has not stopped yet and its pause can be withdrawn,
-   * it carries on, and its own id is returned.
+   * from the checkpoint. The callbacks and remaining chain move to the new job. So does the chord of a paused job, and
+   * callers that wait for its id receive the new job's outcome. A failed job keeps its failure, and so does its chord. If
+   * the job has not stopped yet and its pause can be withdrawn, it carries on, and its own id is returned.
    *
    * @throws JobNotFoundError if the job does not exist.
    * @throws JobConflictError if the job cannot be resumed.
    */
   async resumeJob(id: string): Promise<string> {
-    return (await this.#open()).resumption.resume(id);
+    return this.#runAgain('resume', id);
   }
 
   /**
    * Runs a job again from the beginning and returns the id of the new job. A paused job is replaced by the new job.
    * Repeated calls return the same new job until it has finished, and for at least 10 seconds unless it is cancelled.
+   * The chain and callbacks of a finished job do not go on after the new job, and a warning in the log says so.
    *
    * @throws JobNotFoundError if the job does not exist.
    * @throws JobConflictError if the job is waiting, running or resumed under another id, or if its arguments are no
    * longer known.
    */
   async restartJob(id: string): Promise<string> {
-    return (await this.#open()).resumption.restart(id);
+    return this.#runAgain('restart', id);
+  }
+
+  async #runAgain(verb: 'resume' | 'restart', id: string): Promise<string> {
+    const { resumption, store } = await this.#open();
+    const newId = await resumption[verb](id);
+    // The new job is sent, so a failure to read the warnings must not fail the call.
+    for (const warning of await canvasWarnings(store, id, newId).catch(() => [])) this.app.logger.warn(warning);
+    return newId;
   }
 
   /**

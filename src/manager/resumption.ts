@@ -6,6 +6,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import type { Backend } from '../backend/backend.ts';
+import { resetRest } from '../canvas/follow-ups/chain-tail.ts';
 import type { Celeriac } from '../app/app.ts';
 import { DecodeError, JobConflictError } from '../errors.ts';
 import { withoutOrigin } from '../features/jobs/store/continuation.ts';
@@ -16,6 +17,7 @@ import type { MessageRecord } from '../features/jobs/store/record.ts';
 import { FINAL_STATUSES, PAUSED } from '../features/jobs/store/status.ts';
 import { parseTimestamp, nowIso, type JobStore, type StoredJob } from '../features/jobs/store/store.ts';
 import {
+  detachedMessage,
   inheritedMessage,
   nameSuccessor,
   markResumed,
@@ -224,7 +226,7 @@ export class Resumption {
     checkpoint: unknown,
   ): Promise<string | null> {
     const { job, stored, rerun = null } = snapshot;
-    const { app, store, sender } = this.#ports;
+    const { app, store, backend, sender } = this.#ports;
     const { jobId: oldId } = job;
     const old = { stored, message, hasEnded: FINAL_STATUSES.has(job.status) && !job.isLost };
     const isResume = verb === 'resumed';
@@ -243,7 +245,7 @@ export class Resumption {
     const now = nowIso();
     const origin = isResume ? { resumed_from: oldId, resumed_at: now } : { restarted_from: oldId };
     const metadata = { ...withoutOrigin(job.metadata), ...origin };
-    const own = inheritedMessage(message, old.hasEnded);
+    const own = isRerun ? detachedMessage(message) : inheritedMessage(message, old.hasEnded);
     const headers = {
       ...own.headers,
       [METADATA_HEADER]: metadata,
@@ -282,9 +284,10 @@ export class Resumption {
     // earlier resume reserved this id, copied the old job's checkpoint to it and crashed. This restart then got the
     // same id, because it was already stored on the old job.
     if (!isResume) await store.forgetProgress(id);
-    await sender.send(id, meta, (mark) =>
-      sendAgain(app, id, withSendMark(next, mark), etaMs === null ? null : new Date(etaMs)),
-    );
+    await sender.send(id, meta, async (mark) => {
+      if (old.hasEnded) await resetRest(next.chain, { app, backend });
+      await sendAgain(app, id, withSendMark(next, mark), etaMs === null ? null : new Date(etaMs));
+    });
     await store.setRecord(oldId, isRerun ? { isRestartSent: '1' } : { isResumeSent: '1' });
     await markResumed(store, old, message.task, id);
     return id;

@@ -133,7 +133,11 @@ class JobLife {
         last,
       );
     }
-    await this.#checkCompany(jobs.get(this.#first) as Job);
+    // A chain goes on after the job that resumes a failed one. A chord does not.
+    let leader = jobs.get(this.#first) as Job;
+    while (this.#company === 'in a chain' && leader.status === 'failed' && jobs.has(leader.resumedAs ?? ''))
+      leader = jobs.get(leader.resumedAs ?? '') as Job;
+    await this.#checkCompany(leader);
   }
 
   #checkItems(did: readonly Did[], last: Job): void {

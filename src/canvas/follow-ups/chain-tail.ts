@@ -6,10 +6,12 @@
  * Differs from Celery: tasks inside the remaining groups and chords are marked too. Celery skips them, so they stay
  * pending forever.
  */
+import { FailedResults } from '../../backend/failed-results.ts';
 import type { ExtendedMeta } from '../../protocol/result-meta.ts';
 import { type SignatureLike } from '../signature.ts';
 import type { FollowUpPorts, Failed, HeaderTask } from './ports.ts';
 import { unsentTasks, type WireRecord } from './unsent-tasks.ts';
+import { isPlainObject } from '../../util/values/objects.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
 
 /** Reports a header task that will never run to its chord as failed, so that the chord does not wait for it. */
@@ -54,6 +56,15 @@ export async function failRest(
       await countFailed({ id, groupId, groupIndex, chord: chord as SignatureLike }, failed);
     }),
   );
+}
+
+/** Makes the tasks that `failRest` has marked PENDING again, before their chain continues. A failed chord stays failed. */
+export async function resetRest(
+  rest: readonly unknown[] | null,
+  { backend, app }: Pick<FollowUpPorts, 'backend' | 'app'>,
+): Promise<void> {
+  const ids = (rest ?? []).filter(isPlainObject).flatMap((element) => unsentTasks(element, app).map(({ id }) => id));
+  if (ids.length > 0) await (await FailedResults.read(backend, ids)).reset();
 }
 
 /** Returns the `result_extended` metadata for a task that never ran. */

@@ -47,7 +47,7 @@ export function jobsCommand(): Command {
     .addCommand(
       actionCommand(
         'resume',
-        'Continue a paused job from its checkpoint, and print the new job.',
+        'Continue a paused or failed job from its checkpoint, and print the new job.',
         async (manager, id) => manager.getJob(await manager.resumeJob(id)),
       ),
     )

@@ -192,9 +192,9 @@ function JobActions({ jobs, on }: { jobs: readonly Job[]; on: string }) {
     forEach(
       jobs,
       async ({ job_id: id }) => {
-        const { new_job_id: next } = await post<Job>(path`jobs/${id}/${verb}`);
+        const { new_job_id: next, warnings = [] } = await post<Job>(path`jobs/${id}/${verb}`);
         if (next !== undefined && route.value.id === id) location.hash = link('jobs', next);
-        return { message };
+        return { message: [message, ...warnings].join(' ') };
       },
       { noun: 'job', done, linkTo: () => link('jobs') },
     );
@@ -215,7 +215,7 @@ function JobActions({ jobs, on }: { jobs: readonly Job[]; on: string }) {
           <Action
             {...common}
             label="Restart"
-            asks="A restarted job runs again from its start, as a new job."
+            asks="A restarted job runs again from its start, as a new job. The chain of a finished job does not go on after it."
             run={run('restart', 'restarted', 'The job was restarted.')}
           />
         )}

@@ -58,7 +58,12 @@ export const JobDocument = z
     resumed_as: nullableString,
     restarted_as: nullableString.describe('The last job that ran this one again, after it had finished'),
     new_job_id: z.string().optional().describe('After resume and restart: the id of this new job'),
-    warnings: z.array(z.string()).optional().describe('After creating a job: why it may never run'),
+    warnings: z
+      .array(z.string())
+      .optional()
+      .describe(
+        'After creating a job: why it may never run. After resume and restart: what of its canvas will not go on',
+      ),
     pause_requested: z.boolean(),
     worker: nullableString,
     problems: z.array(z.object({ key: z.string(), message: z.string() })),

@@ -9,11 +9,11 @@
  *   4 reset the results to PENDING                the kept message, or the mark, shows that it can still be rerun
  *   5 push, and delete the kept message or mark   it is sent; this step is one script
  */
+import { FailedResults } from '../../backend/failed-results.ts';
 import { RedisReplyError } from '../../errors.ts';
 import { announceSend } from '../../features/history/announced-sends.ts';
 import { RerunLock } from '../../features/history/rerun-lock.ts';
 import type { RerunReply } from '../../features/history/scripts.ts';
-import { FailedResults } from './pending-result.ts';
 import type { ArgumentChanges } from './rerun-arguments.ts';
 import { planRerun, refuse, type RequeuePlan, type RerunPlan, type RerunPorts } from './rerun-plan.ts';
 import { discardJournal } from '../../features/jobs/store/journal.ts';

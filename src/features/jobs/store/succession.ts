@@ -56,14 +56,37 @@ export async function nameSuccessor(
 }
 
 /**
- * Returns the parts of an old job's message that the job resuming it inherits: the task call and, unless the old job
- * has finished, its callbacks, chain and chord.
+ * Returns the parts of an old job's message that the job resuming it inherits: the task call, its callbacks and its chain.
+ * It inherits the group and chord only of a job that has not ended, because they have counted a failure already.
  */
 export function inheritedMessage(message: MessageRecord, hasEnded: boolean): MessageRecord {
   const call = withoutContinuation(message);
-  if (!hasEnded) return call;
-  const followers = { callbacks: null, errbacks: null, chain: null, chord: null };
-  return { ...call, ...followers, rootId: null, parentId: null, groupId: null, groupIndex: null };
+  return hasEnded ? { ...call, chord: null, groupId: null, groupIndex: null } : call;
+}
+
+/** Returns the call alone, for the restart of a finished job. Restarts can be repeated, but a chain continues only once. */
+export function detachedMessage(message: MessageRecord): MessageRecord {
+  const followers = { callbacks: null, errbacks: null, chain: null };
+  return { ...inheritedMessage(message, true), ...followers, rootId: null, parentId: null };
+}
+
+/** Returns a warning for each part of an old job's canvas that does not go on after the job that resumes or restarts it. */
+export async function canvasWarnings(store: JobStore, oldId: string, newId: string): Promise<string[]> {
+  const [old, next] = await Promise.all([store.messageIfValid(oldId), store.messageIfValid(newId)]);
+  if (old === null || next === null) return [];
+  const isFollowed = ({ callbacks, chain }: MessageRecord): boolean =>
+    (callbacks?.length ?? 0) + (chain?.length ?? 0) > 0;
+  const isPart = ({ chord }: MessageRecord): boolean => chord != null;
+  const warnings: string[] = [];
+  if (isFollowed(old) && !isFollowed(next))
+    warnings.push(
+      `The chain and callbacks of job ${oldId} will not go on after ${newId}. Only resuming a failed job continues them.`,
+    );
+  if (isPart(old) && !isPart(next))
+    warnings.push(
+      `The chord of job ${oldId} does not get the result of ${newId}. If the chord has failed, its body will not run.`,
+    );
+  return warnings;
 }
 
 /** Sets the old job's status to `resumed`. Call this after the message of the new job that resumes it has been sent. */

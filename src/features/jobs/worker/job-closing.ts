@@ -60,7 +60,7 @@ export async function closeSucceededJob(job: StartedJob, ports: JobClosingPorts)
 
 /**
  * Called before the message of a job that was resumed under another id is dropped. A job that resumes a failed one
- * inherits neither its earlier ids nor its canvas. So if the failed job's worker died before it had passed the failure
+ * inherits neither its earlier ids nor its chord. So if the failed job's worker died before it had passed the failure
  * on to them, only this message can. Errbacks are not called, so that none is ever called twice.
  */
 export async function closeIfFailed({ id, deliveryInfo }: Request, ports: JobClosingPorts): Promise<void> {
@@ -73,8 +73,11 @@ export async function closeIfFailed({ id, deliveryInfo }: Request, ports: JobClo
   const exception = readWireException(task.result);
   if (record?.resumedAs == null || message === null || exception === null) return;
   // If the new job does continue this one, the stored failure is a copy of its own, and it has notified the canvas.
-  if (resumedIds((await store.messageIfValid(record.resumedAs))?.headers ?? {}).includes(id)) return;
-  await followUps.followCancelled({ id, ...message }, exception, FAILURE);
+  const next = await store.messageIfValid(record.resumedAs);
+  if (resumedIds(next?.headers ?? {}).includes(id)) return;
+  // A chain that the new job has inherited gets that job's outcome.
+  const chain = (next?.chain?.length ?? 0) > 0 ? null : message.chain;
+  await followUps.followCancelled({ id, ...message, chain }, exception, FAILURE);
   if (record.hasEnded) return;
   const continues = await continuedJobs(store, id, message.headers, ownerOf(stored));
   await closeStartedJob({ id, continues, startedAt: record.startedAt }, 'failed', outcomeOf(task), ports);

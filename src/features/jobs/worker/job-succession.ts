@@ -6,7 +6,8 @@
  *   follow-up tasks.
  * - Running: the new job asks it to stop at its next pause point, and waits without using a slot.
  * - Not received yet: the new job waits until a worker receives it, because only its message lists its follow-up tasks.
- * - Finished: the new job copies its outcome without running. A job that failed before the resume is continued instead.
+ * - Finished: the new job copies its outcome without running. A job that failed before the resume is continued instead,
+ *   with its callbacks and chain.
  * - Already resumed: the new job continues the job that resumed it.
  *
  * A message that references another job but has no checkpoint is an independent job, unless the other job is paused
@@ -51,6 +52,8 @@ export interface JobSuccessionPorts {
   readonly backend: Backend;
   readonly members: () => Members;
   readonly logger: Logger;
+  /** Makes the failed tasks of a chain PENDING again. */
+  readonly resetChain: (chain: TaskEmbed['chain']) => Promise<void>;
 }
 
 interface OldJob {
@@ -80,6 +83,23 @@ export class JobSuccession {
 
   /** Decides whether the job starts, waits or copies an outcome. Safe to repeat on any worker after a failure. */
   async of(request: Request, own: StoredJob): Promise<Succession> {
+    const decision = await this.#decide(request, own);
+    const isResume = decision.kind === 'starts' && request.headers.custom[RESUMES_HEADER] !== undefined;
+    if (isResume && decision.continues.length === 0 && own.record?.startedAt == null) await this.#resetChain(request);
+    return decision;
+  }
+
+  /**
+   * Resets the chain that has failed with the old job. A celeriac manager has done that too, unless it died first or
+   * was faster than the old job's worker.
+   */
+  async #resetChain({ id, body }: Request): Promise<void> {
+    await this.#ports.resetChain(body.embed.chain).catch((error: unknown) => {
+      this.#ports.logger.warn(`Job ${id}: the later tasks of its chain may show as failed until they run`, { error });
+    });
+  }
+
+  async #decide(request: Request, own: StoredJob): Promise<Succession> {
     const { store } = this.#ports;
     const { id, kwargs } = request;
     const headers = request.headers.custom;
@@ -171,8 +191,11 @@ export class JobSuccession {
       case 'running':
         return this.#wait(request, stored, waitsSinceMs);
       case 'failed': {
+        const { errbacks } = request.body.embed;
         const takeover = await this.#takeOver(request, old);
         if (takeover.kind !== 'starts' || waitsSinceMs === null || !hasFailedItself(task)) return takeover;
+        // The old job's errbacks have been called for this failure.
+        request.body = { ...request.body, embed: { ...request.body.embed, errbacks } };
         return { kind: 'ended', outcome: task as TaskMeta, continues: takeover.continues };
       }
       default: {
@@ -223,7 +246,7 @@ export class JobSuccession {
       request.replaceArguments({ args: [...args], kwargs: { ...kwargs } });
     }
     await this.#refreshCheckpoint(request);
-    if (first !== null && !hasEnded) inherit(request, first);
+    if (first !== null) inherit(request, first);
     const custom = withPassedHeaders(this.#ports.config, request.headers.custom, first?.headers ?? {});
     request.headers = { ...request.headers, custom: { ...custom, [RESUMES_HEADER]: continues } };
     return { kind: 'starts', continues };
@@ -309,7 +332,8 @@ function inherit(request: Request, old: MessageRecord): void {
     chord: body.embed.chord ?? (chord as TaskEmbed['chord']),
   };
   request.body = { ...body, embed };
-  request.headers = { ...headers, group: groupId, groupIndex, rootId: rootId ?? headers.rootId, parentId };
+  const membership = groupId === null ? {} : { group: groupId, groupIndex };
+  request.headers = { ...headers, ...membership, rootId: rootId ?? headers.rootId, parentId };
   request.isAdopted = true;
 }
 

@@ -17,6 +17,7 @@ import { isJobMessage } from '../../../protocol/job-message.ts';
 import { JobStore } from '../store/store.ts';
 import { JobGate } from './job-gate.ts';
 import { jobStopMessage } from './job-log-messages.ts';
+import { resetRest } from '../../../canvas/follow-ups/chain-tail.ts';
 import { JobSuccession } from './job-succession.ts';
 import { isOutage } from '../../../redis/base/classify-error.ts';
 
@@ -133,6 +134,7 @@ function openJobGate(parts: Parts): JobGate | undefined {
     store,
     backend,
     logger,
+    resetChain: (chain) => resetRest(chain, { app, backend }),
     members: () =>
       (members ??= new Members(app.broker, brokerSettings(config, 'write').keys, config.celeriacLeaseSeconds)),
   });

@@ -11,6 +11,7 @@ import { takeOver } from '../upgrade.ts';
 import { create } from './create-job.ts';
 import { operation, type Call, type JobCall } from './operation.ts';
 import { Reply, type Stream } from './reply.ts';
+import { canvasWarnings } from '../../../features/jobs/store/succession.ts';
 import { scopeField } from '../../../protocol/scope.ts';
 
 const ACTIONS = {
@@ -184,8 +185,11 @@ async function runAgain({ manager, request, id, job, maySend }: JobCall, verb: '
     const taskName = (await store.messageIfValid(id))?.task ?? job.taskName;
     if (taskName !== null) maySend(taskName);
   }
-  const replyWith = async (newId: string, headers = {}) =>
-    new Reply({ ...toJson(await manager.getJob(newId)), new_job_id: newId }, { headers, location: locationOf(newId) });
+  const replyWith = async (newId: string, headers = {}) => {
+    const [next, warnings] = await Promise.all([manager.getJob(newId), canvasWarnings(store, id, newId)]);
+    const document = { ...toJson(next), new_job_id: newId, ...(warnings.length > 0 && { warnings }) };
+    return new Reply(document, { headers, location: locationOf(newId) });
+  };
   const key = request.get('idempotency-key');
   if (key === undefined) return replyWith(await manager[`${verb}Job`](id));
   const keyed = { principal: principalOf(request), key, scope: `${verb} ${id} `, body: null };

@@ -7,7 +7,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { STORE } from '../../../../src/backend/redis/scripts.ts';
 import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
-import { Celeriac, chord, type AsyncResult } from '../../../../src/index.ts';
+import { Celeriac, chain, chord, type AsyncResult } from '../../../../src/index.ts';
 import { STANDARD_KEYS as keys } from '../../../../src/features/jobs/store/keys.ts';
 import { NAME_SUCCESSOR } from '../../../../src/features/jobs/store/scripts.ts';
 import type { RedisPort } from '../../../../src/redis/base/port.ts';
@@ -147,4 +147,22 @@ test("a job's failure reaches its earlier ids and its chord, even if its worker 
   await expectEnded(['first', 'second', 'third', 'fourth'], 'failed');
   for (const result of [client.asyncResult('first'), client.asyncResult('second'), joined])
     await expect(result.get({ timeout: 60 })).rejects.toThrow('negative');
+});
+
+test('the recovered message of a failed job does not fail the chain that the new job has continued', async () => {
+  const victim = await start(proxy.url, 'victim');
+  const [instance] = (await redis.command('ZRANGE', brokerKeys.members, 0, -1)) as [string];
+  const held = proxy.hold('reply', stores('FAILURE', 'first'));
+  const job = client.signature('double', { kwargs: { items: [1, -2], _job_metadata: {} } }).set({ taskId: 'first' });
+  await chain(job, client.signature('body').set({ taskId: 'last', queue: 'unserved' })).applyAsync();
+  await held;
+  await victim.kill();
+  await start(url, 'survivor');
+  const kwargs = { items: [1, 2], original_job_id: 'first', resume_from: null };
+  await client.sendTask('double', { kwargs, taskId: 'second' });
+  await until('the new job to end', () => has('second', 'ended'));
+  await redis.command('ZADD', brokerKeys.members, 'XX', 1, instance);
+
+  await expectEnded(['first'], 'failed');
+  expect([await stateOf('last'), await redis.command('LLEN', 'unserved')]).toEqual(['PENDING', 1]);
 });

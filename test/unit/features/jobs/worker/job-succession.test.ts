@@ -50,7 +50,15 @@ function successionOf(known: Readonly<Record<string, Known>>) {
   const backend = { metas: { key: (id: string) => id, read: metaOf }, fetch: metaOf };
   const members = (): Members => ({ liveInstances: async () => new Set(['alive']) }) as unknown as Members;
   const config = { celeriacScopeHeaders: ['tenant'], celeriacPassedHeaders: [] };
-  const ports = { config, store, backend, members, logger: keepingLogger() } as unknown as JobSuccessionPorts;
+  const resetChain = async (chain: unknown) => void (chain === null || done.push('reset the chain'));
+  const ports = {
+    config,
+    store,
+    backend,
+    members,
+    resetChain,
+    logger: keepingLogger(),
+  } as unknown as JobSuccessionPorts;
   return { succession: new JobSuccession(ports), done };
 }
 
@@ -179,4 +187,29 @@ test('a job that has already started does not resume the paused job in its origi
   expect(await succession.of(request, started)).toEqual({ kind: 'starts', continues: [] });
   expect(done).toEqual([]);
   expect(await succession.of(request, NOTHING)).toEqual({ kind: 'starts', continues: ['old'] });
+});
+
+const FAILED: Known = {
+  ...HELD,
+  record: { startedAt: 'before' },
+  state: 'FAILURE',
+  message: { ...HELD.message, errbacks: [{ task: 'alarm' }], chord: { task: 'body' } },
+};
+
+test('the chain of a failed job is reset only until the new job has started, because it may then fail by itself', async () => {
+  const { succession, done } = successionOf({ old: FAILED });
+  const request = resuming();
+  await succession.of(request, NOTHING);
+  expect(request.body.embed).toMatchObject({ chain: [{ task: 'after' }], errbacks: [{ task: 'alarm' }], chord: null });
+  await succession.of(request, { ...NOTHING, record: { startedAt: 'then' } as JobRecord });
+  expect(done).toEqual(['claimed old', 'reset the chain']);
+});
+
+test('a job that copies the failure of the job that it waited for keeps the chain, but calls no errback again', async () => {
+  const { succession, done } = successionOf({ old: FAILED });
+  const request = resuming();
+  const waited = { ...NOTHING, record: { waitsSinceMs: 1 } as JobRecord };
+  expect(await succession.of(request, waited)).toMatchObject({ kind: 'ended' });
+  expect(request.body.embed).toMatchObject({ chain: [{ task: 'after' }], errbacks: null });
+  expect(done).toEqual(['claimed old']);
 });

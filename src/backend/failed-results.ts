@@ -1,11 +1,11 @@
 /**
- * Resets results to PENDING for a rerun, so that callers wait for the new run. The reset happens before the message is
+ * Resets results to PENDING for a rerun or a resume, so that callers wait for the new run. The reset happens before the message is
  * sent, because afterward it could overwrite the new result.
  */
-import type { Backend } from '../../backend/backend.ts';
-import type { ExtendedMeta, ResultRecord, TaskMeta } from '../../protocol/result-meta.ts';
-import { FAILURE, PENDING } from '../../protocol/states.ts';
-import { textOrNull } from '../../util/values/text-or-null.ts';
+import type { Backend } from './backend.ts';
+import type { ExtendedMeta, ResultRecord, TaskMeta } from '../protocol/result-meta.ts';
+import { FAILURE, PENDING } from '../protocol/states.ts';
+import { textOrNull } from '../util/values/text-or-null.ts';
 
 const AS_PENDING = { state: PENDING, result: null, traceback: null, children: [], dateDone: null };
 
