@@ -2,27 +2,24 @@
  * The default scheduler. It reads entries from the settings and the app, and stores their last run times in a file.
  * Counterpart: PersistentScheduler of celery/beat.py, 5.6.3.
  *
- * Differs from Celery in two ways. A run is recorded only after Redis has accepted its message, so a failed send is
- * retried. And the file is written as soon as no more entries are due, instead of every three minutes, so that a crash
- * does not repeat runs.
+ * Differs from Celery, where a failed send is lost and a crash repeats the runs of up to three minutes. Here a run is
+ * written to the file as pending before it is sent, and counted only after Redis has accepted its message. The next beat
+ * sends a pending run again, and Redis ignores the repetition (run.ts).
  */
 import type { CoreApp } from '../client/app.ts';
 import { ClockSteps, scheduleBaseTime, SYSTEM_CLOCKS } from './clock-steps.ts';
 import { scheduleContext } from './context.ts';
 import { readEntries } from './entries.ts';
 import type { Entry, EntryDefinition } from './entry.ts';
-import { RunsFile, type StoredRuns } from './runs-file.ts';
+import { RunsFile, type StoredEntry, type StoredRuns } from './runs-file.ts';
+import { isPastDeadline, type Run } from './run.ts';
 import type { EntryStatus, Scheduler } from './scheduler.ts';
 import type { Due, ScheduleContext } from './schedules/schedule.ts';
 import { EntrySender, RETRY_SECONDS } from './send.ts';
 
 /** Default for the maximum sleep between ticks. Same as Celery's DEFAULT_MAX_INTERVAL. */
 const MAX_INTERVAL_SECONDS = 300;
-/**
- * The schedule file is normally written when no entry is due. If entries are constantly due, a run is written after at
- * most this delay, which limits how many runs a crash can repeat.
- */
-const MAX_WRITE_DELAY_MS = 1000;
+
 interface PlannedEntry {
   readonly entry: Entry;
   /**
@@ -45,8 +42,10 @@ export class FileScheduler implements Scheduler {
   readonly #file: RunsFile;
   readonly #sender: EntrySender;
   readonly #plan = new Map<string, PlannedEntry>();
+  /** The runs that the broker has not confirmed, by entry name. It may have their messages nevertheless. */
+  readonly #pending = new Map<string, Run>();
   #sentSinceWrite = 0;
-  #unwrittenSince = 0;
+  #isUnsaved = false;
   #isClosed = false;
   /** When the scheduler was opened. Entries that have never run use this as their last run time. */
   #openedAt = 0;
@@ -97,7 +96,7 @@ export class FileScheduler implements Scheduler {
     const step = this.#steps.next();
     const now = this.#now();
     if (step !== 0) this.#handleClockStep(step, now);
-    const due: PlannedEntry[] = [];
+    const due: [PlannedEntry, Run][] = [];
     let next = this.#earliest();
     for (; next !== undefined && next.checkAt <= now; next = this.#earliest()) {
       const { isDue, nextSeconds } = this.#checkDue(next, now);
@@ -105,13 +104,14 @@ export class FileScheduler implements Scheduler {
       // schedule that returns 0 seconds would be picked again forever.
       const checked = { ...next, checkAt: now + Math.max(1, nextSeconds * 1000) };
       this.#plan.set(next.entry.name, checked);
-      if (isDue) due.push(checked);
-      else this.#sender.abandon(next.entry.name);
+      const run = this.#runToSend(next.entry, isDue, now);
+      if (run !== undefined) due.push([checked, run]);
     }
+    this.#write();
     if (due.length > 0) {
       const sending: Promise<void>[] = [];
-      for (const planned of due) {
-        sending.push(this.#send(planned, now));
+      for (const [planned, run] of due) {
+        sending.push(this.#send(planned, run, now));
         // The sends run concurrently, so one could overtake another. Give each a turn of the event loop before starting
         // the next, so that the messages reach the queue in order.
         await new Promise((resolve) => setImmediate(resolve));
@@ -120,8 +120,18 @@ export class FileScheduler implements Scheduler {
       return 0;
     }
     if (next === undefined) return this.maxIntervalSeconds;
-    this.#write();
     return Math.min((next.checkAt - now) / 1000, this.maxIntervalSeconds);
+  }
+
+  /** Returns the pending run of a due entry, or begins one. Gives up a pending run that is no longer wanted. */
+  #runToSend({ name, schedule }: Entry, isDue: boolean, now: number): Run | undefined {
+    const pending = this.#pending.get(name);
+    const isStale = pending?.isInherited === true && isPastDeadline(schedule, pending.at, now, this.#context);
+    const run = isDue ? ((isStale ? undefined : pending) ?? this.#sender.begin(now)) : undefined;
+    if (run === undefined) this.#pending.delete(name);
+    else this.#pending.set(name, run);
+    this.#isUnsaved ||= run !== pending;
+    return run;
   }
 
   /**
@@ -148,20 +158,22 @@ export class FileScheduler implements Scheduler {
     return Promise.resolve();
   }
 
-  async #send({ entry, since, checkAt }: PlannedEntry, now: number): Promise<void> {
-    if (!(await this.#sender.send(entry))) {
+  async #send({ entry, since, checkAt }: PlannedEntry, run: Run, now: number): Promise<void> {
+    if (!(await this.#sender.send(entry, run))) {
       this.#plan.set(entry.name, { entry, since, checkAt: this.#now() + RETRY_SECONDS * 1000 });
       return;
     }
-    const ran = { ...entry, lastRunAt: now, totalRunCount: entry.totalRunCount + 1 };
-    this.#plan.set(entry.name, { entry: ran, since: now, checkAt });
-    if (this.#sentSinceWrite === 0) this.#unwrittenSince = now;
+    this.#pending.delete(entry.name);
+    // An inherited run keeps its time, so that it does not stand in for a run that became due while no beat was running.
+    const lastRunAt = run.isInherited ? Math.min(run.at, now) : now;
+    const ran = { ...entry, lastRunAt, totalRunCount: entry.totalRunCount + 1 };
+    this.#plan.set(entry.name, { entry: ran, since: lastRunAt, checkAt: run.isInherited ? now : checkAt });
+    this.#isUnsaved = true;
     this.#sentSinceWrite += 1;
     const { beatSyncEvery } = this.#app.config;
     const isSyncDue = beatSyncEvery > 0 && this.#sentSinceWrite >= beatSyncEvery;
-    // A later tick normally writes the file. Write it now if `beat_sync_every` is reached, if a run has been unsaved
-    // for too long, or if beat was closed during this send and will not tick again.
-    if (isSyncDue || this.#isClosed || now - this.#unwrittenSince >= MAX_WRITE_DELAY_MS) this.#write();
+    // The next tick normally writes the file, but there is none if beat was closed during this send.
+    if (isSyncDue || this.#isClosed) this.#write();
   }
 
   /**
@@ -176,8 +188,12 @@ export class FileScheduler implements Scheduler {
       this.#app.logger.warn(`Reset: Timezone changed from '${stored.zone}' to '${zone}'`);
     }
     const runs = stored?.zone === zone ? stored.runs : undefined;
-    const initialRuns = { lastRunAt: this.#openedAt, totalRunCount: 0 };
-    return definitions.map((definition) => ({ ...definition, ...(runs?.get(definition.name) ?? initialRuns) }));
+    const initialRuns: StoredEntry = { lastRunAt: this.#openedAt, totalRunCount: 0 };
+    return definitions.map((definition) => {
+      const { lastRunAt, totalRunCount, pending } = runs?.get(definition.name) ?? initialRuns;
+      if (pending !== undefined) this.#pending.set(definition.name, pending);
+      return { ...definition, lastRunAt, totalRunCount };
+    });
   }
 
   #earliest(): PlannedEntry | undefined {
@@ -215,13 +231,15 @@ export class FileScheduler implements Scheduler {
   }
 
   #write(): void {
-    if (this.#sentSinceWrite === 0) return;
-    if (this.#file.save(this.#snapshot())) this.#sentSinceWrite = 0;
+    if (!this.#isUnsaved || !this.#file.save(this.#snapshot())) return;
+    this.#isUnsaved = false;
+    this.#sentSinceWrite = 0;
   }
 
   #snapshot(): StoredRuns {
     const runs = this.entries.map(
-      ({ name, lastRunAt, totalRunCount }) => [name, { lastRunAt, totalRunCount }] as const,
+      ({ name, lastRunAt, totalRunCount }) =>
+        [name, { lastRunAt, totalRunCount, pending: this.#pending.get(name) }] as const,
     );
     return { zone: this.#context.zone, runs: new Map(runs) };
   }

@@ -12,12 +12,18 @@ import { ConfigError } from '../errors.ts';
 import type { Logger } from '../log.ts';
 import { isSpecial, replaceFile } from '../util/system/replace-file.ts';
 import type { EntryRuns } from './entry.ts';
+import { readRun, type Run } from './run.ts';
 import { isPlainObject } from '../util/values/objects.ts';
+
+export interface StoredEntry extends EntryRuns {
+  /** The run that beat has begun to send. It is not counted in the other fields yet. */
+  readonly pending?: Run | undefined;
+}
 
 export interface StoredRuns {
   /** The time zone that the schedules used when the file was written. */
   readonly zone: string;
-  readonly runs: ReadonlyMap<string, EntryRuns>;
+  readonly runs: ReadonlyMap<string, StoredEntry>;
 }
 
 const FORMAT = 'celeriac-beat';
@@ -187,13 +193,14 @@ function parse(text: string): StoredRuns | null {
   }
   if (!isPlainObject(data) || data['format'] !== FORMAT || typeof data['zone'] !== 'string') return null;
   if (!isPlainObject(data['entries'])) return null;
-  const runs = new Map(
-    Object.entries(data['entries']).filter((entry): entry is [string, EntryRuns] => isRuns(entry[1])),
-  );
+  const runs = new Map<string, StoredEntry>();
+  for (const [name, stored] of Object.entries(data['entries'])) {
+    if (isRuns(stored)) runs.set(name, { ...stored, pending: readRun(stored.pending) });
+  }
   return { zone: data['zone'], runs };
 }
 
-function isRuns(value: unknown): boolean {
+function isRuns(value: unknown): value is StoredEntry {
   if (!isPlainObject(value)) return false;
   const { lastRunAt, totalRunCount } = value;
   return typeof lastRunAt === 'number' && isDate(lastRunAt) && Number.isInteger(totalRunCount);

@@ -1,6 +1,6 @@
 /** Sends the tasks of due entries. Counterpart: Scheduler.apply_entry and apply_async of celery/beat.py, 5.6.3. */
 import { randomUUID } from 'node:crypto';
-import { MarkPool, SEND_MARK, type SendMark } from '../broker/routing/send-marks.ts';
+import { MarkPool, SEND_MARK } from '../broker/routing/send-marks.ts';
 import type { CoreApp } from '../client/app.ts';
 import { zoneOf } from '../config/zone.ts';
 import { sentences } from '../log.ts';
@@ -11,26 +11,24 @@ import { instrumentDue } from '../tasks/tracing/instruments.ts';
 import { OutageLog } from '../util/async/outage-log.ts';
 import { errorMessage } from '../util/values/error-message.ts';
 import type { EntryDefinition } from './entry.ts';
+import type { Run } from './run.ts';
 
 /** Delay before beat tries again to send a due task that it could not send because the broker was unavailable. */
 export const RETRY_SECONDS = 1;
-
-/** Identifies a run across the attempts to send it. */
-interface Run {
-  readonly taskId: string;
-  readonly mark: SendMark;
-}
 
 export class EntrySender {
   readonly #app: CoreApp;
   readonly #outage: OutageLog;
   readonly #marks = new MarkPool();
-  /** The runs that the broker has not confirmed, by entry name. It may have their messages nevertheless. */
-  readonly #unconfirmed = new Map<string, Run>();
 
   constructor(app: CoreApp) {
     this.#app = app;
     this.#outage = new OutageLog(app.logger);
+  }
+
+  /** Begins a run. Its mark reuses the name of a finished run's mark, with a higher number. */
+  begin(now: number): Run {
+    return { taskId: randomUUID(), mark: this.#marks.acquire(), at: now, isInherited: false };
   }
 
   /**
@@ -40,14 +38,12 @@ export class EntrySender {
    *
    * Differs from Celery: if the broker is unavailable, the entry stays due and the run is not lost.
    *
-   * @returns false if the broker is unavailable, in which case the caller should retry after RETRY_SECONDS. Returns
+   * @returns false if the broker is unavailable, in which case the caller should send the same run again after RETRY_SECONDS. Returns
    * true if the task was sent, or if it failed permanently (which is logged).
    */
-  async send(entry: EntryDefinition): Promise<boolean> {
+  async send(entry: EntryDefinition, run: Run): Promise<boolean> {
     const { logger } = this.#app;
     if (!this.#outage.isActive) logger.info(sentences.dueTask(entry.name, entry.task));
-    const run = this.#unconfirmed.get(entry.name) ?? { taskId: randomUUID(), mark: this.#marks.acquire() };
-    this.#unconfirmed.delete(entry.name);
     try {
       const id = await instrumentDue(this.#dueOf(entry), (headers) =>
         publishEntry(this.#app, withRun(entry, run), headers),
@@ -57,18 +53,12 @@ export class EntrySender {
     } catch (error) {
       if (isOutage(error)) {
         this.#outage.failed(errorMessage(error), sentences.beatDisconnected(errorMessage(error), RETRY_SECONDS));
-        this.#unconfirmed.set(entry.name, run);
         return false;
       }
       logger.error(sentences.dueTaskFailed(entry.name, errorMessage(error)), { error });
     }
-    this.#marks.release(run.mark);
+    if (!run.isInherited) this.#marks.release(run.mark);
     return true;
-  }
-
-  /** Gives up an entry's unconfirmed run, so that its next run does not count as a repetition. */
-  abandon(name: string): void {
-    this.#unconfirmed.delete(name);
   }
 
   #dueOf({ name, schedule }: EntryDefinition): DueEntry {

@@ -57,6 +57,11 @@ export class RedBeatKeys {
     return this.#key(':statics') + SUFFIXES[kind];
   }
 
+  /** Key of the hash with the runs that are recorded, but may not have been sent (pending-runs.ts), by task id. */
+  pending(kind: EntryKind): string {
+    return this.#key(':pending') + SUFFIXES[kind];
+  }
+
   /**
    * Key of the leader lock, whose value is the token of the active beat. Null if locking is disabled, in which case
    * every beat sends.

@@ -25,18 +25,25 @@ export interface PolledEntry {
   readonly texts: RawEntry | 'no-hash' | null;
 }
 
-export type PollResult =
+export type PollResult = {
+  /** Task ids and their pending runs, alternating. */
+  readonly pending: readonly string[];
+  /** The token of the other beat that owns the lock, if there is one. */
+  readonly otherToken: string | null;
+} &
   /**
    * This beat owns the lock. `isScheduleLost` is true if Redis seems to have lost its data, so that the entries of
    * `beat_schedule` must be stored again.
    */
-  | { readonly isLeader: true; readonly found: readonly PolledEntry[]; readonly isScheduleLost: boolean }
-  | { readonly isLeader: false; readonly lockEndsInSeconds: number };
+  (
+    | { readonly isLeader: true; readonly found: readonly PolledEntry[]; readonly isScheduleLost: boolean }
+    | { readonly isLeader: false; readonly lockEndsInSeconds: number }
+  );
 
 /** The lock for one kind of entries. */
 export class LeaderLock {
   readonly kind: EntryKind;
-  readonly #token = randomUUID().replaceAll('-', '');
+  readonly token = randomUUID().replaceAll('-', '');
   readonly #lockMs: number;
   readonly #redis: RedisPort;
   readonly #keys: RedBeatKeys;
@@ -56,7 +63,7 @@ export class LeaderLock {
   /** The lock's key, token and timeout. Null if locking is disabled, in which case every beat sends. */
   get lock(): Lock | null {
     const key = this.#keys.lock(this.kind);
-    return key === null ? null : { key, token: this.#token, milliseconds: this.#lockMs };
+    return key === null ? null : { key, token: this.token, milliseconds: this.#lockMs };
   }
 
   /** True once a poll has found that extended entries exist. */
@@ -73,7 +80,7 @@ export class LeaderLock {
    */
   async poll(now: number, aheadSeconds: number): Promise<PollResult> {
     const seconds = Math.floor(now / 1000);
-    const { entries, isScheduleLost, hasExtended, otherLockMs } = await READ_DUE.run(
+    const { entries, isScheduleLost, hasExtended, otherLockMs, ...shared } = await READ_DUE.run(
       this.#redis,
       this.#keys,
       this.kind,
@@ -86,13 +93,13 @@ export class LeaderLock {
     // Another beat owns the lock, and `otherLockMs` is its PTTL. A negative PTTL means no expiry. Redbeat always sets
     // one, but if the key lacks it, keep waiting instead of taking over the lock.
     if (otherLockMs !== null)
-      return { isLeader: false, lockEndsInSeconds: otherLockMs < 0 ? Infinity : (otherLockMs + 1) / 1000 };
+      return { ...shared, isLeader: false, lockEndsInSeconds: otherLockMs < 0 ? Infinity : (otherLockMs + 1) / 1000 };
     const found = entries.map(({ key, score, isHash, definition, meta }): PolledEntry => ({
       key,
       dueAt: score * 1000,
       texts: isHash ? definition && { kind: this.kind, definition, meta } : 'no-hash',
     }));
-    return { isLeader: true, found, isScheduleLost };
+    return { ...shared, isLeader: true, found, isScheduleLost };
   }
 
   markLost(): void {

@@ -39,9 +39,6 @@ export interface RedBeatRuns {
 /** A periodic task that is stored in Redis, with its run statistics. */
 export interface RedBeatEntry extends RedBeatDefinition, RedBeatRuns {}
 
-/** The `meta` value of an entry that has never run, and is therefore due immediately. */
-export const NEVER_RAN = '{"last_run_at": null}';
-
 /** How often a disabled entry is checked to see whether it has been enabled. Same as in redbeat. */
 const DISABLED_RECHECK_SECONDS = 5;
 

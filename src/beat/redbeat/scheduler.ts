@@ -2,8 +2,9 @@
  * A scheduler that stores its entries in Redis, where applications can change them at runtime. A lock ensures that only
  * one of several beats (celeriac or Python) sends tasks. Counterpart: RedBeatScheduler of redbeat/schedulers.py, 2.4.2.
  *
- * As in redbeat, a run is recorded before its task is sent. A crash between the two steps loses that run, but no run is
- * sent twice. Only the lock owner can record a run, and only if the entry has not changed since it was read.
+ * As in redbeat, a run is recorded before its task is sent, so no run is sent twice. Only the lock owner can record a
+ * run, and only if the entry has not changed since it was read. Redbeat loses the run in a crash between the two steps.
+ * Here the next beat sends it (pending-runs.ts).
  *
  * Differs from Celery: after losing the lock, this scheduler waits to acquire it again instead of exiting. By default
  * it polls every 5 seconds instead of every 300. Changes therefore apply quickly, and after a crash another beat takes
@@ -26,31 +27,19 @@ import type { EntryKind } from './keys.ts';
 import {
   isEntryDue,
   kindOf,
-  NEVER_RAN,
   warnIfFlattened,
   writeDefinition,
   type RedBeatDefinition,
   type RedBeatEntry,
 } from './record.ts';
+import { PendingRuns, writePending } from './pending-runs.ts';
 import { redbeatSettings } from './settings.ts';
 import { readEntry, RedBeatStore, type RawEntry, type CreatedEntries } from './store.ts';
-import { LeaderLock, type PolledEntry } from './leader-lock.ts';
+import { LeaderLock, type PolledEntry, type PollResult } from './leader-lock.ts';
 
 const MAX_INTERVAL_SECONDS = 5;
 /** The default lock timeout is this multiple of the maximum sleep between ticks, as in redbeat. */
 const LOCK_TIMEOUT_FACTOR = 5;
-
-/**
- * A run of a periodic task whose time has already been written to Redis as the last run, but whose message has not been
- * sent yet.
- */
-interface RecordedRun {
-  readonly entry: RedBeatEntry;
-  readonly key: string;
-  readonly before: RawEntry;
-  /** The `meta` JSON that was written to record the run. */
-  readonly meta: string;
-}
 
 export class RedBeatScheduler implements Scheduler {
   readonly displayName = 'redbeat.schedulers.RedBeatScheduler';
@@ -63,6 +52,7 @@ export class RedBeatScheduler implements Scheduler {
   readonly #store: RedBeatStore;
   readonly #locks: Readonly<Record<EntryKind, LeaderLock>>;
   readonly #sender: EntrySender;
+  readonly #pending: PendingRuns;
   readonly #outageLog: OutageLog;
   /** The entries defined in `beat_schedule`. */
   #statics: readonly RedBeatDefinition[] = [];
@@ -81,13 +71,8 @@ export class RedBeatScheduler implements Scheduler {
    * another clock, owns the lock.
    */
   readonly #polledAt = { standard: Infinity, extended: Infinity };
-  /**
-   * Runs that are marked as done in Redis, but whose message could not be sent because the broker was unavailable. They
-   * are retried on the next tick.
-   */
-  #unsent: readonly RecordedRun[] = [];
-  /** Runs that are being sent and are waiting for the broker's reply. */
-  readonly #inFlight = new Set<RecordedRun>();
+  /** True if the broker was unavailable for a send of the current tick. */
+  #hasSendFailed = false;
   /** The last logged error for each unreadable entry, by Redis key. */
   readonly #unreadable = new Map<string, string>();
   #closing: Promise<void> | undefined;
@@ -110,6 +95,7 @@ export class RedBeatScheduler implements Scheduler {
     const lockOf = (kind: EntryKind): LeaderLock => new LeaderLock(redis, this.#store.keys, kind, seconds, logger);
     this.#locks = { standard: lockOf('standard'), extended: lockOf('extended') };
     this.#sender = new EntrySender(app);
+    this.#pending = new PendingRuns(this.#store, this.#sender, this.#context, logger);
     this.#outageLog = new OutageLog(logger);
     redis.on('retrying', (_delayMs, _attempt, error) => this.#logOutage(error ?? 'the server closed the connection'));
     this.info = [
@@ -152,7 +138,7 @@ export class RedBeatScheduler implements Scheduler {
 
   /** @returns the time of the next tick, in Unix milliseconds like all times in this class. */
   async #tick(): Promise<number> {
-    if (!(await this.#retryUnsent())) return this.#timeAfter(RETRY_SECONDS);
+    this.#hasSendFailed = false;
     await clusterPrefixOf(this.#store.redis);
     this.#clockStep += this.#steps.next();
     if (this.#created === null) await this.#install();
@@ -173,8 +159,11 @@ export class RedBeatScheduler implements Scheduler {
   async #sendDue(lock: LeaderLock): Promise<number> {
     const { kind } = lock;
     const poll = await lock.poll(this.#now(), this.maxIntervalSeconds);
+    if (!poll.isLeader) this.#polledAt[kind] = Infinity;
+    // A standby does this too, because the beat that has taken over the lock may not know about pending runs.
+    await this.#finishPending(lock, poll);
+    if (this.#isInterrupted) return this.#timeAfter(RETRY_SECONDS);
     if (!poll.isLeader) {
-      this.#polledAt[kind] = Infinity;
       // Another beat owns the lock. Do not simply sleep until the lock expires: its owner deletes it on shutdown, and
       // this beat should then take over within a few seconds.
       return this.#timeAfter(Math.min(poll.lockEndsInSeconds, this.maxIntervalSeconds, MAX_INTERVAL_SECONDS));
@@ -188,15 +177,23 @@ export class RedBeatScheduler implements Scheduler {
     const isSetBack = now < this.#polledAt[kind] && (await this.#store.rescoreFutureRuns(kind, now));
     this.#polledAt[kind] = now;
     if (isSetBack) return now;
-    // A run is marked as done in Redis before its message is sent, so it is lost if the broker is down and this process
-    // then dies. To risk only one run, send the first entry alone. If that works, send the others concurrently, because
-    // each needs two Redis round trips.
+    // Send the first entry alone, so that the others stay due for any kind of beat while the broker is down. If that
+    // works, send them concurrently, because each needs three Redis round trips.
     const [first, ...others] = poll.found;
     const wakeAts = [this.#timeAfter(this.maxIntervalSeconds)];
     if (first !== undefined) wakeAts.push(await this.#sendIfDue(first));
     if (!this.#isInterrupted && !lock.isLost)
-      wakeAts.push(...(await Promise.all(others.map((found) => this.#sendIfDue(found)))));
+      wakeAts.push(...(await allFinished(others.map((found) => this.#sendIfDue(found)))));
     return Math.min(...wakeAts);
+  }
+
+  async #finishPending(lock: LeaderLock, { pending, otherToken }: PollResult): Promise<void> {
+    const finishing: Promise<boolean>[] = [];
+    for (let at = 0; at < pending.length; at += 2) {
+      const [taskId, run] = pending.slice(at, at + 2) as [string, string];
+      finishing.push(this.#pending.finish(lock, taskId, run, otherToken, this.#now()));
+    }
+    if ((await allFinished(finishing)).includes(false)) this.#hasSendFailed = true;
   }
 
   #timeAfter(seconds: number): number {
@@ -209,7 +206,7 @@ export class RedBeatScheduler implements Scheduler {
 
   /** True if no more entries may be sent in this tick: the scheduler is closing, or a send has failed. */
   get #isInterrupted(): boolean {
-    return this.#closing !== undefined || this.#unsent.length > 0;
+    return this.#closing !== undefined || this.#hasSendFailed;
   }
 
   /** Sends an entry's task if it is due. @returns when to check the entry again. */
@@ -227,33 +224,16 @@ export class RedBeatScheduler implements Scheduler {
   async #run(key: string, entry: RedBeatEntry, before: RawEntry, now: number, nextSeconds: number): Promise<number> {
     const change = this.#store.runUpdate(entry, now, entry.totalRunCount + 1, now);
     const leader = this.#locks[before.kind];
-    const outcome = await this.#store.write(key, before, change, leader.lock);
+    const run = this.#sender.begin(now);
+    const pending = [run.taskId, writePending(run, before.definition, leader.token)] as const;
+    const outcome = await this.#store.write(key, before, { ...change, pending }, leader.lock);
     if (outcome === 'lock-lost') leader.markLost();
     // The run could not be recorded, because another process edited the entry or this beat lost the leader lock. Do not
     // send the task; tick again immediately to read the current state.
     if (outcome !== 'changed') return now;
-    const isSent = await this.#send({ entry, key, before, meta: change.text });
-    return isSent ? now + nextSeconds * 1000 : this.#timeAfter(RETRY_SECONDS);
-  }
-
-  /** Retries the runs that could not be sent earlier. Returns false if some are still unsent. */
-  async #retryUnsent(): Promise<boolean> {
-    const unsent = this.#unsent;
-    this.#unsent = [];
-    await Promise.all(unsent.map((run) => this.#send(run)));
-    return this.#unsent.length === 0;
-  }
-
-  /**
-   * Sends the message for a run that is already marked as done in Redis. If the broker is unavailable, keeps the run in
-   * `#unsent` for the next tick and returns false.
-   */
-  async #send(run: RecordedRun): Promise<boolean> {
-    this.#inFlight.add(run);
-    const isSent = await this.#sender.send(run.entry);
-    this.#inFlight.delete(run);
-    if (!isSent) this.#unsent = [...this.#unsent, run];
-    return isSent;
+    if (await this.#pending.send(before.kind, entry, run)) return now + nextSeconds * 1000;
+    this.#hasSendFailed = true;
+    return this.#timeAfter(RETRY_SECONDS);
   }
 
   /**
@@ -290,36 +270,16 @@ export class RedBeatScheduler implements Scheduler {
   }
 
   async #close(): Promise<void> {
-    for (const { entry } of this.#inFlight) {
-      // Beat is closing while this run's message awaits the broker's reply. Leave the run marked as done in Redis and
-      // only log it: the broker may have the message, and undoing the mark would make the next beat send it twice.
-      this.#app.logger.error(
-        `beat: the broker has not replied; it is unknown whether this run of ${entry.name} was sent`,
-      );
-    }
-    // Undo the "done" mark of runs that were never sent, and release the lock. Do not await these commands yet, because
-    // they would hang if Redis is unreachable. `redis.close()` waits for their replies only if Redis is reachable.
-    const last = [
-      ...this.#unsent.map((run) => this.#rollBack(run)),
-      ...Object.values(this.#locks).map((lock) => lock.release()),
-    ];
+    // Do not await the releases yet, because they would hang if Redis is unreachable. `redis.close()` waits for their
+    // replies only if Redis is reachable.
+    const releases = Object.values(this.#locks).map((lock) => lock.release());
     await this.#store.redis.close();
-    await Promise.all(last);
+    await Promise.all(releases);
   }
+}
 
-  /**
-   * Restores the previous last run time of an entry whose message could not be sent, so that the next beat finds it due
-   * again.
-   */
-  async #rollBack({ entry, key, before, meta }: RecordedRun): Promise<void> {
-    const change = {
-      field: 'meta',
-      text: before.meta?.toString() ?? NEVER_RAN,
-      score: Math.floor(this.#now() / 1000),
-    } as const;
-    const written = { ...before, meta: Buffer.from(meta) };
-    const outcome = await this.#store.write(key, written, change).catch(errorMessage);
-    if (outcome === 'changed') return;
-    this.#app.logger.error(`beat: a run of ${entry.name} was due and is not sent: ${outcome}`);
-  }
+/** Like `Promise.all`, but rejects only when all have settled, so that the next tick finds no run still in flight. */
+async function allFinished<T>(promises: readonly Promise<T>[]): Promise<T[]> {
+  await Promise.allSettled(promises);
+  return Promise.all(promises);
 }

@@ -18,7 +18,7 @@ export const READ_DUE = defineScript({
   call: (keys: RedBeatKeys, kind: EntryKind, lock: Lock | null, nowSeconds: number, aheadSeconds: number) =>
     withLock(
       {
-        keys: [keys.schedule(kind), keys.statics(kind), keys.schedule('extended')],
+        keys: [keys.schedule(kind), keys.statics(kind), keys.schedule('extended'), keys.pending(kind)],
         args: [DEFINITION_FIELDS[kind], nowSeconds, nowSeconds + aheadSeconds],
       },
       lock,
@@ -40,8 +40,11 @@ export const READ_DUE = defineScript({
      */
     isScheduleLost: reply.flag,
     hasExtended: reply.flag,
+    /** Task ids and their pending runs, alternating. */
+    pending: reply.list(reply.text),
     /** Remaining time of the lock, set only if another beat owns it. Negative if that lock never expires. */
     otherLockMs: reply.optional(reply.integer),
+    otherToken: reply.optional(reply.text),
   }),
 });
 
@@ -53,13 +56,17 @@ interface FieldChange {
   readonly field: 'definition' | 'meta';
   readonly text: string | Buffer;
   readonly score?: number | undefined;
+  readonly pending?: readonly [taskId: string, run: string];
 }
 
 export const CHANGE = defineScript({
   file: 'beat/redbeat/lua/redbeat-change.lua',
-  call: (keys: RedBeatKeys, lock: Lock | null, { key, kind, digest, field, text, score }: FieldChange) =>
+  call: (keys: RedBeatKeys, lock: Lock | null, { key, kind, digest, field, text, score, pending }: FieldChange) =>
     withLock(
-      { keys: [key, keys.schedule(kind)], args: [DEFINITION_FIELDS[kind], digest, field, text, score ?? ''] },
+      {
+        keys: [key, keys.schedule(kind), keys.pending(kind)],
+        args: [DEFINITION_FIELDS[kind], digest, field, text, score ?? '', ...(pending ?? ['', ''])],
+      },
       lock,
     ),
   reply: (response) => {

@@ -36,6 +36,8 @@ export interface EntryChange {
   readonly field: 'definition' | 'meta';
   readonly text: string;
   readonly score?: number;
+  /** The run that this update records, which is stored with it. */
+  readonly pending?: readonly [taskId: string, run: string];
 }
 
 export type ChangeResult = 'changed' | 'outdated' | 'lock-lost';
@@ -229,6 +231,10 @@ export class RedBeatStore {
     const { zone } = this.#context;
     const score = scoreOf(entry.schedule, { lastRunAt, zone }, now, this.#context);
     return { field: 'meta', text: writeMeta(lastRunAt, totalRunCount, zone), score };
+  }
+
+  async clearPending(kind: EntryKind, taskId: string): Promise<void> {
+    await this.redis.command('HDEL', this.keys.pending(kind), taskId);
   }
 
   /**

@@ -14,7 +14,7 @@ import type { FanoutChannels } from '../base/fanout.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { priorityStep } from '../base/priorities.ts';
 import { MessageWriter, type MessageWrite } from './message-writer.ts';
-import { markOf, type SendMarks } from './send-marks.ts';
+import { checkUnmarked, markOf, type SendMarks } from './send-marks.ts';
 
 export interface ProducerOptions {
   readonly redis: RedisPort;
@@ -59,6 +59,7 @@ export class Producer {
   async publish(envelope: Envelope, exchange: string, routingKey: string, push?: Push): Promise<boolean> {
     const { keys, bindings, fanout, prioritySteps, deadletterQueue } = this.#options;
     if (exchange !== '' && bindings.typeOf(exchange) === 'fanout') {
+      checkUnmarked(markOf(envelope.headers), 'a fanout exchange cannot recognize a repetition');
       await this.publishFanout(envelope, fanout.channel(exchange, routingKey));
       return true;
     }

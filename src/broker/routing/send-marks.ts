@@ -6,13 +6,21 @@
  * calls, not with its messages, and can last longer than an outage. Differs from Celery, which may send twice.
  */
 import { randomUUID } from 'node:crypto';
-import { RedisReplyError } from '../../errors.ts';
+import { IllegalStateError, RedisReplyError } from '../../errors.ts';
 import type { RedisArgument, RedisPort, Script } from '../../redis/base/port.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 
 export interface SendMark {
   readonly name: string;
   readonly number: number;
+  /** True if another process may have made this send, and it must fail rather than be repeated without the mark. */
+  readonly isRequired?: boolean;
+}
+
+/** Call this before a send that cannot use its mark. @throws IllegalStateError if the mark is required. */
+export function checkUnmarked(mark: SendMark | undefined, reason: string): void {
+  if (mark?.isRequired !== true) return;
+  throw new IllegalStateError(`another process may have sent this message, so it is not sent again: ${reason}`);
 }
 
 /**
@@ -120,7 +128,8 @@ export class SendMarks {
     this.#redis.command('DEL', this.#keys.sendMark(name)).catch(() => undefined);
   }
 
-  #sendUnmarked<Reply>({ run, fallback }: MarkedSend<Reply>): Promise<Reply> {
+  #sendUnmarked<Reply>({ run, fallback, mark }: MarkedSend<Reply>): Promise<Reply> {
+    checkUnmarked(mark, 'Redis forbids scripts or the keys celeriac:sent:*, which recognize a repetition');
     return fallback?.() ?? run(this.#port([], 0, 0));
   }
 

@@ -276,7 +276,8 @@ describe('saving the schedule file', () => {
     expect(counted()).toBe(0);
     now += 1_000;
     await scheduler.tick();
-    expect(counted()).toBe(2);
+    expect(counted()).toBe(1);
+    expect(readFileSync(path(), 'utf8')).toMatch(/"b":\{[^}]*"pending"/);
   });
 
   test('a run is saved if the scheduler closes while the task is being sent', async () => {

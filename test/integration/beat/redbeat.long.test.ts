@@ -449,16 +449,17 @@ describe('when the broker is out of memory', () => {
     expect(await sent(broker)).toEqual(['a']);
   });
 
-  test('killing the beat loses only the run that it was trying to send', async () => {
+  test('killing the beat loses no run, and records only the one that it was trying to send', async () => {
     const both = { ...settings, redbeatLockKey: null, beatSchedule: { a: every(4, 'a'), b: every(4, 'b') } };
     const killed = await opened(both);
     await killed.tick();
     now += 4000;
     await broker.command('CONFIG', 'SET', 'maxmemory', 1);
     await killed.tick();
+    expect(await admin.command('HGET', 'redbeat:b', 'meta')).not.toContain('total_run_count');
     await broker.command('CONFIG', 'SET', 'maxmemory', 0);
     await (await opened(both)).tick();
-    expect(await sent(broker)).toEqual(['b']);
+    expect(await sent(broker)).toEqual(['a', 'b']);
   });
 
   test('a task is not sent twice if the beat stops while its retry is unanswered', async () => {
@@ -470,10 +471,13 @@ describe('when the broker is out of memory', () => {
     await broker.command('CONFIG', 'SET', 'maxmemory', 0);
     await broker.command('CLIENT', 'PAUSE', 3_600_000, 'WRITE');
     const ticking = first.tick();
+    await until('the send waits', async () =>
+      /blocked_clients:1/.test(String(await broker.command('INFO', 'clients'))),
+    );
     await first.close();
     await broker.command('CLIENT', 'UNPAUSE');
     await ticking;
-    expect(log).toContainEqual(expect.stringMatching(/^ERROR beat: .* it is unknown whether this run of a was sent/));
+    expect(await admin.command('HLEN', 'redbeat::pending')).toBe(1);
     await (await opened(settings)).tick();
     expect(await sent(broker)).toEqual(['a']);
   });

@@ -126,10 +126,11 @@ test('beat queues a run once in each bound queue if it tries again after an erro
     kwargs: {},
     options: { exchange: 'all', routingKey: 'x' },
   };
-  const [isSent] = await Promise.all([sender.send(entry), proxy.lose('reply', pushes())]);
-  expect([isSent, await sender.send(entry)]).toEqual([false, true]);
+  const run = sender.begin(0);
+  const [isSent] = await Promise.all([sender.send(entry, run), proxy.lose('reply', pushes())]);
+  expect([isSent, await sender.send(entry, run)]).toEqual([false, true]);
   expect(await idsIn('a')).toHaveLength(1);
-  await sender.send(entry);
+  await sender.send(entry, sender.begin(0));
   expect(new Set(await idsIn('a')).size).toBe(2);
   expect(await idsIn('b')).toEqual(await idsIn('a'));
 });

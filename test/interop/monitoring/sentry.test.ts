@@ -59,10 +59,10 @@ async function produceHere(url: string): Promise<string> {
   const app = autoClose(new Celeriac('client', { brokerUrl: url }));
   const beat = new EntrySender(app);
   const entry = { task: 'echo', args: [1], kwargs: {}, options: {} };
-  await beat.send({ ...entry, name: 'node-ok', schedule: crontab({ minute: '*/5' }) });
-  await beat.send({ ...entry, name: 'node-error', task: 'expected', args: [], schedule: schedule(120) });
-  await beat.send({ ...entry, name: 'quiet-one', schedule: schedule(120) });
-  await beat.send({ ...entry, name: 'too-often', schedule: schedule(90) });
+  await beat.send({ ...entry, name: 'node-ok', schedule: crontab({ minute: '*/5' }) }, beat.begin(0));
+  await beat.send({ ...entry, name: 'node-error', task: 'expected', args: [], schedule: schedule(120) }, beat.begin(0));
+  await beat.send({ ...entry, name: 'quiet-one', schedule: schedule(120) }, beat.begin(0));
+  await beat.send({ ...entry, name: 'too-often', schedule: schedule(90) }, beat.begin(0));
   const traceId = await Sentry.startNewTrace(() =>
     Sentry.startSpan({ name: 'request' }, async (span) => {
       await app.sendTask('fail', { args: ['sent by Node'] });

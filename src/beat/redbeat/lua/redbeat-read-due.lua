@@ -1,23 +1,26 @@
 -- Acquires or renews the leader lock, then reads the due entries and the next upcoming one, so that a tick needs one
 -- call.
 --
--- KEYS  1 schedule, 2 statics, 3 the schedule of extended entries, 4 the lock, if locking is enabled
+-- KEYS  1 schedule, 2 statics, 3 the schedule of extended entries, 4 pending runs, 5 the lock, if locking is enabled
 -- ARGV  1 the hash field with the definition, 2 now, 3 end of the look-ahead window (both Unix seconds), 4 lock token,
 --       5 lock timeout in milliseconds
 -- Returns { { { key, score, whether the key is a hash, definition, meta }, ... }, whether Redis has lost the schedule,
--- whether extended entries exist, the PTTL of another beat's lock or nil }. An entry without a definition is removed
--- from the schedule.
+-- whether extended entries exist, { task id, pending run, ... }, the PTTL and the token of another beat's lock or nil }.
+-- An entry without a definition is removed from the schedule.
 
-local schedule_key, statics_key, extended_key, lock_key = unpack(KEYS)
+local schedule_key, statics_key, extended_key, pending_key, lock_key = unpack(KEYS)
 local definition_field, now, horizon, token, lock_ms = unpack(ARGV)
 
 local has_extended = redis.call('EXISTS', extended_key) == 1
+local pending = redis.call('HGETALL', pending_key)
 local is_schedule_lost = false
 if not lock_key then
   is_schedule_lost = redis.call('EXISTS', schedule_key, statics_key) == 0
 else
   local holder = redis.call('GET', lock_key)
-  if holder and holder ~= token then return { {}, false, has_extended, redis.call('PTTL', lock_key) } end
+  if holder and holder ~= token then
+    return { {}, false, has_extended, pending, redis.call('PTTL', lock_key), holder }
+  end
   if holder then
     redis.call('PEXPIRE', lock_key, lock_ms)
   else
@@ -43,4 +46,4 @@ local function read(scored)
 end
 read(redis.call('ZRANGEBYSCORE', schedule_key, 0, now, 'WITHSCORES'))
 read(redis.call('ZRANGEBYSCORE', schedule_key, '(' .. now, horizon, 'WITHSCORES', 'LIMIT', 0, 1))
-return { entries, is_schedule_lost, has_extended }
+return { entries, is_schedule_lost, has_extended, pending }
