@@ -11,9 +11,12 @@ import { ClockSteps, scheduleBaseTime, SYSTEM_CLOCKS } from './clock-steps.ts';
 import { scheduleContext } from './context.ts';
 import { readEntries } from './entries.ts';
 import type { Entry, EntryDefinition } from './entry.ts';
-import { RunsFile, type StoredEntry, type StoredRuns } from './runs-file.ts';
+import { changeOf, RunsFile, type StoredEntry, type StoredRuns } from './runs-file.ts';
 import { isPastDeadline, type Run } from './run.ts';
+import { afterChange, type ScheduleChange } from './schedule-change.ts';
 import type { EntryStatus, Scheduler } from './scheduler.ts';
+import { Crontab } from './schedules/crontab.ts';
+import { Interval } from './schedules/interval.ts';
 import type { Due, ScheduleContext } from './schedules/schedule.ts';
 import { EntrySender, RETRY_SECONDS } from './send.ts';
 
@@ -44,6 +47,8 @@ export class FileScheduler implements Scheduler {
   readonly #plan = new Map<string, PlannedEntry>();
   /** The runs that the broker has not confirmed, by entry name. It may have their messages nevertheless. */
   readonly #pending = new Map<string, Run>();
+  /** The changes of crontabs that have not run since, by entry name. */
+  readonly #changes = new Map<string, ScheduleChange>();
   #sentSinceWrite = 0;
   #isUnsaved = false;
   #isClosed = false;
@@ -140,7 +145,7 @@ export class FileScheduler implements Scheduler {
    */
   #checkDue({ entry: { name, schedule }, since }: PlannedEntry, now: number): Due {
     try {
-      const { isDue, nextSeconds } = schedule.isDue(since, now, this.#context);
+      const { isDue, nextSeconds } = afterChange(schedule, this.#changes.get(name)).isDue(since, now, this.#context);
       if (typeof nextSeconds === 'number' && !Number.isNaN(nextSeconds)) return { isDue, nextSeconds };
       throw new TypeError(`isDue gave ${String(nextSeconds)} for nextSeconds`);
     } catch (error) {
@@ -166,6 +171,9 @@ export class FileScheduler implements Scheduler {
     this.#pending.delete(entry.name);
     // An inherited run keeps its time, so that it does not stand in for a run that became due while no beat was running.
     const lastRunAt = run.isInherited ? Math.min(run.at, now) : now;
+    const change = this.#changes.get(entry.name);
+    if (change !== undefined && change.at > lastRunAt) this.#changes.set(entry.name, { ...change, wasDue: false });
+    else this.#changes.delete(entry.name);
     const ran = { ...entry, lastRunAt, totalRunCount: entry.totalRunCount + 1 };
     this.#plan.set(entry.name, { entry: ran, since: lastRunAt, checkAt: run.isInherited ? now : checkAt });
     this.#isUnsaved = true;
@@ -190,7 +198,10 @@ export class FileScheduler implements Scheduler {
     const runs = stored?.zone === zone ? stored.runs : undefined;
     const initialRuns: StoredEntry = { lastRunAt: this.#openedAt, totalRunCount: 0 };
     return definitions.map((definition) => {
-      const { lastRunAt, totalRunCount, pending } = runs?.get(definition.name) ?? initialRuns;
+      const known = runs?.get(definition.name) ?? initialRuns;
+      const { lastRunAt, totalRunCount, pending } = known;
+      const change = changeOf(known, definition.schedule, this.#openedAt, this.#context);
+      if (change !== undefined) this.#changes.set(definition.name, change);
       if (pending !== undefined) this.#pending.set(definition.name, pending);
       return { ...definition, lastRunAt, totalRunCount };
     });
@@ -217,6 +228,9 @@ export class FileScheduler implements Scheduler {
   }
 
   #replan(entry: Entry, now: number): void {
+    // After the clock was set back, the entry must not wait until the time of its change comes again.
+    const change = this.#changes.get(entry.name);
+    if (change !== undefined && change.at > now) this.#changes.set(entry.name, { ...change, at: now });
     this.#plan.set(entry.name, { entry, since: this.#baseTime(entry, now), checkAt: now });
   }
 
@@ -237,10 +251,12 @@ export class FileScheduler implements Scheduler {
   }
 
   #snapshot(): StoredRuns {
-    const runs = this.entries.map(
-      ({ name, lastRunAt, totalRunCount }) =>
-        [name, { lastRunAt, totalRunCount, pending: this.#pending.get(name) }] as const,
-    );
+    const runs = this.entries.map(({ name, lastRunAt, totalRunCount, schedule: own }): [string, StoredEntry] => {
+      // The JSON of a user-defined schedule need not say when it is due.
+      const schedule = own instanceof Crontab || own instanceof Interval ? own : undefined;
+      const [pending, change] = [this.#pending.get(name), this.#changes.get(name)];
+      return [name, { lastRunAt, totalRunCount, pending, schedule, change }];
+    });
     return { zone: this.#context.zone, runs: new Map(runs) };
   }
 }

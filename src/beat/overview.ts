@@ -8,12 +8,12 @@ import { isPlainObject } from '../util/values/objects.ts';
 import { textOrNull } from '../util/values/text-or-null.ts';
 import { scheduleContext } from './context.ts';
 import { readEntries, readEntry } from './entries.ts';
-import type { EntryRuns } from './entry.ts';
 import { hasOwnEntries, namesRedBeat, runsRedBeat, usesRedBeat, withRedBeat } from './manage.ts';
 import { kindOf } from './redbeat/record.ts';
 import type { CoreRedBeat } from './redbeat/redbeat.ts';
 import { readReports, type BeatReport } from './reports.ts';
-import { peekRuns } from './runs-file.ts';
+import { changeOf, peekRuns, type StoredEntry } from './runs-file.ts';
+import { afterChange } from './schedule-change.ts';
 import type { EntryStatus } from './scheduler.ts';
 import type { Schedule } from './schedules/schedule.ts';
 
@@ -184,14 +184,15 @@ function pythonEntries(app: CoreApp, overdueMs: number): EntryOverview[] {
 type Times = Pick<EntryStatus, 'lastRunAt' | 'dueAt'>;
 
 /** @param runs - the entry's record in beat's file, if there is one */
-function timesFromRuns({ config }: CoreApp, schedule: Schedule, runs: EntryRuns | undefined): Times {
+function timesFromRuns({ config }: CoreApp, schedule: Schedule, runs: StoredEntry | undefined): Times {
   // An interval counts from the last run, so its next run is unknown without the record. Crontab and solar schedules
   // run at fixed times.
   if (runs === undefined && schedule.toJSON()['__type__'] === 'interval') return { lastRunAt: null, dueAt: null };
   const [now, context] = [Date.now(), scheduleContext(config)];
   const { lastRunAt = now, totalRunCount = 0 } = runs ?? {};
-  const from = schedule.isDue(lastRunAt, now, context).isDue ? lastRunAt : now;
-  const { isDue, nextSeconds } = schedule.isDue(lastRunAt, from, context);
+  const current = afterChange(schedule, runs && changeOf(runs, schedule, now, context));
+  const from = current.isDue(lastRunAt, now, context).isDue ? lastRunAt : now;
+  const { isDue, nextSeconds } = current.isDue(lastRunAt, from, context);
   return {
     lastRunAt: totalRunCount === 0 ? null : lastRunAt,
     dueAt: isDue ? now : from + Math.round(nextSeconds * 1000),

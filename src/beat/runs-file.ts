@@ -13,17 +13,34 @@ import type { Logger } from '../log.ts';
 import { isSpecial, replaceFile } from '../util/system/replace-file.ts';
 import type { EntryRuns } from './entry.ts';
 import { readRun, type Run } from './run.ts';
+import { afterChange, isChangedCrontab, readChange, type ScheduleChange } from './schedule-change.ts';
+import { readSchedule } from './schedules/read-schedule.ts';
+import type { Schedule, ScheduleContext } from './schedules/schedule.ts';
 import { isPlainObject } from '../util/values/objects.ts';
 
 export interface StoredEntry extends EntryRuns {
   /** The run that beat has begun to send. It is not counted in the other fields yet. */
   readonly pending?: Run | undefined;
+  /** The entry's schedule when the file was written. Only crontabs and intervals are stored. */
+  readonly schedule?: Schedule | undefined;
+  readonly change?: ScheduleChange | undefined;
 }
 
 export interface StoredRuns {
   /** The time zone that the schedules used when the file was written. */
   readonly zone: string;
   readonly runs: ReadonlyMap<string, StoredEntry>;
+}
+
+/** Returns the change that applies to a stored entry whose schedule is now `schedule`: a new one, or the stored one. */
+export function changeOf(
+  { schedule: previous, change, lastRunAt }: StoredEntry,
+  schedule: Schedule,
+  now: number,
+  context: ScheduleContext,
+): ScheduleChange | undefined {
+  if (previous === undefined || !isChangedCrontab(previous, schedule)) return change;
+  return { at: now, wasDue: afterChange(previous, change).isDue(lastRunAt, now, context).isDue };
 }
 
 const FORMAT = 'celeriac-beat';
@@ -195,9 +212,24 @@ function parse(text: string): StoredRuns | null {
   if (!isPlainObject(data['entries'])) return null;
   const runs = new Map<string, StoredEntry>();
   for (const [name, stored] of Object.entries(data['entries'])) {
-    if (isRuns(stored)) runs.set(name, { ...stored, pending: readRun(stored.pending) });
+    if (!isRuns(stored)) continue;
+    const { pending, schedule, change } = stored;
+    runs.set(name, {
+      ...stored,
+      pending: readRun(pending),
+      schedule: trySchedule(schedule),
+      change: readChange(change),
+    });
   }
   return { zone: data['zone'], runs };
+}
+
+function trySchedule(value: unknown): Schedule | undefined {
+  try {
+    return readSchedule(value, 'schedule');
+  } catch {
+    return undefined;
+  }
 }
 
 function isRuns(value: unknown): value is StoredEntry {

@@ -22,6 +22,12 @@ export type EntryKind = (typeof ENTRY_KINDS)[number];
  */
 export const DEFINITION_FIELDS = { standard: 'definition', extended: 'celeriac_definition' } as const;
 
+/**
+ * The hash field with the latest change of an entry's crontab (../schedule-change.ts). It is not part of `meta`, where an
+ * unknown property would crash Python's redbeat.
+ */
+export const CHANGE_FIELD = 'celeriac_change';
+
 const SUFFIXES = { standard: '', extended: ':celeriac' } as const;
 
 export class RedBeatKeys {

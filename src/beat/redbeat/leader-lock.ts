@@ -94,10 +94,10 @@ export class LeaderLock {
     // one, but if the key lacks it, keep waiting instead of taking over the lock.
     if (otherLockMs !== null)
       return { ...shared, isLeader: false, lockEndsInSeconds: otherLockMs < 0 ? Infinity : (otherLockMs + 1) / 1000 };
-    const found = entries.map(({ key, score, isHash, definition, meta }): PolledEntry => ({
+    const found = entries.map(({ key, score, isHash, definition, meta, change }): PolledEntry => ({
       key,
       dueAt: score * 1000,
-      texts: isHash ? definition && { kind: this.kind, definition, meta } : 'no-hash',
+      texts: isHash ? definition && { kind: this.kind, definition, meta, change } : 'no-hash',
     }));
     return { ...shared, isLeader: true, found, isScheduleLost };
   }

@@ -13,6 +13,7 @@ import { hasLastDay } from '../schedules/crontab-fields.ts';
 import { Crontab } from '../schedules/crontab.ts';
 import { Interval } from '../schedules/interval.ts';
 import { readSchedule } from '../schedules/read-schedule.ts';
+import { readChange, type ScheduleChange } from '../schedule-change.ts';
 import type { Due, Schedule, ScheduleContext } from '../schedules/schedule.ts';
 import { isDatetime, readDatetime, writeDatetime } from './datetime.ts';
 import type { EntryKind } from './keys.ts';
@@ -96,6 +97,22 @@ export function readMeta(text: string | null): RedBeatRuns {
   return { lastRunAt: epochMs, totalRunCount, zone };
 }
 
+/** Serializes the change of an entry's crontab, together with the last run before it. */
+export function writeChange(change: ScheduleChange, lastRunAt: number | null): string {
+  return JSON.stringify({ ...change, lastRunAt });
+}
+
+/** Returns the stored change, unless it is invalid, or a beat that does not remove it has recorded a run since. */
+export function currentChange(text: Buffer | null, lastRunAt: number | null): ScheduleChange | undefined {
+  if (text === null) return undefined;
+  try {
+    const stored = JSON.parse(text.toString()) as { lastRunAt: unknown };
+    return stored.lastRunAt === lastRunAt ? readChange(stored) : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
 /**
  * Returns whether an entry is due, and when to check it again. Counterpart: RedBeatSchedulerEntry.is_due.
  *
@@ -115,7 +132,7 @@ export function isEntryDue(entry: RedBeatEntry, score: number, now: number, cont
     : { isDue: true, nextSeconds: schedule.isDue(now, now, context).nextSeconds };
 }
 
-function isScheduleDue(
+export function isScheduleDue(
   schedule: Schedule,
   { lastRunAt, zone }: Omit<RedBeatRuns, 'totalRunCount'>,
   now: number,

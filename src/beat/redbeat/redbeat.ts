@@ -56,7 +56,7 @@ export class CoreRedBeat {
 
   /**
    * Creates or replaces an entry. A new entry first runs at its next scheduled time. An existing entry keeps its last
-   * run time and run count.
+   * run time and run count. A changed crontab counts from now, but a run that was already due is still sent.
    *
    * @throws ConfigError if the entry is invalid or redbeat does not support its schedule, or EncodeError if the
    * arguments are not JSON-serializable.

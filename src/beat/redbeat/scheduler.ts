@@ -20,11 +20,13 @@ import { errorMessage } from '../../util/values/error-message.ts';
 import { ClockSteps, SYSTEM_CLOCKS } from '../clock-steps.ts';
 import { scheduleContext } from '../context.ts';
 import { readEntries } from '../entries.ts';
+import { afterChange } from '../schedule-change.ts';
 import type { Scheduler } from '../scheduler.ts';
 import type { Due, ScheduleContext } from '../schedules/schedule.ts';
 import { EntrySender, RETRY_SECONDS } from '../send.ts';
 import type { EntryKind } from './keys.ts';
 import {
+  currentChange,
   isEntryDue,
   kindOf,
   warnIfFlattened,
@@ -249,7 +251,8 @@ export class RedBeatScheduler implements Scheduler {
     if (texts !== 'no-hash') {
       try {
         const entry = readEntry(texts);
-        const due = isEntryDue(entry, dueAt, now, this.#context);
+        const schedule = afterChange(entry.schedule, currentChange(texts.change, entry.lastRunAt));
+        const due = isEntryDue({ ...entry, schedule }, dueAt, now, this.#context);
         this.#unreadable.delete(key);
         return { entry, ...due };
       } catch (error) {

@@ -32,6 +32,7 @@ export const READ_DUE = defineScript({
         isHash: reply.flag,
         definition: reply.optional(reply.bytes),
         meta: reply.optional(reply.bytes),
+        change: reply.optional(reply.bytes),
       }),
     ),
     /**

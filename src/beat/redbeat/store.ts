@@ -5,14 +5,18 @@
 import { createHash } from 'node:crypto';
 import { IllegalStateError } from '../../errors.ts';
 import type { RedisCommand, RedisPort } from '../../redis/base/port.ts';
-import type { ScheduleContext } from '../schedules/schedule.ts';
+import type { Schedule, ScheduleContext } from '../schedules/schedule.ts';
 import { scheduleBaseTime } from '../clock-steps.ts';
-import { DEFINITION_FIELDS, ENTRY_KINDS, type EntryKind, type RedBeatKeys } from './keys.ts';
+import { afterChange, isChangedCrontab, type ScheduleChange } from '../schedule-change.ts';
+import { CHANGE_FIELD, DEFINITION_FIELDS, ENTRY_KINDS, type EntryKind, type RedBeatKeys } from './keys.ts';
 import {
+  currentChange,
+  isScheduleDue,
   kindOf,
   readDefinition,
   readMeta,
   scoreOf,
+  writeChange,
   writeDefinition,
   writeMeta,
   type RedBeatDefinition,
@@ -22,14 +26,17 @@ import {
 import { CHANGE, type Lock } from './scripts.ts';
 
 /**
- * The two JSON fields of an entry as stored in Redis. An update detects concurrent edits by comparing their SHA-1 with
- * one computed in Redis, so they are kept as the exact bytes.
+ * The JSON fields of an entry as stored in Redis. An update detects concurrent edits by comparing the SHA-1 of
+ * `definition` and `meta` with one computed in Redis, so they are kept as the exact bytes.
  */
 export interface RawEntry {
   readonly kind: EntryKind;
   readonly definition: Buffer;
   readonly meta: Buffer | null;
+  readonly change: Buffer | null;
 }
+
+type StoredFields = Omit<RawEntry, 'definition'> & { readonly definition: Buffer | null };
 
 /** An update to an entry: the new value of one JSON field, and optionally a new score. */
 export interface EntryChange {
@@ -71,7 +78,8 @@ export class RedBeatStore {
   }
 
   /**
-   * Stores entry definitions and keeps their existing run history. A new entry is due one interval from now.
+   * Stores entry definitions and keeps their existing run history. A new entry is due one interval from now, and a
+   * changed crontab counts from now.
    *
    * @param extraCommands - additional commands to run in the same transaction.
    */
@@ -81,14 +89,16 @@ export class RedBeatStore {
     extraCommands: readonly RedisCommand[] = [],
   ): Promise<CreatedEntries> {
     const texts = definitions.map(writeDefinition);
-    const metas = await this.redis.transaction(definitions.map(({ name }) => ['HGET', this.keys.entry(name), 'meta']));
+    const stored = await Promise.all(definitions.map(({ name }) => this.#readFields(name)));
     const names: string[] = [];
     const commands = definitions.flatMap((definition, index): RedisCommand[] => {
       const key = this.keys.entry(definition.name);
-      const known = tryReadMeta(metas[index] as string | null);
+      const before = stored[index] as StoredFields;
+      const known = tryReadMeta(before.meta?.toString() ?? null);
       if (known === null) names.push(definition.name);
       const runs = known ?? { lastRunAt: now, zone: null };
-      const score = scoreOf(definition.schedule, runs, now, this.#context);
+      const change = known === null ? undefined : this.#changeOf(before, known, definition.schedule, now);
+      const score = scoreOf(afterChange(definition.schedule, change), runs, now, this.#context);
       const kind = kindOf(definition);
       return [
         ['HSET', key, DEFINITION_FIELDS[kind], texts[index] as string],
@@ -97,11 +107,22 @@ export class RedBeatStore {
         // Start counting from now if `meta` (the last run) was missing or invalid. Otherwise use HSETNX, which leaves
         // it alone: another beat may have recorded a newer run since we read it.
         [known === null ? 'HSET' : 'HSETNX', key, 'meta', writeMeta(now, null, this.#context.zone)],
+        change === undefined
+          ? ['HDEL', key, CHANGE_FIELD]
+          : ['HSET', key, CHANGE_FIELD, writeChange(change, runs.lastRunAt)],
         ['ZADD', this.keys.schedule(kind), score, key],
       ];
     });
     await this.redis.transaction([...commands, ...extraCommands]);
     return { names, at: now };
+  }
+
+  /** Returns the change that applies to an entry once it is saved with `schedule`: a new one, or the stored one. */
+  #changeOf(before: StoredFields, runs: RedBeatRuns, schedule: Schedule, now: number): ScheduleChange | undefined {
+    const change = currentChange(before.change, runs.lastRunAt);
+    const previous = trySchedule(before.definition);
+    if (previous === null || !isChangedCrontab(previous, schedule)) return change;
+    return { at: now, wasDue: isScheduleDue(afterChange(previous, change), runs, now, this.#context).isDue };
   }
 
   /**
@@ -168,11 +189,15 @@ export class RedBeatStore {
   }
 
   async read(name: string): Promise<RawEntry | null> {
-    const fields = [DEFINITION_FIELDS.standard, DEFINITION_FIELDS.extended, 'meta'];
+    const { definition, ...fields } = await this.#readFields(name);
+    return definition && { ...fields, definition };
+  }
+
+  async #readFields(name: string): Promise<StoredFields> {
+    const fields = [DEFINITION_FIELDS.standard, DEFINITION_FIELDS.extended, 'meta', CHANGE_FIELD];
     const reply = await this.redis.commandBuffers('HMGET', this.keys.entry(name), ...fields);
-    const [standard, extended, meta = null] = reply as (Buffer | null)[];
-    if (standard) return { kind: 'standard', definition: standard, meta };
-    return extended ? { kind: 'extended', definition: extended, meta } : null;
+    const [standard, extended = null, meta = null, change = null] = reply as (Buffer | null)[];
+    return { kind: standard ? 'standard' : 'extended', definition: standard ?? extended, meta, change };
   }
 
   /**
@@ -252,6 +277,15 @@ export class RedBeatStore {
 /** Parses a stored entry. @throws DecodeError or ConfigError if it is invalid. */
 export function readEntry({ definition, meta }: RawEntry): RedBeatEntry {
   return { ...readDefinition(definition.toString()), ...readMeta(meta?.toString() ?? null) };
+}
+
+/** Returns the schedule of a stored definition, or null if that is missing or invalid. */
+function trySchedule(definition: Buffer | null): Schedule | null {
+  try {
+    return definition && readDefinition(definition.toString()).schedule;
+  } catch {
+    return null;
+  }
 }
 
 /** Parses the `meta` field. Returns null if it is missing or invalid. */

@@ -4,9 +4,9 @@
 -- KEYS  1 schedule, 2 statics, 3 the schedule of extended entries, 4 pending runs, 5 the lock, if locking is enabled
 -- ARGV  1 the hash field with the definition, 2 now, 3 end of the look-ahead window (both Unix seconds), 4 lock token,
 --       5 lock timeout in milliseconds
--- Returns { { { key, score, whether the key is a hash, definition, meta }, ... }, whether Redis has lost the schedule,
--- whether extended entries exist, { task id, pending run, ... }, the PTTL and the token of another beat's lock or nil }.
--- An entry without a definition is removed from the schedule.
+-- Returns { { { key, score, whether the key is a hash, definition, meta, change }, ... }, whether Redis has lost the
+-- schedule, whether extended entries exist, { task id, pending run, ... }, the PTTL and the token of another beat's
+-- lock or nil }. An entry without a definition is removed from the schedule.
 
 local schedule_key, statics_key, extended_key, pending_key, lock_key = unpack(KEYS)
 local definition_field, now, horizon, token, lock_ms = unpack(ARGV)
@@ -33,14 +33,14 @@ local entries = {}
 local function read(scored)
   for i = 1, #scored, 2 do
     local key = scored[i]
-    local fields = redis.pcall('HMGET', key, definition_field, 'meta', 'definition')
+    local fields = redis.pcall('HMGET', key, definition_field, 'meta', 'definition', 'celeriac_change')
     if schedule_key == extended_key and fields[3] then
       -- A program that does not know extended entries has saved a standard one under this name.
       redis.call('HDEL', key, definition_field)
       redis.call('ZREM', schedule_key, key)
     else
       if not fields.err and not fields[1] then redis.call('ZREM', schedule_key, key) end
-      entries[#entries + 1] = { key, scored[i + 1], not fields.err, fields[1], fields[2] }
+      entries[#entries + 1] = { key, scored[i + 1], not fields.err, fields[1], fields[2], fields[4] }
     end
   end
 end
