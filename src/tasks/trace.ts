@@ -5,7 +5,7 @@
  */
 import { type Args, type Kwargs } from './arguments/binding.ts';
 import { omitDefaults } from './arguments/defaults.ts';
-import { revokedBy } from './context/abort-run.ts';
+import { isPlainRevoke, revokedBy } from './context/abort-run.ts';
 import { runAsCurrent, type TaskContext } from './context/context.ts';
 import { describeError, isAbort, isOneOf, tracebackOf } from './outcome/failure.ts';
 import { callThrough, type Middleware } from './context/middleware.ts';
@@ -179,7 +179,9 @@ function outcomeOf(
 ): RunOutcome {
   // If the task was revoked with `terminate`, report that, whatever the handler threw. Celery would have killed the
   // process, whereas here the handler keeps running and could otherwise bring the task back by calling `retry()`.
-  if (revokedBy(context.signal) !== undefined) return { kind: 'revoked', reason: 'terminated', signum: null };
+  const revoke = revokedBy(context.signal);
+  if (revoke !== undefined)
+    return { kind: 'revoked', reason: isPlainRevoke(revoke) ? 'revoked' : 'terminated', signum: null };
   if (isRetry(thrown)) return retryOutcome(definition, thrown, runtimeSeconds);
   if (isIgnore(thrown)) {
     const replacement = sentReplacement(thrown);

@@ -2,6 +2,7 @@
 import { AsyncResource } from 'node:async_hooks';
 import type { FeatureApp } from '../../client/feature.ts';
 import { ConfigError } from '../../errors.ts';
+import type { Logger } from '../../log.ts';
 import { headerValue, scopedKey } from '../../protocol/scope.ts';
 import { BadKey, checkKeyNames, isKeyNames, keyReader } from '../../tasks/arguments/argument-key.ts';
 import { currentTask } from '../../tasks/context/context.ts';
@@ -31,7 +32,7 @@ export function batchTaskOf(definition: TaskDefinition): BatchTask | undefined {
 
 /** @throws ConfigError if the name, an option or the handler is invalid. */
 export function defineBatch(
-  app: Pick<FeatureApp, 'config' | 'registry'>,
+  app: Pick<FeatureApp, 'config' | 'registry'> & { readonly logger: Pick<Logger, 'warn'> },
   name: string,
   options: unknown,
   handler: unknown,
@@ -45,6 +46,7 @@ export function defineBatch(
     size,
     waitSeconds: wait,
     handler: outsideRuns(inScope(app, handler as BatchHandler)),
+    warn: (message) => app.logger.warn(`Task ${name}: ${message}`),
   };
   const join = (args: unknown[]): Promise<unknown> =>
     new Promise((resolve, reject) => {

@@ -1,11 +1,12 @@
 /** Collects runs into batches, in one process or thread of a worker. */
+import { markWaiting } from '../../tasks/context/abort-run.ts';
 import { partsOf, type TaskContext } from '../../tasks/context/context.ts';
 import { setTimeout } from '../../util/async/timers.ts';
 import { callBatch, type BatchTask, type Member } from './call.ts';
 
 interface OpenBatch {
   readonly task: BatchTask;
-  /** The members in the order of their arrival, each with its listener for an abort. */
+  /** The members in the order of their arrival, each with the function that ends its wait. */
   readonly members: Map<Member, () => void>;
   readonly timer: NodeJS.Timeout;
 }
@@ -23,15 +24,21 @@ export class OpenBatches {
 
   /** Adds a member to the open batch of its task and key. */
   join(task: BatchTask, key: string, member: Member): void {
+    const { signal } = member;
+    const unmark = markWaiting(signal);
+    if (signal.aborted) return member.reject(signal.reason);
     const id = JSON.stringify([task.name, key]);
     const { members } = this.#open.get(id) ?? this.#begin(id, task);
     const leave = (): void => {
       members.delete(member);
-      member.reject(member.signal.reason);
+      member.reject(signal.reason);
       if (members.size === 0) this.#close(id);
     };
-    members.set(member, leave);
-    member.signal.addEventListener('abort', leave);
+    members.set(member, () => {
+      unmark();
+      signal.removeEventListener('abort', leave);
+    });
+    signal.addEventListener('abort', leave);
     if (members.size >= task.size) this.#close(id);
   }
 
@@ -46,7 +53,7 @@ export class OpenBatches {
     const { task, members, timer } = this.#open.get(id) as OpenBatch;
     this.#open.delete(id);
     clearTimeout(timer);
-    for (const [{ signal }, leave] of members) signal.removeEventListener('abort', leave);
+    for (const endWait of members.values()) endWait();
     if (members.size > 0) void callBatch(task, [...members.keys()]);
   }
 }

@@ -3,6 +3,7 @@ import type { SchemaInput, SchemaOutput, StandardSchema } from '../../tasks/argu
 import type { TaskContext } from '../../tasks/context/context.ts';
 import type { TaskOptions } from '../../tasks/options/options.ts';
 import type { ApplyKind, TaskKind, TaskResult } from '../../tasks/options/typing.ts';
+import type { Retry, SnoozeOptions } from '../../tasks/outcome/predicates.ts';
 import type { TaskRequest } from '../../tasks/outcome/request.ts';
 
 /** Options of `app.batch`. The task options among them apply to each call on its own. */
@@ -24,6 +25,13 @@ export interface BatchContext {
   readonly signal: AbortSignal;
   /** The id, retry count and headers of each call, in the order of the items. */
   readonly requests: readonly TaskRequest[];
+  /**
+   * Runs the calls again later, like `task.snooze`: `throw batch.snooze(60)`. This function itself throws. If the error
+   * is the result of some items, only their calls are snoozed.
+   *
+   * @throws Retry, or TypeError if `seconds` is not a finite number.
+   */
+  readonly snooze: (seconds: number, options?: SnoozeOptions) => Retry;
 }
 
 // oxlint-disable-next-line typescript/no-invalid-void-type -- a handler may return nothing

@@ -6,6 +6,7 @@
  */
 import type { Channel } from '../../broker/channel.ts';
 import type { Demand } from '../../broker/fetching/demand.ts';
+import { plainRevoke } from '../../tasks/context/abort-run.ts';
 import { needsEndCallbacks } from '../../tasks/hooks.ts';
 import type { Outcome } from '../../tasks/outcome/outcome.ts';
 import type { Pool } from '../pool/base/pool.ts';
@@ -314,8 +315,10 @@ export class Dispatcher {
       const { signum } = request;
       // `signum` is set if a `terminate` command arrived for this task during the awaits above. Report the task as
       // revoked without running it.
-      const outcome: Outcome =
-        signum === null ? await pool.run(request) : { kind: 'revoked', reason: 'terminated', signum };
+      const running = signum === null ? pool.run(request) : null;
+      // A revoke that arrived during those awaits has found no run to notify.
+      if (running !== null && request.isRevoked) pool.abort(request, plainRevoke());
+      const outcome: Outcome = running === null ? { kind: 'revoked', reason: 'terminated', signum } : await running;
       // A running late-ack task counts against the prefetch limit. Stop counting it as soon as its handler returns,
       // instead of at the ack, so that the next message is fetched while the result is being stored.
       if (isLateAck) this.#lateAckCount -= 1;

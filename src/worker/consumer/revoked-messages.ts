@@ -3,17 +3,19 @@
  * enough: that set is limited in age and size, but a message can wait for weeks.
  *
  * A revoked task that waits for its ETA, a shared limit or a `rate_limit` token is discarded immediately. A running
- * task is only marked as revoked. A task that waits for a slot is also only marked, so monitors see it until its turn,
- * as with a Python worker. The exception is a task that counts against a limit or holds a unique key, which is
- * discarded because it blocks other tasks.
+ * task is only marked as revoked, unless its work has not begun (tasks/context/abort-run.ts). A task that waits for a
+ * slot is also only marked, so monitors see it until its turn, as with a Python worker. The exception is a task that
+ * counts against a limit or holds a unique key, which is discarded because it blocks other tasks.
  */
 import type { Channel } from '../../broker/channel.ts';
 import { RevokeSearch } from '../../broker/control/revoke-search.ts';
 import type { DeferredMessage, PlaceSettings } from '../../broker/places/place.ts';
 import type { Logger } from '../../log.ts';
 import { readHeaders } from '../../protocol/task-message.ts';
+import { plainRevoke } from '../../tasks/context/abort-run.ts';
 import { sleep } from '../../util/async/sleep.ts';
 import type { RateLimits } from '../gates/rate-limits.ts';
+import type { Pool } from '../pool/base/pool.ts';
 import type { Request } from '../request/request.ts';
 import type { WorkerState } from '../request/state.ts';
 import type { WorkerFeature } from '../settling/features.ts';
@@ -24,6 +26,7 @@ export interface RevokedMessagesPorts {
   readonly rateLimits: RateLimits;
   readonly coreGates: CoreGates;
   readonly channel: Channel;
+  readonly pool: Pick<Pool, 'abort'>;
   readonly broker: PlaceSettings;
   readonly logger: Logger;
   /** Aborted when the worker stops. */
@@ -61,6 +64,7 @@ export class RevokedMessages implements WorkerFeature {
     const isRevoked = ({ headers }: Request): boolean => state.isRevoked(headers);
     for (const request of [...state.reserved, ...state.starting, ...state.active])
       request.isRevoked ||= isRevoked(request);
+    for (const request of state.active) if (request.isRevoked) this.#ports.pool.abort(request, plainRevoke());
     const stays = (request: Request): boolean => !request.isRevoked || !blocksOthers(request);
     const waiting = [...state.unreserveAll(stays), ...rateLimits.remove(isRevoked)];
     for (const request of waiting) coreGates.discard(request, 'revoked');

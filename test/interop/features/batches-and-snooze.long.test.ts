@@ -31,6 +31,11 @@ print(json.dumps([repr(each.get(timeout=100, propagate=False)) for each in [app.
       async () => Number(await app.broker.command('TTL', 'celeriac:rate:nap')) > 60,
     );
 
+    const plain = await app.sendTask('join', { args: ['w'] });
+    await until('it to wait', () => worker.output().includes(`${plain.id} joins`));
+    await app.control.revoke(plain.id);
+    await expect(plain.get({ timeout: 60 })).rejects.toThrow(/^revoked$/u);
+
     const [revoked, last] = [await app.sendTask('join', { args: ['x'] }), await app.sendTask('join', { args: ['y'] })];
     await until('both to wait', () => [revoked, last].every(({ id }) => worker.output().includes(`${id} joins`)));
     await app.control.revoke(revoked.id, { terminate: true });

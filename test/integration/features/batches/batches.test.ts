@@ -36,6 +36,12 @@ const gated = app.batch('gated', { ...PAIRS, acksLate: true }, async (calls: [][
   await gate.promise;
   return calls.map(() => signal.aborted);
 });
+let isRefusing = true;
+const limited = app.batch('limited', { ...PAIRS, maxRetries: 0 }, (_: [][], { requests, snooze }) => {
+  if (!isRefusing) return requests.map(({ retries }) => retries);
+  isRefusing = false;
+  throw snooze(0.01);
+});
 const echo = app.task('echo', (value: unknown) => value);
 const headersOf = app.task('headers', { bind: true }, (task) => task.request.headers);
 const forward = app.batch('forward', { size: 1, wait: 0 }, async () => [(await headersOf.delay()).id]);
@@ -76,6 +82,11 @@ test("a call that the handler sends has the batch's scope, and no header of a si
 
 test('each call has its own retries', async () => {
   expect(await results(...[0, 1, 2].map((n) => flaky.delay(n)))).toEqual([0, 1, expect.stringContaining('not yet')]);
+});
+
+test('a snooze runs all calls again, and each keeps its own retry count', async () => {
+  expect(await results(limited.delay(), app.sendTask('limited', { retries: 3 }))).toEqual([0, 3]);
+  expect(isRefusing).toBe(false);
 });
 
 test("a chord's parts share a batch, and the items of a map do not wait for each other", async () => {

@@ -2,6 +2,7 @@ import { afterEach, expect, test } from '@jest/globals';
 import type { BatchHandler } from '../../../../src/features/batches/call.ts';
 import { OpenBatches } from '../../../../src/features/batches/open-batches.ts';
 import { Celeriac, findCurrentTask, type BatchOptions } from '../../../../src/index.ts';
+import { abortRun, plainRevoke } from '../../../../src/tasks/context/abort-run.ts';
 import { createRequest } from '../../../../src/tasks/outcome/request.ts';
 import { runTask } from '../../../../src/testing/index.ts';
 import { deferred } from '../../../../src/util/async/deferred.ts';
@@ -18,7 +19,13 @@ function pairs(handler: BatchHandler, waitSeconds = 3600) {
   const request = createRequest({ id: 'id', task: 't' });
   return (item: unknown, { signal } = new AbortController()) =>
     new Promise((resolve, reject) => {
-      batches.join({ name: 't', size: 2, waitSeconds, handler }, '', { item, request, signal, resolve, reject });
+      batches.join({ name: 't', size: 2, waitSeconds, handler, warn: String }, '', {
+        item,
+        request,
+        signal,
+        resolve,
+        reject,
+      });
     }).catch(String);
 }
 const joined: BatchHandler = (items) => items.map(() => items.join(''));
@@ -35,6 +42,7 @@ test('a stop closes open batches, and later ones do not wait', async () => {
   expect(await Promise.all([first, add('b')])).toEqual(['a', 'b']);
 });
 
+const SNOOZED = expect.stringContaining('Retry in 5s (snoozed)');
 const both = (value: unknown): unknown[] => [value, value];
 test.each<[string, BatchHandler, unknown[]]>([
   ['a value and an Error', () => [1, new RangeError('no')], [1, 'RangeError: no']],
@@ -45,6 +53,22 @@ test.each<[string, BatchHandler, unknown[]]>([
   ['too few results', () => [1], both(expect.stringMatching(/^TypeError.*got 2, and returned a list of 1$/u))],
   ['too many results', () => [1, 2, 3], both(expect.stringContaining('a list of 3'))],
   ['no list', () => 'ok', both(expect.stringContaining('returned "ok"'))],
+  [
+    'the results of a reordered list',
+    (items) => items.reverse().map(String),
+    both(expect.stringContaining('reordered')),
+  ],
+  ['nothing for a reordered list', (items) => void items.reverse(), both(undefined)],
+  ['the results of a list that was sorted already', (items) => items.sort().map(String), ['a', 'b']],
+  ['its list with other values', (items) => items.fill('b'), ['b', 'b']],
+  ['the results of a list that it has emptied', (items) => items.splice(0), ['a', 'b']],
+  ['a snooze for one item', (_, { snooze }) => [1, (async () => snooze(5))()], [1, SNOOZED]],
+  [
+    'nothing after catching its snooze',
+    async (_, { snooze }) => void (await (async () => snooze(5))().catch(String)),
+    both(SNOOZED),
+  ],
+  ['an invalid snooze', (_, { snooze }) => snooze(NaN), both(expect.stringContaining('needs a number of seconds'))],
 ])('each member ends if the handler returns %s', async (_, handler, expected) => {
   const add = pairs(handler);
   expect(await Promise.all([add('a'), add('b')])).toEqual(expected);
@@ -55,6 +79,19 @@ test('an aborted member leaves an open batch', async () => {
   const first = add('a', controller);
   controller.abort(new Error('revoked'));
   expect(await Promise.all([first, add('b'), add('c')])).toEqual(['Error: revoked', 'bc', 'bc']);
+});
+
+test('a revoke without terminate stops a member before and during its wait, but not once the handler runs', async () => {
+  const [early, waiting, running] = [new AbortController(), new AbortController(), new AbortController()];
+  const add = pairs(joined);
+  abortRun(early, plainRevoke());
+  expect(early.signal.aborted).toBe(false);
+  const revoked = [add('x', early), add('y', waiting)];
+  abortRun(waiting, plainRevoke());
+  const results = Promise.all([...revoked, add('a', running), add('b')]);
+  abortRun(running, plainRevoke());
+  expect(await results).toEqual([...both(expect.stringContaining('TaskRevokedError')), 'ab', 'ab']);
+  expect(running.signal.aborted).toBe(false);
 });
 
 test("the handler's signal aborts with the last member's, and each member fails with its own reason", async () => {
