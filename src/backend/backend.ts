@@ -5,6 +5,7 @@
  */
 import { BackendError } from '../errors.ts';
 import type { ResultRecord, TaskMeta } from '../protocol/result-meta.ts';
+import type { ValueOwner } from '../protocol/values/emptied.ts';
 import { NoChords, type Chords } from './chords.ts';
 import type { RedisPort } from '../redis/base/port.ts';
 import { NoGroups, type Groups } from './groups.ts';
@@ -25,6 +26,8 @@ export interface OpenOptions {
 }
 
 export interface StoreOptions {
+  /** The task that is named in a warning if an object in the result is serialized as `{}`. */
+  readonly owner?: ValueOwner | undefined;
   /** TTL of the result in Redis, in seconds. 0 or null means no expiry. @defaultValue the backend's `result_expires` */
   readonly expiresSeconds?: number | null;
   /** Name of the serializer, which must be an accepted one. @defaultValue `result_serializer` */

@@ -21,6 +21,7 @@ import { anonNodename } from '../protocol/nodename.ts';
 import { resultTuple } from '../protocol/result-meta.ts';
 import { encodePayload } from '../protocol/serializers/serializers.ts';
 import { buildTaskMessage, type TaskMessage } from '../protocol/task-publish.ts';
+import { warnIfEmptied } from '../protocol/values/emptied.ts';
 import { signals } from '../signals/signals.ts';
 import { findCurrentTask, type SentTask } from '../tasks/context/context.ts';
 import { REPLY_TO } from '../tasks/outcome/reply-to.ts';
@@ -179,7 +180,7 @@ export class Sender {
     const serializer = options.serializer ?? config.taskSerializer;
     const recorder = sender?.isCapturing === true ? sender : this.recorder;
     if (recorder !== undefined) {
-      encodeBody(message.body, serializer);
+      this.#encode(message, serializer);
       const { args = [], kwargs = {}, ...rest } = options;
       recorder.captureSend({ id, name: taskName, args, kwargs, options: rest });
       return id;
@@ -288,15 +289,21 @@ export class Sender {
     return typeof priority === 'number' ? { ...options, priority } : options;
   }
 
+  #encode({ headers, body }: TaskMessage, serializer: string): ReturnType<typeof encodePayload> {
+    const task = { name: String(headers['task']), logger: this.#ports.logger() };
+    return warnIfEmptied(task, 'the arguments of a call', () => encodeBody(body, serializer));
+  }
+
   async #envelope(
-    { headers, body, properties }: TaskMessage,
+    message: TaskMessage,
     { exchange, routingKey, queue }: Destination,
     route: PublishOptions,
   ): Promise<Envelope> {
+    const { headers, properties } = message;
     const config = this.#ports.config();
     const deliveryMode =
       deliveryModeOf(route.deliveryMode) ?? queue?.deliveryMode ?? deliveryModeOf(config.taskDefaultDeliveryMode);
-    const payload = encodeBody(body, route.serializer);
+    const payload = this.#encode(message, route.serializer);
     let data: Buffer = typeof payload.data === 'string' ? Buffer.from(payload.data) : payload.data;
     if (route.compression !== undefined) {
       const compressed = await compress(data, route.compression);

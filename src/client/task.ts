@@ -25,6 +25,7 @@ import type { SendOptions } from './send.ts';
 import { isPlainObject } from '../util/values/objects.ts';
 import { replaceMessage } from './replace-message.ts';
 import { currentHeaders, withPassedHeaders } from '../tasks/context/passed-headers.ts';
+import { warnIfEmptied } from '../protocol/values/emptied.ts';
 
 /** Call options whose `args` and `kwargs` have the task's own argument types. */
 type WithArguments<Options, Args, Kwargs> = Omit<Options, 'args' | 'kwargs'> & {
@@ -121,7 +122,10 @@ export class Task<
     if (!taskAlwaysEager) return (await this.#ports.send(definition, options)) as AsyncResult<Result>;
     checkEagerOptions(options);
     const serializer = options.serializer ?? definition.options.serializer ?? taskSerializer;
-    const sent = roundTripArguments(this.#sent((options.args ?? []) as unknown[]), options.kwargs ?? {}, serializer);
+    const task = { name: definition.name, logger: this.#ports.runtime.loggerWith({}) };
+    const sent = warnIfEmptied(task, 'the arguments of a call', () =>
+      roundTripArguments(this.#sent((options.args ?? []) as unknown[]), options.kwargs ?? {}, serializer),
+    );
     return (await this.#ports.applyEagerly(definition, { ...options, ...sent })) as EagerResult<Result>;
   }
 

@@ -10,6 +10,7 @@ import { noResults } from '../client/no-results.ts';
 import type { Task } from '../client/task.ts';
 import { EncodeError } from '../errors.ts';
 import { encodePayload } from '../protocol/serializers/serializers.ts';
+import { warnIfEmptied } from '../protocol/values/emptied.ts';
 import { Checkpoint } from '../features/jobs/run/checkpoint.ts';
 import { readFields, readMessage } from '../log/normalize-args.ts';
 import { TaskContext, type SentTask, type TaskLogger, type TaskRuntime } from '../tasks/context/context.ts';
@@ -206,7 +207,7 @@ function argumentsOf(
 function storableOrFailed(outcome: RunOutcome, context: TaskContext): RunOutcome {
   if (outcome.kind !== 'success') return outcome;
   try {
-    context.assertStorable(outcome.value);
+    warnIfEmptied(context, 'its result', () => context.assertStorable(outcome.value));
     return outcome;
   } catch (error) {
     if (!(error instanceof EncodeError)) throw error;

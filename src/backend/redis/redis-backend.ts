@@ -10,6 +10,7 @@ import { BackendError, ConfigError } from '../../errors.ts';
 import type { Logger } from '../../log.ts';
 import type { ResultRecord, TaskMeta } from '../../protocol/result-meta.ts';
 import { FAILURE, READY_STATES, SUCCESS } from '../../protocol/states.ts';
+import { warnIfEmptied } from '../../protocol/values/emptied.ts';
 import type { RedisPort, SubscriberPort } from '../../redis/base/port.ts';
 import { Batcher } from '../../util/async/batcher.ts';
 import type { Backend, StoredMetas, StoreOptions } from '../backend.ts';
@@ -151,7 +152,7 @@ export class RedisBackend implements Backend {
     try {
       return this.#writer.write({
         key: keys.task(taskId),
-        value: codec.encode(record, options?.serializer),
+        value: warnIfEmptied(options?.owner, 'its result', () => codec.encode(record, options?.serializer)),
         expiresSeconds:
           options?.expiresSeconds === undefined
             ? this.#lifetimeOf(state)

@@ -5,6 +5,7 @@
 import { JSON_ONLY, type Logger } from '../../log.ts';
 import type { ResultRecord, ResultTuple, TaskMeta } from '../../protocol/result-meta.ts';
 import { SUCCESS, WAITING_STATES } from '../../protocol/states.ts';
+import { warnIfEmptied } from '../../protocol/values/emptied.ts';
 import { sleep } from '../../util/async/sleep.ts';
 import type { StoreOptions } from '../backend.ts';
 import type { Groups } from '../groups.ts';
@@ -151,11 +152,12 @@ export class ResultTables implements ResultStore {
     return this.#resultFormat;
   }
 
-  async #store(record: ResultRecord, { serializer, onlyIfWaiting = false }: StoreOptions = {}): Promise<void> {
+  async #store(record: ResultRecord, { serializer, onlyIfWaiting = false, owner }: StoreOptions = {}): Promise<void> {
     checkedId(record.taskId, 'task');
     // This `await` does not reorder the states of a task. Every caller gets the same promise, so concurrent `store`
     // calls continue, and queue their writes, in the order they were made.
-    const cells = this.#options.format.taskRow(record, await this.#format(), serializer);
+    const format = await this.#format();
+    const cells = warnIfEmptied(owner, 'its result', () => this.#options.format.taskRow(record, format, serializer));
     await this.#writer.add({ record, cells, serializer, onlyIfWaiting });
   }
 

@@ -19,10 +19,12 @@ let found: Set<string> | null | undefined;
 
 /**
  * Returns the result of `encode`, and warns once per task and class about objects that it has emptied, at any depth.
+ * @param task - undefined to warn of nothing
  * @param what - the value's role in the task, such as `its result` or `the result of step "charge"`
  * @param encode - only its synchronous part is observed
  */
-export function warnIfEmptied<Encoded>(task: ValueOwner, what: string, encode: () => Encoded): Encoded {
+export function warnIfEmptied<Encoded>(task: ValueOwner | undefined, what: string, encode: () => Encoded): Encoded {
+  if (task === undefined) return encode();
   const outer = found;
   found = null;
   try {

@@ -6,6 +6,7 @@ import type { WireException } from '../../protocol/exceptions.ts';
 import { plainValue } from '../../protocol/serializers/json.ts';
 import type { ResultTuple } from '../../protocol/result-meta.ts';
 import type { TaskEmbed } from '../../protocol/task-message.ts';
+import { warnIfEmptied } from '../../protocol/values/emptied.ts';
 import type { Request } from '../request/request.ts';
 import { deliveryInfoOf } from '../request/task-request.ts';
 import { followCancelled, type CancelledState, type CancelledTask } from '../../canvas/follow-ups/cancelled.ts';
@@ -74,7 +75,10 @@ export function followUps(ports: FollowUpPorts): FollowUps {
     count: async (request, state, result, children) => {
       const task = headerTask(request);
       if (task === null) return;
-      await countPart(task, state, plainValue(result), ports, (work) => inTask(request, children, work));
+      // A task that ignores its result still passes it to its chord.
+      await warnIfEmptied({ name: request.headers.task, logger: ports.logger }, 'its result', () =>
+        countPart(task, state, plainValue(result), ports, (work) => inTask(request, children, work)),
+      );
     },
     fail: async (request, failed, stores, children) => {
       await inTask(request, children, async () => {

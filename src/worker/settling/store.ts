@@ -1,4 +1,5 @@
 /** Stores a task's state in the result backend, and updates its canvas accordingly. */
+import type { StoreOptions } from '../../backend/backend.ts';
 import { shouldStore } from '../../backend/should-store.ts';
 import { BackendError, EncodeError } from '../../errors.ts';
 import type { ExtendedMeta, ResultRecord } from '../../protocol/result-meta.ts';
@@ -53,8 +54,17 @@ function mayEndCanvas({ headers, body: { embed } }: Request): boolean {
 }
 
 export function storeRecord(task: Request, record: ResultRecord, ports: SettlementPorts): Promise<void> {
-  const { resultExtended, storeOptions } = task.type;
-  return resultExtended ? storeExtended(task, record, ports) : ports.backend.store(record, storeOptions);
+  if (task.type.resultExtended) return storeExtended(task, record, ports);
+  return ports.backend.store(record, storeOptionsOf(task, record, ports));
+}
+
+function storeOptionsOf(
+  { type, headers }: Request,
+  { state, result }: ResultRecord,
+  { logger }: SettlementPorts,
+): StoreOptions | undefined {
+  if (state !== 'SUCCESS' || typeof result !== 'object' || result === null) return type.storeOptions;
+  return { owner: { name: headers.task, logger }, ...type.storeOptions };
 }
 
 /**
@@ -92,7 +102,7 @@ async function propagateFailure(
  */
 async function storeExtended(task: Request, record: ResultRecord, ports: SettlementPorts): Promise<void> {
   const { backend, hostname } = ports;
-  const { storeOptions } = task.type;
+  const storeOptions = storeOptionsOf(task, record, ports);
   record.extended = extended(task, hostname);
   try {
     await backend.store(record, storeOptions);

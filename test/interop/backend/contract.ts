@@ -54,6 +54,13 @@ export function backendContract(kind: Kind, site: () => Site): void {
     await expect(backend.fetch('')).rejects.toThrow(BackendError);
   });
 
+  test('storing a result warns its owner about an object that becomes {}', async () => {
+    const [id, lines] = [randomUUID(), [] as string[]];
+    const owner = { name: id, logger: { warn: (line: string) => void lines.push(line) } };
+    await backend.store(record(id, 'SUCCESS', [new Blob(['text'])]), { owner });
+    expect([(await other.fetch(id)).result, lines]).toEqual([[{}], [expect.stringContaining('of type Blob')]]);
+  });
+
   test('another connection reads a result as soon as it is stored', async () => {
     const id = randomUUID();
     const result = { price: new Decimal('1.50'), bytes: Buffer.of(0, 255), list: [1, 2.5, null, true] };

@@ -26,6 +26,7 @@ import {
   type TaskBody,
   type TaskHeaders,
 } from '../../../protocol/task-message.ts';
+import { warnIfEmptied } from '../../../protocol/values/emptied.ts';
 import { annotated } from '../../../tasks/annotations.ts';
 import { abortRun } from '../../../tasks/context/abort-run.ts';
 import { TaskContext, type TaskRuntime } from '../../../tasks/context/context.ts';
@@ -39,7 +40,7 @@ import { runTask } from '../../../tasks/trace.ts';
 import { taskRequestOf } from '../../request/task-request.ts';
 import { FRAME, type Frame } from '../wire/frames.ts';
 import type { AbortReason, Adopted, RunHead, WireEnding } from '../wire/messages.ts';
-import { encodeOutcome } from '../wire/outcome-codec.ts';
+import { encodeOutcome, type EncodedOutcome } from '../wire/outcome-codec.ts';
 import { RunScopes } from '../base/run-scopes.ts';
 import { Credit } from '../../../redis/memory/credit.ts';
 import { TransientMap } from '../../../util/values/transient.ts';
@@ -178,10 +179,7 @@ export class ChildRunner {
   }
 
   #sendOutcome(seq: number, run: ChildRun | undefined, outcome: RunOutcome): void {
-    const { frame, error } =
-      run === undefined
-        ? encodeOutcome(seq, outcome, false)
-        : encodeOutcome(seq, outcome, this.#isResultUnused(run), this.#serializerOf(run, outcome));
+    const { frame, error } = run === undefined ? encodeOutcome(seq, outcome, false) : this.#encode(seq, run, outcome);
     if (run?.hasHooks === true) {
       if (outcome.kind === 'success') run.value = outcome.value;
       if (error !== undefined) keepThrown(run.context, error);
@@ -190,6 +188,15 @@ export class ChildRunner {
     }
     this.#options.ended();
     this.#options.send(frame);
+  }
+
+  #encode(seq: number, run: ChildRun, outcome: RunOutcome): EncodedOutcome {
+    const isUnused = this.#isResultUnused(run);
+    const isRetry = outcome.kind === 'retry';
+    const owner = isRetry || (outcome.kind === 'success' && !isUnused) ? run.context : undefined;
+    return warnIfEmptied(owner, isRetry ? 'the arguments of a call' : 'its result', () =>
+      encodeOutcome(seq, outcome, isUnused, this.#serializerOf(run, outcome)),
+    );
   }
 
   /** Returns true if the task's result is neither stored nor passed to another task. */
