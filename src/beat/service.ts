@@ -11,6 +11,7 @@ import { sleep } from '../util/async/sleep.ts';
 import { BeatRemoteControl, type BeatHealth } from './remote-control.ts';
 import { startReporting } from './reports.ts';
 import type { Scheduler } from './scheduler.ts';
+import { oldZoneDataWarning } from './schedules/zone-warnings.ts';
 import { setTimeout } from '../util/async/timers.ts';
 
 export interface BeatOptions {
@@ -78,6 +79,8 @@ export class Beat {
     this.#keepAlive = setTimeout(() => undefined, Infinity);
     logger.info(sentences.beatStarting());
     logger.debug(sentences.beatTicking(this.#scheduler.maxIntervalSeconds));
+    const zoneWarning = oldZoneDataWarning();
+    if (zoneWarning !== null) logger.warn(`beat: ${zoneWarning}`);
     await this.#emitInitSignals();
     // Beat stops answering `celery inspect ping` when its last tick is too old. Start that clock now, so that a beat
     // that hangs before its first tick fails the health check too.

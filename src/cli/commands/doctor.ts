@@ -3,9 +3,10 @@
  * each. Celery has no such command.
  */
 import { Command } from 'commander';
+import { oldZoneDataWarning } from '../../beat/schedules/zone-warnings.ts';
 import { loadCommandApp } from '../base/app-option.ts';
 import { examine } from '../doctor/examine.ts';
-import type { Finding } from '../doctor/finding.ts';
+import { surprises, type Finding } from '../doctor/finding.ts';
 import { EX_FAILURE } from '../base/exit-codes.ts';
 import { jsonArray, jsonObject, seconds } from '../base/options.ts';
 import { print, printJson } from '../base/printing.ts';
@@ -37,6 +38,9 @@ export function doctorCommand(): Command {
       const { app } = await loadCommandApp(command, {}, { isRequired: false, autoDetect: true });
       await app.loadTasks();
       const findings = await examine(app, timeout);
+      // A manager shows the other findings too, but its Node.js says nothing about the beat's.
+      const zoneWarning = oldZoneDataWarning();
+      if (zoneWarning !== null) findings.push(surprises(zoneWarning));
       await app.close();
       if (isObject === true) printJson({ findings });
       else if (json === true) printJson(findings);

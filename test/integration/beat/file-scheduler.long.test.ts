@@ -1,5 +1,5 @@
 /** The file scheduler with a fake clock, sending to a real Redis. */
-import { beforeEach, describe, expect, test } from '@jest/globals';
+import { beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Clocks } from '../../../src/beat/clock-steps.ts';
@@ -426,6 +426,14 @@ describe('the Beat class', () => {
     expect(heard).toEqual(['init celery.beat.PersistentScheduler', 'embedded']);
     expect(log[0]).toBe('INFO beat: Starting...');
     expect(log).toContain('INFO beat: Shutting down...');
+  });
+
+  test('a beat warns at its start if the time zone data is old', async () => {
+    const clock = jest.spyOn(Date, 'now').mockReturnValue(Date.UTC(2100, 0));
+    const beat = autoClose(new Beat(appOf({}), stubbornScheduler(), { stopTimeoutMs: 1 }));
+    void beat.run();
+    clock.mockRestore();
+    expect(log).toContainEqual(expect.stringMatching(/^WARNING beat: Node.js has time zone data of 20\d\d/));
   });
 
   test('stop() returns after its timeout if a tick is stuck', async () => {
