@@ -52,6 +52,9 @@ export function isReplyError(error: unknown): error is Error {
  */
 const SCRIPT_ACL_ERROR = /The user executing the script can't|ACL failure in script/;
 
+/** Upstash reports a full database with the code `ERR`, and these words. */
+const QUOTA_ERROR = /DB capacity quota exceeded/;
+
 /**
  * Strips the prefix or suffix that Redis adds to errors raised in a Lua script. Redis 6.2 prepends it once or twice
  * (`ERR Error running script (call to f_...): @user_script:1: @user_script: 1: -OOM command not allowed ...`), and
@@ -67,10 +70,11 @@ export function withoutScript(message: string): string {
 
 /**
  * Returns the error code, which is the first word of an error reply. For example, `WRONGTYPE Operation against ...`
- * yields `WRONGTYPE`.
+ * yields `WRONGTYPE`. Other wordings of a missing permission or a full database yield Redis' usual code.
  */
 export function errorCodeOf(message: string): string {
   if (SCRIPT_ACL_ERROR.test(message)) return 'NOPERM';
+  if (QUOTA_ERROR.test(message)) return 'OOM';
   return /^-?(\S*)/.exec(withoutScript(message))?.[1] ?? '';
 }
 

@@ -79,6 +79,8 @@ export class Request {
   startedAt: number | null = null;
   /** The error that failed the task after its run, such as a result that cannot be stored. */
   lateError: unknown;
+  /** True once the final state is stored, or a retry or follow-up tasks are sent. The message is then dispensable. */
+  hasLeftTrace = false;
   /** The PID of the process that runs the task, or null before one is assigned. */
   workerPid: number | null = null;
   #phase: Phase = 'received';

@@ -11,7 +11,7 @@ import type { SettlementPorts } from './ports.ts';
 import { storeFailure } from './store.ts';
 
 /** Maximum length of the error stored with a dead letter. The task result contains the full error. */
-const MAX_REASON_LENGTH = 1000;
+export const MAX_REASON_LENGTH = 1000;
 
 /**
  * Stores a failure after which the task is neither retried nor redelivered.

@@ -47,6 +47,7 @@ export async function sendNext(
   // in this process, and be lost if it died.
   const [sent, stored] = await Promise.allSettled([ports.sendRetry(request, outcome), storing]);
   if (sent.status === 'rejected') return sent;
+  request.hasLeftTrace = true;
   // For a retry with an ETA, send its `task-received` event from here, before `task-retried`. Monitors show the state
   // from the last event, and should show RETRY while the task waits. The worker that later receives the message skips
   // the event (see `isReportedBySender`).

@@ -19,6 +19,7 @@
  *   discarded   REVOKED        ack                 revoked.ts; revoked, expired or a duplicate before it ran
  *   refused     FAILURE        ack, or drop *      failure.ts
  *   joined      copied         ack                 joined.ts; a duplicate gets the original task's state
+ *   any         refused        dead letter         unstored.ts; drop if a retry or follow-up tasks were sent
  *   (* if acksOnFailureOrTimeout is off)
  *
  * Early-ack messages are acknowledged before the run instead (consumer/acceptance.ts).
@@ -54,6 +55,7 @@ import { retry } from './retry.ts';
 import { discard, revoke } from './revoked.ts';
 import { storeState } from './store.ts';
 import { succeedInCanvas } from './success-in-canvas.ts';
+import { endUnstored } from './unstored.ts';
 import { reportSuccess } from './log-outcome.ts';
 
 /**
@@ -78,9 +80,8 @@ export class Settlement {
   }
 
   /**
-   * Stores the outcome and acknowledges or requeues the message. If Redis permanently rejects the result, the error is
-   * logged and the message is dropped anyway, because another run would fail the same way. Rejects only if dropping the
-   * message also fails.
+   * Stores the outcome and acknowledges or requeues the message. If that throws, the error is logged, and unstored.ts
+   * decides on the message. Rejects only if dropping the message also fails.
    */
   async settle(request: Request, outcome: RequestOutcome): Promise<void> {
     const { ports } = this;
@@ -105,6 +106,7 @@ export class Settlement {
         await this.#failUnstorable(request, error);
         return;
       }
+      request.hasLeftTrace = true;
       const cleaning = ports.features.succeeded(request, outcome);
       if (cleaning !== undefined) await cleaning;
       const { definition, deduplicates } = request.type;
@@ -113,11 +115,11 @@ export class Settlement {
       if (deduplicates) ports.successful.add(request.id);
       reportSuccess(request, outcome, ports);
     } catch (error) {
-      const text = exceptionRepr(toWireException(error));
-      const logLine = sentences.taskInternalError(request.name, request.id, text, stackOf(error));
+      const exception = toWireException(error);
+      const logLine = sentences.taskInternalError(request.name, request.id, exceptionRepr(exception), stackOf(error));
       ports.logger.critical(logLine, request.logFields);
       emitInternalError(request, error, ports.logger);
-      await endHold(request, 'drop', ports);
+      await endUnstored(request, outcome, exception, ports);
     } finally {
       for (const feature of ports.features.all) feature.settled?.(request.delivery);
       if (isInstrumented()) await ports.report?.(request, settledOf(request, outcome, ports.maxCrashes));

@@ -75,6 +75,7 @@ export async function storeFailure(request: Request, failure: Failure, ports: Se
   const { exception, traceback, children } = failure;
   try {
     await storeState(request, { state: 'FAILURE', result: exception, traceback, children }, ports);
+    request.hasLeftTrace = true;
   } catch (error) {
     if (error instanceof BackendError) await propagateFailure(request, failure, ports);
     throw error;

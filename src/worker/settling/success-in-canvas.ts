@@ -24,6 +24,7 @@ export async function succeedInCanvas(
   if (isFollowed(request.body.embed)) {
     try {
       all = await followUps.sendFollowUps(request, value, children);
+      request.hasLeftTrace = true;
     } catch (error) {
       await handleFollowUpError(request, error, ports);
       return false;

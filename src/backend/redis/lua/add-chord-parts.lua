@@ -86,7 +86,7 @@ for i = 1, #KEYS / 8 do
     local reason = type(reply) == 'table' and reply.err or tostring(reply)
     -- These errors mean that Redis currently accepts no writes at all, not that this chord is broken. Fail the whole
     -- script, so that the worker retries the batch later instead of marking the chord as failed.
-    for _, word in ipairs({ 'READONLY', 'OOM', 'MISCONF', 'LOADING', 'NOREPLICAS' }) do
+    for _, word in ipairs({ 'READONLY', 'OOM', 'DB capacity quota exceeded', 'MISCONF', 'LOADING', 'NOREPLICAS' }) do
       if string.find(reason, word, 1, true) then return redis.error_reply(reason) end
     end
     -- Any other error means that this chord's keys hold invalid data, so the chord must be marked as failed. Every

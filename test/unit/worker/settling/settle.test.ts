@@ -331,16 +331,31 @@ describe('a result that cannot be stored', () => {
     });
   });
 
-  test('is logged as critical and its message acknowledged, if the failure cannot be stored either', async () => {
+  test('is logged as critical and its message kept as a dead letter, if the failure cannot be stored either', async () => {
     const { steps, lines } = await settle(success(1), {
       options: late,
       store: () => {
         throw new BackendError('NOPERM');
       },
     });
-    expect(steps).toEqual(['ack']);
+    expect(steps).toEqual(['quarantine']);
     expect(lines[0]).toMatch(/^CRITICAL Task t\.t\[id-1\] INTERNAL ERROR: BackendError\('NOPERM'\)/);
   });
+});
+
+test.each<[string, Outcome, object, string[]]>([
+  ['a failure', failure, late, ['quarantine']],
+  ['a timeout', timeout, late, ['quarantine']],
+  ['a lost process', lost, late, ['quarantine']],
+  ['a rejection', rejected(false), late, ['quarantine']],
+  ['a failure with a dead-letter queue', failure, { ...late, deadLetterQueue: 'failed' }, ['deadLetterFailed']],
+  ['a retry', retry, late, ['send', 'ack']],
+  ['a success that was acknowledged early', success(1), {}, []],
+])('if %s cannot be stored, its message is kept unless a retry was sent', async (_what, outcome, options, steps) => {
+  const store = (): never => {
+    throw new BackendError('ERR no');
+  };
+  expect((await settle(outcome, { options, store })).steps).toEqual(steps);
 });
 
 test("a job's retry is sent even if its state cannot be stored, as in a long outage", async () => {
