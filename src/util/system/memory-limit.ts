@@ -4,13 +4,19 @@ import { controlGroups, minLimit, type ReadText } from './cgroups.ts';
 /** Returns the smallest memory limit of this process's cgroup and its ancestors, in bytes, or null if there is none. */
 export function memoryLimit(read?: ReadText): number | null {
   return minLimit(
-    controlGroups('memory', read).map(({ version, text }) => {
-      const bytes = Number(text(version === 2 ? 'memory.max' : 'memory.limit_in_bytes') || NaN);
-      // Return null if there is no limit. cgroup v2 then says `max`, which parses as NaN, and cgroup v1 gives a number
-      // close to 2^63.
-      return bytes > 0 && bytes < Number.MAX_SAFE_INTEGER ? bytes : null;
+    controlGroups('memory', read).flatMap(({ version, text }) => {
+      if (version === 2) return [bytesOf(text('memory.max'))];
+      // On ECS and Fargate the limit is on an ancestor that the container cannot see. Only `memory.stat` shows it.
+      const [, inherited = ''] = /^hierarchical_memory_limit (\d+)$/mu.exec(text('memory.stat')) ?? [];
+      return [bytesOf(text('memory.limit_in_bytes')), bytesOf(inherited)];
     }),
   );
+}
+
+/** Parses a limit. Returns null if there is none: cgroup v2 then says `max`, and cgroup v1 a number close to 2^63. */
+function bytesOf(text: string): number | null {
+  const bytes = Number(text);
+  return bytes > 0 && bytes < Number.MAX_SAFE_INTEGER ? bytes : null;
 }
 
 /**

@@ -42,6 +42,15 @@ describe('the memory limit', () => {
       },
       128,
     ],
+    ...([2048, null] as const).map((mebibytes): [string, Record<string, string>, number | null] => [
+      `cgroup v1 with a hidden parent group whose limit is ${mebibytes}, as on Fargate`,
+      {
+        '/proc/self/cgroup': '4:memory:/ecs/task/7\n',
+        [`${CGROUPS}/memory/memory.limit_in_bytes`]: NO_LIMIT,
+        [`${CGROUPS}/memory/memory.stat`]: `rss 1\nhierarchical_memory_limit ${mebibytes === null ? NO_LIMIT : `${mebibytes * MIB}\n`}hierarchical_memsw_limit 5\n`,
+      },
+      mebibytes,
+    ]),
     ['another system than Linux', {}, null],
   ])('is read from the cgroup files, or is null if there is none: %s', (_name, files, mebibytes) => {
     expect(memoryLimit(reader(files))).toBe(mebibytes === null ? null : mebibytes * MIB);
