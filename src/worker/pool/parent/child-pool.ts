@@ -26,6 +26,7 @@ import { ChildCalls } from './child-calls.ts';
 import { enabledLevels } from '../child/child-logger.ts';
 import { abortReasonOf } from '../child/child-runner.ts';
 import type { Child } from './child.ts';
+import { loadingThreadsEnded } from './thread-link.ts';
 import { Supervisor } from './supervisor.ts';
 import { requireDescriptors } from '../base/descriptors.ts';
 import { FRAME, type Frame } from '../wire/frames.ts';
@@ -259,6 +260,7 @@ export class ChildPool implements Pool {
 
   async stop(signal?: NodeJS.Signals): Promise<void> {
     await this.#supervisor.stop(signal);
+    if (this.name === 'threads') await loadingThreadsEnded();
   }
 
   #running(request: Request): Run | undefined {

@@ -16,11 +16,26 @@ import {
   type LinkHandlers,
 } from '../wire/link.ts';
 import { setTimeout } from '../../../util/async/timers.ts';
+import { withTimeout } from '../../../util/async/with-timeout.ts';
 import { errorMessage } from '../../../util/values/error-message.ts';
 import type { ThreadData } from '../wire/messages.ts';
 
 /** How long a killed thread may continue loading modules before it is terminated. */
 const LOADING_MS = 60_000;
+
+/** How long a stopping pool waits for such threads. A module that hangs must not hold up the shutdown. */
+const STOP_WAIT_MS = 3000;
+
+/** The exits of the threads that were killed while they were loading. */
+const loading = new Set<Promise<unknown>>();
+
+/**
+ * Waits for the threads that were killed while they were loading. If the process exits while V8 compiles their modules,
+ * Node.js may abort it.
+ */
+export async function loadingThreadsEnded(): Promise<void> {
+  if (loading.size > 0) await withTimeout(STOP_WAIT_MS, Promise.all(loading));
+}
 
 export const launchThread: Launch = (options, handlers) => {
   try {
@@ -82,6 +97,10 @@ function connect(thread: Worker, handlers: LinkHandlers): ChildLink {
         // it never does.
         setTimeout(() => void thread.terminate(), LOADING_MS).unref();
         thread.unref();
+        const exited: Promise<unknown> = new Promise((resolve) => thread.once('exit', resolve)).then(() =>
+          loading.delete(exited),
+        );
+        loading.add(exited);
       }
       reportExit({ exitCode: null, signal });
     },
