@@ -7,6 +7,7 @@
  */
 
 import { cutText } from '../util/values/cut-text.ts';
+import { cutMessage, cutStack } from './cut-error.ts';
 
 /** Maximum number of characters of a message body to log. Celery: consumer.py dump_body, 1024. */
 const MAX_BODY_CHARS = 1_024;
@@ -29,19 +30,19 @@ export const logLines = {
     `Task ${task(name, id)} succeeded in ${runtimeSeconds}s: ${result}`,
   /** Logged at error level. `exception` is a Python repr, such as `ValueError('x')`. */
   taskFailed: (name: string, id: string, exception: string, traceback: string | null = null) =>
-    withTraceback(`Task ${task(name, id)} raised unexpected: ${exception}`, traceback),
+    withTraceback(`Task ${task(name, id)} raised unexpected: ${cutMessage(exception)}`, traceback),
   /** Logged at info level, for an error that the task lists in `throws`. */
   taskFailedExpectedly: (name: string, id: string, exception: string) =>
-    `Task ${task(name, id)} raised expected: ${exception}`,
+    `Task ${task(name, id)} raised expected: ${cutMessage(exception)}`,
   /** Logged at critical level, when the error comes from the worker and not from the task. */
   taskInternalError: (name: string, id: string, exception: string, traceback: string | null = null) =>
-    withTraceback(`Task ${task(name, id)} INTERNAL ERROR: ${exception}`, traceback),
+    withTraceback(`Task ${task(name, id)} INTERNAL ERROR: ${cutMessage(exception)}`, traceback),
   /** `reason` is the string form of a Retry, such as `Retry in 3s: ValueError('x')`. */
-  taskRetried: (name: string, id: string, reason: string) => `Task ${task(name, id)} retry: ${reason}`,
+  taskRetried: (name: string, id: string, reason: string) => `Task ${task(name, id)} retry: ${cutMessage(reason)}`,
   taskIgnored: (name: string, id: string) => `Task ${task(name, id)} ignored`,
   taskPaused: (name: string, id: string) => `Task ${task(name, id)} paused`,
   /** Logged at warning level. `exception` is in Celery's format, such as `reject requeue=False: no`. */
-  taskRejected: (name: string, id: string, exception: string) => `Task ${task(name, id)} ${exception}`,
+  taskRejected: (name: string, id: string, exception: string) => `Task ${task(name, id)} ${cutMessage(exception)}`,
   /**
    * Celery logs the same message for revoked and expired tasks. `byHeader` is the matching header if the task was
    * revoked by `revoke_by_stamped_headers`, otherwise null.
@@ -178,7 +179,7 @@ function task(name: string, id: string): string {
 }
 
 function withTraceback(line: string, traceback: string | null): string {
-  return traceback === null || traceback === '' ? line : `${line}\n${traceback}`;
+  return traceback === null || traceback === '' ? line : `${line}\n${cutStack(traceback)}`;
 }
 
 const UNITS = [

@@ -4,6 +4,7 @@
  */
 import { isNativeError } from 'node:util/types';
 import { cutText } from '../util/values/cut-text.ts';
+import { cutMessage, cutStack } from './cut-error.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
 
@@ -33,7 +34,7 @@ export const DESCRIBED_ERROR = Symbol('celeriac.described');
 export function rebuiltError(name: string, message: string, stack: string | null): Error {
   const Rebuilt = Object.defineProperty(class extends Error {}, 'name', { value: name });
   Rebuilt.prototype.name = name;
-  return Object.assign(new Rebuilt(message), { stack: stack ?? `${name}: ${message}` });
+  return Object.assign(new Rebuilt(cutMessage(message)), { stack: cutStack(stack ?? `${name}: ${message}`) });
 }
 
 /** Returns the name and message of a thrown value, for use with `rebuiltError`. */
@@ -99,7 +100,7 @@ export function fieldsToText(fields: Fields): string {
 
 /** Formats an error with its stack and its chain of causes. Other thrown values are converted to a string. */
 export function errorText(thrown: unknown): string {
-  if (!isError(thrown)) return readMessage(thrown);
+  if (!isError(thrown)) return cutStack(readMessage(thrown));
   try {
     let text = thrown.stack ?? shortText(thrown);
     let { cause } = thrown;
@@ -107,7 +108,7 @@ export function errorText(thrown: unknown): string {
       text += `\nCaused by: ${isError(cause) ? (cause.stack ?? shortText(cause)) : readMessage(cause)}`;
       cause = isError(cause) ? cause.cause : undefined;
     }
-    return text;
+    return cutStack(text);
   } catch {
     return UNPRINTABLE;
   }
@@ -138,7 +139,7 @@ function jsonReplacer(_name: string, value: unknown): unknown {
 
 function shortText(error: Error): string {
   try {
-    return String(error);
+    return cutMessage(String(error));
   } catch {
     return UNPRINTABLE;
   }

@@ -1,4 +1,5 @@
 /** Runs a task's post-run hooks and handles errors that they throw. */
+import { cutMessage, cutStack } from '../../log/cut-error.ts';
 import { exceptionRepr } from '../../protocol/exceptions.ts';
 import { needsEndCallbacks, type Ending } from '../../tasks/hooks.ts';
 import type { SuccessOutcome } from '../../tasks/outcome/outcome.ts';
@@ -37,7 +38,7 @@ export async function runHooksOrFail(
   if (second !== null) {
     const text = exceptionRepr(toWire(second.exception));
     logger.error(
-      `Task ${request.name}[${request.id}]: its onFailure raised ${text} while handling that error\n${second.traceback ?? ''}`,
+      `Task ${request.name}[${request.id}]: its onFailure raised ${cutMessage(text)} while handling that error\n${cutStack(second.traceback ?? '')}`,
       request.logFields,
     );
   }
