@@ -163,8 +163,7 @@ export class RedBeatScheduler implements Scheduler {
     const poll = await lock.poll(this.#now(), this.maxIntervalSeconds);
     if (!poll.isLeader) this.#polledAt[kind] = Infinity;
     // A standby does this too, because the beat that has taken over the lock may not know about pending runs.
-    await this.#finishPending(lock, poll);
-    if (this.#isInterrupted) return this.#timeAfter(RETRY_SECONDS);
+    if (!(await this.#finishPending(lock, poll))) return this.#timeAfter(RETRY_SECONDS);
     if (!poll.isLeader) {
       // Another beat owns the lock. Do not simply sleep until the lock expires: its owner deletes it on shutdown, and
       // this beat should then take over within a few seconds.
@@ -189,13 +188,15 @@ export class RedBeatScheduler implements Scheduler {
     return Math.min(...wakeAts);
   }
 
-  async #finishPending(lock: LeaderLock, { pending, otherToken }: PollResult): Promise<void> {
+  /** Returns false if nothing more may be sent in this tick. */
+  async #finishPending(lock: LeaderLock, { pending, otherToken }: PollResult): Promise<boolean> {
     const finishing: Promise<boolean>[] = [];
     for (let at = 0; at < pending.length; at += 2) {
       const [taskId, run] = pending.slice(at, at + 2) as [string, string];
       finishing.push(this.#pending.finish(lock, taskId, run, otherToken, this.#now()));
     }
     if ((await allFinished(finishing)).includes(false)) this.#hasSendFailed = true;
+    return !this.#isInterrupted;
   }
 
   #timeAfter(seconds: number): number {
