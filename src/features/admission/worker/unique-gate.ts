@@ -18,7 +18,7 @@ import { isDueBy } from '../../../broker/holding/position.ts';
 import type { EnteringCall, EnterResult, ParkDelay, ReleasingCall, UniqueCall } from '../unique/scripts.ts';
 import { Uniques } from '../unique/uniques.ts';
 import { PythonError } from '../../../protocol/exceptions.ts';
-import { SAME_KEY_HEADER } from '../../../protocol/origin.ts';
+import { SAME_KEY_HEADER, type Origin } from '../../../protocol/origin.ts';
 import { isIntermediateStep, replacesKey } from '../../../protocol/replaced-keys.ts';
 import { SENT_AT } from '../../../protocol/sent-at.ts';
 import { READY_STATES } from '../../../protocol/states.ts';
@@ -336,15 +336,24 @@ function arrivalOf({ delivery: { leftAt, position }, hasFutureEta, etaMs }: Requ
   return leftAt ?? (hasFutureEta && isDueBy((etaMs ?? 0) / 1000, position) ? null : position);
 }
 
+/** Returns the origin that decides the call's role (../unique/README.md). */
+function originForKey(request: Request, { onDuplicate }: UniqueCall): Origin {
+  const origin = originOf(request);
+  // A replacement with the same key inherits it exactly as a retry does.
+  if (origin === 'replacement' && request.headers.custom[SAME_KEY_HEADER] === true) return 'retry';
+  // A debounced call has the latest arguments, so it waits for the key instead of being a duplicate. With 'after', it
+  // yields only to a newer call.
+  const isDebounced = origin === 'call' && debounceNameOf(request.envelope) !== null;
+  return isDebounced && onDuplicate !== 'after' ? 'rerun' : origin;
+}
+
 function enteringCallOf(request: Request, call: UniqueCall): EnteringCall {
   const { delivery, deliveryInfo, headers, etaMs, expiresAtMs, continues } = request;
   const sentAt = headers.custom[SENT_AT];
-  const origin = originOf(request);
   return {
     ...call,
     queue: delivery.queue,
-    // A replacement with the same key inherits it exactly as a retry does.
-    origin: origin === 'replacement' && headers.custom[SAME_KEY_HEADER] === true ? 'retry' : origin,
+    origin: originForKey(request, call),
     isMarkedStep: replacesKey(headers.custom, call.key),
     isIntermediate: isIntermediateStep(headers.custom, call.id, call.key),
     predecessor: continues?.[0],

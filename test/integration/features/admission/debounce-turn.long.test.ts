@@ -184,13 +184,15 @@ describe('a debounced call uses its own key, not that of the call that it replac
 
   test('for the uniqueness check', async () => {
     await start(2);
-    await block('unique', 'b', 'b');
+    const releaseB = await block('unique', 'b', 'b');
     const release = await block('plain');
     const first = await waiting(call('unique', 'first', 'a'));
     await call('unique', 'second', 'b');
     release();
-    await expect(outcomes(first)).rejects.toThrow('duplicate');
+    await waitingForKey(first, 'unique:b');
     expect(await redis('HKEYS', 'celeriac:uniques')).toEqual(['unique:b']);
+    releaseB();
+    expect(await outcomes(first)).toEqual(['second']);
   });
 });
 

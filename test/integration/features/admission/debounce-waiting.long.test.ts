@@ -37,6 +37,8 @@ beforeEach(async () => {
   app.task('limited', { limits: { concurrency: 1 } }, run);
   app.task('ordered', { limits: { concurrency: 1, keepOrder: true } }, run);
   app.task('unique', { params: ['name', 'key'], unique: { by: 'key' } }, run);
+  app.task('join', { params: ['name', 'key'], unique: { by: 'key', onDuplicate: 'join' } }, run);
+  app.task('after', { params: ['name', 'key'], unique: { by: 'key', onDuplicate: 'after' } }, run);
   app.task('rated', { rateLimit: '1/h' }, run);
   worker = testWorker(app, { nodename: 'w@h' });
   await worker.start();
@@ -62,6 +64,51 @@ const isAt = (result: AsyncResult, place: string): Promise<unknown> =>
     return entries.join().includes(result.id) && (await redis.command('EXISTS', 'celeriac:parked:celery')) === 0;
   });
 const debouncedRuns = (): string[] => ran.filter((name) => name !== 'blocks');
+
+const waitsForKey = (task: string, { id }: AsyncResult): Promise<unknown> =>
+  until('it to wait for the key', () => redis.command('HEXISTS', `celeriac:waiting-unique:${task}:key`, id));
+
+test.each(['unique', 'join', 'after'])(
+  'the last debounced call of the %s task runs after the run during which it fell due',
+  async (task) => {
+    const running = await call(task, 'blocks');
+    await until('the first call to run', () => ran.length === 1);
+    const second = await call(task, 'second');
+    await waitsForKey(task, second);
+    const third = await call(task, 'third');
+    expect([third.id, ran]).toEqual([second.id, ['blocks']]);
+    release.resolve(undefined);
+    expect([await running.get({ timeout: 60 }), await third.get({ timeout: 60 })]).toEqual(['blocks', 'third']);
+    expect(ran).toEqual(['blocks', 'third']);
+  },
+);
+
+test.each([
+  ['unique', 'REVOKED'],
+  ['join', 'SUCCESS'],
+])('a plain call of the %s task stays a duplicate while a debounced call waits for the key', async (task, state) => {
+  await block(task, 1);
+  const debounced = await call(task, 'debounced');
+  await waitsForKey(task, debounced);
+  const plain = await client.sendTask(task, { args: ['plain', 'key'] });
+  await (task === 'join' ? waitsForKey(task, plain) : plain.get({ timeout: 60, propagate: false }));
+  release.resolve(undefined);
+  expect(await debounced.get({ timeout: 60 })).toBe('debounced');
+  await plain.get({ timeout: 60, propagate: false });
+  expect([await plain.state(), ran]).toEqual([state, ['blocks', 'debounced']]);
+});
+
+test.each(['unique', 'join'])(
+  'a debounced call of the %s task is no duplicate of a run that ended during its wait',
+  async (task) => {
+    await block(task, 1);
+    const debounced = await call(task, 'debounced', { queue: 'other' });
+    release.resolve(undefined);
+    await until('the key to be free', async () => (await redis.command('EXISTS', 'celeriac:uniques')) === 0);
+    await client.control.addConsumer('other');
+    expect(await debounced.get({ timeout: 60 })).toBe('debounced');
+  },
+);
 
 test.each([
   ['limited', 'limited', 'limited', 1],
