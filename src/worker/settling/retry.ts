@@ -1,6 +1,6 @@
 /**
- * Finishes an attempt that asked for a retry: stores RETRY, sends the next attempt (retry-message.ts), and then
- * acknowledges the current message.
+ * Finishes an attempt that asked for a retry: stores RETRY, sends the next attempt (retry-message.ts),
+ * acknowledges the current message, and then calls the hooks.
  */
 import { ConfigError, EncodeError } from '../../errors.ts';
 import { sentences } from '../../log.ts';
@@ -19,11 +19,12 @@ export async function retry(request: Request, outcome: RetryOutcome, ports: Sett
   const unsent = await sendNext(request, outcome, ports);
   if (unsent !== null) return handleSendFailure(request, unsent.reason, ports);
   if (await runHooksOrFail(request, { kind: 'retry' }, ports)) return;
-  await finishRetry(request, outcome, ports);
+  reportRetry(request, outcome, ports);
 }
 
 /**
- * Stores RETRY and sends the next attempt.
+ * Stores RETRY, sends the next attempt and acknowledges the current one. Differs from Celery, which acknowledges after
+ * the hooks: if the worker died in one, the old attempt would run again, possibly after newer calls.
  *
  * @returns null on success, or the rejection if the message could not be sent.
  */
@@ -45,7 +46,9 @@ export async function sendNext(
   // Send the retry while RETRY is still being stored. That write was started first, so it cannot overwrite the next
   // attempt's result. Waiting for it would be risky: during an outage of the result backend, the retry would exist only
   // in this process, and be lost if it died.
-  const [sent, stored] = await Promise.allSettled([ports.sendRetry(request, outcome), storing]);
+  const sending = ports.sendRetry(request, outcome);
+  const acknowledging = sending.then(() => endHold(request, 'ack', ports));
+  const [sent, stored, acknowledged] = await Promise.allSettled([sending, storing, acknowledging]);
   if (sent.status === 'rejected') return sent;
   request.hasLeftTrace = true;
   // For a retry with an ETA, send its `task-received` event from here, before `task-retried`. Monitors show the state
@@ -53,11 +56,11 @@ export async function sendNext(
   // the event (see `isReportedBySender`).
   if (sent.value.eta !== null) ports.events.received(request.type, sent.value);
   if (stored.status === 'rejected') throw stored.reason;
+  if (acknowledged.status === 'rejected') throw acknowledged.reason;
   return null;
 }
 
-export async function finishRetry(request: Request, outcome: RetryOutcome, ports: SettlementPorts): Promise<void> {
-  await endHold(request, 'ack', ports);
+export function reportRetry(request: Request, outcome: RetryOutcome, ports: SettlementPorts): void {
   const cause = outcome.cause === null ? 'None' : exceptionRepr(toWire(outcome.cause));
   ports.events.retried(request, cause, outcome.traceback);
   ports.logger.info(sentences.taskRetried(request.name, request.id, outcome.message), request.logFields);

@@ -6,7 +6,7 @@
  *   outcome     stored state   late-ack message    file and notes
  *   success     SUCCESS        ack                 this file; success-in-canvas.ts first sends the follow-up tasks
  *   failure     FAILURE        ack, or drop *      failure.ts; includes results that are not serializable
- *   retry       RETRY          ack                 retry.ts; after the new message is in Redis
+ *   retry       RETRY          ack                 retry.ts; once the new message is in Redis, before the hooks
  *   ignored     none           ack                 this file
  *   paused      none           ack                 this file; only without jobs, which otherwise take this outcome over
  *   rejected    FAILURE        drop                rejected.ts

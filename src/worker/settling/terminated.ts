@@ -11,7 +11,7 @@ import { endFailed, storeFinalFailure } from './end-failed.ts';
 import { endHold } from './end-hold.ts';
 import { crashesAfter, exceedsCrashLimit, poisonError } from './poison.ts';
 import type { SettlementPorts } from './ports.ts';
-import { sendNext, finishRetry } from './retry.ts';
+import { reportRetry, sendNext } from './retry.ts';
 import { storeFailure } from './store.ts';
 import { failureFields } from './log-outcome.ts';
 
@@ -74,7 +74,7 @@ async function retryLost(request: Request, exception: WireException, ports: Sett
   const cause = { excType, excModule, excArgs };
   const outcome: RetryOutcome = { kind: 'retry', plan, cause, message, traceback: null, runtimeSeconds: 0 };
   const unsent = await sendNext(request, outcome, ports);
-  if (unsent === null) await finishRetry(request, outcome, ports);
+  if (unsent === null) reportRetry(request, outcome, ports);
   return unsent === null;
 }
 
