@@ -1,6 +1,6 @@
 /**
- * Runs five workers under one limit of 10 tasks per second, with a large backlog. Checks how many tasks start in a
- * minute and in any one second, and whether the workers' memory grows with the backlog.
+ * Runs five workers under one limit of 10 tasks per second, with a large backlog of two priorities. Checks how many
+ * tasks start in a minute and in any one second, and whether the workers' memory grows with the backlog.
  */
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -22,10 +22,10 @@ export async function measureLimits({ server, log, waiting }) {
   const workload = new CeleryWorkload(server);
   const admin = server.connect(0);
   const workers = [];
-  const add = async (count) => {
+  const add = async (count, priority) => {
     const set = async () => Number(await admin.zcard('celeriac:waiting:celery'));
     const before = await set();
-    await workload.stage(count, { task: 'soak.limited' });
+    await workload.stage(count, { task: 'soak.limited', priority });
     await workload.release();
     const most = before + count - 50 * WORKERS;
     await until(async () => (await set()) >= most || (await admin.llen('celery')) === 0, {
@@ -56,9 +56,11 @@ export async function measureLimits({ server, log, waiting }) {
         }),
       );
     }
-    await add(FEW);
+    await add(FEW, 9);
     const early = memory();
-    await add(waiting - FEW);
+    // Each task of the second half belongs ahead of the whole first half.
+    await add(Math.floor((waiting - FEW) / 2), 9);
+    await add(Math.ceil((waiting - FEW) / 2), 3);
     await admin.del('soak:starts');
     await sleep(WINDOW_SECONDS * 1000);
     const starts = (await admin.lrange('soak:starts', 0, -1)).map(Number);

@@ -2,6 +2,8 @@
 import type { Holder } from '../../src/broker/base/holder.ts';
 import { Delivery } from '../../src/broker/holding/delivery.ts';
 import { BrokerKeys } from '../../src/broker/base/keys.ts';
+import { DEFAULT_PRIORITY_STEPS } from '../../src/broker/base/priorities.ts';
+import type { Envelope } from '../../src/protocol/envelope.ts';
 import { WaitLists, type WaitListsOptions } from '../../src/features/admission/limits/wait-lists.ts';
 import type { AdmissionRequest } from '../../src/features/admission/limits/scripts.ts';
 import type { RedisPort } from '../../src/redis/base/port.ts';
@@ -20,7 +22,7 @@ export function openLines(url: string, redis: RedisPort, overrides: Partial<Wait
   const lines = new WaitLists({
     redis,
     subscriber: openSubscriber(parseRedisTarget(url)),
-    settings: { keys, prioritySteps: [0] },
+    settings: { keys, prioritySteps: DEFAULT_PRIORITY_STEPS },
     logger: keepingLogger(),
     channel: { instance: 'w', queues: ['celery'], poll: () => undefined, checkUnsorted: () => undefined },
     free: () => (worker.blocked > 0 ? 0 : 100),
@@ -51,7 +53,7 @@ export async function stand(
   lines: WaitLists,
   redis: RedisPort,
   field: string,
-  limit: string | (Partial<AdmissionRequest> & Pick<AdmissionRequest, 'limitKeys'>),
+  limit: string | (Partial<AdmissionRequest> & Pick<AdmissionRequest, 'limitKeys'> & { priority?: number }),
   mustWait = true,
   message = '{}',
   onResult: (starts: boolean) => void = () => undefined,
@@ -59,7 +61,8 @@ export async function stand(
   await redis.command('HSET', keys.unacked, field, `[${message}, "", "celery"]`);
   await redis.command('ZADD', keys.unackedIndex, 1, field);
   await redis.command('ZADD', keys.held('w'), 1, field);
-  const delivery = new Delivery({ instance: 'w' } as Holder, field, 'celery', message);
+  const envelope = { properties: { priority: typeof limit === 'string' ? 0 : limit.priority } } as unknown as Envelope;
+  const delivery = new Delivery({ instance: 'w' } as Holder, field, 'celery', message, envelope);
   const worker = workers.get(lines) as { blocked: number };
   worker.blocked += Number(mustWait);
   const plain = { task: 't', id: field, ordered: null, continuedIds: [], expiresAtMs: null, isFirst: false };

@@ -37,10 +37,10 @@ export const indexOf = (id) => Number(id.slice(-12));
 /**
  * Returns one envelope, ready for LPUSH.
  * @param {number} batch @param {number} index
- * @param {{ task?: string, eta?: string | null, keys?: number, text?: string }} [kind] `eta` is in ISO format,
- *   `keys` is the number of keys to cycle through, and `text` is an extra argument
+ * @param {{ task?: string, eta?: string | null, keys?: number, text?: string, priority?: number }} [kind]
+ *   `eta` is in ISO format, `keys` is the number of keys to cycle through, and `text` is an extra argument
  */
-export function envelope(batch, index, { task = TASK, eta = null, keys, text } = {}) {
+export function envelope(batch, index, { task = TASK, eta = null, keys, text, priority = 0 } = {}) {
   const id = taskId(batch, index);
   const tag = deliveryTag(batch, index);
   const kwargs = keys === undefined ? '{}' : `{"key": ${firstArgument(index % keys)}}`;
@@ -53,7 +53,7 @@ export function envelope(batch, index, { task = TASK, eta = null, keys, text } =
     `"parent_id": null, "argsrepr": "(${firstArgument(index)}, 1)", "kwargsrepr": "{}", "origin": "gen4242@bench", ` +
     `"ignore_result": false, "replaced_task_nesting": 0, "stamped_headers": null, "stamps": {}}, ` +
     `"properties": {"correlation_id": "${id}", "reply_to": "f086f571-2deb-368a-a27a-a57e6a5d8790", ` +
-    `"delivery_mode": 2, "delivery_info": {"exchange": "", "routing_key": "${QUEUE}"}, "priority": 0, ` +
+    `"delivery_mode": 2, "delivery_info": {"exchange": "", "routing_key": "${QUEUE}"}, "priority": ${priority}, ` +
     `"body_encoding": "base64", "delivery_tag": "${tag}"}}`
   );
 }

@@ -52,11 +52,15 @@ function act(model: Model, action: Action): void {
     case 'requeue':
     case 'rerun':
       Object.assign(call, sentAgain, { outcome: null, hasFailed: false, isResumed: false, needsNoKey: false });
-      Object.assign(call, { isRerun: action.do === 'rerun', position: model.clock });
+      Object.assign(call, { isRerun: action.do === 'rerun' || call.isDebounced, position: model.clock });
       break;
     case 'debounce again':
       move(call, 'parked');
-      Object.assign(call, { queue: action.queue, isForLater: action.timing === 'debounced for later' });
+      Object.assign(call, {
+        waitsForKey: false,
+        queue: action.queue,
+        isForLater: action.timing === 'debounced for later',
+      });
       break;
     case 'pause queue':
       model.paused = [...model.paused, action.queue];
@@ -93,7 +97,8 @@ function act(model: Model, action: Action): void {
   }
 }
 
-function send(model: Model, { label, kind, key, queue, timing, inChord }: Extract<Action, { do: 'send' }>): void {
+function send(model: Model, action: Extract<Action, { do: 'send' }>): void {
+  const { label, kind, key, queue, timing, inChord, priority = 0 } = action;
   const isDebounced = timing.startsWith('debounced');
   const isAtOnce = timing === 'now' || timing === 'time-limited';
   const call: Call = {
@@ -107,6 +112,7 @@ function send(model: Model, { label, kind, key, queue, timing, inChord }: Extrac
     outcome: null,
     hasFailed: false,
     body: inChord ? 'PENDING' : null,
+    priority,
     sentAt: model.clock,
     listedAt: model.clock,
     isForLater: timing.endsWith('later'),
@@ -120,7 +126,7 @@ function send(model: Model, { label, kind, key, queue, timing, inChord }: Extrac
     waitsForKey: false,
     needsNoKey: false,
     isResumed: false,
-    isRerun: false,
+    isRerun: isDebounced,
     keepsPlace: false,
     hasToken: false,
     passedBy: null,
@@ -151,7 +157,7 @@ function endRun(model: Model, call: Call, ending: Ending): void {
     case 'retry':
     case 'retry later':
     case 'retry with another key':
-      if (ending.startsWith('replace')) call.hasStamp = false;
+      if (ending.startsWith('replace')) Object.assign(call, { hasStamp: false, priority: 0 });
       if (ending.endsWith('another key')) call.key = `${call.key}-${call.label}`;
       move(call, 'queued');
       call.keepsPlace = kindOf(model, call).limit === 'ordered';

@@ -68,6 +68,7 @@ function nextToReceive(model: Model): Call[] {
   // A worker skips the calls that wait for `rate_limit`.
   const isBehind = (call: Call, other: Call): boolean =>
     other.queue === call.queue &&
+    other.priority <= call.priority &&
     (other.listedAt ?? Infinity) < (call.listedAt ?? 0) &&
     (other.kind === call.kind || !isThrottled(model, other));
   // Calls for which another gate is asking Redis are not counted yet, so only the others have an exact bound.
@@ -104,6 +105,7 @@ function isAfter(model: Model, call: Call, other: Call): boolean {
     areAlike &&
     isPlain(call) &&
     isPlain(other) &&
+    other.priority <= call.priority &&
     other.sentAt < call.sentAt
   );
 }

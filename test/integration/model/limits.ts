@@ -84,7 +84,7 @@ function isOpenForTask(model: Model, call: Call): boolean {
 }
 
 function overtakes(model: Model, call: Call): boolean {
-  const { limit, hasRate, unique } = kindOf(model, call);
+  const { limit, hasRate, rateLimit, unique } = kindOf(model, call);
   const others = siblings(model, call).filter(({ queue }) => queue === call.queue);
   // With `keepOrder`, nothing but the position counts: not the worker, and not the way that a message has taken.
   if (limit === 'ordered' && unique === 'none') {
@@ -94,5 +94,9 @@ function overtakes(model: Model, call: Call): boolean {
   // Without `keepOrder`, a task that waits for two limits can be overtaken.
   const hasTwoLimits = isFair(model, call) && (limit === 'one' || (limit === 'none' && hasRate));
   if (!call.isInOrder || hasTwoLimits) return false;
-  return others.some(({ place, isInOrder, sentAt }) => place === 'limited' && isInOrder && sentAt < call.sentAt);
+  // A call that has moved on to a second wait list is no longer passed by a more urgent one.
+  const hasOneList = !isFair(model, call) && rateLimit === 'none';
+  const isBefore = ({ priority, sentAt }: Call): boolean =>
+    priority === call.priority ? sentAt < call.sentAt : hasOneList && priority < call.priority;
+  return others.some((other) => other.place === 'limited' && other.isInOrder && isBefore(other));
 }

@@ -76,6 +76,7 @@ export type Action =
       readonly queue: Queue;
       readonly timing: Timing;
       readonly inChord: boolean;
+      readonly priority?: number;
     }
   | { readonly do: 'end'; readonly label: string; readonly ending: Ending }
   | { readonly do: 'revoke'; readonly label: string; readonly by: 'id' | 'stamp' }
@@ -113,6 +114,8 @@ export interface Call {
   hasFailed: boolean;
   /** The state of its chord's body; null outside a chord. */
   body: 'PENDING' | 'SUCCESS' | 'FAILURE' | null;
+  /** 0 is served first. */
+  priority: number;
   sentAt: number;
   /** When it joined the back of the list. Null if it was put back. */
   listedAt: number | null;
@@ -133,7 +136,7 @@ export interface Call {
   needsNoKey: boolean;
   /** A resumed job is no duplicate. */
   isResumed: boolean;
-  /** A rerun is no duplicate either, but it continues nothing. */
+  /** A rerun is no duplicate either, but it continues nothing. A debounced call has the same role. */
   isRerun: boolean;
   /** It retains its `keepOrder` permit, between two attempts or while paused. */
   keepsPlace: boolean;

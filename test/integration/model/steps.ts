@@ -13,6 +13,7 @@ import {
   siblings,
   type Action,
   type Call,
+  type DebounceTiming,
   type Kind,
   type Model,
   type Queue,
@@ -174,7 +175,7 @@ export function actionsOf(model: Model, step: Step): Action[] {
     case 'debounce': {
       const timing = number % 3 === 0 ? 'debounced for later' : 'debounced';
       const again = on(
-        (call) => call.isDebounced && call.runs === 0 && isWaiting(call),
+        (call) => call.isDebounced && call.runs === 0 && isWaiting(call) && mayBeReplaced(model, call, timing),
         (call) => ({
           do: 'debounce again',
           label: call.label,
@@ -212,18 +213,28 @@ function sends(
   if (model.calls.filter((each) => isWaiting(each) && !each.isForLater).length + count > MAX_WAITING) return [];
   const kind = step.number % model.setup.kinds.length;
   const call = { kind, key: step.key, queue: queueOf(model, { kind }, step) };
-  // The model has no rule for a unique key that is taken at an unknown time: when a debounced call is due, or in a burst.
-  if ((count > 1 || debounce !== undefined) && kindOf(model, call).unique !== 'none') return [];
+  const { unique, limit } = kindOf(model, call);
+  // The model has no rule for a unique key that is taken at an unknown time, unless the call can be no duplicate.
+  const isUnknown = count > 1 || debounce === 'debounced for later' || (debounce !== undefined && unique === 'after');
+  if (isUnknown && unique !== 'none') return [];
+  // The rules of `keepOrder` and of unique keys assume one list.
+  const mayBeLow = unique === 'none' && limit !== 'ordered' && debounce === undefined;
+  const priority = mayBeLow && step.number % 5 < 2 ? 9 : 0;
   const timing = debounce ?? (step.timing === 'brief' && !mustWait(model, call) ? 'now' : step.timing);
   const labels = step.labels ?? Array.from({ length: count }, (_, i) => `t${model.calls.length + i + 1}`);
   const isNew = (label: string): boolean => model.calls.every((each) => each.label !== label);
-  return labels.filter(isNew).map((label) => ({ do: 'send', label, ...call, timing, inChord: step.flag }));
+  return labels.filter(isNew).map((label) => ({ do: 'send', label, ...call, timing, priority, inChord: step.flag }));
 }
 
 /** The model knows the order in which calls meet a unique key or the tokens of `rate_limit` only within one queue. */
 function queueOf(model: Model, call: Pick<Call, 'kind'>, step: Step): Queue {
   const { unique, rateLimit } = kindOf(model, call);
   return unique === 'none' && rateLimit !== 'hourly' ? step.queue : (QUEUES[call.kind] as Queue);
+}
+
+/** The model has no rule for a debounced call that loses its unique key, or takes it before it is due. */
+function mayBeReplaced(model: Model, call: Call, timing: DebounceTiming): boolean {
+  return kindOf(model, call).unique === 'none' || (timing === 'debounced' && !call.hasKey);
 }
 
 /** Python ignores a pause, so it has a queue to itself if that is paused or has no other worker. */

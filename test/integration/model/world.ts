@@ -212,7 +212,8 @@ export class World {
     rmSync(this.#folder, { recursive: true });
   }
 
-  async #send({ label, kind, key, queue, timing, inChord }: Extract<Action, { do: 'send' }>): Promise<void> {
+  async #send(action: Extract<Action, { do: 'send' }>): Promise<void> {
+    const { label, kind, key, queue, timing, inChord, priority = 0 } = action;
     if (timing === 'debounced' || timing === 'debounced for later') {
       const call = async (to: Queue, when: DebounceTiming, isStale = false): Promise<string> => {
         const debounce = { key: label, wait: DEBOUNCE_SECONDS[when] };
@@ -239,7 +240,13 @@ export class World {
       'revoked by stamp': {},
     }[timing];
     const first = `id-of-${label}`;
-    const signature = this.#app.signature(`model.kind${kind}`, { args: [label, key], taskId: first, queue, ...when });
+    const signature = this.#app.signature(`model.kind${kind}`, {
+      args: [label, key],
+      taskId: first,
+      queue,
+      priority,
+      ...when,
+    });
     signature.stamp({ label });
     const body = this.#app.signature('model.body', { queue: 'bodies' });
     if (timing === 'revoked by id') await this.#operator.control.revoke(first);

@@ -339,10 +339,7 @@ export class WaitLists implements WaitListSource {
     const worker = { instance, free: free(), ahead: ahead(), shownQueues, tokens, exchanges };
     const messages = batch.map((admission) => {
       const { field, queue, position } = admission.delivery;
-      const step =
-        position === null
-          ? undefined
-          : priorityStep(admission.delivery.decode().properties['priority'], settings.prioritySteps);
+      const step = priorityStep(admission.delivery.decode().properties['priority'], settings.prioritySteps);
       return { ...admission, field, queue, position, step, permit: String((this.#permitNumber += 1)) };
     });
     try {

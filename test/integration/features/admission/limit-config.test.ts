@@ -9,6 +9,7 @@ import {
   restoreLimits,
 } from '../../../../src/features/admission/limits/limit-config.ts';
 import { startTestWorker } from '../../../../src/testing/index.ts';
+import { deferred } from '../../../../src/util/async/deferred.ts';
 import { testPort } from '../../../support/channel.ts';
 import { autoClose, useRedis } from '../../../support/fixture.ts';
 import { openLines, stand } from '../../../support/lines.ts';
@@ -84,6 +85,24 @@ test('a worker declares strictRate for its tasks and its queues', async () => {
   autoClose(await startTestWorker(app));
   for (const name of ['api', 'queue/celery'])
     expect(await readLimitConfig(testPort(url), keys, name)).toMatchObject(limits);
+});
+
+test("a worker sorts the tasks that wait for a limit by their messages' priorities", async () => {
+  const app = autoClose(new Celeriac('limited', { brokerUrl: server.freshDb() }));
+  app.configure({ logger: keepingLogger() });
+  const [ran, release] = [[] as number[], deferred<undefined>()];
+  const note = app.task('note', { limits: { concurrency: 1 } }, (n: number) => (ran.push(n), release.promise));
+  autoClose(await startTestWorker(app, { concurrency: 2 }));
+  for (const [i, priority] of [9, 9, 3, 0].entries()) {
+    await note.applyAsync({ args: [priority], priority });
+    await until(
+      'it to arrive',
+      async () => ran.length + Number(await app.broker.command('ZCARD', keys.waiting('celery'))) > i,
+    );
+  }
+  release.resolve(undefined);
+  await until('all to run', () => ran.length === 4);
+  expect(ran).toEqual([9, 0, 3, 9]);
 });
 
 test('a running worker restores and enforces its limits after Redis loses its data', async () => {

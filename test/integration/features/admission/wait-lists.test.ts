@@ -4,6 +4,7 @@ import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
 import { Places } from '../../../../src/broker/places/places.ts';
 import { inspectLimits } from '../../../../src/features/admission/limits/inspect-limits.ts';
 import { declareLimits, type LimitConfig } from '../../../../src/features/admission/limits/limit-config.ts';
+import type { AdmissionRequest } from '../../../../src/features/admission/limits/scripts.ts';
 import type { WaitLists, WaitListsOptions } from '../../../../src/features/admission/limits/wait-lists.ts';
 import type { RedisPort } from '../../../../src/redis/base/port.ts';
 import { parseLimitConfig } from '../../../../src/features/admission/limits/options.ts';
@@ -68,6 +69,73 @@ describe('fairBy under a concurrency limit', () => {
     await redis.command('LPOP', keys.waitList('celery', 'api'));
     await lines.maintain();
     expect(await drain(lines)).toEqual(['a3', 'a4']);
+  });
+});
+
+describe('priorities', () => {
+  /** The digit after a field's first letter is its priority. */
+  async function standAll(lines: WaitLists, fields: string, more: Partial<AdmissionRequest> = {}): Promise<void> {
+    for (const field of fields.split(' '))
+      await stand(lines, redis, field, { limitKeys: ['api'], priority: Number(field[1]), ...more });
+  }
+
+  test.each([
+    ['a limit', ['api']],
+    ['a turn', ['turns/celery:a']],
+  ])('tasks that wait for %s start by priority step, and in order within a step', async (_, limitKeys) => {
+    const lines = await open({ api: { concurrency: 1 } });
+    await standAll(lines, 'a9 b5 c9 d0 e3 f2 g6', { limitKeys });
+    expect(await drain(lines)).toEqual(['d0', 'f2', 'b5', 'e3', 'g6', 'a9', 'c9']);
+    expect(await leftovers()).toEqual([]);
+  });
+
+  test('tasks that wait for a token of rateLimit start by priority', async () => {
+    let count = 0;
+    const tokens = { borrow: () => new Map([['t', count]]), refund: () => undefined, msUntilToken: () => 0 };
+    const lines = await open({ api: { concurrency: 10 } }, { tokens });
+    await standAll(lines, 'a9 b3 c9 d0 e3');
+    count = 10;
+    expect(await drain(lines)).toEqual(['d0', 'b3', 'e3', 'a9', 'c9']);
+  });
+
+  test('redelivered tasks stay ahead of more urgent ones', async () => {
+    const lines = await open({ api: { concurrency: 1 } });
+    await standAll(lines, 'a0 b9');
+    await standAll(lines, 'r9 s9', { isFirst: true });
+    await standAll(lines, 'c0');
+    expect(await drain(lines)).toEqual(['s9', 'r9', 'a0', 'c0', 'b9']);
+  });
+
+  test('keepOrder ignores priorities', async () => {
+    const lines = await open({ api: { concurrency: 1 } });
+    await standAll(lines, 'a9 b0 c3', { ordered: 'api' });
+    expect(await drain(lines)).toEqual(['a9', 'b0', 'c3']);
+  });
+
+  test("a customer's urgent tasks pass its own, and gain it no turn", async () => {
+    const lines = await open({ api: { concurrency: 1 } });
+    await standAll(lines, 'a9 b9 c9', { limitKeys: ['turns/celery:one', 'api'] });
+    await standAll(lines, 'x9 y9 u0 v0', { limitKeys: ['turns/celery:two', 'api'] });
+    expect(await drain(lines, 1)).toEqual(['a9']);
+    await standAll(lines, 'd0 e0', { limitKeys: ['turns/celery:one', 'api'] });
+    expect(await drain(lines)).toEqual(['u0', 'b9', 'v0', 'd0', 'x9', 'e0', 'y9', 'c9']);
+  });
+
+  test.each([
+    [100, 5, 100],
+    [10_000, 2000, 10_000],
+    [10_001, 1000, 10_001],
+    [10_001, 1001, 11_002],
+  ])('behind %i tasks of its priority and with %i less urgent ones, a task has %i ahead', async (same, less, ahead) => {
+    const lines = await open({ api: { concurrency: 1 } });
+    const list = keys.waitList('celery', 'api');
+    const fill = `for i = 1, ARGV[1] do redis.call('RPUSH', KEYS[1], cmsgpack.pack({ ARGV[2] .. i, 'api', p = ARGV[2] + 0 })) end`;
+    await redis.command('EVAL', fill, 1, list, same, 3);
+    await redis.command('EVAL', fill, 1, list, less, 9);
+    await standAll(lines, 'b3 a0');
+    const items = (await redis.command('LRANGE', list, 0, -1)) as string[];
+    expect(items).toHaveLength(same + less + 2);
+    expect(['a0', 'b3'].map((field) => items.findIndex((item) => item.includes(field)))).toEqual([0, ahead + 1]);
   });
 });
 

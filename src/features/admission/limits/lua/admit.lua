@@ -36,7 +36,7 @@ local function read_message(at, number)
     id = id,
     limit_keys = { unpack(ARGV, at + 12, ids_at - 1) },
     ordered = ordered ~= '' and ordered or nil,
-    step = ordered ~= '' and tonumber(step) or nil,
+    step = tonumber(step),
   }
   -- Record the task's expiry only if it is still in the future by Redis' clock. Once it has passed, a waiting message
   -- is handed back to a worker to be discarded. But this worker, whose clock is behind, does not see it as expired and

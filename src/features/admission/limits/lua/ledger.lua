@@ -36,7 +36,7 @@ local function open_ledger(prefix, ignored)
     counters = {}, -- by limit key
     oldest_unsorted = {}, -- by queue (order.lua)
     unsorted_steps = {}, -- by queue and priority step (order.lua)
-    last_positions = {}, -- by key of a wait list (order.lua)
+    last_items = {}, -- by key of a wait list (sorted-lists.lua)
     has_retained = nil, -- false if no permit is retained (retained-permits.lua)
     new_permits = {}, -- name, permit, ... (permits.lua)
   }

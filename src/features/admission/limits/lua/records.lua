@@ -8,7 +8,8 @@
 --   ordered     the limit key that has `keepOrder`, if any
 --   task, id    the task's name and id
 --   position    see order.lua
---   step        with `keepOrder`, the message's priority step
+--   step        the message's priority step. Earlier releases set it only with `keepOrder`
+--   is_first    true if it joined its list at the front, where it stays ahead of all priorities
 --   expires     Unix seconds
 local function encode_item(item)
   return cmsgpack.pack({
@@ -17,6 +18,7 @@ local function encode_item(item)
     id = item.id,
     at = item.position,
     p = item.step,
+    first = item.is_first,
     expires = item.expires,
     item.field,
     unpack(item.limit_keys),
@@ -33,6 +35,7 @@ local function decode_item(packed)
     id = stored.id,
     position = stored.at,
     step = stored.p,
+    is_first = stored.first,
     expires = stored.expires,
   }
 end

@@ -14,6 +14,7 @@
 -- next item of its overflow list is promoted to the end of the wait list.
 
 --- @include "features/admission/limits/lua/order.lua"
+--- @include "features/admission/limits/lua/sorted-lists.lua"
 
 -- A waiting message stays in `unacked`. Its score in `unacked_index` is set this far in the future, so that the
 -- visibility timeout does not restore it. maintain-wait-lists.lua renews the scores.
@@ -57,10 +58,10 @@ local function has_wait_list(ledger, limit_key)
   return counter.has_wait_list
 end
 
--- Adds an item to a wait list. `where` is 'front', 'back' or 'by position'.
+-- Adds an item to a wait list. `where` is 'front', 'back' or an order (sorted-lists.lua).
 local function push(ledger, queue, limit_key, item, where)
   local counter, list_key = counter_of(ledger, limit_key), key_wait_list(ledger.prefix, queue, limit_key)
-  local length = where == 'by position' and insert_by_position(ledger, list_key, item)
+  local length = type(where) == 'table' and insert_sorted(ledger, list_key, item, where)
     or redis.call(where == 'front' and 'LPUSH' or 'RPUSH', list_key, encode_item(item))
   if length == 1 then redis.call('SADD', key_queues_of(ledger.prefix, limit_key), queue) end
   -- If the list is already scheduled, NX keeps its score, so that a new message does not cost it its round-robin turn.
@@ -95,16 +96,21 @@ local function parent_limit_of(name)
 end
 
 -- Adds an item to the wait list of a limit key, or to an overflow list if an item with the same `fairBy` key is already
--- waiting.
+-- waiting. Priorities count neither under `keepOrder`, nor for the turns of `fairBy` keys, which they could buy.
 local function enqueue(ledger, queue, limit_key, item, is_first)
-  if item.ordered == limit_key then return push(ledger, queue, limit_key, item, 'by position') end
+  if item.ordered == limit_key then
+    return push(ledger, queue, limit_key, item, item.position == 0 and 'front' or BY_POSITION)
+  end
+  item.is_first = is_first or nil
   if is_first then return push(ledger, queue, limit_key, item, 'front') end
   local overflow = overflow_name(item, limit_key)
-  if not overflow then return push(ledger, queue, limit_key, item, is_token_list(limit_key) and 'by position' or 'back') end
+  if not overflow then
+    return push(ledger, queue, limit_key, item, is_token_list(limit_key) and BY_PRIORITY_AND_POSITION or BY_PRIORITY)
+  end
   if redis.call('ZADD', key_wait_lists(ledger.prefix, queue), 'NX', '+inf', overflow) == 1 then
     return push(ledger, queue, limit_key, item, 'back')
   end
-  redis.call('RPUSH', key_wait_list(ledger.prefix, queue, overflow), encode_item(item))
+  insert_sorted(ledger, key_wait_list(ledger.prefix, queue, overflow), item, BY_PRIORITY)
 end
 
 -- Moves the next item of a `fairBy` key's overflow list to the limit's wait list. Drops up to 99 items whose message is
