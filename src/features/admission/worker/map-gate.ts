@@ -9,6 +9,10 @@ import { pythonConsumers } from '../../../broker/places/python-consumers.ts';
 
 /** The `keepOrder` tasks for which a map with several keys has been logged. */
 const warned = new WeakSet<TaskDefinition>();
+/** The tasks for which a map of too many steps has been logged. */
+const warnedOfLength = new WeakSet<TaskDefinition>();
+/** Each step's message has all items, so a map's traffic grows with the square of its steps. */
+const MAX_QUIET_STEPS = 500;
 
 /** Always lets the request pass, after it has set the end of its step. */
 export function planMapStep(request: Request, { types, channel, broker, config, logger }: Parts): GateResult {
@@ -31,6 +35,12 @@ export function planMapStep(request: Request, { types, channel, broker, config, 
   const { args, kwargs, delivery } = request;
   // A Python worker would run the finished items again. It ignores limits anyway, so the map stays in one piece.
   return pythonConsumers(channel.redis, broker.keys, delivery.queue, config.celeriacNeighbourMemory).then((python) => {
+    if (python.length === 0 && map.count > MAX_QUIET_STEPS * (end - first) && !warnedOfLength.has(definition)) {
+      warnedOfLength.add(definition);
+      logger.warn(
+        `Task ${request.name}[${request.id}] calls ${definition.name}, which has limits, with ${map.count} items. The whole map is sent through Redis again for each permit. Use chunks of at most ${MAX_QUIET_STEPS} items instead. Further occurrences are not logged`,
+      );
+    }
     const task = withProgress(kwargs['task'], map.done, python.length > 0 ? null : { end, queue: delivery.queue });
     request.replaceArguments({ args: [...args], kwargs: { ...kwargs, task } });
     return true;

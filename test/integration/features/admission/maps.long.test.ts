@@ -112,6 +112,25 @@ test('a rate limit counts each item of a map', async () => {
   expect(await result.get({ timeout: 60 })).toEqual(['ONE', 'TWO']);
 });
 
+test('a map that needs a permit for each of over 500 items makes the worker recommend chunks, once for its task', async () => {
+  const warnings = (): string[] => log.filter((line) => line.includes('Use chunks'));
+  // The first failure ends a map.
+  const send = async (task: typeof keyed, count: number, keyOf: (i: number) => string): Promise<string> => {
+    const result = await task.starmap(Array.from({ length: count }, (_, i) => [keyOf(i), 'fails'])).applyAsync();
+    await result.get({ timeout: 60, propagate: false });
+    return result.id;
+  };
+  await send(ordered, 500, () => 'a');
+  await send(keyed, 600, (i) => (i < 300 ? 'a' : 'b'));
+  expect(warnings()).toEqual([]);
+  const [rated, mixed] = [await send(ordered, 501, () => 'a'), await send(keyed, 501, String)];
+  await send(ordered, 501, () => 'a');
+  expect(warnings()).toEqual([
+    expect.stringContaining(`WARNING Task celery.starmap[${rated}] calls ordered, which has limits, with 501 items`),
+    expect.stringContaining(`[${mixed}] calls keyed`),
+  ]);
+});
+
 test('a map of a keepOrder task gets a sequence number for ordering, like a single call', async () => {
   const first = await ordered.delay('a', 'blocks');
   await until('the key to be taken', () => starts.length === 1);
