@@ -3,6 +3,7 @@
  * command.
  */
 import { once } from 'node:events';
+import { statSync } from 'node:fs';
 import { createServer, type AddressInfo } from 'node:net';
 import { Command } from 'commander';
 import type { GlobalOptions } from '../base/app-option.ts';
@@ -31,6 +32,9 @@ export function devCommand(): Command {
       const consolePort = await (flags.port === undefined
         ? freePort(DEFAULT_PORT).catch(() => freePort(0))
         : freePort(flags.port));
+      // It is not loaded unasked, because it may name a production broker. A folder of that name is a Python environment.
+      if (flags.envFile === undefined && statSync('.env', { throwIfNoEntry: false })?.isFile() === true)
+        print('celeriac does not load .env. To load it, run: celeriac --env-file .env dev');
       const globals = globalArgs(command.parent);
       const manager = ['manager', '--open-access', '--host', HOST, '--port', String(consolePort), '-l', 'error'];
       process.exitCode = await runReloading({

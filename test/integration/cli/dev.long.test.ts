@@ -72,6 +72,20 @@ test('dev says how to start Redis, and then serves a console that keeps its addr
   await expect(fetch(`${url}`)).rejects.toThrow('fetch failed');
 });
 
+test.each([
+  ['says how to load a file .env', true],
+  ['does not mention a file .env that it has loaded', false],
+  ['does not mention a folder .env', false],
+])('dev %s', async (what, isMentioned) => {
+  const options = what.includes('loaded') ? ['--env-file', join(folder, '.env')] : [];
+  await celeriac('init', '--js');
+  if (what.includes('folder')) mkdirSync(join(folder, '.env'));
+  else write('.env', 'GREETING=hello');
+  const dev = await start([...options, 'dev', '--port', '0', '--without-mingle'], /Console: /u);
+  expect(dev.output().includes('celeriac --env-file .env dev')).toBe(isMentioned);
+  await dev.stop();
+});
+
 test('--reload restarts the worker when a loaded file changes, and ignores files that tasks write', async () => {
   await celeriac('init', '--js');
   mkdirSync(join(folder, 'more'));
