@@ -173,6 +173,7 @@ export abstract class CoreApp {
           const broker = this.#connection();
           return revokedStore(this.config, broker.redis, broker.settings.keys);
         },
+        maxSize: () => this.config.workerRevokesMax,
         logger: () => this.logger,
       }),
       middleware: [],

@@ -32,7 +32,7 @@ function sentBy(use: (control: CoreControl) => Promise<unknown>): Promise<Envelo
     const control = new CoreControl({
       config: () => app.config,
       logger: () => keepingLogger(),
-      revoked: new Revoked({ store: () => undefined, logger: () => keepingLogger() }),
+      revoked: new Revoked({ store: () => undefined, maxSize: () => 50_000, logger: () => keepingLogger() }),
       broker: () => ({
         settings: brokerSettings(app.config, 'write'),
         redis: undefined as never,

@@ -3,6 +3,7 @@
  * Celery keeps them only in each worker's memory (celery/worker/state.py, 5.6.3), and loses them when the last worker
  * stops.
  */
+import type { Logger } from '../../log.ts';
 import type { Envelope } from '../../protocol/envelope.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import { jsonText } from '../../util/values/json-text.ts';
@@ -48,13 +49,15 @@ export class RevokedStore {
     this.#options = options;
   }
 
-  async storeIds(ids: Ages): Promise<void> {
-    await this.#store(this.#options.keys.revoked, ids);
+  /** Returns how many revokes that were still in force had to make room. */
+  storeIds(ids: Ages): Promise<number> {
+    return this.#store(this.#options.keys.revoked, ids);
   }
 
-  async storeStamps(name: string, values: readonly unknown[]): Promise<void> {
+  /** Returns the same as `storeIds`. */
+  storeStamps(name: string, values: readonly unknown[]): Promise<number> {
     const members = values.map((value) => [jsonText([name, value]), 0] as const);
-    await this.#store(this.#options.keys.revokedStamps, members);
+    return this.#store(this.#options.keys.revokedStamps, members);
   }
 
   /** Whether a task is revoked, by its id or by a stamp. A stamp has a name, and a value or a list of values. */
@@ -83,11 +86,26 @@ export class RevokedStore {
     return isInForce || Number(tagged) > 0 || isUnchecked;
   }
 
-  async #store(key: string, ages: Ages): Promise<void> {
+  async #store(key: string, ages: Ages): Promise<number> {
     const { redis, keys } = this.#options;
     const all = [...ages];
+    let evicted = 0;
     for (let at = 0; at < all.length; at += CHUNK)
-      await STORE_REVOKED.run(redis, keys, key, this.#options, all.slice(at, at + CHUNK));
+      evicted += await STORE_REVOKED.run(redis, keys, key, this.#options, all.slice(at, at + CHUNK));
+    return evicted;
+  }
+}
+
+/** Warns that revokes are forgotten early. At the limit each revoke evicts another, so it warns once a minute at most. */
+export class EvictionWarning {
+  #quietUntil = 0;
+
+  note(evicted: number, logger: Logger): void {
+    if (evicted <= 0 || performance.now() < this.#quietUntil) return;
+    this.#quietUntil = performance.now() + 60_000;
+    logger.warn(
+      `More tasks are revoked than worker_revokes_max allows, so revokes were forgotten (${evicted} just now), and their tasks may run. Raise it for clients and workers and revoke them again, or revoke many tasks by one stamp`,
+    );
   }
 }
 

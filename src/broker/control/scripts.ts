@@ -110,7 +110,7 @@ export const STORE_REVOKED = defineScript({
       ...ages.flatMap(([member, age]) => [member, Math.max(0, Math.floor(age))]),
     ],
   }),
-  reply: reply.ignored,
+  reply: reply.integer,
 });
 
 const revokes = reply.rows({ member: reply.text, secondsLeft: reply.decimal });

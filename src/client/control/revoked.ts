@@ -2,7 +2,7 @@
  * Stores a client's revokes in Redis before they are broadcast. They then also apply to workers that start later, and
  * Lua scripts see them immediately. In Celery, a revoke is lost if no worker receives it.
  */
-import type { RevokedStore } from '../../broker/control/revoked-store.ts';
+import { EvictionWarning, type RevokedStore } from '../../broker/control/revoked-store.ts';
 import { BrokerConnectionError } from '../../errors.ts';
 import type { Logger } from '../../log.ts';
 import { LimitedSet } from '../../util/values/limited-set.ts';
@@ -11,6 +11,8 @@ import { listOf } from '../../util/values/objects.ts';
 export interface RevokedPorts {
   /** Returns the store, or undefined if `celeriac_revoked_store` is off. */
   readonly store: () => RevokedStore | undefined;
+  /** Returns `worker_revokes_max`. */
+  readonly maxSize: () => number;
   readonly logger: () => Logger;
 }
 
@@ -21,6 +23,7 @@ export class Revoked {
    * workers.
    */
   readonly #recent = new LimitedSet(1000, 60, () => performance.now() / 1000);
+  readonly #evictions = new EvictionWarning();
 
   constructor(ports: RevokedPorts) {
     this.#ports = ports;
@@ -40,10 +43,12 @@ export class Revoked {
     const stamps = method === 'revoke_by_stamped_headers' ? stampsOf(args['headers']) : [];
     for (const id of ids) this.#recent.add(id);
     if (ids.length + stamps.length === 0) return;
-    const { store, logger } = this.#ports;
+    const { store, maxSize, logger } = this.#ports;
     try {
-      await store()?.storeIds(ids.map((id) => [id, 0]));
-      for (const [name, values] of stamps) await store()?.storeStamps(name, listOf(values));
+      // Without the store, only the workers keep the ids, and no more of them.
+      let evicted = (await store()?.storeIds(ids.map((id) => [id, 0]))) ?? new Set(ids).size - maxSize();
+      for (const [name, values] of stamps) evicted += (await store()?.storeStamps(name, listOf(values))) ?? 0;
+      this.#evictions.note(evicted, logger());
     } catch (error) {
       if (error instanceof BrokerConnectionError) throw error;
       logger().warn(`This revoke reaches only the running workers, because Redis did not store it: ${String(error)}`);

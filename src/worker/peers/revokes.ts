@@ -6,7 +6,7 @@
 import type { Backend } from '../../backend/backend.ts';
 import type { QueuedRevokes } from '../../broker/control/queued-revokes.ts';
 import type { RevokeFeed, StoredRevokes } from '../../broker/control/revoke-feed.ts';
-import type { RevokedStore } from '../../broker/control/revoked-store.ts';
+import { EvictionWarning, type RevokedStore } from '../../broker/control/revoked-store.ts';
 import { TaskRevokedError } from '../../errors.ts';
 import type { Logger } from '../../log.ts';
 import { toWireException } from '../../protocol/exceptions.ts';
@@ -29,6 +29,8 @@ export interface RevokesOptions {
 
 export class Revokes {
   readonly #options: RevokesOptions;
+  /** A Python client does not store its revokes, so only a worker can warn of those. */
+  readonly #evictions = new EvictionWarning();
 
   constructor(options: RevokesOptions) {
     this.#options = options;
@@ -76,9 +78,10 @@ export class Revokes {
   }
 
   async keepStamps(stamps: Readonly<Record<string, readonly unknown[]>>): Promise<void> {
-    const { store, queued } = this.#options;
+    const { store, queued, logger } = this.#options;
     await this.#try('kept', async () => {
-      for (const [name, values] of Object.entries(stamps)) await store?.storeStamps(name, values);
+      for (const [name, values] of Object.entries(stamps))
+        this.#evictions.note((await store?.storeStamps(name, values)) ?? 0, logger);
       queued?.stored([]);
     });
     this.#options.endMessages(Object.keys(stamps));
@@ -122,9 +125,9 @@ export class Revokes {
   }
 
   async #storeIds(ages: readonly [id: string, ageSeconds: number][]): Promise<void> {
-    const { store, queued } = this.#options;
+    const { store, queued, logger } = this.#options;
     await this.#try('kept', async () => {
-      await store?.storeIds(ages);
+      this.#evictions.note((await store?.storeIds(ages)) ?? 0, logger);
       queued?.stored(ages.map(([id]) => id));
     });
   }

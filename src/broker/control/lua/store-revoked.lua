@@ -3,6 +3,7 @@
 -- KEYS  1 revoked or revoked-stamps, 2 the sorted set that schedules keys for deletion (broker/lua/expire-later.lua),
 --       3 revoke-log (queued-revokes.ts)
 -- ARGV  1 seconds to keep a revoke, 2 maximum set size, 3... pairs: member, seconds since it was revoked
+-- Returns how many revokes that were still in force it has removed.
 
 --- @include "redis/lua/clock.lua"
 --- @include "broker/lua/expire-later.lua"
@@ -21,4 +22,4 @@ end
 local surplus = redis.call('ZCARD', revoked_key) - tonumber(ARGV[2])
 if surplus > 0 then redis.call('ZREMRANGEBYRANK', revoked_key, 0, surplus - 1) end
 append_capped(KEYS[3], members, tonumber(ARGV[2]))
-return 1
+return math.max(surplus, 0)
