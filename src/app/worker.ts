@@ -47,6 +47,7 @@ export function composeWorker(parts: Parts): Composition {
       // This comes first, because the other gates must see the message of the latest debounced call.
       (request) => admission.debounce.begin(request),
       (request) => core.checkBeforeStart(request),
+      (request) => jobs.isNotRetried(request),
       (request) => jobs.mayStart(request),
       (request) => core.checkCrashLimit(request),
       (request) => !admission.isLimited(request) || planMapStep(request, parts),

@@ -4,7 +4,14 @@
  * Counterpart: `app.backend.client` (get, setex, delete) in Python task code. To match it, keys do not get the
  * backend's prefix.
  */
-import { BackendError } from '../errors.ts';
+import {
+  ANY_CALL,
+  noStore,
+  type ProgressAction,
+  type ProgressAddress,
+  type ProgressValues,
+  type StoredProgress,
+} from './progress.ts';
 
 export interface FieldOptions {
   /** If true, an existing value is kept, and only gets the new TTL. */
@@ -13,14 +20,17 @@ export interface FieldOptions {
   readonly drop?: readonly string[];
 }
 
-export interface KeyValue {
+export interface KeyValue extends ProgressValues {
   /** Returns the value, or null if the key does not exist. Rejects with BackendError. */
   get(key: string): Promise<string | null>;
   /**
    * Resolves once Redis has stored the value. `expiresSeconds` must be a positive integer. Rejects with BackendError.
    */
   set(key: string, value: string, expiresSeconds: number): Promise<void>;
-  /** Like `set`, but also writes `fields` to `hash` atomically. The hash gets the same TTL. */
+  /**
+   * Like `set`, but also writes `fields` to `hash` atomically. The hash gets the same TTL.
+   * @deprecated celeriac does not use it.
+   */
   setWithFields(
     key: string,
     value: string,
@@ -48,6 +58,8 @@ export class MemoryKeyValue implements KeyValue {
   readonly #values = new Map<string, { readonly value: string; readonly expiresAtMs: number }>();
   readonly #lists = new Map<string, readonly string[]>();
   readonly #hashes = new Map<string, Map<string, string>>();
+  /** The call in front, by hash. */
+  readonly #owners = new Map<string, string>();
 
   async get(key: string): Promise<string | null> {
     return this.#read(key);
@@ -59,22 +71,56 @@ export class MemoryKeyValue implements KeyValue {
   }
 
   async set(key: string, value: string, expiresSeconds: number): Promise<void> {
+    this.#write(key, value, expiresSeconds);
+  }
+
+  #write(key: string, value: string, expiresSeconds: number): void {
     this.#values.set(key, { value, expiresAtMs: Date.now() + expiresSeconds * 1000 });
   }
 
   async setWithFields(
     key: string,
-    value: string,
+    checkpoint: string,
     hash: string,
     fields: Readonly<Record<string, string>>,
-    expiresSeconds: number,
-    { keepsValue = false, drop = [] }: FieldOptions = {},
+    seconds: number,
+    { keepsValue: keepsCheckpoint = false, drop = [] }: FieldOptions = {},
   ): Promise<void> {
-    const stored = this.#hashes.get(hash) ?? new Map<string, string>();
-    for (const [name, text] of Object.entries(fields)) stored.set(name, text);
-    for (const name of drop) stored.delete(name);
-    if (stored.size > 0) this.#hashes.set(hash, stored);
-    await this.set(key, (keepsValue ? this.#read(key) : null) ?? value, expiresSeconds);
+    await this.progress(
+      { key, hash, call: ANY_CALL },
+      { kind: 'write', checkpoint, keepsCheckpoint, fields, drop, seconds },
+    );
+  }
+
+  async progress(address: ProgressAddress, action: ProgressAction): Promise<StoredProgress> {
+    const { key, hash, call } = address;
+    this.#moveToFront(address);
+    const fields = this.#hashes.get(hash) ?? new Map<string, string>();
+    if (action.kind === 'read') return { checkpoint: this.#read(key), fields: Object.fromEntries(fields) };
+    if (action.kind === 'write') {
+      for (const [name, text] of Object.entries(action.fields)) fields.set(name, text);
+      for (const name of action.drop) fields.delete(name);
+      this.#hashes.set(hash, fields);
+      if (call !== ANY_CALL) this.#owners.set(hash, call);
+      this.#write(key, (action.keepsCheckpoint ? this.#read(key) : null) ?? action.checkpoint, action.seconds);
+    }
+    if (action.kind === 'clear' || action.kind === 'disown') this.#owners.delete(hash);
+    if (action.kind === 'clear') await this.delete(key, hash);
+    return { checkpoint: null, fields: {} };
+  }
+
+  /** Moving costs nothing in memory, so every access does. */
+  #moveToFront({ key, hash, call }: ProgressAddress): void {
+    const owner = this.#owners.get(hash);
+    if (call === ANY_CALL || call === owner || (owner === undefined && !this.#hashes.has(`${hash}\n${call}`))) return;
+    for (const [entries, name] of [
+      [this.#values, key],
+      [this.#hashes, hash],
+    ] as const) {
+      if (owner !== undefined) rename(entries, name, `${name}\n${owner}`);
+      rename(entries, `${name}\n${call}`, name);
+    }
+    this.#owners.set(hash, call);
   }
 
   async getFields(hash: string): Promise<Readonly<Record<string, string>>> {
@@ -145,6 +191,7 @@ export class NoKeyValue implements KeyValue {
   }
 }
 
-function noStore(): BackendError {
-  return new BackendError('checkpoints are kept in the result backend, and none is configured: set result_backend');
+function rename(entries: Map<string, unknown>, from: string, to: string): void {
+  if (entries.has(from)) entries.set(to, entries.get(from));
+  entries.delete(from);
 }

@@ -209,10 +209,11 @@ export class JobManager {
     const { store, backend, finalizer } = await this.#open();
     const job = await this.getJob(id);
     if (FINAL_STATUSES.has(job.status) && !isCancelIncomplete(job, await store.readOne(id))) {
-      if (job.status === 'failed') await store.forgetProgress(id);
+      if (job.status === 'failed') await store.revokeChildren(id).then(() => store.forgetProgress(id));
       return job;
     }
     await store.cancel(id);
+    await store.revokeChildren(id);
     // Read the job again now that it is marked as canceled in Redis. That mark blocks any further pause or resume, so
     // unlike the first read, this one cannot be outdated by either while the code below acts on it.
     const { record } = await store.readOne(id);
@@ -355,7 +356,7 @@ export class JobManager {
     const backend = await app.backend();
     const redis = jobsRedis(backend);
     const { keys } = brokerSettings(app.config, 'write');
-    const store = new JobStore(redis, await jobKeysAt(redis, app.config));
+    const store = new JobStore(redis, await jobKeysAt(redis, app.config), (ids) => app.control.revoke(ids));
     const reader = new JobReader({
       store,
       backend,

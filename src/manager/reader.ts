@@ -10,7 +10,7 @@ import { Batcher } from '../util/async/batcher.ts';
 import { jobOf, type Job } from './job.ts';
 import { jsonText } from '../util/values/json-text.ts';
 import type { Members } from '../features/jobs/store/members.ts';
-import { readSteps } from '../features/jobs/store/journal.ts';
+import { readSteps, waitsForTask } from '../features/jobs/store/journal.ts';
 
 export interface JobReaderPorts {
   readonly store: JobStore;
@@ -51,7 +51,9 @@ export class JobReader {
     if (job.worker !== null) return { ...job, steps };
     return {
       ...job,
-      steps: steps.map((step) => (step.state === 'running' ? { ...step, state: 'interrupted' } : step)),
+      steps: steps.map((step) =>
+        step.state === 'running' && !waitsForTask(step) ? { ...step, state: 'interrupted' } : step,
+      ),
     };
   }
 

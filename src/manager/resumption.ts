@@ -9,6 +9,7 @@ import type { Backend } from '../backend/backend.ts';
 import { resetRest } from '../canvas/follow-ups/chain-tail.ts';
 import type { Celeriac } from '../app/app.ts';
 import { DecodeError, JobConflictError } from '../errors.ts';
+import { callOf } from '../features/jobs/store/call.ts';
 import { withoutOrigin } from '../features/jobs/store/continuation.ts';
 import { indexEntry } from '../features/jobs/store/ending.ts';
 import { CHECKPOINT_KEYWORDS, METADATA_HEADER, ORIGINAL_KEYWORD, RESUMES_HEADER } from '../protocol/job-message.ts';
@@ -24,7 +25,7 @@ import {
   savedCheckpoint,
   withCheckpoint,
 } from '../features/jobs/store/succession.ts';
-import { RERUN_HEADER } from '../protocol/origin.ts';
+import { CALL_HEADER, RERUN_HEADER } from '../protocol/origin.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
 import { textOrNull } from '../util/values/text-or-null.ts';
 import { withSendMark, type JobSender } from './job-sender.ts';
@@ -250,7 +251,7 @@ export class Resumption {
       ...own.headers,
       [METADATA_HEADER]: metadata,
       ...(isRerun ? {} : { [RESUMES_HEADER]: continues }),
-      ...(isResume ? {} : { [RERUN_HEADER]: true }),
+      ...(isResume ? { [CALL_HEADER]: callOf(app.config, message) } : { [RERUN_HEADER]: true }),
     };
     const parameters = app.registry.find(own.task)?.parameters ?? [];
     const kwargs = isResume

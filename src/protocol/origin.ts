@@ -24,6 +24,9 @@ export const SAME_KEY_HEADER = 'celeriac_same_key';
 /** Header that is true after `task.snooze()`, which leaves `retries` unchanged. */
 export const SNOOZED_HEADER = 'celeriac_snoozed';
 
+/** Header with the hash of a call's first attempt, to which its stored steps belong (features/jobs/store/call.ts). */
+export const CALL_HEADER = 'celeriac_call';
+
 /**
  * Returns true if an earlier attempt has sent the message, by a retry or a snooze. A snooze always sets an ETA, so its
  * header has no effect in a message that was reset to a first attempt (first-attempt.ts).

@@ -4,7 +4,7 @@ import { pyStr, readWireException, type ErrorRegistry } from '../protocol/except
 import type { TaskMeta } from '../protocol/result-meta.ts';
 import { EXCEPTION_STATES } from '../protocol/states.ts';
 
-export function valueOf(meta: TaskMeta, errors: ErrorRegistry): unknown {
+export function valueOf(meta: Pick<TaskMeta, 'status' | 'result' | 'traceback'>, errors: ErrorRegistry): unknown {
   const exception = EXCEPTION_STATES.has(meta.status) ? readWireException(meta.result) : null;
   if (exception === null) return meta.result;
   if (exception.exc_type === 'TaskRevokedError') return new TaskRevokedError(pyStr(exception.exc_message));

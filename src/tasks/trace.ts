@@ -28,12 +28,17 @@ import { closeWrites } from './context/write-guard.ts';
 
 /** Hooks that a feature can set on a run's context. */
 export interface RunHooks {
-  /** Called after the handler has returned. Throws if the run has not succeeded after all. */
-  afterReturn?(): void;
-  /** Awaited after the handler has thrown, while the run can still write and use its resources. Never rejects. */
-  afterThrow?(thrown: unknown): Promise<void> | undefined;
-  /** Awaited after the handler has ended. Its result is added to the outcome of a successful run. */
-  readonly beforeOutcome?: (() => Promise<Partial<SuccessOutcome>>) | undefined;
+  /** Awaited after the handler has returned. Rejects if the run has not succeeded after all. */
+  afterReturn?(): Promise<void>;
+  /**
+   * Awaited after the handler has thrown, while the run can still write and use its resources. Resolves to the error
+   * that ends the run, and never rejects.
+   */
+  afterThrow?(thrown: unknown): Promise<unknown>;
+  /** Awaited after the handler has ended. Its result is added to the outcome of a success or a retry. */
+  readonly beforeOutcome?:
+    | ((isSuccess: boolean) => Promise<Pick<SuccessOutcome, 'call' | 'clearsCheckpoint'>>)
+    | undefined;
 }
 
 /** Binds the arguments, calls the handler as the current task, and turns its result or error into an outcome. */
@@ -69,22 +74,23 @@ async function run(
     const returned = withMiddlewareStack(definition, context, () => bindAndRun(definition, context, args, kwargs));
     // Await only promises, so that a synchronous task avoids a trip through the microtask queue.
     const value = isThenable(returned) ? await returned : returned;
-    context.afterReturn?.();
+    if (context.afterReturn !== undefined) await context.afterReturn();
     if (context.resources !== undefined) await commit(context, value);
     const writing = closeWrites(context);
     if (writing !== undefined) await writing;
     const runtimeSeconds = secondsSince(startedAt);
     const outcome = { kind: 'success', value: value === undefined ? null : value, runtimeSeconds } as const;
     const lastStep = context.beforeOutcome;
-    return withTrail(context, lastStep === undefined ? outcome : { ...outcome, ...(await lastStep()) });
-  } catch (thrown) {
-    await context.afterThrow?.(thrown);
+    return withTrail(context, lastStep === undefined ? outcome : { ...outcome, ...(await lastStep(true)) });
+  } catch (caught) {
+    const thrown = context.afterThrow === undefined ? caught : await context.afterThrow(caught);
     if (context.resources !== undefined) await context.resources.rollback(thrown);
     await closeWrites(context);
     const finalError = finalErrorOf(definition, context, thrown);
     recordThrown(context, finalError);
-    await context.beforeOutcome?.();
-    return withTrail(context, outcomeOf(definition, context, finalError, secondsSince(startedAt)));
+    const added = await context.beforeOutcome?.(false);
+    const outcome = outcomeOf(definition, context, finalError, secondsSince(startedAt));
+    return withTrail(context, outcome.kind === 'retry' ? { ...outcome, ...added } : outcome);
   }
 }
 

@@ -4,6 +4,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import { MemoryKeyValue } from '../backend/key-value.ts';
+import { ANY_CALL } from '../backend/progress.ts';
 import { taskCanvas } from '../canvas/running-task.ts';
 import type { CoreApp } from '../client/app.ts';
 import { noResults } from '../client/no-results.ts';
@@ -22,8 +23,9 @@ import { createRequest, type TaskRequest } from '../tasks/outcome/request.ts';
 import { runTask as run } from '../tasks/trace.ts';
 import '../app/context.ts';
 import { Journal } from '../features/jobs/run/journal.ts';
-import { decodeResult, encodeResult } from '../features/jobs/run/steps.ts';
+import { decodeResult, encodeResult } from '../features/jobs/run/step-result.ts';
 import { STANDARD_KEYS } from '../features/jobs/store/keys.ts';
+import { Progress } from '../features/jobs/store/progress.ts';
 import { omitDefaults } from '../tasks/arguments/defaults.ts';
 import { receivedArguments } from './received-arguments.ts';
 import { asWritten } from './record-calls.ts';
@@ -135,10 +137,8 @@ export async function runTask<Args extends readonly unknown[], Result>(
   const checkpoint = new Checkpoint(id, definition.name, () => recorded.values);
   if (options.checkpoint !== undefined) await checkpoint.save(options.checkpoint);
   const journal = new Journal({
-    taskId: id,
     taskName: definition.name,
-    keys: STANDARD_KEYS,
-    values: () => recorded.values,
+    progress: new Progress({ id, keys: STANDARD_KEYS, values: () => recorded.values, call: () => ANY_CALL }),
     guard: (write) => write(),
   });
   for (const [name, value] of Object.entries(options.steps ?? {}))

@@ -1,12 +1,11 @@
 /** Stores checkpoints, progress and throttles in Redis. The keys have no prefix, except on Redis Cluster. */
 import { randomUUID } from 'node:crypto';
 import { inHashSlotOf } from '../../redis/base/hash-tag.ts';
-import { clusterPrefixOf, type RedisCommand, type RedisPort } from '../../redis/base/port.ts';
+import { clusterPrefixOf, type RedisPort } from '../../redis/base/port.ts';
 import type { FieldOptions, KeyValue } from '../key-value.ts';
+import { ANY_CALL, type ProgressAction, type ProgressAddress, type StoredProgress } from '../progress.ts';
 import { type RetryContext, withRetries } from './retrying-reads.ts';
-import { APPEND_ONCE, RESERVE_RATE } from './scripts.ts';
-
-const MAX_FIELDS_PER_COMMAND = 1000;
+import { APPEND_ONCE, PROGRESS, RESERVE_RATE } from './scripts.ts';
 
 export class RedisKeyValue implements KeyValue {
   readonly #redis: RedisPort;
@@ -29,27 +28,23 @@ export class RedisKeyValue implements KeyValue {
 
   async setWithFields(
     key: string,
-    value: string,
+    checkpoint: string,
     hash: string,
     fields: Readonly<Record<string, string>>,
-    expiresSeconds: number,
-    { keepsValue = false, drop = [] }: FieldOptions = {},
+    seconds: number,
+    { keepsValue: keepsCheckpoint = false, drop = [] }: FieldOptions = {},
   ): Promise<void> {
-    const pairs = Object.entries(fields).flat();
-    await this.#run(`${key} not written`, (fullKey) => {
-      const set = ['SET', fullKey(key), value, 'EX', expiresSeconds] as const;
-      const commands: RedisCommand[] = keepsValue
-        ? [
-            [...set, 'NX'],
-            ['EXPIRE', fullKey(key), expiresSeconds],
-          ]
-        : [set];
-      if (pairs.length > 0) commands.push(['HSET', fullKey(hash), ...pairs]);
-      for (let at = 0; at < drop.length; at += MAX_FIELDS_PER_COMMAND)
-        commands.push(['HDEL', fullKey(hash), ...drop.slice(at, at + MAX_FIELDS_PER_COMMAND)]);
-      commands.push(['EXPIRE', fullKey(hash), expiresSeconds]);
-      return this.#redis.transaction(commands);
-    });
+    await this.progress(
+      { key, hash, call: ANY_CALL },
+      { kind: 'write', checkpoint, keepsCheckpoint, fields, drop, seconds },
+    );
+  }
+
+  progress(address: ProgressAddress, action: ProgressAction): Promise<StoredProgress> {
+    const { key, hash } = address;
+    return this.#run(`${key} not ${action.kind === 'read' ? 'read' : 'written'}`, (fullKey) =>
+      PROGRESS.run(this.#redis, { ...address, key: fullKey(key), hash: fullKey(hash) }, action),
+    );
   }
 
   async getFields(hash: string): Promise<Readonly<Record<string, string>>> {

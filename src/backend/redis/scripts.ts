@@ -4,6 +4,7 @@ import * as reply from '../../redis/scripting/reply.ts';
 import { defineScript } from '../../redis/scripting/script.ts';
 import type { ChordEnd } from '../chords.ts';
 import type { EncodedPart } from '../meta-codec.ts';
+import type { ProgressAction, ProgressAddress, StoredProgress } from '../progress.ts';
 
 export interface MetaToStore {
   readonly key: string;
@@ -69,6 +70,28 @@ export const APPEND_ONCE = defineScript({
   }),
   reply: reply.ignored,
 });
+
+const readProgress = reply.record({ checkpoint: reply.optional(reply.text), flat: reply.list(reply.text) });
+
+export const PROGRESS = defineScript({
+  file: 'backend/redis/lua/progress.lua',
+  call: ({ key, hash, call, takesFront }: ProgressAddress, action: ProgressAction) => ({
+    keys: [key, hash],
+    args: [call, takesFront === true ? '1' : '', action.kind, ...progressArguments(action)],
+  }),
+  reply: (given): StoredProgress => {
+    const { checkpoint, flat } = readProgress(given);
+    const pairs = flat.flatMap((name, i) => (i % 2 === 0 ? [[name, flat[i + 1] as string] as const] : []));
+    return { checkpoint, fields: Object.fromEntries(pairs) };
+  },
+});
+
+function progressArguments(action: ProgressAction): RedisArgument[] {
+  if (action.kind === 'read') return [action.withFields ? '1' : ''];
+  if (action.kind !== 'write') return action.kind === 'extend' ? [action.seconds] : [];
+  const { seconds, checkpoint, keepsCheckpoint, drop, fields } = action;
+  return [seconds, checkpoint, keepsCheckpoint ? '1' : '', drop.length, ...drop, ...Object.entries(fields).flat()];
+}
 
 export const BEGIN_CHORD = defineScript({
   file: 'backend/redis/lua/begin-chord.lua',

@@ -53,6 +53,8 @@ export class Delivery {
   leftAt: number | null = null;
   /** True if a wait list has handed out the message in a reply that was lost. It then returns to the front of that list. */
   hadTurn = false;
+  /** The result of `ack`, once that was called. */
+  acknowledged: Promise<boolean> | undefined;
   /** Set while Redis may record the message as unsorted. Deletes that record. */
   onSorted: (() => void) | undefined;
   /**
@@ -169,7 +171,7 @@ export class Delivery {
 
   ack(): Promise<boolean> {
     this.#settle('acknowledged');
-    return this.#holder.ack(this.field);
+    return (this.acknowledged = this.#holder.ack(this.field));
   }
 
   /** Requeues the message. @param crashes - the new crash history to store in the message. @defaultValue unchanged */

@@ -122,6 +122,11 @@ export class SendMarks {
     while (keys.length > 0) this.#redis.command('DEL', ...keys.splice(0, MAX_DELETED)).catch(() => undefined);
   }
 
+  /** Returns true if it is certain that a send with a caller's own mark was applied. Never rejects. */
+  async has({ name }: SendMark): Promise<boolean> {
+    return (await this.#redis.command('EXISTS', this.#keys.sendMark(name)).catch(() => 0)) === 1;
+  }
+
   /** Deletes a caller's own mark, once no process can repeat its send. If that fails, the mark expires. */
   forget({ name }: SendMark): void {
     if (this.#isForbidden || !this.#redis.isReady) return;

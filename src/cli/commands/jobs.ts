@@ -135,7 +135,7 @@ function showCommand(): Command {
         if (value !== null) print(`${name}: ${typeof value === 'string' ? printable(value) : printableJson(value)}`);
       }
       if (steps.length > 0) print('steps:');
-      for (const step of steps) print(`  ${formatStep(step)}`);
+      for (const step of job.steps ?? []) print(`  ${formatStep(step)}`);
     });
 }
 
@@ -215,12 +215,13 @@ function formatJob({ jobId, status, createdAt, taskName, jobType, userId }: Job)
     .trimEnd();
 }
 
-function formatStep({ name, state, attempts, duration, error }: JobStep): string {
+function formatStep({ name, state, attempts, duration, error, taskId }: JobStep): string {
   const parts = [
     name.padEnd(16),
     state.padEnd(11),
     `attempts=${attempts}`,
     duration === null ? '' : `${duration}s`,
+    ...(taskId === undefined ? [] : [`task=${taskId}`]),
     error ?? '',
   ];
   return printable(parts.join('  ').trimEnd());

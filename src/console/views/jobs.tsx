@@ -8,6 +8,7 @@ import { Menu } from '../parts/menu.tsx';
 import { Scope } from '../parts/scope.tsx';
 import { SettingLink } from '../parts/sentence.tsx';
 import { Table } from '../parts/table.tsx';
+import { TaskLink } from '../parts/task-link.tsx';
 import { link, route, type Route } from '../route.ts';
 
 const STATUSES = ['pending', 'scheduled', 'running', 'paused', 'resumed', 'completed', 'failed', 'cancelled'];
@@ -147,6 +148,11 @@ export function JobView({ id }: Route) {
   );
 }
 
+const CHILD_COLUMN = {
+  title: 'Task',
+  cell: ({ task_id: id }: Job['steps'][number]) => id !== undefined && <TaskLink id={id} name={null} />,
+};
+
 function Steps({ job: { steps } }: { job: Job }) {
   if (steps.length === 0) return null;
   return (
@@ -159,6 +165,7 @@ function Steps({ job: { steps } }: { job: Job }) {
         columns={[
           { title: 'Step', kind: 'name', cell: ({ name }) => name },
           { title: 'State', cell: ({ state }) => <State of={state} /> },
+          ...(steps.some((step) => step.task_id !== undefined) ? [CHILD_COLUMN] : []),
           { title: 'Attempts', kind: 'number', cell: ({ attempts }) => attempts },
           { title: 'Duration', kind: 'number', cell: (step) => duration(step.duration) },
           { title: 'Error', kind: 'wide', cell: ({ error }) => error && <code class="bad">{error}</code> },

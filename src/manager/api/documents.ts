@@ -42,6 +42,7 @@ export const JobDocument = z
           attempts: z.int(),
           duration: z.number().nullable().describe('Seconds that the last attempt took'),
           error: nullableString,
+          task_id: z.string().optional().describe('For a step that runs another task, the id of its last call'),
         }),
       )
       .describe('The last 1,000 started steps. Empty in lists, and once the job is completed or cancelled'),

@@ -114,7 +114,10 @@ export function toJson(job: Job): z.output<typeof JobDocument> {
     eta: job.eta,
     progress: job.progress,
     result: job.result ?? null,
-    steps: [...(job.steps ?? [])],
+    steps: (job.steps ?? []).map(({ taskId, ...step }) => ({
+      ...step,
+      ...(taskId === undefined ? {} : { task_id: taskId }),
+    })),
     result_omitted: job.isResultOmitted === true,
     error: job.error,
     metadata: job.metadata,

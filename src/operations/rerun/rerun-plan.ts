@@ -12,7 +12,7 @@ import type { HistoryKeys } from '../../features/history/keys.ts';
 import type { TaskRecord } from '../../features/history/record.ts';
 import type { RerunMessage, RerunSource } from '../../features/history/scripts.ts';
 import { decodeEnvelope, encodeEnvelope, readBody, type Envelope } from '../../protocol/envelope.ts';
-import { RERUN_HEADER } from '../../protocol/origin.ts';
+import { CALL_HEADER, RERUN_HEADER } from '../../protocol/origin.ts';
 import type { TaskMeta } from '../../protocol/result-meta.ts';
 import { SENT_AT } from '../../protocol/sent-at.ts';
 import { acceptSet } from '../../protocol/serializers/serializers.ts';
@@ -326,7 +326,7 @@ function rerunMessage(
   queues: readonly string[],
   source: RerunSource,
 ): RerunMessage {
-  const { [SENT_AT]: _sentAt, redelivered: _inHeaders, ...headers } = envelope.headers;
+  const { [SENT_AT]: _sentAt, [CALL_HEADER]: _call, redelivered: _inHeaders, ...headers } = envelope.headers;
   const { redelivered: _inInfo, ...info } = deliveryInfoOf(envelope);
   // The failed message may still be in `unacked` under its delivery tag, so the rerun needs another one.
   const properties = { ...envelope.properties, delivery_info: info, delivery_tag: newDeliveryTag() };

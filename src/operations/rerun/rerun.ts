@@ -16,7 +16,10 @@ import { RerunLock } from '../../features/history/rerun-lock.ts';
 import type { RerunReply } from '../../features/history/scripts.ts';
 import type { ArgumentChanges } from './rerun-arguments.ts';
 import { planRerun, refuse, type RequeuePlan, type RerunPlan, type RerunPorts } from './rerun-plan.ts';
-import { discardJournal } from '../../features/jobs/store/journal.ts';
+import { UNKNOWN_CALL } from '../../backend/progress.ts';
+import { callOf, readCall } from '../../features/jobs/store/call.ts';
+import { Progress } from '../../features/jobs/store/progress.ts';
+import { errorMessage } from '../../util/values/error-message.ts';
 import { jobKeys } from '../../features/jobs/store/keys.ts';
 
 /** Options for rerunning a failed or lost task, including changes to its arguments. */
@@ -73,7 +76,7 @@ async function prepareAndSend(
     await plan.publish(async (message) => {
       const unsentSeconds = plan.source.kind === 'result' ? ports.config.celeriacFailedMaxAge : 0;
       if (!(await lock.begin(unsentSeconds))) refuse(taskId, 'reading its failure took too long. Try again');
-      if (backend.isEnabled) await discardJournal(backend.values, jobKeys(ports.config), taskId);
+      if (backend.isEnabled) await discardSteps(ports, taskId, message.text);
       const reply = await sendAsPending(results, () => lock.send(message));
       if (reply !== 'sent') refuse(taskId, reply === 'dropped' ? 'its message has just been dropped' : SENT_BY_ANOTHER);
     });
@@ -81,6 +84,20 @@ async function prepareAndSend(
   } finally {
     await lock.release();
   }
+}
+
+/** Deletes the steps that the rerun in this message would find. */
+async function discardSteps({ config, backend }: RerunPorts, id: string, raw: string): Promise<void> {
+  const call = await readCall(config, raw).then(
+    (read) => callOf(config, read),
+    () => UNKNOWN_CALL,
+  );
+  const { values } = await backend();
+  const progress = new Progress({ id, keys: jobKeys(config), values: () => values, call: () => call });
+  await progress.handOver().catch((error: unknown) => {
+    // An application that uses no steps needs no access to the keys.
+    if (!errorMessage(error).includes('NOPERM')) throw error;
+  });
 }
 
 /**

@@ -1,11 +1,13 @@
 /** Moves a task that waits in Redis for its ETA to another time, which may be now. */
+import { ANY_CALL } from '../../backend/progress.ts';
 import { revokedStore } from '../../broker/control/revoked-store.ts';
 import type { Browsed } from '../../broker/places/browser.ts';
 import { PausedQueues } from '../../broker/places/paused-queues.ts';
 import type { ParkedMessage } from '../../broker/places/place.ts';
 import { LONG_EXPIRED, moveParked, startParked } from '../../broker/places/reschedule.ts';
 import { InputError } from '../../errors.ts';
-import { jobKeysAt } from '../../features/jobs/store/keys.ts';
+import { jobKeys, jobKeysAt } from '../../features/jobs/store/keys.ts';
+import { Progress } from '../../features/jobs/store/progress.ts';
 import { JobStore } from '../../features/jobs/store/store.ts';
 import { parseIso8601 } from '../../protocol/values/iso8601.ts';
 import { timeIn } from '../base/message-times.ts';
@@ -70,8 +72,10 @@ export async function reschedule(
     if (eta === null && !(await startParked(redis, settings, message))) return null;
     // Another caller may have edited the message, or this call did and its reply was lost.
     if (eta !== null && !(await moveParked(redis, settings, message, text, eta))) continue;
-    await updateJob(ports, id, eta?.getTime() ?? Date.now()).catch((error: unknown) =>
-      ports.logger.warn(`Task ${id} was rescheduled, but if it is a job, its record has the former time`, { error }),
+    await outlastWait(ports, id, eta?.getTime() ?? Date.now()).catch((error: unknown) =>
+      ports.logger.warn(`Task ${id} was rescheduled, but its steps and job record may expire before it starts`, {
+        error,
+      }),
     );
     const { queue } = message;
     return { queue, isPaused: (await new PausedQueues(redis, settings.keys).get(queue)) !== null, eta };
@@ -133,10 +137,13 @@ async function whyDiscarded(
     : null;
 }
 
-/** A job's record has a copy of its first ETA, for its status and for a resume. Its keys must also outlast the wait. */
-async function updateJob(ports: OperationsPorts, id: string, etaMs: number): Promise<void> {
+/** Extends the task's progress and a job's keys. A job's record also has its first ETA, for its status and for a resume. */
+async function outlastWait(ports: OperationsPorts, id: string, etaMs: number): Promise<void> {
   const backend = await ports.backend();
-  if (!backend.isEnabled || backend.redis === null) return;
+  if (!backend.isEnabled) return;
+  const keys = jobKeys(ports.config);
+  await new Progress({ id, keys, values: () => backend.values, call: () => ANY_CALL }).keepPast(etaMs);
+  if (backend.redis === null) return;
   const store = new JobStore(backend.redis, await jobKeysAt(backend.redis, ports.config));
   const { record } = await store.readOne(id);
   if (record === null) return;

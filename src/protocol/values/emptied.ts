@@ -31,7 +31,7 @@ export function warnIfEmptied<Encoded>(task: ValueOwner | undefined, what: strin
     const encoded = encode();
     const classes = found as Set<string> | null;
     found = undefined;
-    if (classes !== null) for (const className of classes) warnOnce(task, what, className);
+    if (classes !== null) for (const className of classes) warnOfClass(task, what, className);
     return encoded;
   } finally {
     found = outer;
@@ -48,13 +48,20 @@ export function noteIfEmptied(value: object): void {
   (found ??= new Set()).add((typeof constructor === 'function' && constructor.name) || '(anonymous)');
 }
 
-function warnOnce(task: ValueOwner, what: string, className: string): void {
-  const key = JSON.stringify([task.name, className]);
+function warnOfClass(task: ValueOwner, what: string, className: string): void {
+  warnOnce(
+    task,
+    `an object of type ${className} in ${what} is serialized as {}, because it has no enumerable properties. ` +
+      'Use the data that you need from it instead, or give its class a toJSON() method',
+    className,
+  );
+}
+
+/** Warns about one of a task's values, once per task and topic. */
+export function warnOnce(task: ValueOwner, message: string, topic = message): void {
+  const key = JSON.stringify([task.name, topic]);
   if (warned.has(key)) return;
   if (warned.size >= MAX_REMEMBERED) warned.clear();
   warned.add(key);
-  task.logger.warn(
-    `Task ${task.name}: an object of type ${className} in ${what} is serialized as {}, because it has no enumerable properties. ` +
-      'Use the data that you need from it instead, or give its class a toJSON() method. Further occurrences are not logged',
-  );
+  task.logger.warn(`Task ${task.name}: ${message}. Further occurrences are not logged`);
 }

@@ -80,7 +80,11 @@ export interface TaskIdentity {
 }
 
 /** Returns what a context was created from, for the members that features add to it. */
-export let partsOf: (context: TaskContext) => { readonly task: TaskIdentity; readonly runtime: TaskRuntime };
+export let partsOf: (context: TaskContext) => {
+  readonly task: TaskIdentity;
+  readonly runtime: TaskRuntime;
+  readonly raw: string | undefined;
+};
 
 /**
  * The running task: its request, its logger, and methods to retry, replace or report progress. A handler receives it as
@@ -105,6 +109,7 @@ export class TaskContext<App = unknown> {
   readonly #task: TaskIdentity;
   readonly #runtime: TaskRuntime<App>;
   readonly #controller: AbortController;
+  readonly #raw: string | undefined;
   #logger: TaskLogger | undefined;
   #maxRetriesOfCall: number | null = null;
   #resources: RunResources<TaskContext<App>> | undefined;
@@ -115,15 +120,25 @@ export class TaskContext<App = unknown> {
   #checkSoftLimit: (() => void) | undefined;
 
   static {
-    partsOf = (context) => ({ task: context.#task, runtime: context.#runtime });
+    partsOf = (context) => ({ task: context.#task, runtime: context.#runtime, raw: context.#raw });
   }
 
-  /** @param controller - aborted by the worker to stop the run. The abort reason is the error that explains why. */
-  constructor(task: TaskIdentity, request: TaskRequest, runtime: TaskRuntime<App>, controller = new AbortController()) {
+  /**
+   * @param controller - aborted by the worker to stop the run. The abort reason is the error that explains why.
+   * @param raw - the message as it was received, if there is one.
+   */
+  constructor(
+    task: TaskIdentity,
+    request: TaskRequest,
+    runtime: TaskRuntime<App>,
+    controller = new AbortController(),
+    raw?: string,
+  ) {
     this.request = request;
     this.#task = task;
     this.#runtime = runtime;
     this.#controller = controller;
+    this.#raw = raw;
   }
 
   /** The task's registered name. */

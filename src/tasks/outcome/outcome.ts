@@ -20,6 +20,8 @@ interface Traced {
 interface Trail extends Traced {
   /** The tasks that the run sent, in their stored tuple form. Omitted if there are none. */
   readonly children?: readonly ResultTuple[];
+  /** The hash of the call, if the run has used steps or a checkpoint. @internal */
+  readonly call?: string;
 }
 
 /** The handler returned. */

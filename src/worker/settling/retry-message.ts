@@ -7,6 +7,7 @@
  * retry messages recorded from Celery (the `retry_*` scenarios in test/golden/recordings/scenarios.jsonl).
  */
 import { hostname } from 'node:os';
+import { markOf, SEND_MARK } from '../../broker/routing/send-marks.ts';
 import { withPassedHeaders } from '../../tasks/context/passed-headers.ts';
 import { HIDDEN_ARGUMENTS, type Sender } from '../../client/send.ts';
 import type { Config } from '../../config/config.ts';
@@ -19,7 +20,7 @@ import type { RetryOutcome } from '../../tasks/outcome/outcome.ts';
 import { nextArguments } from '../../tasks/retry.ts';
 import type { Request } from '../request/request.ts';
 import type { ReceivedEventHeaders } from '../reporting/task-events.ts';
-import { SNOOZED_HEADER } from '../../protocol/origin.ts';
+import { CALL_HEADER, SNOOZED_HEADER } from '../../protocol/origin.ts';
 
 /** @returns the headers of the next attempt that a `task-received` event needs. */
 export async function sendRetry(
@@ -33,6 +34,9 @@ export async function sendRetry(
   const own = type.definition.options;
   const { args, kwargs } = nextArguments(plan, body, type.definition.parameters);
   const custom = plan.snooze === undefined ? headers.custom : { ...headers.custom, [SNOOZED_HEADER]: true };
+  // These stay even if the retry has headers of its own.
+  const call =
+    custom[CALL_HEADER] === undefined ? {} : { [CALL_HEADER]: custom[CALL_HEADER], [SEND_MARK]: markOf(custom) };
   const message = buildTaskMessage({
     // Producers hide sensitive arguments from logs by setting their own `argsrepr` or `kwargsrepr`. Copy such a value,
     // because null would generate a new one that shows the real arguments.
@@ -66,7 +70,7 @@ export async function sendRetry(
     errbacks: body.embed.errbacks,
     chain: body.embed.chain,
     chord: body.embed.chord,
-    headers: options.headers === undefined ? custom : withPassedHeaders(config, options.headers),
+    headers: options.headers === undefined ? custom : { ...withPassedHeaders(config, options.headers), ...call },
     replyTo: typeof envelope.properties['reply_to'] === 'string' ? envelope.properties['reply_to'] : '',
     // Celery's retry messages also have `origin` as a message property. Unlike the header above, it stays null if the
     // producer sent no origin, as in protocol 1.

@@ -29,7 +29,11 @@ beforeAll(async () => {
     `import { Celeriac } from 'celeriac';
     export const app = new Celeriac('shop', { brokerUrl: process.env['URL']!, resultBackend: process.env['URL']! });`,
   );
-  const files = [copySample('write/nestjs.md', 'tasks.module.ts'), copySample('write/middleware.md', 'orders.ts')];
+  const files = [
+    copySample('write/nestjs.md', 'tasks.module.ts'),
+    copySample('write/middleware.md', 'orders.ts'),
+    copySample('write/jobs.md', 'events.ts'),
+  ];
   // The compiler options of Nest's project template.
   const program = ts.createProgram(files, {
     target: ts.ScriptTarget.ES2023,
@@ -98,3 +102,35 @@ const ORDERS = `
   console.log(JSON.stringify([ends, await sql\`SELECT id, items FROM orders, stock\`]));
   await worker.stop();
   await sql.end();`;
+
+test("the manual's cursor by time reads each row once on PostgreSQL, in both directions", async () => {
+  const { startDatabase } = await script('bootstrap/databases');
+  const server = autoClose(await startDatabase('postgresql', { port: await freePort(), log: keptLog() }));
+  const newestFirst = readFileSync(join(folder, 'events.js'), 'utf8')
+    .replace("'-infinity'", "'infinity'")
+    .replace(') > (', ') < (')
+    .replace('ORDER BY time, id', 'ORDER BY time DESC, id DESC');
+  writeFileSync(join(folder, 'reversed.js'), newestFirst);
+  const ids = Array.from({ length: 30 }, (_, i) => i + 1);
+  expect(await output(EVENTS, { DATABASE_URL: await server.create('shop') })).toEqual([ids, ids.toReversed()]);
+}, 600_000);
+
+/** All rows lie within one millisecond, and each job is snoozed after ten of them. */
+const EVENTS = `
+  import { startWorker } from 'celeriac';
+  import * as oldest from './events.js';
+  import * as newest from './reversed.js';
+  import { app } from './tasks.js';
+  await oldest.sql.unsafe(\`CREATE TABLE events AS SELECT id,
+    timestamptz '2026-01-02 03:04:05.678901Z' + id / 7 * interval '1 microsecond' AS time FROM generate_series(1, 30) id\`);
+  const seen = [[], []];
+  app.task('export', { bind: true, job: true }, (task, order) => {
+    let count = 0;
+    const each = ({ id }) => ((count += 1) > 10 ? task.snooze(0) : seen[order].push(id));
+    return task.processWithCursor([oldest, newest][order].oldestFirst, each);
+  });
+  const worker = await startWorker(app);
+  for (const order of [0, 1]) await (await app.sendTask('export', { args: [order] })).get({ timeout: 60 });
+  console.log(JSON.stringify(seen));
+  await worker.stop();
+  await Promise.all([oldest.sql.end(), newest.sql.end()]);`;

@@ -3,8 +3,10 @@
  * key and format match those of existing Python job managers (features/jobs/store/checkpoint.ts). By default it is kept for 24 hours.
  */
 import { type KeyValue } from '../../../backend/key-value.ts';
+import { ANY_CALL } from '../../../backend/progress.ts';
 import { readCheckpoint, writeCheckpoint } from '../store/checkpoint.ts';
 import { STANDARD_KEYS, type JobKeys } from '../store/keys.ts';
+import { Progress } from '../store/progress.ts';
 
 export interface CheckpointOptions {
   /** The checkpoint's key and its time to live after the last save. @defaultValue `checkpoint:<id>`, one day */
@@ -15,6 +17,8 @@ export interface CheckpointOptions {
   readonly guard?: (write: () => Promise<void>) => Promise<void>;
   /** The run's steps, which expire and are deleted with the checkpoint. */
   readonly journal?: { readonly isUsed: boolean; reset(): void };
+  /** The stored progress of the run's call. @defaultValue that of the call with this id that started last @internal */
+  readonly progress?: Progress;
 }
 
 /**
@@ -35,10 +39,10 @@ export class Checkpoint {
   clearsOnSuccess = false;
   readonly #taskId: string;
   readonly #taskName: string;
-  readonly #values: () => KeyValue | Promise<KeyValue>;
+  readonly #progress: Progress;
   readonly #keys: JobKeys;
   readonly #resumeData: (() => unknown) | undefined;
-  readonly #change: (write: (values: KeyValue) => Promise<void>) => Promise<void>;
+  readonly #guard: (write: () => Promise<void>) => Promise<void>;
   readonly #journal: CheckpointOptions['journal'];
   #isSavedByTask = false;
 
@@ -46,24 +50,20 @@ export class Checkpoint {
     taskId: string,
     taskName: string,
     values: () => KeyValue | Promise<KeyValue>,
-    { keys = STANDARD_KEYS, given, journal, guard = (write) => write() }: CheckpointOptions = {},
+    { keys = STANDARD_KEYS, given, journal, progress, guard = (write) => write() }: CheckpointOptions = {},
   ) {
     this.#taskId = taskId;
     this.#taskName = taskName;
-    this.#values = values;
+    this.#progress = progress ?? new Progress({ id: taskId, keys, values, call: () => ANY_CALL });
     this.#keys = keys;
     this.#resumeData = given;
     this.#journal = journal;
-    this.#change = (write) => guard(async () => write(await values()));
+    this.#guard = guard;
   }
 
   /** The key under which the result backend stores the checkpoint. */
   get key(): string {
     return this.#keys.checkpoint(this.#taskId);
-  }
-
-  get #resultsKey(): string {
-    return this.#keys.results(this.#taskId);
   }
 
   /**
@@ -94,32 +94,25 @@ export class Checkpoint {
    */
   async saveWithResults(data: unknown, results: Readonly<Record<string, string>>): Promise<void> {
     this.#isSavedByTask = true;
-    const text = writeCheckpoint(this.#taskName, data);
-    const { checkpointSeconds } = this.#keys.settings;
-    await this.#change((values) => values.setWithFields(this.key, text, this.#resultsKey, results, checkpointSeconds));
+    await this.#write(data, results);
   }
 
   /** Returns all stored item results by item key. @internal */
   async loadResults(): Promise<Readonly<Record<string, string>>> {
-    return (await this.#values()).getFields(this.#resultsKey);
+    return this.#progress.readFields();
   }
 
-  async #write(data: unknown): Promise<void> {
+  async #write(data: unknown, fields: Readonly<Record<string, string>> = {}): Promise<void> {
     const text = writeCheckpoint(this.#taskName, data);
-    const seconds = this.#keys.settings.checkpointSeconds;
-    await this.#change((values) =>
-      this.#journal?.isUsed === true
-        ? values.setWithFields(this.key, text, this.#resultsKey, {}, seconds)
-        : values.set(this.key, text, seconds),
-    );
+    await this.#guard(() => this.#progress.write(text, { fields }));
   }
 
   /**
-   * Returns the last checkpoint saved for this task id (by celeriac or Python), or else the data that the job was
+   * Returns the last checkpoint saved for this call (by celeriac or Python), or else the data that the job was
    * resumed with, or null. Rejects with DecodeError if the stored checkpoint is invalid.
    */
   async load<Data = unknown>(): Promise<Data | null> {
-    const text = await (await this.#values()).get(this.key);
+    const text = await this.#progress.readCheckpoint();
     const saved = text === null ? null : readCheckpoint(this.key, text);
     // Fall back to the data that this job was resumed with, even if the key exists: pausing a job before its first save
     // stores a placeholder checkpoint whose data is null.
@@ -128,7 +121,7 @@ export class Checkpoint {
 
   /** Deletes the checkpoint and the stored steps. Call this when the task is done. */
   async clear(): Promise<void> {
-    await this.#change((values) => values.delete(this.key, this.#resultsKey));
+    await this.#guard(() => this.#progress.clear());
     this.#journal?.reset();
   }
 }

@@ -2,6 +2,7 @@
  * Adds steps, checkpoints, pausing and the job log to a task's context. They go onto `TaskContext` itself and not
  * into a subclass, because programs and the core's types of handlers, hooks, middleware and signals name that class.
  */
+import type { AnySignature, Signature } from '../../../canvas/signature.ts';
 import { isJobMessage } from '../../../protocol/job-message.ts';
 import { partsOf, TaskContext, type TaskLogger } from '../../../tasks/context/context.ts';
 import { STANDARD_KEYS, type JobKeys } from '../store/keys.ts';
@@ -18,6 +19,7 @@ import {
   type StatefulOptions,
   type StatefulResult,
 } from './process-items.ts';
+import { isRetry, type Retry } from '../../../tasks/outcome/predicates.ts';
 import type { RunHooks } from '../../../tasks/trace.ts';
 import type { LoopPlace, LoopPorts } from './item-loop.ts';
 import { processCursor, type CursorOptions, type CursorResult, type CursorSource } from './process-cursor.ts';
@@ -61,11 +63,19 @@ declare module '../../../tasks/context/context.ts' {
      * Runs `work` and stores its result. After a retry, pause or crash, a finished step returns that result without
      * running, and an unfinished one runs again. A job can pause at the start of a step.
      *
-     * @param name - identifies the step in later runs. A run can use each name once.
+     * @param name - identifies the step in later runs. A run can use each name once, but may start a step again that threw.
      * @returns the result as it is read back from JSON, in the first run too.
      * @throws EncodeError if the result cannot be serialized or exceeds 8 MiB, IllegalStateError if the name is used twice.
      */
     step<Result>(name: string, work: () => Result | PromiseLike<Result>): Promise<Result>;
+    /**
+     * Runs one task on any worker, Python's included, and returns its result. The call is sent once, also across retries,
+     * pauses and crashes. If it takes over a second, the run is snoozed until it has finished.
+     *
+     * @throws the task's error, TimeoutError if it has no outcome within `result_expires`, or TypeError for a canvas.
+     */
+    // oxlint-disable-next-line typescript/unified-signatures -- each form has its own description
+    step<Result>(name: string, signature: Signature<never, Result>): Promise<Result>;
 
     /**
      * Calls `each` for every item of a source that need not fit into memory, and saves the cursor up to which all items
@@ -112,11 +122,13 @@ type JobMembers = Pick<
   | 'processWithCursor'
   | 'step'
   | 'replace'
+  | 'retry'
+  | 'snooze'
   | 'progress'
 >;
 
 // oxlint-disable-next-line typescript/unbound-method -- the members that extend these call them with their context
-const { progress: storeProgress, replace: sendReplacement } = TaskContext.prototype;
+const { progress: storeProgress, replace: sendReplacement, retry, snooze } = TaskContext.prototype;
 
 /** Any task may use checkpoints, but only the runs that do get an entry here. */
 const resumableRuns = new WeakMap<TaskContext, ResumableRun>();
@@ -162,12 +174,20 @@ export const JOB_MEMBERS: JobMembers & ThisType<TaskContext> = {
     );
   },
 
-  step(name, work) {
-    return resumableOf(this).steps.step(name, work);
+  step<Result>(name: string, work: (() => unknown) | AnySignature) {
+    return resumableOf(this).steps.step<Result>(name, work);
   },
 
   replace(signature) {
     return resumableOf(this).replace(() => sendReplacement.call(this, signature));
+  },
+
+  retry(...given) {
+    return recordingRetry(this, () => retry.apply(this, given));
+  },
+
+  snooze(...given) {
+    return recordingRetry(this, () => snooze.apply(this, given));
   },
 
   async progress(current, total, message = '', extra = {}) {
@@ -181,18 +201,28 @@ export const JOB_MEMBERS: JobMembers & ThisType<TaskContext> = {
   },
 };
 
+/** Records the Retry that `request` throws, in case the handler catches it. */
+function recordingRetry(context: TaskContext, request: () => Retry): Retry {
+  try {
+    return request();
+  } catch (thrown) {
+    if (isRetry(thrown)) resumableOf(context).steps.interrupt(thrown);
+    throw thrown;
+  }
+}
+
 function resumableOf(context: TaskContext): ResumableRun {
   const existing = resumableRuns.get(context);
   if (existing !== undefined) return existing;
   const run = new ResumableRun(context, keysOf(context));
   resumableRuns.set(context, run);
   Object.assign(context, {
-    afterReturn: () => run.steps.throwIfPaused(),
-    afterThrow: (thrown) => run.steps.drain(thrown),
-    // The job's log must be written before the outcome is reported. A success can make the checkpoint obsolete.
-    beforeOutcome: async () => {
+    afterReturn: () => run.steps.afterReturn(),
+    afterThrow: (thrown) => run.steps.afterThrow(thrown),
+    // The job's log must be written before the outcome is reported.
+    beforeOutcome: async (isSuccess) => {
       await context.jobRun?.logWritten;
-      return run.clearsOnSuccess ? { clearsCheckpoint: true } : {};
+      return run.outcomeFields(isSuccess);
     },
   } satisfies RunHooks);
   return run;
@@ -207,6 +237,7 @@ function createJobRun(context: TaskContext): JobRun {
     logger: context.logger,
     isJobTask: partsOf(context).task.options.job === true,
     throwIfAborted: () => context.throwIfAborted(),
+    onPause: (pause) => resumableOf(context).steps.interrupt(pause),
     saveProgress: (data) => resumableOf(context).saveProgress(data),
   });
   jobRuns.set(context, run);
@@ -219,5 +250,11 @@ function keysOf(context: TaskContext): JobKeys {
 
 function loopPorts(context: TaskContext, place: LoopPlace): LoopPorts {
   const { job, signal } = context;
-  return { ...place, signal, progress: storeProgress.bind(context), isPauseAsked: () => job.isPauseAsked() };
+  return {
+    ...place,
+    signal,
+    task: context,
+    progress: storeProgress.bind(context),
+    isPauseAsked: () => job.isPauseAsked(),
+  };
 }

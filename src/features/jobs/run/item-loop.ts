@@ -1,5 +1,6 @@
 /** The loop that lists and cursors share: it starts items, stops between them, and orders the saves and progress reports. */
 import { IllegalStateError } from '../../../errors.ts';
+import type { ValueOwner } from '../../../protocol/values/emptied.ts';
 import { isPause, Pause } from '../../../tasks/outcome/predicates.ts';
 import { errorMessage } from '../../../util/values/error-message.ts';
 import { ProgressThrottle } from './progress-throttle.ts';
@@ -19,7 +20,7 @@ export interface LoopPlace {
   /** True inside an item of another loop, which reports the progress. */
   readonly isNested: boolean;
   readonly hasEnded: () => boolean;
-  /** Calls `work` in the scope of an item, and returns the paths of the loops that it ran. */
+  /** Calls `work` in the block of an item, and returns the paths of the loops that it ran. */
   readonly inItem: (key: string, work: () => Promise<void>) => Promise<readonly string[]>;
   readonly dropLoops: (paths: readonly string[]) => Promise<void>;
 }
@@ -30,6 +31,8 @@ export interface LoopPorts extends LoopPlace {
   readonly isPauseAsked: () => Promise<boolean>;
   readonly progress: (...progress: Progress) => Promise<void>;
   readonly signal: AbortSignal;
+  /** The task, for warnings. */
+  readonly task: ValueOwner;
 }
 
 interface LoopOptions {
@@ -108,10 +111,21 @@ export class ItemLoop {
     throw new Pause();
   }
 
-  /** Runs one item, and returns the paths of the loops inside it. The first failure is noted in the checkpoint. */
-  async attempt(item: unknown, key: string, work: () => Promise<void>): Promise<readonly string[]> {
+  /**
+   * Runs one item, and returns the paths of the loops inside it. The first failure is noted in the checkpoint.
+   * @param keep - called with the result of an item that has run to its end
+   */
+  async attempt(
+    item: unknown,
+    key: string,
+    work: () => unknown,
+    keep: (result: unknown) => void,
+  ): Promise<readonly string[]> {
+    let result: unknown;
     try {
-      return await this.#ports.inItem(key, work);
+      const loops = await this.#ports.inItem(key, async () => void (result = await work()));
+      keep(result);
+      return loops;
     } catch (error) {
       if (!isPause(error)) this.#failedItem ??= { failed_item: storable(item), error: errorMessage(error) };
       throw error;

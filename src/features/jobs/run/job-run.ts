@@ -23,6 +23,8 @@ export interface JobRunPorts {
   /** The value of the task's `job` option. */
   readonly isJobTask: boolean;
   readonly throwIfAborted: () => void;
+  /** Records a pause before it is thrown, in case the handler catches it. */
+  readonly onPause?: (pause: Pause) => void;
   /** Saves reported progress as the checkpoint. @defaultValue `checkpoint.saveProgress` */
   readonly saveProgress?: (data: object) => Promise<void>;
 }
@@ -85,7 +87,7 @@ export class JobRun {
       return;
     }
     if (data !== undefined) await checkpoint.save(data);
-    throw new Pause();
+    throw this.#pause();
   }
 
   /**
@@ -109,7 +111,13 @@ export class JobRun {
     throwIfAborted();
     if (!(await this.isPauseAsked())) return;
     if (!checkpoint.isSavedByTask) await this.#saveProgress(progressData(current, total, extra));
-    throw new Pause();
+    throw this.#pause();
+  }
+
+  #pause(): Pause {
+    const pause = new Pause();
+    this.#ports.onPause?.(pause);
+    return pause;
   }
 
   #saveProgress(data: object): Promise<void> {

@@ -1,30 +1,30 @@
 /** A run's access to its journal, which store/journal.ts describes. It reads the journal once, and writes each change. */
-import type { KeyValue } from '../../../backend/key-value.ts';
 import { dumps, loads } from '../../../protocol/serializers/json.ts';
 import { writeCheckpoint } from '../store/checkpoint.ts';
 import {
+  CALLS_PREFIX,
   LOOP_PREFIX,
   OWNER_PREFIX,
   parseStep,
   RESULT_PREFIX,
   STEP_COUNT,
   STEP_PREFIX,
+  type ChildCall,
   type JobStep,
 } from '../store/journal.ts';
-import type { JobKeys } from '../store/keys.ts';
+import type { Progress } from '../store/progress.ts';
 import type { LoopStore } from './item-loop.ts';
 
 export interface JournalPorts {
-  readonly taskId: string;
   readonly taskName: string;
-  readonly keys: JobKeys;
-  readonly values: () => KeyValue | Promise<KeyValue>;
+  readonly progress: Progress;
   readonly guard: (write: () => Promise<void>) => Promise<void>;
 }
 
 export class Journal {
   readonly #ports: JournalPorts;
-  readonly #steps = new Map<string, { readonly field: string; readonly attempts: number }>();
+  readonly #steps = new Map<string, { readonly field: string; readonly step: JobStep }>();
+  readonly #calls = new Map<string, readonly ChildCall[]>();
   readonly #results = new Map<string, string>();
   readonly #owners = new Map<string, string>();
   /** The fields of each list and cursor, by its path. */
@@ -53,11 +53,33 @@ export class Journal {
   reset(): void {
     this.#results.clear();
     this.#owners.clear();
+    this.#calls.clear();
     this.#loops.clear();
   }
 
-  attemptsOf(name: string): number {
-    return this.#steps.get(name)?.attempts ?? 0;
+  stepOf(name: string): JobStep | undefined {
+    return this.#steps.get(name)?.step;
+  }
+
+  calls(): ReadonlyMap<string, readonly ChildCall[]> {
+    return this.#calls;
+  }
+
+  /** Records a step's calls. A new call is a new attempt of the step. */
+  saveCalls(name: string, calls: readonly ChildCall[]): Promise<void> {
+    const known = this.#steps.get(name);
+    const last = calls.at(-1);
+    const fields = { [CALLS_PREFIX + name]: dumps(calls) };
+    this.#calls.set(name, [...calls]);
+    if (known === undefined || last === undefined || last.id === known.step.taskId) return this.#write(fields, []);
+    const isNew = !last.isSent && known.step.taskId !== undefined;
+    const step = { ...known.step, taskId: last.id, attempts: known.step.attempts + (isNew ? 1 : 0) };
+    return this.#write({ ...fields, ...this.#setStep(step) }, []);
+  }
+
+  /** Keeps the result of a step that this run has finished, for another start of the step around it. */
+  remember(name: string, result: string): void {
+    this.#results.set(name, result);
   }
 
   /** Reserves a step's name for the scope at `path`, unless it is already reserved. */
@@ -74,11 +96,9 @@ export class Journal {
 
   /** Records a step. Its result atomically replaces the progress of its lists and cursors, which `loops` names. */
   saveStep(step: JobStep, result?: string, loops: readonly string[] = []): Promise<void> {
-    const { name, attempts } = step;
-    const field = this.#steps.get(name)?.field ?? `${STEP_PREFIX}${this.#stepCount++}`;
-    this.#steps.set(name, { field, attempts });
-    const results = result === undefined ? {} : { [RESULT_PREFIX + name]: result };
-    return this.#write({ [field]: JSON.stringify(step), ...results }, loops);
+    const results = result === undefined ? {} : { [RESULT_PREFIX + step.name]: result };
+    if (result !== undefined) this.#calls.delete(step.name);
+    return this.#write({ ...this.#setStep(step), ...results }, loops);
   }
 
   /** Returns the store of one list or cursor. */
@@ -105,6 +125,13 @@ export class Journal {
     return this.#write({}, paths);
   }
 
+  /** Returns the field to write. */
+  #setStep(step: JobStep): Record<string, string> {
+    const field = this.#steps.get(step.name)?.field ?? `${STEP_PREFIX}${this.#stepCount++}`;
+    this.#steps.set(step.name, { field, step });
+    return { [field]: JSON.stringify(step) };
+  }
+
   #fieldsOf(path: string): Map<string, string> {
     const fields = this.#loops.get(path) ?? new Map<string, string>();
     this.#loops.set(path, fields);
@@ -112,35 +139,30 @@ export class Journal {
   }
 
   async #read(): Promise<void> {
-    const { values, keys, taskId } = this.#ports;
-    for (const [field, text] of Object.entries(await (await values()).getFields(keys.results(taskId)))) {
+    for (const [field, text] of Object.entries(await this.#ports.progress.readFields())) {
       if (field === STEP_COUNT) this.#stepCount = Number(text);
       else if (field.startsWith(RESULT_PREFIX)) this.#results.set(field.slice(RESULT_PREFIX.length), text);
       else if (field.startsWith(OWNER_PREFIX)) this.#owners.set(field.slice(OWNER_PREFIX.length), text);
+      else if (field.startsWith(CALLS_PREFIX))
+        this.#calls.set(field.slice(CALLS_PREFIX.length), loads(text) as ChildCall[]);
       else if (field.startsWith(LOOP_PREFIX)) {
         const [path = ''] = field.slice(LOOP_PREFIX.length).split('\n', 1);
         this.#fieldsOf(path).set(field, text);
       } else if (field.startsWith(STEP_PREFIX)) {
         const step = parseStep(text);
-        if (step !== null) this.#steps.set(step.name, { field, attempts: step.attempts });
+        if (step !== null) this.#steps.set(step.name, { field, step });
       }
     }
   }
 
   #write(fields: Readonly<Record<string, string>>, droppedLoops: readonly string[]): Promise<void> {
-    const { values, keys, taskId, taskName, guard } = this.#ports;
+    const { progress, taskName, guard } = this.#ports;
     const drop = droppedLoops.flatMap((path) => [...this.#fieldsOf(path).keys()]);
     for (const path of droppedLoops) this.#loops.delete(path);
     // Python's job managers resume only a job that has a checkpoint, so store an empty one if there is none.
-    return guard(async () =>
-      (await values()).setWithFields(
-        keys.checkpoint(taskId),
-        writeCheckpoint(taskName, null),
-        keys.results(taskId),
-        { ...fields, [STEP_COUNT]: String(this.#stepCount) },
-        keys.settings.checkpointSeconds,
-        { keepsValue: true, drop },
-      ),
+    const counted = { ...fields, [STEP_COUNT]: String(this.#stepCount) };
+    return guard(() =>
+      progress.write(writeCheckpoint(taskName, null), { keepsCheckpoint: true, fields: counted, drop }),
     );
   }
 }

@@ -1,5 +1,10 @@
-/** Processes a source that does not fit into memory. Its checkpoint is the cursor up to which all items are finished. */
+/**
+ * Processes a source that does not fit into memory. Its checkpoint is the cursor up to which all items are finished, and
+ * the cursors of the finished items beyond it.
+ */
 import { dumps, EncodedJson } from '../../../protocol/serializers/json.ts';
+import { warnOnce } from '../../../protocol/values/emptied.ts';
+import { flawsOf, nothingReadError } from './cursor-checks.ts';
 import { ItemLoop, type LoopPorts } from './item-loop.ts';
 import type { StatefulEach } from './process-items.ts';
 import { SharedState } from './shared-state.ts';
@@ -8,7 +13,7 @@ const DEFAULT_EVERY = 1000;
 const SAVE_INTERVAL_MS = 1000;
 /** A round trip for each item would take longer than reading a row. */
 const PAUSE_CHECK_INTERVAL_MS = 20;
-/** Bounds the memory, and the work that is repeated, while one slow item holds the cursor back. */
+/** Bounds the memory and the checkpoint while one slow item holds the cursor back. */
 const MAX_ITEMS_AHEAD = 1000;
 
 /** Items in a fixed order that can be read from any position, such as the rows of a table by their primary key. */
@@ -51,6 +56,10 @@ interface Saved {
   readonly state?: unknown;
   /** A cursor that two items had. A later run must fail too, because it would read past the second item. */
   readonly duplicate?: string | null;
+  /** The encoded cursors of the finished items behind an unfinished one. */
+  readonly ahead?: readonly string[];
+  /** The class of a cursor that is stored as another type. Null once the source has ended. */
+  readonly changed_type?: string | null;
 }
 
 interface Entry<Item> {
@@ -70,27 +79,47 @@ export async function processCursor<Item, Cursor, State>(
   checkArguments(source, options);
   const saved = ((await ports.checkpoint.load()) ?? {}) as Saved;
   const state = options.state === undefined ? null : new SharedState<State>(saved.state ?? options.state);
-  let { cursor, processed = 0, duplicate = null } = saved;
+  let { cursor, processed = 0, duplicate = null, changed_type: changedType = null } = saved;
   if (duplicate !== null) throw duplicateError(duplicate);
-  /** The finished items behind an unfinished one, by index. */
-  const ahead = new Map<number, { readonly cursor: string; readonly loops: readonly string[] }>();
-  let lastSave = { processed, at: performance.now() };
+  /** The cursors of the finished items behind an unfinished one, by index. */
+  const ahead = new Map<number, string>();
+  /** The same from earlier runs, until this run has read those items. */
+  const skipped = new Set(saved.ahead);
+  let unsaved = { count: 0, since: performance.now() };
   let checkedAt = -Infinity;
 
   function write(more: object): Promise<void> {
-    return ports.checkpoint.save({ cursor, processed, state: state?.snapshot, duplicate, ...more });
+    const finished = [...ahead.values(), ...skipped];
+    return ports.checkpoint.save({
+      cursor,
+      processed,
+      state: state?.snapshot,
+      duplicate,
+      ...(finished.length === 0 ? {} : { ahead: finished }),
+      ...(changedType === null ? {} : { changed_type: changedType }),
+      ...more,
+    });
   }
 
   async function* entries(): AsyncGenerator<Entry<Item>> {
     let index = processed;
     let previous: string | undefined;
     for await (const item of await source.read(resumePoint(source, saved))) {
-      const text = dumps(source.cursorOf(item));
+      const own = source.cursorOf(item);
+      const text = dumps(own);
       if (text === 'null') throw new TypeError(`processWithCursor: cursorOf returned nothing for item ${index + 1}`);
       if (text === previous) throw duplicateError((duplicate = text));
+      if (previous === undefined) {
+        const flaws = flawsOf(own, text);
+        changedType = flaws.changedType;
+        for (const warning of flaws.warnings) warnOnce(ports.task, warning);
+      }
       previous = text;
       yield { item, index: index++, cursor: text };
     }
+    // Sources such as `readline` end quietly when their signal aborts.
+    ports.signal.throwIfAborted();
+    if (previous === undefined && changedType !== null && cursor !== undefined) throw nothingReadError(changedType);
   }
 
   await loop.run(entries(), {
@@ -100,24 +129,24 @@ export async function processCursor<Item, Cursor, State>(
       performance.now() - checkedAt >= PAUSE_CHECK_INTERVAL_MS &&
       ports.isPauseAsked().finally(() => (checkedAt = performance.now())),
     process: async ({ item, index, cursor: own }) => {
-      const loops = await loop.attempt(item, own, async () => {
-        await each(item, index, state?.value as State);
-        state?.takeSnapshot();
-      });
-      ahead.set(index, { cursor: own, loops });
+      if (!skipped.delete(own)) {
+        const work = (): unknown => each(item, index, state?.value as State);
+        loop.dropAfterSave(await loop.attempt(item, own, work, () => state?.takeSnapshot()));
+      }
+      ahead.set(index, own);
       for (let next = ahead.get(processed); next !== undefined; next = ahead.get(processed)) {
         ahead.delete(processed++);
-        cursor = new EncodedJson(next.cursor);
-        loop.dropAfterSave(next.loops);
+        cursor = new EncodedJson(next);
       }
       const at = performance.now();
-      if (processed - lastSave.processed >= (every ?? (at - lastSave.at >= SAVE_INTERVAL_MS ? 1 : DEFAULT_EVERY))) {
-        lastSave = { processed, at };
+      if ((unsaved.count += 1) >= (every ?? (at - unsaved.since >= SAVE_INTERVAL_MS ? 1 : DEFAULT_EVERY))) {
+        unsaved = { count: 0, since: at };
         await loop.save();
       }
       await loop.report(() => [processed, total, message(item, index)]);
     },
   });
+  changedType = null;
   await loop.save();
   await loop.report(() => [processed, total, `Processed ${processed}`], true);
   return { processed, ...(state === null ? {} : { state: state.value }) } as CursorResult<State>;

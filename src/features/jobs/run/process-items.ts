@@ -6,6 +6,7 @@
  *
  * A checkpoint only lists finished items, so a crash repeats at most the items since the last save (`every`).
  */
+import { warnIfEmptied } from '../../../protocol/values/emptied.ts';
 import { isObjectNotArray } from '../../../util/values/objects.ts';
 import { DoneItems, markBatch } from './done-items.ts';
 import { ItemResults, resultsInOrder, type CollectOptions } from './item-results.ts';
@@ -112,11 +113,16 @@ export async function processItems<Item, State>(
     paused: () => [done.size, total, `Paused after ${done.size} of ${total}`],
     process: async (index) => {
       const item = all[index] as Item;
-      const inner = await loop.attempt(item, done.scopeAt(index), async () => {
-        const result = await each(item, index, state?.value as State);
-        results?.add(done.keyAt(index), result);
-        state?.takeSnapshot();
-      });
+      const inner = await loop.attempt(
+        item,
+        done.scopeAt(index),
+        () => each(item, index, state?.value as State),
+        (result) => {
+          if (results !== null)
+            warnIfEmptied(ports.task, 'the result of an item', () => results.add(done.keyAt(index), result));
+          state?.takeSnapshot();
+        },
+      );
       done.add(index);
       loop.dropAfterSave(inner);
       if (results?.isOverLimit === true) throw results.limitError(done.size, total);

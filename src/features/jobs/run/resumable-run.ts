@@ -1,11 +1,14 @@
 /** Connects the checkpoint, the journal and the steps of one run, and keeps them from overwriting each other. */
 import { MemoryKeyValue, type KeyValue } from '../../../backend/key-value.ts';
 import { checkpointFromKwargs } from '../../../protocol/job-message.ts';
-import type { TaskContext } from '../../../tasks/context/context.ts';
+import { partsOf, type TaskContext } from '../../../tasks/context/context.ts';
+import { headerConfigOf } from '../../../tasks/context/passed-headers.ts';
+import type { SuccessOutcome } from '../../../tasks/outcome/outcome.ts';
 import { guardWrite } from '../../../tasks/context/write-guard.ts';
 import { isIgnore } from '../../../tasks/outcome/predicates.ts';
-import { discardJournal } from '../store/journal.ts';
+import { callOf, hashOf, inheritedCall, readCall, type Call, type CallConfig } from '../store/call.ts';
 import type { JobKeys } from '../store/keys.ts';
+import { Progress } from '../store/progress.ts';
 import { Checkpoint } from './checkpoint.ts';
 import { isListCheckpoint } from './done-items.ts';
 import type { LoopStore } from './item-loop.ts';
@@ -17,9 +20,11 @@ export class ResumableRun {
   readonly checkpoint: Checkpoint;
   readonly steps: Steps;
   readonly #task: TaskContext;
-  readonly #keys: JobKeys;
+  readonly #progress: Progress;
   readonly #journal: Journal;
   readonly #firstList: LoopStore;
+  #call: Promise<string> | undefined;
+  #hasReplayed = false;
   #hadList: Promise<boolean> | undefined;
   #hasSavedProgress = false;
   #isReplaced = false;
@@ -30,11 +35,14 @@ export class ResumableRun {
     const guard = async (write: () => Promise<void>): Promise<void> => {
       if (!this.#isReplaced) await guardWrite(task, write);
     };
+    const call = (): Promise<string> => this.#callHash;
+    const progress = new Progress({ id: request.id, keys, values, call, isRun: true });
     // A direct call has no next run, and no worker that would delete its steps.
     const memory = request.calledDirectly ? new MemoryKeyValue() : undefined;
-    const journal = new Journal({ taskId: request.id, taskName: name, keys, guard, values: () => memory ?? values() });
+    const steps = memory === undefined ? progress : new Progress({ id: request.id, keys, values: () => memory, call });
+    const journal = new Journal({ taskName: name, guard, progress: steps });
     const given = (): unknown => checkpointFromKwargs(request.kwargs);
-    const checkpoint = new Checkpoint(request.id, name, values, { keys, given, guard, journal });
+    const checkpoint = new Checkpoint(request.id, name, values, { keys, given, guard, journal, progress });
     this.#firstList = {
       // Progress that the handler reported before the list does not count the list's items.
       load: async () => (this.#hasSavedProgress && !checkpoint.isSavedByTask ? null : checkpoint.load()),
@@ -43,19 +51,24 @@ export class ResumableRun {
       loadResults: () => checkpoint.loadResults(),
     };
     this.#task = task;
-    this.#keys = keys;
+    this.#progress = progress;
     this.#journal = journal;
     this.checkpoint = checkpoint;
     this.steps = new Steps({
       journal,
       checkpoint: this.#firstList,
       pausePoint: async () => (request.calledDirectly ? task.throwIfAborted() : task.pausePoint()),
-      run: task,
+      onReplay: (step) => this.#warnOfOtherArguments(step),
+      task,
     });
   }
 
-  get clearsOnSuccess(): boolean {
-    return this.checkpoint.clearsOnSuccess || this.#hasOwnProgress;
+  /** Returns what the worker needs to clear the progress after a success, or to keep it for a retry. */
+  async outcomeFields(isSuccess: boolean): Promise<Pick<SuccessOutcome, 'call' | 'clearsCheckpoint'>> {
+    if (!this.#progress.isUsed) return {};
+    const call = await this.#callHash;
+    if (!isSuccess) return { call };
+    return this.checkpoint.clearsOnSuccess || this.#hasOwnProgress ? { call, clearsCheckpoint: true } : {};
   }
 
   /** Saves reported progress as the checkpoint, unless a list could mistake it for its own, or lose its own to it. */
@@ -73,16 +86,21 @@ export class ResumableRun {
   /** Clears the steps and calls `send`. The replacement has the same id, and may start before this run has ended. */
   async replace(send: () => Promise<never>): Promise<never> {
     const task = this.#task;
-    const { id, headers, deliveryInfo } = task.request;
+    const { headers, deliveryInfo } = task.request;
     try {
       if (this.#hasOwnProgress) {
         const clearing = this.checkpoint.clear();
         this.#isReplaced = true;
         await clearing;
-      } else if (isLaterAttempt(task.request, headers) || deliveryInfo.redelivered || task.job.isJob) {
-        // Only an earlier run can have stored steps. This fails without a result backend, which `replace` does not need.
-        await guardWrite(task, async () => discardJournal(await task.values(), this.#keys, id)).catch(
-          (error: unknown) => task.logger.debug('the steps of earlier runs were not deleted', { error }),
+      } else if (
+        this.#progress.isUsed ||
+        isLaterAttempt(task.request, headers) ||
+        deliveryInfo.redelivered ||
+        task.job.isJob
+      ) {
+        // This fails without a result backend, which `replace` does not need.
+        await guardWrite(task, () => this.#progress.handOver()).catch((error: unknown) =>
+          task.logger.debug('the steps of earlier runs were not deleted', { error }),
         );
       }
       return await send();
@@ -90,6 +108,31 @@ export class ResumableRun {
       if (!isIgnore(thrown)) this.#isReplaced = false;
       throw thrown;
     }
+  }
+
+  get #callHash(): Promise<string> {
+    const { app, request } = this.#task;
+    const inherited = inheritedCall(request.headers);
+    return (this.#call ??=
+      inherited === undefined
+        ? this.#asSent().then((call) => callOf(headerConfigOf(app), call))
+        : Promise.resolve(inherited));
+  }
+
+  async #asSent(): Promise<Call> {
+    const { raw } = partsOf(this.#task);
+    return raw === undefined ? this.#task.request : readCall((this.#task.app as { config: CallConfig }).config, raw);
+  }
+
+  /** A retry keeps its steps whatever its arguments, so that nothing is charged twice. That may be a surprise. */
+  async #warnOfOtherArguments(step: string): Promise<void> {
+    const { app, request, logger } = this.#task;
+    if (this.#hasReplayed || !isLaterAttempt(request, request.headers)) return;
+    this.#hasReplayed = true;
+    if (hashOf(headerConfigOf(app), await this.#asSent()) === (await this.#callHash)) return;
+    logger.warn(
+      `step "${step}" returns its stored result, although a retry has changed the arguments. If it must run again, put the argument into its name`,
+    );
   }
 
   /** True if the run has used the journal, or finished its first list. */

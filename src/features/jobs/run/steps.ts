@@ -1,212 +1,276 @@
 /**
  * Runs the steps of one run, and gives each list and cursor its place in the journal. That place is its order within its
- * scope: the handler, a step, or an item of another list. A later run skips finished steps and items, so one counter for
- * the whole run would hand a list the progress of another.
+ * block (block.ts). A later run skips finished steps and items, so one counter for the whole run would hand a list the
+ * progress of another.
  */
-import { AsyncLocalStorage } from 'node:async_hooks';
-import { EncodeError, IllegalStateError } from '../../../errors.ts';
-import { dumps, loads } from '../../../protocol/serializers/json.ts';
-import { describeReason, isPause, isRetry } from '../../../tasks/outcome/predicates.ts';
+import { setImmediate } from 'node:timers/promises';
+import type { AnySignature } from '../../../canvas/signature.ts';
+import { IllegalStateError } from '../../../errors.ts';
+import { warnIfEmptied } from '../../../protocol/values/emptied.ts';
+import type { TaskContext } from '../../../tasks/context/context.ts';
+import { isInHook, isLate } from '../../../tasks/context/write-guard.ts';
+import { describeReason, isIgnore, isPause, isReject, isRetry } from '../../../tasks/outcome/predicates.ts';
 import { cutText } from '../../../util/values/cut-text.ts';
-import { errorMessage } from '../../../util/values/error-message.ts';
 import type { JobStep } from '../store/journal.ts';
+import { Block, isSoftLimit } from './block.ts';
+import { ChildCalls } from './child-calls.ts';
 import type { LoopPlace, LoopStore } from './item-loop.ts';
 import type { Journal } from './journal.ts';
-import { isInHook, isLate } from '../../../tasks/context/write-guard.ts';
+import { decodeResult, encodeResult } from './step-result.ts';
 
-const MAX_RESULT_MIB = 8;
 const MAX_ERROR_CHARACTERS = 1000;
 
 export interface StepPorts {
+  readonly task: TaskContext;
   readonly journal: Journal;
   /** Stores the first list outside a step, in the form that Python and earlier releases read. */
   readonly checkpoint: LoopStore;
   readonly pausePoint: () => Promise<void>;
-  /** The run's context, for the write guard. */
-  readonly run: object;
+  /** Called before a step returns its stored result. */
+  readonly onReplay: (name: string) => Promise<void>;
 }
 
-interface Scope {
-  readonly owner: Steps;
-  readonly path: string;
-  readonly isInItem: boolean;
-  /** The paths of the lists and cursors that have started in this scope. */
-  readonly loops: Record<'list' | 'cursor', string[]>;
-  /** The pause or abort that kept work in this scope from running. The scope is unfinished even if its code catches it. */
-  interruption?: unknown;
+/** The latest start of a step in this run. */
+interface Start {
+  readonly parent: Block;
+  hasThrown: boolean;
 }
-
-const scopes = new AsyncLocalStorage<Scope>();
 
 export class Steps {
   readonly #ports: StepPorts;
-  readonly #root = this.#newScope('', false);
-  /** The path of the scope in which this run has used each name. */
-  readonly #names = new Map<string, string>();
+  readonly #root: Block;
+  readonly #children: ChildCalls;
+  readonly #starts = new Map<string, Start>();
   readonly #running = new Map<Promise<unknown>, 'step' | 'loop'>();
   #hasThrown = false;
+  #hasWarned = false;
 
   constructor(ports: StepPorts) {
     this.#ports = ports;
+    this.#children = new ChildCalls(ports.task, ports.journal);
+    this.#root = new Block({
+      signal: ports.task.signal,
+      onEarlyReturn: (name) => this.#warn(`code returned while step "${name}" was running, and waits for it`),
+    });
   }
 
   /** True if the caller is inside a step or an item, or if a list uses the checkpoint. */
   get tracksProgress(): boolean {
-    return this.#scope !== this.#root || this.#root.loops.list.length > 0;
+    return this.#root.innermost !== this.#root || this.#root.loops.list.length > 0;
   }
 
-  async step<Result>(name: string, work: () => Result | PromiseLike<Result>): Promise<Result> {
+  /** Records a pause, snooze or retry in the caller's block. */
+  interrupt(reason: unknown): void {
+    this.#root.innermost.interrupt(reason);
+  }
+
+  async step<Result>(name: string, work: (() => unknown) | AnySignature): Promise<Result> {
     if (typeof name !== 'string' || name === '') throw new TypeError('a step needs a name: task.step(name, () => ...)');
-    if (typeof work !== 'function') throw new TypeError(`step "${name}" needs a function: task.step(name, () => ...)`);
-    const firstPath = this.#names.get(name);
-    if (firstPath !== undefined) return this.#track('step', this.#refuseDuplicate(name, firstPath));
-    if (this.#hasEnded(this.#scope)) throw new IllegalStateError(`step "${name}" cannot start: its run has ended`);
-    this.#names.set(name, this.#scope.path);
-    return decodeResult(await this.#track('step', this.#resultOf(name, work))) as Result;
-  }
-
-  loop<Result>(kind: 'list' | 'cursor', run: (place: LoopPlace) => Promise<Result>): Promise<Result> {
-    const { journal, checkpoint } = this.#ports;
-    const scope = this.#scope;
-    const siblings = scope.loops[kind];
-    const isFirstList = scope === this.#root && kind === 'list' && siblings.length === 0;
-    const path = `${scope.path}/${kind}${siblings.length}`;
-    siblings.push(path);
-    const place: LoopPlace = {
-      checkpoint: isFirstList ? checkpoint : journal.loop(path),
-      isNested: scope.isInItem,
-      hasEnded: () => this.#hasEnded(scope),
-      dropLoops: (paths) => journal.dropLoops(paths),
-      inItem: async (key, work) => {
-        const inner = this.#newScope(`${path}/${JSON.stringify(key)}`, true);
-        await runInScope(inner, work);
-        return loopsOf(inner);
-      },
-    };
-    return this.#track('loop', run(place));
-  }
-
-  /**
-   * Throws the pause of a step or cursor that the handler has caught, so that skipped work is not reported as a success.
-   * A handler with only lists may catch its pause, as released programs do.
-   */
-  throwIfPaused(): void {
-    const { interruption, loops } = this.#root;
-    if (isPause(interruption) && (this.#names.size > 0 || loops.cursor.length > 0)) throw interruption;
-  }
-
-  /**
-   * Waits for the started steps after the handler has thrown, so that they do not overlap the next run. A pause also
-   * waits for lists outside steps. A failure does not, because it may be the handler's own timeout for an item that hangs.
-   */
-  async drain(thrown: unknown): Promise<void> {
-    this.#hasThrown = true;
-    // The iterator also visits the steps that start inside those that it waits for.
-    for (const [running, kind] of this.#running)
-      if (kind === 'step' || isPause(thrown)) await running.catch(() => undefined);
-  }
-
-  /** The next run may skip the step or item that used the name first. The second use must not get its result then. */
-  async #refuseDuplicate(name: string, firstPath: string): Promise<never> {
-    if (firstPath !== this.#scope.path) await this.#ports.journal.reserveName(name, firstPath);
-    throw duplicateError(name);
-  }
-
-  async #resultOf(name: string, work: () => unknown): Promise<string> {
-    const { journal, pausePoint } = this.#ports;
-    const parent = this.#scope;
-    await journal.load();
-    if (!journal.allowsName(name, parent.path)) throw duplicateError(name);
-    const stored = journal.results.get(name);
-    if (stored !== undefined) return stored;
-    await pausePoint().catch((error: unknown) => {
-      parent.interruption ??= error;
-      throw error;
-    });
-    const step: JobStep = {
-      name,
-      state: 'running',
-      attempts: journal.attemptsOf(name) + 1,
-      duration: null,
-      error: null,
-    };
-    await journal.saveStep(step);
-    const scope = this.#newScope(JSON.stringify(name), parent.isInItem);
-    const startedAt = performance.now();
-    const ended = (state: JobStep['state'], error: string | null = null): JobStep => {
-      return { ...step, state, error, duration: Math.round(performance.now() - startedAt) / 1000 };
-    };
+    if (typeof work !== 'function' && !isSignature(work))
+      throw new TypeError(`step "${name}" needs a function or a signature: task.step(name, () => ...)`);
+    const parent = this.#root.innermost;
+    const earlier = this.#starts.get(name);
+    if (earlier !== undefined && !mayStartAgain(earlier, parent))
+      return this.#track('step', parent, this.#refuseDuplicate(name, earlier.parent, parent));
+    if (this.#hasEnded(parent)) throw new IllegalStateError(`step "${name}" cannot start: its run has ended`);
+    const start: Start = { parent, hasThrown: false };
+    this.#starts.set(name, start);
     try {
-      const result = encodeResult(name, await runInScope(scope, work));
-      await journal.saveStep(ended('completed'), result, loopsOf(scope));
-      return result;
+      const running = this.#track('step', parent, this.#resultOf(name, parent, work));
+      return decodeResult(await parent.track(name, running)) as Result;
     } catch (error) {
-      parent.interruption ??= scope.interruption;
-      const text = cutText(describeReason(isRetry(error) ? (error.exc ?? error) : error), MAX_ERROR_CHARACTERS);
-      // The step's own error matters more than a failure to record it.
-      await journal.saveStep(isPause(error) ? ended('paused') : ended('failed', text)).catch(() => undefined);
+      start.hasThrown = true;
       throw error;
     }
   }
 
-  async #track<Result>(kind: 'step' | 'loop', running: Promise<Result>): Promise<Result> {
+  loop<Result>(kind: 'list' | 'cursor', run: (place: LoopPlace) => Promise<Result>): Promise<Result> {
+    const { journal, checkpoint } = this.#ports;
+    const parent = this.#root.innermost;
+    const siblings = parent.loops[kind];
+    const isFirstList = parent === this.#root && kind === 'list' && siblings.length === 0;
+    const path = `${parent.path}/${kind}${siblings.length}`;
+    siblings.push(path);
+    const interruption = this.#interruptionOf(parent);
+    if (interruption !== undefined) return rethrow(interruption);
+    const place: LoopPlace = {
+      checkpoint: isFirstList ? checkpoint : journal.loop(path),
+      isNested: parent.isIn('item'),
+      hasEnded: () => this.#hasEnded(parent),
+      dropLoops: (paths) => journal.dropLoops(paths),
+      inItem: async (key, work) => {
+        const item = parent.open('item', `${path}/${JSON.stringify(key)}`);
+        await item.run(work);
+        return item.loopPaths;
+      },
+    };
+    return this.#track('loop', parent, run(place));
+  }
+
+  /** Rejects if the handler has returned although its run is unfinished. */
+  async afterReturn(): Promise<void> {
+    await this.#root.awaitStepsAfterReturn();
+    const interruption = this.#interruptionOfRun();
+    if (interruption !== undefined) throw interruption as unknown;
+    const caught = this.#root.interruption;
+    if (caught !== undefined && this.#isUsed)
+      this.#warn(`the handler caught "${describeReason(caught)}", and succeeds with unfinished steps or items`);
+    else if (this.#running.size > 0) this.#warn('the handler returned while a list or cursor was running, which stops');
+  }
+
+  /**
+   * Returns the error that ends the run. An interruption wins over an ordinary error, which may only be its wrapper.
+   *
+   * Waits for the started steps, so that they do not overlap the next run. An interruption also waits for lists outside
+   * steps. A failure does not, because it may be the handler's own timeout for an item that hangs.
+   */
+  async afterThrow(thrown: unknown): Promise<unknown> {
+    const isDeliberate = isRetry(thrown) || isPause(thrown) || isIgnore(thrown) || isReject(thrown);
+    const error = isDeliberate ? thrown : (this.#interruptionOfRun() ?? thrown);
+    if (error !== thrown && (isRetry(error) || isPause(error)))
+      this.#warn(`"${describeReason(thrown)}" is ignored, because the run was interrupted: ${error.message}`);
+    this.#hasThrown = true;
+    // The iterator also visits the steps that start inside those that it waits for.
+    for (const [running, kind] of this.#running)
+      if (kind === 'step' || isPause(error) || isRetry(error)) await running.catch(() => undefined);
+    const { signal, logger } = this.#ports.task;
+    const isStopped = signal.aborted && !isSoftLimit(signal.reason);
+    // These continue the same attempt. Anything else is a retry, or a failure that may be resumed.
+    if (!(isPause(error) || isSnooze(error) || isStopped || (isReject(error) && error.requeue)))
+      await this.#children.forgetFailures().catch((cause: unknown) => {
+        logger.warn('the next run may throw the errors of failed steps again', { error: cause });
+      });
+    return error;
+  }
+
+  get #isUsed(): boolean {
+    return this.#starts.size > 0 || this.#root.loopPaths.length > 0;
+  }
+
+  #interruptionOfRun(): unknown {
+    const { signal } = this.#ports.task;
+    const isCutShort = this.#isUsed && signal.aborted && !isSoftLimit(signal.reason);
+    return this.#interruptionOf(this.#root) ?? (isCutShort ? (signal.reason as unknown) : undefined);
+  }
+
+  /**
+   * Returns the interruption that keeps a block from finishing. As in released programs, the handler itself may catch its
+   * soft time limit, its pause if it has only lists, and its retry if it is a plain task without steps.
+   */
+  #interruptionOf(block: Block): unknown {
+    const { interruption, loops } = block;
+    if (block !== this.#root) return interruption;
+    if (isInHook(this.#ports.task)) return undefined;
+    const hasOnlyLists = this.#starts.size === 0 && loops.cursor.length === 0 && loops.list.length > 0;
+    const isPlainRetry = isRetry(interruption) && !this.#isUsed && !this.#ports.task.job.isJob;
+    return isSoftLimit(interruption) || (isPause(interruption) && hasOnlyLists) || isPlainRetry
+      ? undefined
+      : interruption;
+  }
+
+  /** The next run may skip the step or item that used the name first. The second use must not get its result then. */
+  async #refuseDuplicate(name: string, first: Block, second: Block): Promise<never> {
+    if (first.path !== second.path) await this.#ports.journal.reserveName(name, first.path);
+    throw this.#duplicateError(name);
+  }
+
+  /** Also warns, since a handler that tolerates failed steps would skip this one without a word. */
+  #duplicateError(name: string): IllegalStateError {
+    const message = `step "${name}" is used twice in one run. In a loop, add the item's id to the name`;
+    this.#warn(message);
+    return new IllegalStateError(message);
+  }
+
+  async #resultOf(name: string, parent: Block, work: (() => unknown) | AnySignature): Promise<string> {
+    const { task, journal, pausePoint, onReplay } = this.#ports;
+    // Read before any await, so that steps that start together all run.
+    const interruption = this.#interruptionOf(parent);
+    if (typeof work !== 'function') await this.#children.check(name, work);
+    await journal.load();
+    if (!journal.allowsName(name, parent.path)) throw this.#duplicateError(name);
+    const stored = journal.results.get(name);
+    if (stored !== undefined) return onReplay(name).then(() => stored);
+    if (interruption !== undefined) return rethrow(interruption);
+    await pausePoint();
+    const earlier = journal.stepOf(name);
+    // A step that has sent a call counts its calls, and not the runs that wait for them.
+    const isWaiting = typeof work !== 'function' && earlier?.taskId !== undefined;
+    const attempts = (earlier?.attempts ?? 0) + (isWaiting ? 0 : 1);
+    const step: JobStep = { ...(isWaiting && earlier), name, state: 'running', attempts, duration: null, error: null };
+    await journal.saveStep(step);
+    const block = parent.open('step', JSON.stringify(name));
+    const startedAt = performance.now();
+    const ended = (state: JobStep['state'], error: string | null = null): JobStep => {
+      return {
+        ...step,
+        ...journal.stepOf(name),
+        state,
+        error,
+        duration: Math.round(performance.now() - startedAt) / 1000,
+      };
+    };
+    try {
+      const result = await block.run(async () => {
+        const value = await (typeof work === 'function' ? work() : this.#children.run(name, work));
+        return warnIfEmptied(task, `the result of step "${name}"`, () => encodeResult(name, value));
+      });
+      await journal.saveStep(ended('completed'), result, block.loopPaths);
+      if (parent.isIn('step')) journal.remember(name, result);
+      return result;
+    } catch (error) {
+      // The step stays running while its child does. Its own error matters more than a failure to record it.
+      if (typeof work === 'function' || !this.#children.isWaiting(name))
+        await journal.saveStep(ended(...endOf(error))).catch(() => undefined);
+      throw error;
+    }
+  }
+
+  async #track<Result>(kind: 'step' | 'loop', parent: Block, running: Promise<Result>): Promise<Result> {
     this.#running.set(running, kind);
     try {
       return await running;
     } catch (error) {
-      if (isPause(error)) this.#scope.interruption ??= error;
+      parent.noteThrown(error);
       throw error;
     } finally {
       this.#running.delete(running);
     }
   }
 
-  #hasEnded(scope: Scope): boolean {
-    const { run } = this.#ports;
-    return isLate(run) || (this.#hasThrown && scope === this.#root && !isInHook(run));
+  #hasEnded(block: Block): boolean {
+    const { task } = this.#ports;
+    return isLate(task) || block.isAbandoned || (this.#hasThrown && block === this.#root && !isInHook(task));
   }
 
-  /** A task that is called eagerly inside a step inherits that step's async context, but not its scope. */
-  get #scope(): Scope {
-    const scope = scopes.getStore();
-    return scope?.owner === this ? scope : this.#root;
-  }
-
-  #newScope(path: string, isInItem: boolean): Scope {
-    return { owner: this, path, isInItem, loops: { list: [], cursor: [] } };
+  /** Warns at most once in a run, which may have a million steps. */
+  #warn(message: string): void {
+    if (!this.#hasWarned) this.#ports.task.logger.warn(message);
+    this.#hasWarned = true;
   }
 }
 
-async function runInScope(scope: Scope, work: () => unknown): Promise<unknown> {
-  const result = await scopes.run(scope, work);
-  if (scope.interruption !== undefined) throw scope.interruption as unknown;
-  return result;
+/** Does not use `instanceof`, because node_modules may contain two copies of celeriac. */
+function isSignature(value: unknown): boolean {
+  return typeof value === 'object' && value !== null && 'subtaskType' in value && 'applyAsync' in value;
 }
 
-function duplicateError(name: string): IllegalStateError {
-  return new IllegalStateError(`step "${name}" is used twice in one run. In a loop, add the item's id to the name`);
+function endOf(error: unknown): [state: JobStep['state'], error?: string] {
+  if (isPause(error)) return ['paused'];
+  if (isSnooze(error)) return ['interrupted'];
+  return ['failed', cutText(describeReason(isRetry(error) ? (error.exc ?? error) : error), MAX_ERROR_CHARACTERS)];
 }
 
-function loopsOf({ loops }: Scope): string[] {
-  return [...loops.list, ...loops.cursor];
+function isSnooze(error: unknown): boolean {
+  return isRetry(error) && error.plan.snooze !== undefined;
 }
 
-/** @throws EncodeError, which names the step. */
-export function encodeResult(name: string, value: unknown): string {
-  let text: string;
-  try {
-    text = value === undefined ? '' : dumps(value);
-    // A stored result that cannot be read would fail every later run.
-    decodeResult(text);
-  } catch (cause) {
-    throw new EncodeError(`the result of step "${name}" cannot be stored: ${errorMessage(cause)}`, { cause });
-  }
-  if (Buffer.byteLength(text) <= MAX_RESULT_MIB * 2 ** 20) return text;
-  throw new EncodeError(
-    `the result of step "${name}" is larger than ${MAX_RESULT_MIB} MiB. Store the data elsewhere, and return its path or id`,
-  );
+/** A step may start again in the same place, after it or a step around it has thrown. */
+function mayStartAgain({ parent, hasThrown }: Start, block: Block): boolean {
+  return parent.path === block.path && (hasThrown || (parent !== block && parent.isAbandoned));
 }
 
-export function decodeResult(text: string): unknown {
-  return text === '' ? undefined : loads(text);
+/** Yields to the event loop first, so that a loop that catches everything cannot block the worker. */
+async function rethrow(interruption: unknown): Promise<never> {
+  await setImmediate();
+  throw interruption;
 }

@@ -3,7 +3,7 @@
  * its sender can put any id there. A reference is therefore trusted only if Redis confirms it: both jobs have the same
  * owner, and the old job's `resumed_as` names the new job.
  */
-import { RERUN_HEADER, SAME_KEY_HEADER, SNOOZED_HEADER } from '../../../protocol/origin.ts';
+import { CALL_HEADER, RERUN_HEADER, SAME_KEY_HEADER, SNOOZED_HEADER } from '../../../protocol/origin.ts';
 import {
   CHECKPOINT_KEYWORDS,
   METADATA_HEADER,
@@ -102,6 +102,7 @@ export function withoutContinuation(message: MessageRecord): MessageRecord {
     [RERUN_HEADER]: _rerun,
     [SAME_KEY_HEADER]: _sameKey,
     [SNOOZED_HEADER]: _snoozed,
+    [CALL_HEADER]: _call,
     ...headers
   } = message.headers;
   const { [ORIGINAL_KEYWORD]: _original, ...kwargs } = message.kwargs;

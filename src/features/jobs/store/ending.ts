@@ -1,5 +1,6 @@
 /** Records the final status of a job. Used by both workers and the job manager. */
 import type { Backend } from '../../../backend/backend.ts';
+import { UNKNOWN_CALL } from '../../../backend/progress.ts';
 import { TaskRevokedError } from '../../../errors.ts';
 import { toWireException, type WireException } from '../../../protocol/exceptions.ts';
 import { FAILURE, IGNORED, REJECTED, REVOKED, SUCCESS } from '../../../protocol/states.ts';
@@ -25,11 +26,14 @@ export interface JobEnding {
   /** Start time of the job, or null if it never started or the time was not recorded. */
   readonly startedAt: string | null;
   readonly completedAt: string;
+  /** The call that has ended, if it is known. A success leaves the progress of other calls with the same id. */
+  readonly call?: string | undefined;
 }
 
 /** Records that a job has finished, and deletes the data that is needed only to resume it. */
 export async function closeJob(store: JobStore, id: string, ending: JobEnding): Promise<void> {
   const { status, startedAt, completedAt } = ending;
+  if (status === 'cancelled') await store.revokeChildren(id);
   const updatedMeta = await store.changeMeta(id, (meta) => ({
     ...meta,
     // The worker normally writes `started_at` when the job starts. But a job manager may create `job:meta:<id>` only
@@ -46,7 +50,8 @@ export async function closeJob(store: JobStore, id: string, ending: JobEnding): 
   }
   // Delete the job's saved progress (its checkpoint and per-item results), unless it failed: a failed job can still be
   // resumed from there.
-  if (status !== 'failed') await store.forgetProgress(id);
+  if (status !== 'failed')
+    await store.forgetProgress(id, status === 'completed' ? (ending.call ?? UNKNOWN_CALL) : undefined);
   await store.index.put([indexEntry(id, updatedMeta ?? {}, status)]);
 }
 

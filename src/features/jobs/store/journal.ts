@@ -7,20 +7,23 @@
  *   celeriac:step:<n>            a JobStep as JSON. Numbered, so that the manager can read them without the results
  *   celeriac:result:<name>       the result of a finished step. Empty for `undefined`
  *   celeriac:owner:<name>        for a name that was used twice, the path of the step or item that used it first
+ *   celeriac:calls:<name>        for a step that is another task, its ChildCalls as JSON
  *   celeriac:loop:<path>         the progress of a list or cursor
  *   celeriac:loop:<path>\n<id>   the collected result of an item
+ *
+ * These are the fields of one call. backend/progress.ts keeps the calls apart that share a task id.
  */
-import type { KeyValue } from '../../../backend/key-value.ts';
 import { RedisReplyError } from '../../../errors.ts';
-import { errorMessage } from '../../../util/values/error-message.ts';
-import type { JobKeys } from './keys.ts';
+import type { TaskMeta } from '../../../protocol/result-meta.ts';
 import type { STEP_STATES } from './step-states.ts';
-import type { JobStore } from './store.ts';
+import type { RedisPort } from '../../../redis/base/port.ts';
+import type { JobKeys } from './keys.ts';
 
 export const STEP_COUNT = 'celeriac:steps';
 export const STEP_PREFIX = 'celeriac:step:';
 export const RESULT_PREFIX = 'celeriac:result:';
 export const OWNER_PREFIX = 'celeriac:owner:';
+export const CALLS_PREFIX = 'celeriac:calls:';
 export const LOOP_PREFIX = 'celeriac:loop:';
 
 const MAX_SHOWN_STEPS = 1000;
@@ -37,6 +40,25 @@ export interface JobStep {
   readonly duration: number | null;
   /** The error of a failed step, as `Type: message`, otherwise null. */
   readonly error: string | null;
+  /** For a step that runs another task, the id of its last call. */
+  readonly taskId?: string;
+}
+
+/** A call that a step has made to another task. */
+export interface ChildCall {
+  readonly id: string;
+  /** False until the broker has confirmed the message. */
+  readonly isSent: boolean;
+  /** The time of the send, or the ETA if that is later, in Unix milliseconds. */
+  readonly dueMs: number;
+  /** The parent's `retries` when it learned of the failure. */
+  readonly retries: number;
+  readonly failure?: 'timeout' | Pick<TaskMeta, 'status' | 'result' | 'traceback'>;
+}
+
+/** Returns true if the step waits for another task. */
+export function waitsForTask(step: JobStep): step is JobStep & { readonly taskId: string } {
+  return step.state === 'running' && step.taskId !== undefined;
 }
 
 /** Returns null for a missing or damaged record. Records are only displayed, and do not decide what runs. */
@@ -50,7 +72,10 @@ export function parseStep(text: string | null): JobStep | null {
 }
 
 /** Returns the latest steps of a job in the order of their first start, or null if it has no journal. */
-export async function readSteps({ redis, keys }: JobStore, id: string): Promise<JobStep[] | null> {
+export async function readSteps(
+  { redis, keys }: { readonly redis: RedisPort; readonly keys: JobKeys },
+  id: string,
+): Promise<JobStep[] | null> {
   const stored = await redis.command('HGET', keys.results(id), STEP_COUNT).catch((error: unknown) => {
     if (error instanceof RedisReplyError && error.reply === 'WRONGTYPE') return null;
     throw error;
@@ -62,14 +87,4 @@ export async function readSteps({ redis, keys }: JobStore, id: string): Promise<
   if (fields.length === 0) return [];
   const texts = (await redis.command('HMGET', keys.results(id), ...fields)) as (string | null)[];
   return texts.flatMap((text) => parseStep(text) ?? []);
-}
-
-/** Deletes a task's journal and checkpoint before another call takes its id. A task without a journal keeps its checkpoint. */
-export async function discardJournal(values: KeyValue, keys: JobKeys, id: string): Promise<void> {
-  const fields = await values.getFields(keys.results(id)).catch((error: unknown) => {
-    // An application that uses no steps needs no access to the key.
-    if (errorMessage(error).includes('NOPERM')) return {};
-    throw error;
-  });
-  if (STEP_COUNT in fields) await values.delete(keys.checkpoint(id), keys.results(id));
 }

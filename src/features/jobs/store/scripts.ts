@@ -85,7 +85,7 @@ export const SET_FIELDS = defineScript({
 export const EXTEND_TTL = defineScript({
   file: 'features/jobs/store/lua/job-extend-ttl.lua',
   call: (keys: JobKeys, id: string, seconds: number) => ({
-    keys: [keys.meta(id), keys.record(id), keys.pause(id), keys.checkpoint(id), keys.results(id)],
+    keys: [keys.meta(id), keys.record(id), keys.pause(id), keys.log(id)],
     args: [seconds],
   }),
   reply: reply.ignored,

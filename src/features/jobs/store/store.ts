@@ -2,11 +2,14 @@
  * Reads and writes the stored data of jobs. Writes never overwrite concurrent changes by a Python manager or another
  * worker. These keys are the source of truth, and the job index is derived from them.
  */
+import { ANY_CALL } from '../../../backend/progress.ts';
+import { PROGRESS } from '../../../backend/redis/scripts.ts';
 import type { RedisArgument, RedisPort } from '../../../redis/base/port.ts';
 import { isoformat, parseIso8601 } from '../../../protocol/values/iso8601.ts';
 import { DecodeError, IllegalStateError, RedisReplyError } from '../../../errors.ts';
 import { writeCheckpoint } from './checkpoint.ts';
 import { JobIndex } from './job-index.ts';
+import { readSteps, waitsForTask } from './journal.ts';
 import type { JobKeys } from './keys.ts';
 import { readMeta, writeMeta, type JobMeta } from './meta.ts';
 import { FIELD, packMessage, readMessage, unpackMessage, writeMessage, type MessageRecord } from './record.ts';
@@ -39,8 +42,11 @@ export class JobStore {
   readonly keys: JobKeys;
   readonly redis: RedisPort;
   readonly index: JobIndex;
+  readonly #revoke: ((ids: string[]) => Promise<unknown>) | undefined;
 
-  constructor(redis: RedisPort, keys: JobKeys) {
+  /** @param revoke - needed to cancel jobs */
+  constructor(redis: RedisPort, keys: JobKeys, revoke?: (ids: string[]) => Promise<unknown>) {
+    this.#revoke = revoke;
     this.redis = redis;
     this.keys = keys;
     this.index = new JobIndex(redis, keys);
@@ -109,7 +115,15 @@ export class JobStore {
 
   /** Extends the TTL of a waiting job's keys, so that they expire only after the given time (Unix milliseconds). */
   async extendTtl(id: string, timeMs: number): Promise<void> {
-    await EXTEND_TTL.run(this.redis, this.keys, id, this.#ttlAfter(timeMs));
+    const { redis, keys } = this;
+    const progress = { key: keys.checkpoint(id), hash: keys.results(id), call: ANY_CALL };
+    await Promise.all([
+      EXTEND_TTL.run(redis, keys, id, this.#ttlAfter(timeMs)),
+      PROGRESS.run(redis, progress, {
+        kind: 'extend',
+        seconds: this.#ttlAfter(timeMs, keys.settings.checkpointSeconds),
+      }),
+    ]);
   }
 
   /** Records that no worker is running the job. */
@@ -221,9 +235,18 @@ export class JobStore {
     await this.redis.command('SET', this.keys.meta(id), meta, 'EX', this.#ttlAfter(etaMs));
   }
 
-  /** Deletes the job's checkpoint and the stored results of the items that it has processed. */
-  async forgetProgress(id: string): Promise<void> {
-    await this.delete(this.keys.checkpoint(id), this.keys.results(id));
+  /** Revokes the tasks for which a job's steps wait. */
+  async revokeChildren(id: string): Promise<void> {
+    const ids = ((await readSteps(this, id)) ?? []).filter(waitsForTask).map(({ taskId }) => taskId);
+    if (ids.length > 0) await this.#revoke?.(ids);
+  }
+
+  /** Deletes the checkpoint, steps and item results of one call, or else of all calls with this id. */
+  async forgetProgress(id: string, call?: string): Promise<void> {
+    const [key, hash] = [this.keys.checkpoint(id), this.keys.results(id)];
+    await (call === undefined
+      ? this.delete(key, hash)
+      : PROGRESS.run(this.redis, { key, hash, call }, { kind: 'clear' }));
   }
 
   async delete(...keys: string[]): Promise<void> {
@@ -253,9 +276,9 @@ export class JobStore {
     if (refusal instanceof Error) throw refusal;
   }
 
-  #ttlAfter(timeMs: number | null): number {
+  #ttlAfter(timeMs: number | null, seconds = this.keys.settings.metaSeconds): number {
     const restMs = Math.max(0, (timeMs ?? 0) - Date.now());
-    return this.keys.settings.metaSeconds + Math.ceil(restMs / 1000);
+    return seconds + Math.ceil(restMs / 1000);
   }
 }
 

@@ -32,6 +32,8 @@ import { isLaterAttempt } from '../../../protocol/origin.ts';
 
 export interface JobAdmissionPorts {
   readonly store: JobStore;
+  /** Returns the hash of a request's call. Its handler must not have started. */
+  readonly callOf: (request: Request) => string;
   readonly backend: Backend;
   /** Sends or fails the follow-up tasks of a job that finishes without running here. */
   readonly followUps: FollowUps;
@@ -179,7 +181,10 @@ export class JobAdmission {
       return 'away';
     }
     if (!record.hasEnded)
-      await closeSucceededJob({ id: request.id, continues, startedAt: record.startedAt }, this.#ports);
+      await closeSucceededJob(
+        { id: request.id, continues, startedAt: record.startedAt, call: this.#ports.callOf(request) },
+        this.#ports,
+      );
     return 'over';
   }
 

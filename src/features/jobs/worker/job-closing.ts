@@ -30,16 +30,17 @@ export interface StartedJob {
   /** IDs of the earlier jobs that this job resumes. They receive the same outcome. */
   readonly continues: readonly string[];
   readonly startedAt: string | null;
+  readonly call?: string;
 }
 
 /** Copies a job's outcome to the jobs that it resumed, and records the final status of all of them. Never rejects. */
 export async function closeStartedJob(
-  { id, continues, startedAt }: StartedJob,
+  { id, continues, startedAt, call }: StartedJob,
   status: JobStatus,
   outcome: Omit<ResultRecord, 'taskId'>,
   { store, backend, logger, signal }: JobClosingPorts,
 ): Promise<void> {
-  const ending: JobEnding = { status, startedAt, completedAt: nowIso() };
+  const ending: JobEnding = { status, startedAt, call, completedAt: nowIso() };
   for (const old of continues) {
     try {
       await backend.store({ ...outcome, taskId: old });

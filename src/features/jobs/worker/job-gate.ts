@@ -15,6 +15,7 @@ import { recordOf, type MessageRecord } from '../store/record.ts';
 import { nowIso, type Shelving, type Start, type StoredJob } from '../store/store.ts';
 import { PAUSED } from '../store/status.ts';
 import type { Delivery } from '../../../broker/holding/delivery.ts';
+import { CALL_HEADER } from '../../../protocol/origin.ts';
 import { REVOKED } from '../../../protocol/states.ts';
 import { isOutage } from '../../../redis/base/classify-error.ts';
 import { JobAdmission, type JobAdmissionPorts } from './job-admission.ts';
@@ -88,9 +89,11 @@ export class JobGate {
   async shelve(request: Request, progress: unknown): Promise<Shelving> {
     const { store, backend, signal } = this.#ports;
     const { id, headers, body, deliveryInfo } = request;
+    // The handler may have changed the arguments, so the message names its call.
+    const call = this.#running.get(request.delivery)?.call ?? this.#ports.callOf(request);
     this.#running.delete(request.delivery);
     const checkpoint = checkpointFromKwargs(request.kwargs) ?? null;
-    const message = recordOf(headers, body, deliveryInfo);
+    const message = recordOf({ ...headers, custom: { ...headers.custom, [CALL_HEADER]: call } }, body, deliveryInfo);
     const shelving = await untilWritten(() => store.shelve(id, message, checkpoint), signal);
     if (shelving === 'cancelled') await this.#cancel(id, message);
     if (shelving !== 'shelved') return shelving;
@@ -153,6 +156,14 @@ export class JobGate {
     }
     this.#running.delete(delivery);
     await closeStartedJob(running, status, record, this.#ports);
+  }
+
+  /** Makes a job's keys outlast the wait for its next attempt, which is due at the given time. Never rejects. */
+  async keepPast(id: string, timeMs: number): Promise<void> {
+    const { store, logger } = this.#ports;
+    await store.extendTtl(id, timeMs).catch((error: unknown) => {
+      logger.warn(`Job ${id} may expire before its next attempt`, { error });
+    });
   }
 
   /** Completes a duplicate job with the outcome of the job that had the same unique key. */
@@ -257,7 +268,13 @@ export class JobGate {
     const startedAt = stored.record?.startedAt ?? nowIso();
     // This stores STARTED even without `trackStarted`. Python's job managers recognize a running job by that state.
     request.isTracked = true;
-    this.#running.set(request.delivery, { id, continues: request.continues ?? [], startedAt, acksLate });
+    this.#running.set(request.delivery, {
+      id,
+      continues: request.continues ?? [],
+      startedAt,
+      acksLate,
+      call: this.#ports.callOf(request),
+    });
     try {
       const fields = { instance: instance(), worker: nodename, acksLate: acksLate ? '1' : '0', startedAt };
       const start = await store.start(id, fields);

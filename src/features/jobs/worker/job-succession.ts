@@ -22,6 +22,8 @@ import {
   namedJob,
   ownerOf,
 } from '../store/continuation.ts';
+import { CALL_HEADER } from '../../../protocol/origin.ts';
+import { callOf } from '../store/call.ts';
 import { factsOf } from '../store/facts.ts';
 import type { Members } from '../store/members.ts';
 import { resumedIds, RESUMES_HEADER } from '../../../protocol/job-message.ts';
@@ -247,8 +249,9 @@ export class JobSuccession {
     }
     await this.#refreshCheckpoint(request);
     if (first !== null) inherit(request, first);
+    const call = old.message === null ? {} : { [CALL_HEADER]: callOf(this.#ports.config, old.message) };
     const custom = withPassedHeaders(this.#ports.config, request.headers.custom, first?.headers ?? {});
-    request.headers = { ...request.headers, custom: { ...custom, [RESUMES_HEADER]: continues } };
+    request.headers = { ...request.headers, custom: { ...custom, ...call, [RESUMES_HEADER]: continues } };
     return { kind: 'starts', continues };
   }
 

@@ -10,7 +10,7 @@ import type { Request } from '../../../worker/request/request.ts';
 import { endHold } from '../../../worker/settling/end-hold.ts';
 import type { WorkerFeature } from '../../../worker/settling/features.ts';
 import { settleJoined } from '../../../worker/settling/joined.ts';
-import { Checkpoint } from '../run/checkpoint.ts';
+import { callOf } from '../store/call.ts';
 import { jobKeys } from '../store/keys.ts';
 import { Members } from '../store/members.ts';
 import { isJobMessage } from '../../../protocol/job-message.ts';
@@ -19,6 +19,8 @@ import { JobGate } from './job-gate.ts';
 import { jobStopMessage } from './job-log-messages.ts';
 import { resetRest } from '../../../canvas/follow-ups/chain-tail.ts';
 import { JobSuccession } from './job-succession.ts';
+import { clearProgress, dueTimeOf, keepProgress } from './kept-progress.ts';
+import { forgetRetryMark, isNotRetried } from './retry-marks.ts';
 import { isOutage } from '../../../redis/base/classify-error.ts';
 
 export function isJob({ type, headers, kwargs }: Request): boolean {
@@ -39,13 +41,21 @@ export class Jobs implements WorkerFeature {
     return this.#enter(request)?.complete(request) ?? true;
   }
 
+  /** Drops a message of a task with steps whose retry has been sent already. */
+  isNotRetried(request: Request): GateResult {
+    return isNotRetried(request, this.#parts);
+  }
+
   /** A job starts unless it is paused, cancelled, or continued under another id. */
   mayStart(request: Request): GateResult {
     return this.#enter(request)?.mayStart(request) ?? true;
   }
 
-  ending(request: Request, { kind }: RequestOutcome): Promise<void> | undefined {
-    return kind === 'discarded' ? this.#gateIfRunning(request)?.withdraw(request) : undefined;
+  ending(request: Request, end: RequestOutcome): Promise<void> | undefined {
+    if (end.kind === 'discarded') return this.#gateIfRunning(request)?.withdraw(request);
+    if (end.kind !== 'retry') return undefined;
+    void this.#gateIfRunning(request)?.keepPast(request.id, dueTimeOf(end.plan));
+    return keepProgress(request, end, this.#parts);
   }
 
   settle(request: Request, end: RequestOutcome): Promise<boolean> | undefined {
@@ -63,12 +73,8 @@ export class Jobs implements WorkerFeature {
     return this.#gateIfRunning(request)?.store(request, record, store);
   }
 
-  succeeded({ id }: Request, { clearsCheckpoint }: SuccessOutcome): Promise<void> | undefined {
-    if (clearsCheckpoint !== true) return undefined;
-    const { backend, config, logger } = this.#parts;
-    return new Checkpoint(id, '', () => backend.values, { keys: jobKeys(config) })
-      .clear()
-      .catch((error: unknown) => logger.warn(`the checkpoint of task ${id} was not deleted`, { error }));
+  succeeded({ id }: Request, { clearsCheckpoint, call }: SuccessOutcome): Promise<void> | undefined {
+    return clearsCheckpoint === true && call !== undefined ? clearProgress(id, call, this.#parts) : undefined;
   }
 
   settled(delivery: Delivery): void {
@@ -77,6 +83,7 @@ export class Jobs implements WorkerFeature {
 
   left(request: Request): void {
     const { ack, delivery, end } = request;
+    if (end?.kind === 'retry') forgetRetryMark(request, this.#parts);
     const gate = end === null ? this.#gateIfRunning(request) : undefined;
     if (gate === undefined) return;
     gate.forget(delivery);
@@ -127,7 +134,9 @@ export class Jobs implements WorkerFeature {
 function openJobGate(parts: Parts): JobGate | undefined {
   const { app, config, logger, backend, followUps, nodename, signal, park } = parts;
   if (backend.redis === null) return undefined;
-  const store = new JobStore(backend.redis, jobKeys(config, backend.redis.clusterPrefix ?? ''));
+  const store = new JobStore(backend.redis, jobKeys(config, backend.redis.clusterPrefix ?? ''), (ids) =>
+    app.control.revoke(ids),
+  );
   let members: Members | undefined;
   const succession = new JobSuccession({
     config: parts.config,
@@ -147,6 +156,8 @@ function openJobGate(parts: Parts): JobGate | undefined {
     nodename,
     signal,
     park,
+    callOf: ({ headers, args, kwargs }) =>
+      callOf(config, { task: headers.task, args, kwargs, headers: headers.custom }),
     isRedisFull: () => parts.credit.isNeeded,
     successful: parts.state.successful,
     instance: () => parts.channel.instance,

@@ -13,19 +13,10 @@ import {
   TimeLimitExceeded,
   WorkerShutdownError,
 } from '../../../errors.ts';
-import { decodeEnvelope, readBody, type Envelope } from '../../../protocol/envelope.ts';
 import { PythonError } from '../../../protocol/exceptions.ts';
 import { dumps, loads } from '../../../protocol/serializers/json.ts';
 import { acceptSet } from '../../../protocol/serializers/serializers.ts';
-import {
-  isProtocol1Body,
-  isTaskMessage,
-  liftProtocol1,
-  readHeaders,
-  readTaskBody,
-  type TaskBody,
-  type TaskHeaders,
-} from '../../../protocol/task-message.ts';
+import { readWholeMessage, type WholeMessage as Message } from '../../../protocol/read-message.ts';
 import { warnIfEmptied } from '../../../protocol/values/emptied.ts';
 import { annotated } from '../../../tasks/annotations.ts';
 import { abortRun } from '../../../tasks/context/abort-run.ts';
@@ -55,12 +46,6 @@ interface ChildRun {
   readonly startedAt: number;
   /** The handler's return value, saved for the hooks that run afterwards. */
   value: unknown;
-}
-
-interface Message {
-  readonly envelope: Envelope;
-  readonly headers: TaskHeaders;
-  readonly body: TaskBody;
 }
 
 export interface ChildRunnerOptions {
@@ -144,11 +129,11 @@ export class ChildRunner {
     // it knows that the handler never ran, and gives the task to another child instead of failing it.
     this.#options.send({ kind: FRAME.begun, seq, head: '', body: '' });
     try {
-      const read = this.#read(raw);
+      const read = readWholeMessage(raw, this.#readOptions);
       const own = read instanceof Promise ? await read : read;
       const message = adopted === undefined ? own : adoptedBy(own, adopted);
       const { args, kwargs } = message.body;
-      run = this.#open(seq, message, queue, hooks === true, scope);
+      run = this.#open(seq, { ...message, raw }, queue, hooks === true, scope);
       if (soft !== undefined) watchSoftLimit(run, soft);
       await this.#options.flushed();
       outcome = await scope.runInAsyncScope(runTask, null, run.definition, run.context, args, kwargs);
@@ -166,12 +151,18 @@ export class ChildRunner {
     this.#sendOutcome(seq, run, outcome);
   }
 
-  #open(seq: number, message: Message, queue: string, hasHooks: boolean, scope: AsyncResource): ChildRun {
+  #open(
+    seq: number,
+    message: Message & { readonly raw: string },
+    queue: string,
+    hasHooks: boolean,
+    scope: AsyncResource,
+  ): ChildRun {
     const definition = this.#definitions.get(message.headers.task);
     if (definition === undefined) throw new NotRegisteredError(message.headers.task);
     const controller = new AbortController();
     const request = taskRequestOf(message, this.#options.nodename, queue);
-    const context = new TaskContext(definition, request, this.#runtime, controller);
+    const context = new TaskContext(definition, request, this.#runtime, controller, message.raw);
     const startedAt = performance.now();
     const run: ChildRun = { definition, context, controller, scope, hasHooks, startedAt, value: undefined };
     this.#runs.set(seq, run);
@@ -222,14 +213,6 @@ export class ChildRunner {
     this.#options.send({ kind: FRAME.finished, seq, head: '', body: dumps(failure) });
   }
 
-  #read(raw: string): Message | Promise<Message> {
-    const envelope = decodeEnvelope(raw);
-    const decoded = readBody(envelope, this.#readOptions);
-    return decoded instanceof Promise
-      ? decoded.then((body) => messageOf(envelope, body))
-      : messageOf(envelope, decoded);
-  }
-
   /** Returns the sequence number of the request's run, or 0 if the run has finished. */
   #runOf(request: TaskRequest): number {
     for (const [seq, { context }] of this.#runs.entries()) if (context.request === request) return seq;
@@ -244,14 +227,6 @@ export class ChildRunner {
 function withArguments(outcome: RunOutcome, request: TaskRequest, { parameters }: TaskDefinition): RunOutcome {
   if (outcome.kind !== 'retry') return outcome;
   return { ...outcome, plan: { ...outcome.plan, ...nextArguments(outcome.plan, request, parameters) } };
-}
-
-/** Parses a task message in the same way as the worker's receiver, which has already validated it. */
-function messageOf(envelope: Envelope, decoded: unknown): Message {
-  if (!isTaskMessage(envelope)) return { envelope, ...liftProtocol1(envelope, decoded) };
-  const headers = readHeaders(envelope);
-  const body = isProtocol1Body(decoded, envelope) ? liftProtocol1(envelope, decoded).body : readTaskBody(decoded);
-  return { envelope, headers, body };
 }
 
 function adoptedBy(message: Message, { headers, body }: Adopted): Message {

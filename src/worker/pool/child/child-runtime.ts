@@ -4,6 +4,7 @@
  * own connections, which are opened on first use.
  */
 import type { KeyValue } from '../../../backend/key-value.ts';
+import type { StoredProgress } from '../../../backend/progress.ts';
 import type { CoreApp } from '../../../client/app.ts';
 import { baseRuntime } from '../../../client/local-runtime.ts';
 import { BackendError, CeleriacError, EncodeError } from '../../../errors.ts';
@@ -63,6 +64,7 @@ export function childRuntime({ app, features, logger, calls, runOf }: ChildRunti
     setWithFields: async (...args) => {
       await callValues('setWithFields', ...args);
     },
+    progress: async (...args) => (await callValues('progress', ...args)) as StoredProgress,
     getFields: async (hash) => (await callValues('getFields', hash)) as Readonly<Record<string, string>>,
     delete: async (...keys) => {
       await callValues('delete', ...keys);

@@ -102,7 +102,13 @@ export class AsyncPool implements Pool {
   run(request: Request): Promise<Outcome> {
     const { type, args, kwargs, controller } = request;
     const { definition } = type;
-    const context = new TaskContext(definition, request.toTaskRequest(), this.#runtime, controller);
+    const context = new TaskContext(
+      definition,
+      request.toTaskRequest(),
+      this.#runtime,
+      controller,
+      request.delivery.raw,
+    );
     const scope = this.#scopes.open();
     if (needsEndCallbacks(definition)) this.#hooked.set(request, { context, scope });
     const limits = timeLimitsOf(request);

@@ -3,6 +3,7 @@
  * which must not crash the worker.
  */
 import type { KeyValue } from '../../../backend/key-value.ts';
+import { noStore } from '../../../backend/progress.ts';
 import { IllegalStateError } from '../../../errors.ts';
 import { PROCESS, type LogFields, type Logger } from '../../../log.ts';
 import { rebuiltError } from '../../../log/normalize-args.ts';
@@ -83,6 +84,7 @@ export class ChildCalls {
   async #onValues(method: string, args: readonly unknown[]): Promise<unknown> {
     const values = await this.#options.runtime.values();
     if (!Object.hasOwn(VALUE_METHODS, method)) throw new IllegalStateError(`there is no ${method}`);
+    if (method === 'progress' && values.progress === undefined) throw noStore();
     return (values[method as keyof KeyValue] as (...given: readonly unknown[]) => Promise<unknown>).apply(values, [
       ...args,
     ]);
@@ -94,6 +96,7 @@ const VALUE_METHODS: Readonly<Record<keyof KeyValue, true>> = {
   get: true,
   set: true,
   setWithFields: true,
+  progress: true,
   getFields: true,
   delete: true,
   getMany: true,

@@ -52,7 +52,7 @@ export interface RunHead {
 }
 
 export interface Adopted {
-  readonly headers: Pick<TaskHeaders, 'group' | 'groupIndex' | 'rootId' | 'parentId'>;
+  readonly headers: Pick<TaskHeaders, 'group' | 'groupIndex' | 'rootId' | 'parentId' | 'custom'>;
   readonly body: TaskBody;
 }
 

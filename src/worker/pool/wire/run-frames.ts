@@ -47,6 +47,6 @@ export function wireEnding(ending: Ending): WireEnding {
 }
 
 function adoptedOf({ headers, body }: Request): Adopted {
-  const { group, groupIndex, rootId, parentId } = headers;
-  return { headers: { group, groupIndex, rootId, parentId }, body };
+  const { group, groupIndex, rootId, parentId, custom } = headers;
+  return { headers: { group, groupIndex, rootId, parentId, custom }, body };
 }

@@ -5,8 +5,9 @@
 import { beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { STORE } from '../../../../src/backend/redis/scripts.ts';
+import { PROGRESS, STORE } from '../../../../src/backend/redis/scripts.ts';
 import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
+import { ACK } from '../../../../src/broker/holding/scripts.ts';
 import { Celeriac, chain, chord, type AsyncResult } from '../../../../src/index.ts';
 import { STANDARD_KEYS as keys } from '../../../../src/features/jobs/store/keys.ts';
 import { NAME_SUCCESSOR } from '../../../../src/features/jobs/store/scripts.ts';
@@ -31,6 +32,10 @@ const double = (item) => {
 };
 app.task('double', { bind: true }, async (task, items) =>
   (await task.processWithCheckpoints(items, double, { every: 1, collect: true })).results);
+app.task('snoozing', { bind: true, acksLate: true }, async (task) => {
+  await task.step('charge', async () => (await app.backend()).redis.command('INCR', 'charges'));
+  if (task.request.eta === null) throw task.snooze(0);
+});
 app.task('body', (results) => results);
 `;
 
@@ -110,7 +115,8 @@ const stores =
   (state: string, id: string): Matcher =>
   (command) =>
     calls(STORE)(command) && command.includes(`celery-task-meta-${id}`) && command.some((word) => word.includes(state));
-const closes: Matcher = (command) => named('DEL')(command) && command[1] === keys.checkpoint('third');
+const closes: Matcher = (command) =>
+  calls(PROGRESS)(command) && command.includes(keys.checkpoint('third')) && command.includes('clear');
 
 test.each<[string, Instant, Matcher]>([
   ['has taken over the checkpoint, but not the arguments', 'reply', calls(NAME_SUCCESSOR)],
@@ -165,4 +171,20 @@ test('the recovered message of a failed job does not fail the chain that the new
 
   await expectEnded(['first'], 'failed');
   expect([await stateOf('last'), await redis.command('LLEN', 'unserved')]).toEqual(['PENDING', 1]);
+});
+
+test('a task with steps whose worker dies between the send of its retry and the ack does not run twice', async () => {
+  const victim = await start(proxy.url, 'victim');
+  const [instance] = (await redis.command('ZRANGE', brokerKeys.members, 0, -1)) as [string];
+  const held = proxy.hold('command', calls(ACK));
+  const result = await client.sendTask('snoozing');
+  await held;
+  await victim.kill();
+  const survivor = await start(url, 'survivor');
+  await redis.command('ZADD', brokerKeys.members, 'XX', 1, instance);
+  await result.get();
+  await until('the old message to be dropped', () => survivor.output().includes('but its retry has been sent'));
+  await until('no message to be left', async () => (await redis.command('EXISTS', 'unacked', 'celery')) === 0);
+  await until('no mark to be left', async () => String(await redis.command('KEYS', 'celeriac:sent:retry:*')) === '');
+  expect(await redis.command('GET', 'charges')).toBe('1');
 });

@@ -1,4 +1,7 @@
-/** Interrupts random jobs of steps, lists and cursors at random points. CELERIAC_TEST_SEED selects other jobs. */
+/**
+ * Interrupts random jobs of steps, lists and cursors at random points. Half of their parts are careless, and some jobs
+ * have the id of another call that has failed. CELERIAC_TEST_SEED selects other jobs.
+ */
 import { expect, test } from '@jest/globals';
 import { join } from 'node:path';
 import { Celeriac, JobManager } from '../../../../src/index.ts';
@@ -19,17 +22,19 @@ interface Part {
   readonly parts: readonly Part[];
   readonly every?: number;
   readonly concurrency?: number;
+  readonly isCareless?: boolean;
 }
 
 function randomPart(
   depth: number,
   kind = depth <= 0 ? 'item' : random.pick(['step', 'parallel', 'list', 'cursor']),
 ): Part {
-  if (kind === 'item') return { kind, parts: [] };
+  const isCareless = random.below(2) === 0;
+  if (kind === 'item') return { kind, parts: [], isCareless };
   const parts = Array.from({ length: 2 + random.below(3) }, () =>
     randomPart(depth - 1 - random.below(2), kind === 'parallel' ? 'step' : undefined),
   );
-  return { kind, parts, every: 1 + random.below(3), concurrency: random.pick([1, 3]) };
+  return { kind, parts, isCareless, every: 1 + random.below(3), concurrency: random.pick([1, 3]) };
 }
 
 function itemsOf({ kind, parts }: Part, path = 'r'): string[] {
@@ -44,17 +49,34 @@ function resultOf({ kind, parts }: Part, path = 'r'): unknown {
 test(`each item of a job runs at least once, and no stored step runs again (seed ${seed})`, async () => {
   const url = server.freshDb();
   const port = testPort(url);
-  const manager = autoClose(new JobManager(autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }))));
+  const app = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
+  const manager = autoClose(new JobManager(app));
   const start = () => startWorker({ broker: url }, { app: module, args: ['-c', '8'], awaitReady: false });
   const open = new Set<{ id: string; name: string; tree: Part }>();
-  for (let n = 0; n < 20; n += 1) {
-    const [name, tree] = [`job-${n}`, randomPart(4, 'sequence')];
-    const kinds = ['pause', 'pause', 'error', 'retry', ...(n % 5 === 0 ? [n % 2 === 0 ? 'SIGKILL' : 'SIGQUIT'] : [])];
-    const faults = Object.fromEntries(kinds.map((kind) => [1 + random.below(2 * itemsOf(tree).length), kind]));
-    open.add({ name, tree, id: await manager.createJob('steps.job', { args: [name, tree, faults] }) });
-  }
-  const interruptions = new Set<string>();
   let worker = await start();
+  const sends: (() => Promise<unknown>)[] = [];
+  for (let n = 0; n < 20; n += 1) {
+    const [name, tree] = [`job-${n}`, { ...randomPart(4, 'sequence'), hasCarelessParts: true }];
+    const kinds = [
+      'pause',
+      'pause',
+      'error',
+      'retry',
+      'snooze',
+      'snooze',
+      ...(n % 5 === 0 ? [n % 2 === 0 ? 'SIGKILL' : 'SIGQUIT'] : []),
+    ];
+    const faults = Object.fromEntries(kinds.map((kind) => [1 + random.below(2 * itemsOf(tree).length), kind]));
+    if (n % 3 === 0) {
+      const args = [`other-${n}`, tree, { [itemsOf(tree).length]: 'error' }];
+      await expect((await app.sendTask('steps.plain', { args, taskId: name })).get()).rejects.toThrow('refused');
+      await (await app.backend()).forget(name);
+    }
+    sends.push(() => manager.createJob('steps.job', { args: [name, tree, faults], jobId: name }));
+    open.add({ name, tree, id: name });
+  }
+  for (const send of sends) await send();
+  const interruptions = new Set<string>();
   const advance = async (): Promise<boolean> => {
     if ((worker.child.exitCode ?? worker.child.signalCode) !== null) {
       interruptions.add(worker.child.signalCode === 'SIGKILL' ? 'killed' : 'shut down');

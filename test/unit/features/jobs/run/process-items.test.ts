@@ -20,6 +20,7 @@ const setUp = (saved?: unknown) => {
     state,
     ports: {
       checkpoint,
+      task: { name: 'task', logger: console },
       isNested: false,
       hasEnded: () => false,
       inItem: (_key: string, work: () => Promise<void>) => work().then(() => []),

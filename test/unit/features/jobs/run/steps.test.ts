@@ -3,37 +3,12 @@ import { describe, expect, test } from '@jest/globals';
 import { setImmediate } from 'node:timers/promises';
 import { Celeriac, inBatches, Pause } from '../../../../../src/index.ts';
 import { STANDARD_KEYS as keys } from '../../../../../src/features/jobs/store/keys.ts';
-import { TaskContext } from '../../../../../src/tasks/context/context.ts';
-import { lastThrown } from '../../../../../src/tasks/hooks.ts';
-import { createRequest } from '../../../../../src/tasks/outcome/request.ts';
-import { runTask as trace } from '../../../../../src/tasks/trace.ts';
+import type { TaskContext } from '../../../../../src/tasks/context/context.ts';
 import { runTask } from '../../../../../src/testing/run-task.ts';
-import { defineTask } from '../../../../support/define-task.ts';
 import { until } from '../../../../support/until.ts';
-import { recordingRuntime } from '../../../tasks/runtime.ts';
+import { fail, newJob, upTo } from './runs.ts';
 
-/** Returns a function that runs a handler as the next run of one job. */
-function newJob(): <Result>(handler: (task: TaskContext) => Promise<Result>) => Promise<Result> {
-  const runtime = recordingRuntime();
-  return async (handler) => {
-    const definition = defineTask('t', { bind: true, job: true }, handler);
-    const context = new TaskContext(definition, createRequest({ id: 'id', task: 't' }), runtime);
-    const outcome = await trace(definition, context, [], {});
-    if (outcome.kind !== 'success') throw lastThrown(context);
-    return outcome.value as never;
-  };
-}
-const fail = (): never => {
-  throw new Error('refused');
-};
 const stored = async (task: TaskContext) => (await task.values()).getFields(keys.results('id'));
-const upTo = (end: number) => ({
-  start: 0,
-  async *read(after: number) {
-    for (let n = after + 1; n <= end; n += 1) yield n;
-  },
-  cursorOf: (n: number) => n,
-});
 
 describe('task.step() in a job', () => {
   test.each([
@@ -241,8 +216,8 @@ describe('a job that processes items from a cursor', () => {
     );
     expect(last).toBeLessThan(1010);
     const seen: number[] = [];
-    await run((task) => task.processWithCursor(upTo(3), (n) => seen.push(n)));
-    expect(seen).toEqual([2, 3]);
+    const { processed } = await run((task) => task.processWithCursor(upTo(last + 1), (n) => seen.push(n)));
+    expect({ seen, processed }).toEqual({ seen: [2, last + 1], processed: last + 1 });
   });
 
   test('the job fails on every run if two items have the same cursor', async () => {

@@ -24,6 +24,7 @@ function gateOn(store: object, instance = (): string => 'i'): JobGate {
     succession,
     instance,
     isRedisFull: () => false,
+    callOf: () => 'call',
     nodename: 'node@h',
     logger: keepingLogger(),
     signal,

@@ -1,0 +1,64 @@
+/**
+ * Stores the progress of the calls that share a task id: for each a checkpoint and a set of fields. A call reads, writes
+ * and clears only its own progress, or progress that has no owner, as Python and releases up to 1.0.0 write it.
+ *
+ * The call that started last is *in front*: it has the checkpoint's key and the plain field names, where every release
+ * and the job manager read. The other calls are kept in the same hash under a prefix, so they are copied, exported and
+ * expired with it. redis/lua/progress.lua has the layout.
+ */
+import { BackendError } from '../errors.ts';
+
+/** Stands for whichever call is in front. */
+export const ANY_CALL = '';
+/** Reaches only progress that has no owner. */
+export const UNKNOWN_CALL = 'unknown';
+
+export interface ProgressAddress {
+  readonly key: string;
+  readonly hash: string;
+  readonly call: string;
+  /** Moves the call to the front first. Only the first access of a run does, so that two runs do not trade places at each write. */
+  readonly takesFront?: boolean;
+}
+
+export type ProgressAction =
+  | { readonly kind: 'read'; readonly withFields: boolean }
+  | {
+      readonly kind: 'write';
+      readonly checkpoint: string;
+      /** If true, an existing checkpoint is kept. */
+      readonly keepsCheckpoint: boolean;
+      readonly fields: Readonly<Record<string, string>>;
+      readonly drop: readonly string[];
+      /** The minimum TTL. A longer one stays. */
+      readonly seconds: number;
+    }
+  | { readonly kind: 'extend'; readonly seconds: number }
+  | { readonly kind: 'clear' }
+  /** Leaves the progress to the next call that writes under this id. */
+  | { readonly kind: 'disown' };
+
+/** Only `read` fills it in. */
+export interface StoredProgress {
+  readonly checkpoint: string | null;
+  readonly fields: Readonly<Record<string, string>>;
+}
+
+export interface ProgressValues {
+  /** Applies one action atomically. It is missing if there is no result backend. @internal */
+  progress?(address: ProgressAddress, action: ProgressAction): Promise<StoredProgress>;
+}
+
+/** @throws BackendError if there is no result backend. */
+export async function applyToProgress(
+  values: ProgressValues,
+  address: ProgressAddress,
+  action: ProgressAction,
+): Promise<StoredProgress> {
+  if (values.progress === undefined) throw noStore();
+  return values.progress(address, action);
+}
+
+export function noStore(): BackendError {
+  return new BackendError('checkpoints are kept in the result backend, and none is configured: set result_backend');
+}

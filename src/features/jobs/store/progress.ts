@@ -1,0 +1,74 @@
+/** Reads and writes the checkpoint and the journal of one call (backend/progress.ts, call.ts). */
+import {
+  applyToProgress,
+  type ProgressAction,
+  type ProgressValues,
+  type StoredProgress,
+} from '../../../backend/progress.ts';
+import { STEP_COUNT } from './journal.ts';
+import type { JobKeys } from './keys.ts';
+
+export interface ProgressPorts {
+  readonly id: string;
+  readonly keys: JobKeys;
+  readonly values: () => ProgressValues | Promise<ProgressValues>;
+  readonly call: () => string | Promise<string>;
+  /** True for the progress of a running task, which the job manager should show. */
+  readonly isRun?: boolean;
+}
+
+type Write = Extract<ProgressAction, { kind: 'write' }>;
+
+export class Progress {
+  readonly #ports: ProgressPorts;
+  #isUsed = false;
+
+  constructor(ports: ProgressPorts) {
+    this.#ports = ports;
+  }
+
+  get isUsed(): boolean {
+    return this.#isUsed;
+  }
+
+  async readCheckpoint(): Promise<string | null> {
+    return (await this.#apply({ kind: 'read', withFields: false })).checkpoint;
+  }
+
+  async readFields(): Promise<StoredProgress['fields']> {
+    return (await this.#apply({ kind: 'read', withFields: true })).fields;
+  }
+
+  async write(
+    checkpoint: string,
+    more: Partial<Pick<Write, 'keepsCheckpoint' | 'fields' | 'drop'>> = {},
+  ): Promise<void> {
+    const seconds = this.#ports.keys.settings.checkpointSeconds;
+    await this.#apply({ kind: 'write', checkpoint, keepsCheckpoint: false, fields: {}, drop: [], seconds, ...more });
+  }
+
+  /** Keeps the progress for its usual lifetime after the given time, in Unix milliseconds. */
+  async keepPast(timeMs: number): Promise<void> {
+    const wait = Math.max(0, Math.ceil((timeMs - Date.now()) / 1000));
+    await this.#apply({ kind: 'extend', seconds: wait + this.#ports.keys.settings.checkpointSeconds });
+  }
+
+  async clear(): Promise<void> {
+    await this.#apply({ kind: 'clear' });
+  }
+
+  /** Prepares the id for a rerun or replacement: deletes progress that has a journal, and passes a bare checkpoint on. */
+  async handOver(): Promise<void> {
+    const { checkpoint, fields } = await this.#apply({ kind: 'read', withFields: true });
+    if (STEP_COUNT in fields) await this.clear();
+    else if (checkpoint !== null) await this.#apply({ kind: 'disown' });
+  }
+
+  async #apply(action: ProgressAction): Promise<StoredProgress> {
+    const { id, keys, values, call, isRun = false } = this.#ports;
+    const takesFront = isRun && !this.#isUsed && action.kind !== 'clear';
+    this.#isUsed = true;
+    const address = { key: keys.checkpoint(id), hash: keys.results(id), call: await call(), takesFront };
+    return applyToProgress(await values(), address, action);
+  }
+}

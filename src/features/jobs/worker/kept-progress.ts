@@ -1,0 +1,52 @@
+/** Keeps the progress of a task, job or not, for its next attempt, and deletes it after a success. */
+import { CALL_HEADER } from '../../../protocol/origin.ts';
+import { parseIso8601 } from '../../../protocol/values/iso8601.ts';
+import type { RetryOutcome } from '../../../tasks/outcome/outcome.ts';
+import type { RetryPlan } from '../../../tasks/outcome/predicates.ts';
+import type { Parts } from '../../../worker/parts.ts';
+import type { Request } from '../../../worker/request/request.ts';
+import { callOf, inheritedCall, readCall } from '../store/call.ts';
+import { jobKeys } from '../store/keys.ts';
+import { Progress } from '../store/progress.ts';
+import { markRetry } from './retry-marks.ts';
+
+type Ports = Pick<Parts, 'backend' | 'config' | 'logger'>;
+
+/**
+ * Passes the call's hash on to the retry, and makes the progress outlast the wait. Returns undefined for a task that
+ * cannot have progress, whose retry stays exactly as Celery sends it.
+ */
+export function keepProgress(request: Request, outcome: RetryOutcome, ports: Ports): Promise<void> | undefined {
+  const known = outcome.call ?? inheritedCall(request.headers.custom);
+  // A run that crashed, or the job that this one resumes, may have stored steps that this run has not reached.
+  if (known === undefined && !request.deliveryInfo.redelivered && request.continues === null) return undefined;
+  return keep(request, known, dueTimeOf(outcome.plan), ports);
+}
+
+async function keep(request: Request, known: string | undefined, dueMs: number, ports: Ports): Promise<void> {
+  const { id, headers, delivery } = request;
+  const { backend, config, logger } = ports;
+  const call = known ?? callOf(config, await readCall(config, delivery.raw));
+  request.headers = { ...headers, custom: { ...headers.custom, [CALL_HEADER]: call } };
+  markRetry(request);
+  if (backend.values.progress === undefined) return;
+  // Not awaited: during an outage of the result backend, the retry would exist only in this process.
+  progressOf(id, call, ports)
+    .keepPast(dueMs)
+    .catch((error: unknown) => logger.warn(`the steps of task ${id} may expire before its next attempt`, { error }));
+}
+
+export function clearProgress(id: string, call: string, ports: Ports): Promise<void> {
+  return progressOf(id, call, ports)
+    .clear()
+    .catch((error: unknown) => ports.logger.warn(`the checkpoint of task ${id} was not deleted`, { error }));
+}
+
+/** Returns the time of the next attempt in Unix milliseconds. */
+export function dueTimeOf({ eta, countdownSeconds }: RetryPlan): number {
+  return (eta === null ? undefined : parseIso8601(eta)?.epochMs) ?? Date.now() + (countdownSeconds ?? 0) * 1000;
+}
+
+function progressOf(id: string, call: string, { backend, config }: Ports): Progress {
+  return new Progress({ id, keys: jobKeys(config), values: () => backend.values, call: () => call });
+}

@@ -1,0 +1,52 @@
+/**
+ * Keeps a task with steps from splitting in two. If its worker dies between the send of a retry and the ack, both the
+ * retry and the old message run, and each would repeat the steps of the other. So the retry is sent with a mark that is
+ * named after the old message (broker/routing/send-marks.ts), and an old message whose mark exists is dropped.
+ */
+import { markOf, SEND_MARK, type SendMark } from '../../../broker/routing/send-marks.ts';
+import { appParts } from '../../../client/app.ts';
+import type { Parts } from '../../../worker/parts.ts';
+import type { GateResult } from '../../../worker/request/gate-result.ts';
+import type { Request } from '../../../worker/request/request.ts';
+import { inheritedCall } from '../store/call.ts';
+
+type Ports = Pick<Parts, 'app' | 'logger' | 'background'>;
+
+/** Adds the mark to the headers that the request's retry copies. */
+export function markRetry(request: Request): void {
+  const { headers } = request;
+  const mark = request.isAcknowledged ? undefined : markFor(request);
+  if (mark !== undefined) request.headers = { ...headers, custom: { ...headers.custom, [SEND_MARK]: mark } };
+}
+
+/** Acknowledges a redelivered message whose retry has been sent, and then resolves to false. */
+export function isNotRetried(request: Request, ports: Ports): GateResult {
+  if (!request.acksLate || !request.deliveryInfo.redelivered) return true;
+  const { bind, job } = request.type.definition.options;
+  const mayHaveSteps = bind || job === true || inheritedCall(request.headers.custom) !== undefined;
+  const mark = mayHaveSteps ? markFor(request) : undefined;
+  return mark === undefined || dropIfMarked(request, mark, ports);
+}
+
+async function dropIfMarked(request: Request, mark: SendMark, { app, logger }: Ports): Promise<boolean> {
+  const { marks } = app[appParts].broker();
+  if (!(await marks.has(mark))) return true;
+  logger.info(`Task ${request.name}[${request.id}] is delivered again, but its retry has been sent`, request.logFields);
+  if (await request.delivery.ack()) marks.forget(mark);
+  return false;
+}
+
+/** Deletes the mark once the old message is gone. If another worker has recovered that message, it needs the mark. */
+export function forgetRetryMark(request: Request, { app, background }: Ports): void {
+  const mark = markOf(request.headers.custom);
+  const { acknowledged } = request.delivery;
+  if (mark === undefined || acknowledged === undefined) return;
+  const forget = (wasHeld: boolean): void => void (wasHeld && app[appParts].broker().marks.forget(mark));
+  background.run('deleting the mark of a retry', acknowledged.then(forget));
+}
+
+/** A redelivered message keeps its delivery tag. */
+function markFor({ id, envelope }: Request): SendMark | undefined {
+  const tag = envelope.properties['delivery_tag'];
+  return typeof tag === 'string' && tag !== '' ? { name: `retry:${id}:${tag}`, number: 1 } : undefined;
+}
