@@ -27,10 +27,7 @@ export interface KeyValue extends ProgressValues {
    * Resolves once Redis has stored the value. `expiresSeconds` must be a positive integer. Rejects with BackendError.
    */
   set(key: string, value: string, expiresSeconds: number): Promise<void>;
-  /**
-   * Like `set`, but also writes `fields` to `hash` atomically. The hash gets the same TTL.
-   * @deprecated celeriac does not use it.
-   */
+  /** Like `set`, but also writes `fields` to `hash` atomically. The hash gets the same TTL. Kept for released programs. */
   setWithFields(
     key: string,
     value: string,

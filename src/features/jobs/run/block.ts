@@ -4,7 +4,6 @@
  * whatever its code catches.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { setImmediate } from 'node:timers/promises';
 import { SoftTimeLimitExceeded } from '../../../errors.ts';
 import { isPause, isRetry } from '../../../tasks/outcome/predicates.ts';
 
@@ -123,7 +122,7 @@ export class Block {
     while (this.#runningSteps.size > 0) {
       await Promise.allSettled(this.#runningSteps.keys());
       // Lets the code after each step start its next one.
-      await setImmediate();
+      await new Promise(setImmediate);
     }
   }
 }

@@ -3,7 +3,7 @@
  * run sees the same failures in the same order, and then waits for the call that is still open.
  */
 import { randomUUID } from 'node:crypto';
-import type { AnySignature } from '../../../canvas/signature.ts';
+import type { AnySignature, TaskSignature } from '../../../canvas/signature.ts';
 import type { Config } from '../../../config/config.ts';
 import { BackendError, TimeoutError } from '../../../errors.ts';
 import { readWireException, toWireException } from '../../../protocol/exceptions.ts';
@@ -102,7 +102,7 @@ export class ChildCalls {
     let { dueMs } = call;
     if (!call.isSent && (isNew || task.isCapturing || (await result.state()) === PENDING)) {
       try {
-        result = (await signature.applyAsync({ taskId: call.id, ignoreResult: false })) as AsyncResult;
+        result = await (signature as TaskSignature<never>).applyAsync({ taskId: call.id, ignoreResult: false });
       } catch (error) {
         task.throwIfAborted();
         return { status: FAILURE, result: toWireException(error), traceback: null };

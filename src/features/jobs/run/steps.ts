@@ -3,7 +3,6 @@
  * block (block.ts). A later run skips finished steps and items, so one counter for the whole run would hand a list the
  * progress of another.
  */
-import { setImmediate } from 'node:timers/promises';
 import type { AnySignature } from '../../../canvas/signature.ts';
 import { IllegalStateError } from '../../../errors.ts';
 import { warnIfEmptied } from '../../../protocol/values/emptied.ts';
@@ -271,6 +270,6 @@ function mayStartAgain({ parent, hasThrown }: Start, block: Block): boolean {
 
 /** Yields to the event loop first, so that a loop that catches everything cannot block the worker. */
 async function rethrow(interruption: unknown): Promise<never> {
-  await setImmediate();
+  await new Promise(setImmediate);
   throw interruption;
 }

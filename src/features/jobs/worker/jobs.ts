@@ -31,6 +31,8 @@ export class Jobs implements WorkerFeature {
   /** Undefined unless the result backend is Redis, where the state of jobs is stored. */
   readonly gate: JobGate | undefined;
   readonly #parts: Parts;
+  /** The calls whose progress is obsolete once their request is acknowledged. */
+  readonly #clearsAfterAck = new WeakMap<Request, string>();
 
   constructor(parts: Parts, gate = openJobGate(parts)) {
     this.#parts = parts;
@@ -73,8 +75,12 @@ export class Jobs implements WorkerFeature {
     return this.#gateIfRunning(request)?.store(request, record, store);
   }
 
-  succeeded({ id }: Request, { clearsCheckpoint, call }: SuccessOutcome): Promise<void> | undefined {
-    return clearsCheckpoint === true && call !== undefined ? clearProgress(id, call, this.#parts) : undefined;
+  /** A message that is not acknowledged yet may be delivered again, and needs its steps until then. */
+  succeeded(request: Request, { clearsCheckpoint, call }: SuccessOutcome): Promise<void> | undefined {
+    if (clearsCheckpoint !== true || call === undefined) return undefined;
+    if (request.isAcknowledged) return clearProgress(request.id, call, this.#parts);
+    this.#clearsAfterAck.set(request, call);
+    return undefined;
   }
 
   settled(delivery: Delivery): void {
@@ -84,6 +90,7 @@ export class Jobs implements WorkerFeature {
   left(request: Request): void {
     const { ack, delivery, end } = request;
     if (end?.kind === 'retry') forgetRetryMark(request, this.#parts);
+    else if (end?.kind === 'success' && end.call !== undefined) this.#clearAfterAck(request);
     const gate = end === null ? this.#gateIfRunning(request) : undefined;
     if (gate === undefined) return;
     gate.forget(delivery);
@@ -110,6 +117,16 @@ export class Jobs implements WorkerFeature {
     const gate = isJob(request) ? this.gate : undefined;
     request.acksLate = gate === undefined ? type.acksLate : (type.definition.options.acksLate ?? true);
     return gate;
+  }
+
+  #clearAfterAck(request: Request): void {
+    const call = this.#clearsAfterAck.get(request);
+    const { acknowledged } = request.delivery;
+    if (call === undefined || acknowledged === undefined) return;
+    const clearing = acknowledged.then((wasHeld) =>
+      wasHeld ? clearProgress(request.id, call, this.#parts) : undefined,
+    );
+    this.#parts.background.run('deleting the steps of a task', clearing);
   }
 
   #gateIfRunning({ isTracked, delivery }: Request): JobGate | undefined {

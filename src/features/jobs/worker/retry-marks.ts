@@ -41,7 +41,9 @@ export function forgetRetryMark(request: Request, { app, background }: Ports): v
   const mark = markOf(request.headers.custom);
   const { acknowledged } = request.delivery;
   if (mark === undefined || acknowledged === undefined) return;
-  const forget = (wasHeld: boolean): void => void (wasHeld && app[appParts].broker().marks.forget(mark));
+  const forget = (wasHeld: boolean): void => {
+    if (wasHeld) app[appParts].broker().marks.forget(mark);
+  };
   background.run('deleting the mark of a retry', acknowledged.then(forget));
 }
 

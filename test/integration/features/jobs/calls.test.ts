@@ -32,8 +32,9 @@ const hasStatus = (id: string, status: string) =>
   until(status, async () => (await manager.getJob(id)).status === status);
 const isCleared = (id: string) =>
   until('no progress', async () => (await port.command('EXISTS', keys.results(id), keys.checkpoint(id))) === 0);
-const reset = async () =>
-  void (await port.command('DEL', 'did', ...((await port.command('KEYS', 'go:*')) as string[])));
+const reset = async () => {
+  await port.command('DEL', 'did', ...((await port.command('KEYS', 'go:*')) as string[]));
+};
 
 describe('a task with steps', () => {
   beforeAll(() => open('async'));

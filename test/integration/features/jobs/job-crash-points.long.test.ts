@@ -15,7 +15,7 @@ import type { RedisPort } from '../../../../src/redis/base/port.ts';
 import { testPort } from '../../../support/channel.ts';
 import { autoClose, tempFolder, useRedis } from '../../../support/fixture.ts';
 import { startWorker, type RunningWorker } from '../../../support/processes.ts';
-import { calls, named, Proxy, type Instant, type Matcher } from '../../../support/proxy.ts';
+import { calls, Proxy, type Instant, type Matcher } from '../../../support/proxy.ts';
 import { until } from '../../../support/until.ts';
 
 const dist = join(import.meta.dirname, '..', '..', '..', '..', 'dist', 'index.js');
@@ -171,6 +171,20 @@ test('the recovered message of a failed job does not fail the chain that the new
 
   await expectEnded(['first'], 'failed');
   expect([await stateOf('last'), await redis.command('LLEN', 'unserved')]).toEqual(['PENDING', 1]);
+});
+
+test('a task whose worker dies between its success and the ack does not repeat its steps', async () => {
+  const victim = await start(proxy.url, 'victim');
+  const [instance] = (await redis.command('ZRANGE', brokerKeys.members, 0, -1)) as [string];
+  const held = proxy.hold('command', calls(ACK));
+  const { id } = await client.sendTask('snoozing', { eta: new Date(0) });
+  await held;
+  await victim.kill();
+  const survivor = await start(url, 'survivor');
+  await redis.command('ZADD', brokerKeys.members, 'XX', 1, instance);
+  await until('the second run', () => survivor.output().includes(`[${id}] succeeded`));
+  await until('no steps to be left', async () => (await redis.command('EXISTS', keys.results(id))) === 0);
+  expect(await redis.command('GET', 'charges')).toBe('1');
 });
 
 test('a task with steps whose worker dies between the send of its retry and the ack does not run twice', async () => {
