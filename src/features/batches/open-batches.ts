@@ -26,7 +26,10 @@ export class OpenBatches {
   join(task: BatchTask, key: string, member: Member): void {
     const { signal } = member;
     const unmark = markWaiting(signal);
-    if (signal.aborted) return member.reject(signal.reason);
+    if (signal.aborted) {
+      member.reject(signal.reason);
+      return;
+    }
     const id = JSON.stringify([task.name, key]);
     const { members } = this.#open.get(id) ?? this.#begin(id, task);
     const leave = (): void => {

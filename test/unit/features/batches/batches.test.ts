@@ -65,7 +65,9 @@ test.each<[string, BatchHandler, unknown[]]>([
   ['a snooze for one item', (_, { snooze }) => [1, (async () => snooze(5))()], [1, SNOOZED]],
   [
     'nothing after catching its snooze',
-    async (_, { snooze }) => void (await (async () => snooze(5))().catch(String)),
+    async (_, { snooze }) => {
+      await Promise.allSettled([(async () => snooze(5))()]);
+    },
     both(SNOOZED),
   ],
   ['an invalid snooze', (_, { snooze }) => snooze(NaN), both(expect.stringContaining('needs a number of seconds'))],

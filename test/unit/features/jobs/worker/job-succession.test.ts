@@ -50,7 +50,9 @@ function successionOf(known: Readonly<Record<string, Known>>) {
   const backend = { metas: { key: (id: string) => id, read: metaOf }, fetch: metaOf };
   const members = (): Members => ({ liveInstances: async () => new Set(['alive']) }) as unknown as Members;
   const config = { celeriacScopeHeaders: ['tenant'], celeriacPassedHeaders: [] };
-  const resetChain = async (chain: unknown) => void (chain === null || done.push('reset the chain'));
+  const resetChain = async (chain: unknown) => {
+    if (chain !== null) done.push('reset the chain');
+  };
   const ports = {
     config,
     store,
