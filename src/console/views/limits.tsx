@@ -1,7 +1,7 @@
 import { path, post, useApi } from '../api.ts';
 import type { ActionResult, Api, Limit } from '../documents.ts';
 import { Action, type Values } from '../parts/action.tsx';
-import { Card, Empty, Loaded } from '../parts/basics.tsx';
+import { Card, Empty, Loaded, RelativeTime } from '../parts/basics.tsx';
 import { Count } from '../parts/count.tsx';
 import { Menu } from '../parts/menu.tsx';
 import { SettingLink } from '../parts/sentence.tsx';
@@ -59,7 +59,7 @@ function LimitCard({ limit }: { limit: Limit }) {
         <Action
           label="Reset"
           on={name}
-          asks="The limit returns to the values in the code."
+          asks="The limit returns to the values in the code, and is no longer postponed."
           run={() => post(path`cluster/limits/${name}`, { what: 'reset' })}
         />
       </Menu>
@@ -80,7 +80,7 @@ function LimitCard({ limit }: { limit: Limit }) {
         pageSize={20}
         empty="No task runs or waits under this limit."
         columns={[
-          { title: 'Key', kind: 'wide', cell: ({ key }) => (key === '*' ? 'all tasks' : <code>{key}</code>) },
+          { title: 'Key', kind: 'wide', cell: (row) => keyCell(row) },
           permits('Running', 'running'),
           permits('Reserved', 'reserved'),
           {
@@ -94,6 +94,20 @@ function LimitCard({ limit }: { limit: Limit }) {
         ]}
       />
     </Card>
+  );
+}
+
+function keyCell({ key, postponed_until: until }: Limit['keys'][number]) {
+  return (
+    <>
+      {key === '*' ? 'all tasks' : <code>{key}</code>}
+      {until !== undefined && (
+        <span class="quiet">
+          {' '}
+          postponed, resumes <RelativeTime time={until} />
+        </span>
+      )}
+    </>
   );
 }
 

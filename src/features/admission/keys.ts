@@ -22,6 +22,8 @@ export const admissionKeys = {
    * a task or queue, plus the value of the limit's `by` argument.
    */
   rate: ({ own }: BrokerKeys, limitKey: string): string => `${own}rate:${limitKey}`,
+  /** Sorted set of the limit keys whose rate a snooze has postponed, scored by the end of the postponement. */
+  postponed: ({ own }: BrokerKeys): string => `${own}postponed`,
   /**
    * Hash, by task id, of the `keepOrder` tasks that are between attempts. They still count against their limit, so that
    * later tasks cannot overtake them.

@@ -107,6 +107,11 @@ export const ProblemDocument = z
   })
   .meta({ id: 'Problem', description: 'RFC 9457' });
 
+const postponedUntil = z
+  .string()
+  .optional()
+  .describe('Set while a snooze with postponeLimit lets no task with this key start');
+
 const WaitsFor = z.discriminatedUnion('kind', [
   z.object({
     kind: z.enum(['consumer', 'slot', 'queue-resume', 'job-resume', 'recovery']),
@@ -137,6 +142,7 @@ const WaitsFor = z.discriminatedUnion('kind', [
     reserved: z.int().describe('Permits that are kept for tasks that are not running'),
     holders: z.array(z.object({ task_id: nullableString, state: z.enum(['running', 'reserved']) })),
     rate: nullableString,
+    postponed_until: postponedUntil,
   }),
   z.object({
     kind: z.literal('unique'),
@@ -560,7 +566,15 @@ export const Limit = z.object({
   name: z.string(),
   concurrency: z.number().nullable(),
   rate: nullableString,
-  keys: z.array(z.object({ key: z.string(), running: z.int(), reserved: z.int(), waiting: z.int() })),
+  keys: z.array(
+    z.object({
+      key: z.string(),
+      running: z.int(),
+      reserved: z.int(),
+      waiting: z.int(),
+      postponed_until: postponedUntil,
+    }),
+  ),
 });
 
 export const Worker = z.object({

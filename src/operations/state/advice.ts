@@ -64,10 +64,15 @@ export function advice(facts: Facts): string | null {
   return `Check the id and the URL of Redis. The task may be ${UNSEEN_STEP}. It may also be purged or lost, or its result may be ignored or expired`;
 }
 
-function limitAdvice({ reason, name, concurrency, holders: [holder] }: Of<'limit'>, taskName: string | null): string {
+function limitAdvice(
+  { reason, name, concurrency, holders: [holder], postponedUntil }: Of<'limit'>,
+  taskName: string | null,
+): string {
   if (reason === 'token') return `Wait, or raise the rate: celeriac control rate_limit ${taskName ?? 'TASK'} RATE`;
   if (reason === 'unsorted')
     return 'Wait. If that worker has died, another worker recovers the message within 30 seconds';
+  if (postponedUntil !== undefined)
+    return `Wait, or lift the postponement of all keys, which also restores the limit in the code: celeriac control limit ${name} reset`;
   // A concurrency of 1 keeps tasks apart or in order, which a higher one would not.
   if (holder?.taskId != null && (holder.state === 'reserved' || concurrency === 1)) return whyAdvice(holder.taskId);
   return `Wait, or raise the limit: celeriac control limit ${name} ${concurrency === null ? 'rate' : 'concurrency'} VALUE`;

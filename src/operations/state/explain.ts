@@ -148,7 +148,17 @@ function obstacle({ waitsFor, consumers, taskName }: Facts): Text {
   }
 }
 
-function limit({ reason, name, key, concurrency, running, reserved, holders, rate }: Of<'limit'>): Text {
+function limit({
+  reason,
+  name,
+  key,
+  concurrency,
+  running,
+  reserved,
+  holders,
+  rate,
+  postponedUntil,
+}: Of<'limit'>): Text {
   if (reason === 'token') return 'a worker with a free slot whose rate_limit lets it start';
   if (reason === 'unsorted') return 'an earlier message that a worker has taken, and that may have the same key';
   const named = (state: 'running' | 'reserved', total: number): Text => {
@@ -163,6 +173,7 @@ function limit({ reason, name, key, concurrency, running, reserved, holders, rat
     ...(concurrency === null ? [] : [counted('running', `${running} of ${concurrency} running`, running)]),
     ...(reserved === 0 ? [] : [say`${counted('reserved', `${reserved} reserved`, reserved)}${reservedFor}`]),
     ...(rate === null ? [] : [`rate ${rate}`]),
+    ...(postponedUntil === undefined ? [] : [`postponed by a snooze until ${postponedUntil.toISOString()}`]),
   ];
   const usedBy = runningTasks && say`, used by ${runningTasks}`;
   return say`limit "${name}"${key === null ? '' : ` of key "${key}"`} (${joined(allows, ', ')})${usedBy}`;

@@ -80,6 +80,8 @@ export type WaitsFor =
       readonly holders: readonly { readonly taskId: string | null; readonly state: 'running' | 'reserved' }[];
       /** The limit's rate, such as `10/s`, or null if it has none. Also null if `reason` is `token`. */
       readonly rate: string | null;
+      /** Set if a snooze with `postponeLimit` lets no task with this key start before that time. */
+      readonly postponedUntil?: Date;
     }
   | {
       /** Another task has the same unique key and must release it first. */

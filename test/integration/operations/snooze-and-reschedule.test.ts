@@ -36,6 +36,11 @@ function createApp(): Celeriac {
   own.task('untilStarted', { bind: true, unique: { by: 'key', until: 'started' } }, nap);
   own.task('ordered', { bind: true, limits: { concurrency: 1, by: 'key', keepOrder: true } }, nap);
   own.task('rated', { bind: true, limits: { rate: '1000/s', by: 'key' } }, nap);
+  own.task(
+    'lifted',
+    { bind: true, limits: { rate: '1000/s', by: 'shop' } },
+    (task, shop: string, naps: number[] = []) => nap(task, shop, naps, true),
+  );
   own.task('echo', (value: unknown) => value);
   own.task('job', { bind: true, job: true }, async (task, key: string, naps: number[]) => {
     await task.step('count', () => (steps += 1));
@@ -124,6 +129,43 @@ test('a postponed limit opens when the snooze is over', async () => {
   await Promise.all([first, await send('rated', ['short'])].map(result));
   const [before = 0, after = 0] = runs.filter(({ key }) => key === 'short').map(({ atMs }) => atMs);
   expect(after - before).toBeGreaterThanOrEqual(495);
+});
+
+test('why and inspect limits show the end of a postponement, and a reset lifts it for every key', async () => {
+  const statsOf = async () => {
+    const [reply] = (await app.control.broadcast('limits', {}, { destination: ['a@h'], reply: true, timeout: 60 })) as [
+      { 'a@h': { lifted: unknown } },
+    ];
+    return reply['a@h'].lifted;
+  };
+  const limit = (what: string, value?: string) =>
+    app.control.broadcast('limit', { name: 'lifted', what, value }, { reply: true, limit: 2, timeout: 60 });
+  const before = Date.now();
+  for (const key of ['busy', 'idle', 'unlisted']) await waiting(send('lifted', [key, [600]]));
+  // A worker of an earlier release does not list its postponement.
+  await app.broker.command('ZREM', 'celeriac:postponed', 'lifted:unlisted');
+  const ids = [await limited(send('lifted', ['busy'])), await limited(send('lifted', ['unlisted']))];
+
+  const { waitsFor, summary, advice } = await app.why(String(ids[0]));
+  const end = waitsFor?.kind === 'limit' ? waitsFor.postponedUntil : undefined;
+  expect(Number(end) - 600_000).toBeGreaterThanOrEqual(before);
+  expect(Number(end) - 600_000).toBeLessThanOrEqual(Date.now());
+  expect(summary).toContain(`of key "busy" (rate 1000/s, postponed by a snooze until ${end?.toISOString()})`);
+  expect(advice).toContain('celeriac control limit lifted reset');
+  const ends = { busy: end?.toISOString(), idle: expect.any(String), unlisted: expect.any(String) };
+  expect(await statsOf()).toMatchObject({ postponed_until: ends });
+  const api = await startJobApi(url);
+  const shown = { key: 'busy', postponed_until: end?.toISOString() };
+  expect((await api.ask(keyOf('root'), 'GET', `/tasks/${ids[0]}/why`)).body).toMatchObject({ waits_for: shown });
+  expect(JSON.stringify((await api.ask(keyOf('root'), 'GET', '/cluster/limits')).body)).toContain(
+    `"waiting":1,"postponed_until":"${shown.postponed_until}"`,
+  );
+  await limit('rate', '2000/s');
+  expect(await statsOf()).toMatchObject({ postponed_until: { idle: expect.any(String) }, waiting: { busy: 1 } });
+
+  await limit('reset');
+  await Promise.all([...ids, await send('lifted', ['idle'])].map(result));
+  expect(await statsOf()).not.toHaveProperty('postponed_until');
 });
 
 test('postponeLimit without a rate limit warns, and the task still snoozes', async () => {

@@ -3,6 +3,7 @@ import type { BrokerKeys } from '../../../broker/base/keys.ts';
 import type { RedisPort } from '../../../redis/base/port.ts';
 import { permitHolders, summarize, type PermitHolder } from './holders.ts';
 import { parseStoredConfig, splitLimitKey } from './limit-config.ts';
+import { listedAsPostponed, postponementsOf } from './postponements.ts';
 import { INSPECT_LIMITS } from './scripts.ts';
 import { admissionKeys } from '../keys.ts';
 
@@ -16,6 +17,8 @@ export interface LimitStats {
   readonly reserved?: Readonly<Record<string, number>>;
   /** Number of tasks that are waiting for the limit in this worker's queues. */
   readonly waiting: Readonly<Record<string, number>>;
+  /** The time (ISO 8601) until which a snooze has postponed the rate limit. Omitted if no key is postponed. */
+  readonly postponed_until?: Readonly<Record<string, string>>;
   /** The tasks that have the permits. Omitted if there are none. */
   readonly holders?: Readonly<Record<string, readonly { id: string | null; state: PermitHolder['state'] }[]>>;
 }
@@ -33,18 +36,22 @@ export async function inspectLimits(
   queues: readonly string[],
   isStale: (name: string) => boolean,
 ): Promise<Record<string, LimitStats>> {
-  const [stored, waitLists, holders] = await Promise.all([
+  const [stored, waitLists, holders, listed] = await Promise.all([
     redis.command('HGETALL', admissionKeys.limits(keys)) as Promise<string[]>,
     INSPECT_LIMITS.run(redis, keys, queues, MAX_KEYS),
     permitHolders(redis, keys),
+    listedAsPostponed(redis, keys, MAX_KEYS),
   ]);
   const configs = new Map(stored.flatMap((name, i) => (i % 2 === 0 ? [[name, stored[i + 1]] as const] : [])));
   const waiting = new Map<string, number>();
   for (const { limitKey, length } of waitLists) waiting.set(limitKey, (waiting.get(limitKey) ?? 0) + length);
-  const uses = [...new Set([...waiting.keys(), ...holders.keys()])].slice(0, MAX_KEYS).map((limitKey) => ({
+  const postponed = await postponementsOf(redis, keys, [...new Set([...waiting.keys(), ...listed])]);
+  const limitKeys = new Set([...waiting.keys(), ...holders.keys(), ...postponed.keys()]);
+  const uses = [...limitKeys].slice(0, MAX_KEYS).map((limitKey) => ({
     ...splitLimitKey(limitKey),
     ...summarize(holders.get(limitKey)),
     waiting: waiting.get(limitKey) ?? 0,
+    until: postponed.get(limitKey)?.toISOString(),
   }));
 
   const statsOf = (name: string): LimitStats => {
@@ -55,12 +62,14 @@ export async function inspectLimits(
     const named = own
       .filter((use) => use.holders.length > 0)
       .map((use) => [use.key ?? '*', use.holders.map(({ taskId, state }) => ({ id: taskId, state }))] as const);
+    const ends = own.flatMap(({ key, until }) => (until === undefined ? [] : [[key ?? '*', until] as const]));
     return {
       concurrency,
       rate,
       running: counts('running'),
       ...(own.some(({ reserved }) => reserved > 0) ? { reserved: counts('reserved') } : {}),
       waiting: counts('waiting'),
+      ...(ends.length > 0 ? { postponed_until: Object.fromEntries(ends) } : {}),
       ...(named.length > 0 ? { holders: Object.fromEntries(named) } : {}),
     };
   };

@@ -6,6 +6,7 @@
 import type { BrokerKeys } from '../../../broker/base/keys.ts';
 import type { RedisPort } from '../../../redis/base/port.ts';
 import { isPlainObject } from '../../../util/values/objects.ts';
+import { LIFT_POSTPONED } from './postponements.ts';
 import { DECLARE_LIMITS, REOPEN_WAIT_LISTS } from './scripts.ts';
 import { admissionKeys } from '../keys.ts';
 
@@ -75,16 +76,32 @@ export async function reopenWaitLists(
   const names = new Set([...changed, ...ended]);
   if (names.size === 0) return;
   for (const queue of queues) {
-    let cursor = '0';
-    do {
-      const reply = await redis.command('ZSCAN', keys.waitLists(queue), cursor, 'COUNT', 500);
-      const [next, found] = reply as [string, string[]];
-      const own = found.filter((limitKey, i) => i % 2 === 0 && names.has(splitLimitKey(limitKey).name));
-      if (own.length > 0) await REOPEN_WAIT_LISTS.run(redis, keys, queue, ended, own);
-      cursor = next;
-    } while (cursor !== '0');
+    for await (const own of scanLimitKeys(redis, keys.waitLists(queue), names))
+      await REOPEN_WAIT_LISTS.run(redis, keys, queue, ended, own);
   }
   await redis.command('PUBLISH', admissionKeys.opened(keys), '');
+}
+
+/** Ends the postponements of all keys of a limit. Those by workers of earlier releases are found by their wait lists. */
+async function liftPostponements(
+  redis: RedisPort,
+  keys: BrokerKeys,
+  queues: readonly string[],
+  name: string,
+): Promise<void> {
+  for (const set of [admissionKeys.postponed(keys), ...queues.map((queue) => keys.waitLists(queue))])
+    for await (const own of scanLimitKeys(redis, set, new Set([name]))) await LIFT_POSTPONED.run(redis, keys, own);
+}
+
+/** Yields, page by page, the members of a sorted set that are limit keys of the limits with these names. */
+async function* scanLimitKeys(redis: RedisPort, set: string, names: ReadonlySet<string>): AsyncGenerator<string[]> {
+  let cursor = '0';
+  do {
+    const [next, found] = (await redis.command('ZSCAN', set, cursor, 'COUNT', 500)) as [string, string[]];
+    const own = found.filter((limitKey, i) => i % 2 === 0 && names.has(splitLimitKey(limitKey).name));
+    if (own.length > 0) yield own;
+    cursor = next;
+  } while (cursor !== '0');
 }
 
 /** Splits `<limit name>[:<value of by>]`. The name stays percent-encoded. */
@@ -135,7 +152,8 @@ export function parseStoredConfig(text: unknown): LimitConfig & { readonly given
 
 /**
  * Changes a limit's config for all workers and for messages that are already waiting. A property set to undefined is
- * removed, and a `change` of null restores the config from the code. Returns false if no limit has this name.
+ * removed, and a `change` of null restores the config from the code and lifts postponements. Returns false if no limit
+ * has this name.
  */
 export async function changeLimitConfig(
   redis: RedisPort,
@@ -149,6 +167,7 @@ export async function changeLimitConfig(
   const { given = '{}' } = before;
   const after = change === null ? (JSON.parse(given) as LimitConfig) : { ...before, ...change };
   await redis.command('HSET', admissionKeys.limits(keys), name, JSON.stringify({ ...after, given }));
+  if (change === null) await liftPostponements(redis, keys, queues, name);
   await reopenWaitLists(redis, keys, queues, [name]);
   return true;
 }

@@ -5,6 +5,7 @@ import * as reply from '../../../redis/scripting/reply.ts';
 import { defineScript } from '../../../redis/scripting/script.ts';
 import { permitHolders, summarize, type PermitUse } from './holders.ts';
 import { isPartOf, parseStoredConfig, splitLimitKey, type LimitChoice } from './limit-config.ts';
+import { postponementsOf } from './postponements.ts';
 import { admissionKeys } from '../keys.ts';
 
 export interface WaitPosition extends PermitUse {
@@ -22,6 +23,8 @@ export interface WaitPosition extends PermitUse {
   readonly key: string | null;
   readonly concurrency: number | null;
   readonly rate: string | null;
+  /** Set while a snooze postpones the limit. */
+  readonly postponedUntil?: Date;
   /** Number of messages ahead of it in its wait list. Beyond the first 1,000 items, removed messages count too. */
   readonly ahead: number;
 }
@@ -96,14 +99,16 @@ async function limitOf(
   const listed = limitKeyOf(waitList);
   // A message stays in its list until a worker asks for it, so another of its limits may be the closed one by now. In
   // any list but that of its `keepOrder` limit, the permit of that limit is already reserved for it.
-  const limitKey = closed.includes(listed) ? listed : (closed.find((each) => each !== ordered) ?? listed);
+  const blocking = closed.includes(listed) ? listed : (closed.find((each) => each !== ordered) ?? listed);
+  // A postponed limit comes first, because raising another would not start the task.
+  const [[limitKey, postponedUntil] = [blocking]] = await postponementsOf(redis, keys, closed);
   const { name, key } = splitLimitKey(limitKey);
   const { concurrency = null, rate = null } = parseStoredConfig(
     await redis.command('HGET', admissionKeys.limits(keys), name),
   );
   const use = summarize(concurrency === null ? [] : (await permitHolders(redis, keys)).get(limitKey));
   const limit = { name: decodeURIComponent(name), key, concurrency, rate, ...use };
-  if (closed.includes(limitKey)) return { ...limit, reason: 'permit' };
+  if (closed.includes(limitKey)) return { ...limit, reason: 'permit', ...(postponedUntil && { postponedUntil }) };
   if (isBehindUnsorted) return { ...limit, reason: 'unsorted' };
   if (concurrency === null && name.startsWith('turns/')) return { ...limit, reason: 'turn' };
   return { ...limit, reason: concurrency === null && name.startsWith('rateLimit/') ? 'token' : 'slot' };

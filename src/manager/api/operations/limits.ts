@@ -109,15 +109,16 @@ async function changeLimit(app: Celeriac, name: string, change: Fields): Promise
 
 function limitOf(
   name: string,
-  { concurrency, rate: perTime, running, reserved = {}, waiting }: LimitStats,
+  { concurrency, rate: perTime, running, reserved = {}, waiting, postponed_until: ends = {} }: LimitStats,
   mask: KeyMask,
 ): z.output<typeof documents.Limit> {
   const countIn = (counts: LimitStats['running'], key: string): number => Number(counts[key]) || 0;
-  const keys = Object.keys({ ...running, ...reserved, ...waiting }).map((key) => ({
+  const keys = Object.keys({ ...running, ...reserved, ...waiting, ...ends }).map((key) => ({
     key: mask(name, key),
     running: countIn(running, key),
     reserved: countIn(reserved, key),
     waiting: countIn(waiting, key),
+    ...(Object.hasOwn(ends, key) && { postponed_until: String(ends[key]) }),
   }));
   return { name, concurrency, rate: perTime, keys: keys.sort((a, b) => b.waiting - a.waiting) };
 }

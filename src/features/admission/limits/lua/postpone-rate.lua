@@ -8,11 +8,22 @@
 --- @include "redis/lua/full-memory.lua"
 
 local ledger = open_ledger(ARGV[1])
+
+-- See postponements.lua. The set expires with its last postponement.
+local function list_as_postponed(limit_key, ends)
+  local key = key_postponed(ledger.prefix)
+  redis.call('ZADD', key, 'GT', string.format('%.6f', ends), limit_key)
+  redis.call('ZREMRANGEBYSCORE', key, '-inf', string.format('(%.6f', ledger.now))
+  local ttl = math.ceil(tonumber(ARGV[2]) * 1000)
+  if redis.call('PTTL', key) < ttl then redis.call('PEXPIRE', key, string.format('%d', ttl)) end
+end
+
 allow_when_full(KEYS[1])
 for i = #ARGV, 3, -1 do
   if counter_of(ledger, ARGV[i]).limit.interval then
     postpone_start(ledger, ARGV[i], tonumber(ARGV[2]))
     write_counters(ledger)
+    list_as_postponed(ARGV[i], ledger.now + tonumber(ARGV[2]))
     return 1
   end
 end
