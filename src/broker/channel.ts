@@ -32,6 +32,7 @@ import { withNeeds } from './holding/needs.ts';
 import type { Unacked } from './holding/unacked.ts';
 import { Holds, type PendingAck } from './holds.ts';
 import { Membership } from './leases/membership.ts';
+import { Reconciler } from './leases/reconciler.ts';
 import { Leases } from './leases/leases.ts';
 import type { DeferredMessage } from './places/place.ts';
 import { Places } from './places/places.ts';
@@ -51,6 +52,7 @@ export class Channel {
   readonly membership: Membership;
   readonly consumed: ConsumedQueues;
   readonly revokes: RevokeFeed;
+  readonly reconciler = new Reconciler(() => this.instance);
   readonly skippedTasks = new SkippedTasks();
   readonly throttled = new ThrottledTasks({
     skippedTasks: this.skippedTasks,
@@ -105,12 +107,14 @@ export class Channel {
       { redis, entries, places, fetcher, closed: this.#closed.signal },
       membership.instance,
     );
+    this.reconciler.add(this.#holds);
     this.consumed = new ConsumedQueues(options, { ...shared, fetcher });
     this.#maintenance = new Maintenance(options, {
       ...shared,
       background,
       entries,
       queues: this.consumed,
+      reconciler: this.reconciler,
       onRestored: () => this.poll(),
       afterRecovery: (hasWaiting) => this.#maintainWaitLists(hasWaiting),
     });
@@ -394,6 +398,7 @@ export class Channel {
 
   #afterOutage(): void {
     this.#reconnects += 1;
+    void this.#background.once('Rewriting the member record', () => this.membership.rewrite());
     for (const queue of this.declarations)
       void this.#background.once('Declaring queues', () => this.bindings.declare(queue));
   }
@@ -406,6 +411,7 @@ export class Channel {
     // This worker had to register again, possibly because Redis lost its data. The definitions of concurrency and rate
     // limits would then be gone too, so let `maintain` write them again.
     void this.#background.once('Restoring limits', async () => this.waiting?.maintain());
+    void this.#background.once("Checking this worker's records", () => this.reconciler.check());
   }
 
   #createMembership(): Membership {

@@ -9,6 +9,7 @@ import type { Fetcher } from './fetching/fetcher.ts';
 import type { Delivery } from './holding/delivery.ts';
 import type { EntryReader } from './holding/entries.ts';
 import { Unacked } from './holding/unacked.ts';
+import type { OwnedResources } from './leases/reconciler.ts';
 import type { Logger } from '../log.ts';
 import type { DeferredMessage } from './places/place.ts';
 import type { Places } from './places/places.ts';
@@ -32,11 +33,16 @@ export interface PendingAck {
   readonly answer: Promise<boolean>;
 }
 
-export class Holds {
+/** Number of checks of the holds after one has ended. An idle worker then stops asking, because providers bill commands. */
+const CHECKS_AFTER_END = 12;
+
+export class Holds implements OwnedResources {
   readonly losses: LeaseLosses;
   readonly #options: ChannelOptions;
   readonly #parts: HoldsDeps;
   #unacked: Unacked;
+  #seenEnds = 0;
+  #checksLeft = 0;
 
   constructor(options: ChannelOptions, parts: HoldsDeps, instance: string) {
     this.#options = options;
@@ -57,6 +63,26 @@ export class Holds {
   rejoined(instance: string): void {
     this.#unacked = this.#createUnacked(instance);
     this.#parts.fetcher()?.rejoined(this.#unacked);
+  }
+
+  inUse(): Iterable<string> {
+    return this.#parts.fetcher()?.inFlight.fieldsOf(this.#unacked.instance) ?? [];
+  }
+
+  async recorded(instance: string, expected: readonly string[]): Promise<string[]> {
+    const ends = this.#parts.fetcher()?.inFlight.ends ?? 0;
+    this.#checksLeft = ends === this.#seenEnds ? this.#checksLeft - 1 : CHECKS_AFTER_END;
+    this.#seenEnds = ends;
+    if (this.#checksLeft <= 0 && expected.length === 0) return [];
+    return (await this.#parts.redis.command('ZRANGE', this.#options.keys.held(instance), 0, -1)) as string[];
+  }
+
+  /**
+   * The fetcher delivers such messages, between two of its own calls. It also does so after each reconnect, but a proxy
+   * can keep the connection open through a failover. Missing holds are reported by the renewal of the lease.
+   */
+  onStale(): void {
+    this.#parts.fetcher()?.recheck();
   }
 
   /** Reports that other workers have requeued these messages, so this worker no longer owns them. */

@@ -1,6 +1,6 @@
 /**
  * Periodic maintenance that every worker runs for the whole broker: recovering dead workers, the visibility timeout
- * sweep, refreshing bindings and deleting expired keys.
+ * sweep, refreshing bindings and deleting expired keys. It also reconciles the worker's own records.
  */
 import type { RedisPort } from '../redis/base/port.ts';
 import type { ChannelOptions } from './channel-options.ts';
@@ -10,6 +10,7 @@ import type { EntryReader } from './holding/entries.ts';
 import type { Places } from './places/places.ts';
 import type { Membership } from './leases/membership.ts';
 import { Leases } from './leases/leases.ts';
+import type { Reconciler } from './leases/reconciler.ts';
 import { Recovery } from './leases/recovery.ts';
 import { CHECK_MAINTENANCE, deleteExpired } from './leases/scripts.ts';
 import { VisibilitySweep } from './leases/visibility-sweep.ts';
@@ -30,6 +31,7 @@ export interface MaintenanceDeps {
   readonly membership: Membership;
   readonly queues: ConsumedQueues;
   readonly places: Places;
+  readonly reconciler: Reconciler;
   /** Called after messages of dead workers, or messages past the visibility timeout, have been requeued. */
   readonly onRestored: () => void;
   /**
@@ -53,9 +55,10 @@ export class Maintenance {
   /** Runs all periodic tasks. Resolves when they have stopped after the channel's abort signal. Never rejects. */
   async run(): Promise<void> {
     const { recoveryIntervalSeconds, unackedRestoreIntervalSeconds } = this.#options;
-    const { background } = this.#parts;
+    const { background, reconciler } = this.#parts;
     await Promise.all([
       background.runPeriodically('Recovery', recoveryIntervalSeconds, () => this.#recover()),
+      background.runPeriodically("Checking this worker's records", recoveryIntervalSeconds, () => reconciler.check()),
       background.runPeriodically('Reading the paused queues', recoveryIntervalSeconds, () => this.#readPauses()),
       background.runPeriodically('Visibility sweep', unackedRestoreIntervalSeconds, () => this.#sweep()),
       background.runPeriodically('Refreshing bindings', REFRESH_BINDINGS_SECONDS, () => this.#refreshBindings()),

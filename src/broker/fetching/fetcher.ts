@@ -11,6 +11,7 @@ import { OutageLog } from '../../util/async/outage-log.ts';
 import { Wakeup } from '../../util/async/wakeup.ts';
 import { explainWithKey, errorKind, RETRY_BACKOFF } from '../base/error-hints.ts';
 import type { WaitListSource } from '../base/waiting.ts';
+import type { InFlight } from '../holding/in-flight.ts';
 import type { Unacked } from '../holding/unacked.ts';
 import { Arrivals } from './arrivals.ts';
 import { Backpressure } from './backpressure.ts';
@@ -111,6 +112,10 @@ export class Fetcher {
 
   get delivered(): Promise<void> {
     return this.#lists.delivered;
+  }
+
+  get inFlight(): InFlight {
+    return this.#intake.inFlight;
   }
 
   start(): void {

@@ -7,9 +7,15 @@ import type { Delivery } from './delivery.ts';
 
 export class InFlight {
   readonly #deliveries = new TransientMap<string, Delivery>();
+  /** Counts the deliveries that are no longer tracked. */
+  ends = 0;
 
   has(field: string): boolean {
     return this.#deliveries.has(field);
+  }
+
+  fieldsOf(instance: string): string[] {
+    return [...this.#deliveries].filter((delivery) => delivery.instance === instance).map(({ field }) => field);
   }
 
   /** Adds a delivery. It supersedes an earlier one with the same field. */
@@ -29,6 +35,7 @@ export class InFlight {
     // field, and that one must stay tracked.
     if (delivery?.instance !== instance || !delivery.isSettled) return false;
     this.#deliveries.delete(field);
+    this.ends += 1;
     return !delivery.isGone;
   }
 

@@ -9,7 +9,7 @@
 import { v7 as uuidv7 } from 'uuid';
 import type { Logger } from '../../log.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
-import type { RunState, IsolationRun } from './crash-suspects.ts';
+import type { IsolationRun } from './crash-suspects.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { LeaseManager, type LeaseConnection, type FallbackResponderSpec } from './lease-manager.ts';
 import { Leases } from './leases.ts';
@@ -83,6 +83,8 @@ export class Membership {
   #isStopping = false;
   /** JSON array of the ids of the queue pauses that this worker has confirmed. */
   #pauses = '[]';
+  /** The isolation run as JSON, or ''. */
+  #trial = '';
   /** When the process last rejoined, as a `performance.now()` value. */
   #rejoinedAt = -Infinity;
 
@@ -184,13 +186,21 @@ export class Membership {
    * null when that run ends.
    */
   async recordIsolationRun(isolationRun: IsolationRun | null): Promise<void> {
-    await this.#setField('trial', isolationRun === null ? '' : JSON.stringify(isolationRun));
+    this.#trial = isolationRun === null ? '' : JSON.stringify(isolationRun);
+    await this.#setField('trial', this.#trial);
   }
 
   /** Records the ids of the queue pauses that this worker has applied, which confirms them to the pause command. */
   async confirmPauses(ids: readonly string[]): Promise<void> {
     this.#pauses = JSON.stringify(ids);
     await this.#setField('pauses', this.#pauses);
+  }
+
+  /** Writes the fields of the record that change, because Redis may have lost their last values. */
+  async rewrite(): Promise<void> {
+    if (this.#state !== 'member') return;
+    const fields = Object.entries({ ...this.#changingFields(), trial: this.#trial });
+    await Promise.all(fields.map(([field, value]) => this.#setField(field, value)));
   }
 
   /** Returns the subset of `instances` that were declared dead although their process was still alive. */
@@ -233,15 +243,20 @@ export class Membership {
       node: nodename,
       pid: process.pid,
       // `debounce` tells senders that they may replace a debounced call that this worker holds (features/admission/debounce/debounced.ts).
-      ...(runsTasks ? { state: this.#isStopping ? 'stops' : 'runs', pauses: this.#pauses, debounce: 1 } : {}),
-      queues: JSON.stringify(this.#queues),
-      lists: JSON.stringify(this.#lists),
+      ...(runsTasks ? { debounce: 1 } : {}),
+      ...this.#changingFields(),
       bindings: JSON.stringify(bindings),
     });
     // Write this process's own bindings (such as its remote-control mailbox) every time it registers, not just at
     // startup. If other workers declared it dead in the meantime, they have removed them.
     await this.bind();
     this.#leaseManager.confirm(requestedAtMs);
+  }
+
+  #changingFields(): Record<string, string> {
+    const ofWorker = { state: this.#isStopping ? 'stops' : 'runs', pauses: this.#pauses };
+    const consumed = { queues: JSON.stringify(this.#queues), lists: JSON.stringify(this.#lists) };
+    return this.#options.runsTasks === true ? { ...ofWorker, ...consumed } : consumed;
   }
 
   async #rejoin(): Promise<void> {
@@ -267,7 +282,7 @@ export class Membership {
     onRejoined(this.#instance);
   }
 
-  async #setField(field: keyof RunState | 'pauses', value: string): Promise<void> {
+  async #setField(field: string, value: string): Promise<void> {
     const { redis, keys } = this.#options;
     await SET_MEMBER_FIELD.run(redis, keys, keys.member(this.#instance), field, value);
   }

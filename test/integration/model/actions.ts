@@ -78,6 +78,10 @@ function act(model: Model, action: Action): void {
     case 'outage':
       // No call is lost, and none runs again.
       break;
+    case 'lose writes':
+      // The worker lives on, but for this call it is as if it had died. All others keep their keys and permits.
+      loseCall(model, call);
+      break;
     case 'lift rates':
       model.hasRates = false;
       break;
@@ -193,10 +197,13 @@ function purge(model: Model): void {
 /** A call that was reserved since it was last seen has no known worker, and may be with this one. */
 function loseWorker(model: Model, worker: number): void {
   model.usedTokens = [];
-  for (const call of model.calls.filter((each) => isInWorker(each) && (each.worker ?? worker) === worker)) {
-    if (call.place === 'running' && !kindOf(model, call).acksLate) leave(model, call, 'gone');
-    else putBack(model, call);
-  }
+  for (const call of model.calls.filter((each) => isInWorker(each) && (each.worker ?? worker) === worker))
+    loseCall(model, call);
+}
+
+function loseCall(model: Model, call: Call): void {
+  if (call.place === 'running' && !kindOf(model, call).acksLate) leave(model, call, 'gone');
+  else putBack(model, call);
 }
 
 function putBack(model: Model, call: Call): void {

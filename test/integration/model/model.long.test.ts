@@ -1,6 +1,6 @@
 /**
  * Model-based test. Runs random sequences of sends, debounces, revokes, expiries, retries, replacements, reruns, time
- * limits, pauses, purges, restarts, kills, outages and takeovers by Python. The tasks have any mix of options and use two
+ * limits, pauses, purges, restarts, kills, outages, lost writes and takeovers by Python. The tasks have any mix of options and use two
  * queues, and Redis' replies are delayed and dropped. After each step, the real workers must settle in a state that the
  * model (model.ts) allows: the same runs in the same order, the same outcomes for callers and chords, and the correct
  * answer from `why`. At the end Redis must be clean. A failing scenario is shrunk.
@@ -41,6 +41,22 @@ test.each(SEEDS)(
     expect(failure).toBeNull();
   },
   SHRINK_MS + 600_000,
+);
+
+test.each([false, true])(
+  'real workers behave as the model predicts when Redis loses the ends of calls with a key and a permit (acksLate: %s)',
+  async (acksLate) => {
+    const { setup, steps } = scenarioOf(8);
+    const kind = { hasRate: false, rateLimit: 'none', until: 'done', isJob: false, acksLate } as const;
+    const send = { ...steps[0], do: 'send', number: 0, key: 'a', timing: 'now', flag: false, incident: undefined };
+    const lose = { ...send, incident: 'lose writes' };
+    const scenario = {
+      setup: { ...setup, kinds: [{ ...kind, limit: 'ordered', unique: 'skip' }], slots: 50, isFair: false },
+      steps: [send, { ...send, key: 'b' }, lose, send, { ...send, key: 'b' }, lose, send],
+    } as Scenario;
+    expect((await play(url, scenario, TIMEOUT_MS))?.report).toBeUndefined();
+  },
+  600_000,
 );
 
 async function explain(first: Failure, seed: number): Promise<string> {

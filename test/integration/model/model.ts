@@ -30,7 +30,7 @@ export interface Setup {
   readonly replies: 'prompt' | 'delayed' | 'dropped';
   /** Selects the replies that are delayed or dropped. */
   readonly seed: number;
-  /** The scenario has an outage, and calls that are revoked before they are sent. Leases are short, and revokes last. */
+  /** The scenario has an outage, lost writes, and calls that are revoked before they are sent. Leases are short, and revokes last. */
   readonly hasIncidents?: boolean;
 }
 
@@ -95,6 +95,8 @@ export type Action =
   | { readonly do: 'start' | 'stop' | 'kill' | 'kill and start'; readonly worker: number }
   /** Redis freezes for longer than a lease, while these calls run. */
   | { readonly do: 'outage'; readonly labels: readonly string[] }
+  /** This call succeeds, and Redis then loses all writes since just before that. */
+  | { readonly do: 'lose writes'; readonly label: string }
   | { readonly do: 'purge' | 'lift rates' };
 
 export type Outcome = { readonly state: 'SUCCESS'; readonly value: string } | { readonly state: 'FAILURE' | 'REVOKED' };

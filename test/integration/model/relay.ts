@@ -50,6 +50,10 @@ export class Relay {
     return this.#proxy.stall();
   }
 
+  refuse(isRefusing: boolean): void {
+    this.#proxy.refuse(isRefusing);
+  }
+
   /** Holds the reply to the next command that contains `text`. */
   holdReplyTo(text: string): Promise<Held> {
     return this.#proxy.hold('reply', (command) => command.some((word) => word.includes(text)));

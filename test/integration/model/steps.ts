@@ -98,7 +98,7 @@ export type Step = (typeof step extends fc.Arbitrary<infer T> ? T : never) & {
   /** The calls that the step made or chose when it was first played. It keeps them when other steps are left out. */
   readonly labels?: readonly string[];
   /** Takes the place of `do`. */
-  readonly incident?: 'outage' | 'revoke and send';
+  readonly incident?: 'outage' | 'lose writes' | 'revoke and send';
 };
 
 export interface Scenario {
@@ -113,6 +113,7 @@ export function scenarioOf(seed: number): Scenario {
   const outageAt = sampled.steps.findLastIndex((each) => each.do === 'send');
   const steps = sampled.steps.flatMap((each, i): Step[] => {
     if (i === outageAt) return [each, { ...each, incident: 'outage' }];
+    if (i % 8 === 2) return [each, { ...each, incident: 'lose writes' }];
     return i % 4 === 0 ? [{ ...each, incident: 'revoke and send' }, each] : [each];
   });
   return { setup: { ...sampled.setup, hasIncidents: true }, steps };
@@ -134,6 +135,13 @@ export function actionsOf(model: Model, step: Step): Action[] {
   switch (step.incident ?? step.do) {
     case 'outage':
       return running.length === 0 ? [] : [{ do: 'outage', labels: running.map(({ label }) => label) }];
+    case 'lose writes':
+      // What another call did between the snapshot and the loss would be undone too, so none may be able to move.
+      if (model.calls.some((call) => call.lingers !== false || (isWaiting(call) && !call.isForLater))) return [];
+      return on(
+        (call) => call.place === 'running' && call.body === null && isAttended(model, call),
+        ({ label }) => ({ do: 'lose writes', label }),
+      );
     case 'revoke and send':
       return sends(model, step, 1)
         .filter((send) => isAttended(model, send))

@@ -7,6 +7,7 @@ import { Celeriac, chord, JobManager, type TaskOptions, type Whereabouts } from 
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
 import { leakedKeys, type Activity } from '../../support/lasting-keys.ts';
+import { snapshot } from '../../support/lost-writes.ts';
 import { startPythonWorker, startWorker, type RunningWorker } from '../../support/processes.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { until } from '../../support/until.ts';
@@ -157,6 +158,8 @@ export class World {
         return;
       case 'outage':
         return this.#freeze(action.labels);
+      case 'lose writes':
+        return this.#loseEndOf(action.label);
       case 'lift rates':
         return this.#liftRates();
       case 'stop':
@@ -295,6 +298,25 @@ export class World {
     } finally {
       resume();
     }
+  }
+
+  /** Returns once the worker has noticed the loss. Until then, a new call would count as a duplicate of the lost one. */
+  async #loseEndOf(label: string): Promise<void> {
+    const id = this.#idOf(label);
+    const runs = this.#runsOf(label).length;
+    const workers = Number(await this.#redis.command('ZCOUNT', keys.members, 2, '+inf'));
+    const lose = await snapshot(this.#redis);
+    await this.do({ do: 'end', label, ending: 'succeed' });
+    await until('the call to end', async () => (await this.#operator.why(id, { timeout: 10 })).place === 'ended');
+    await until('its worker to be done with it', async () => {
+      const active = JSON.stringify(await this.#operator.control.inspect({ timeout: 10, limit: workers }).active());
+      return !active.includes(id);
+    });
+    await lose(this.#relay);
+    await until('its key to depend on its message again', async () => {
+      const records = (await this.#redis.command('HVALS', admissionKeys.uniques(keys))) as string[];
+      return this.#runsOf(label).length > runs || !records.some((each) => each.includes(id) && each.includes('early'));
+    });
   }
 
   async #liftRates(): Promise<void> {

@@ -4,6 +4,7 @@
  * continues under a new instance id.
  */
 import { Leases } from '../../../broker/leases/leases.ts';
+import type { OwnedResources } from '../../../broker/leases/reconciler.ts';
 import type { Channel } from '../../../broker/channel.ts';
 import type { IdempotentCalls } from '../../../broker/holding/idempotent-calls.ts';
 import type { PlaceSettings } from '../../../broker/places/place.ts';
@@ -24,7 +25,7 @@ export interface PermitsOptions {
    * Redis keys.
    */
   readonly opened: (escapedQueues: readonly string[]) => void;
-  /** Called when other workers considered this worker dead and have released these permits. */
+  /** Called when other workers considered this worker dead and have released these permits, or Redis has lost them. */
   readonly lost: (permits: ReadonlySet<string>) => void;
 }
 
@@ -38,13 +39,11 @@ interface PendingRelease {
 
 const MAX_BATCH = 200;
 
-export class Permits {
+export class Permits implements OwnedResources {
   readonly #options: PermitsOptions;
   readonly #releases = new Coalescer<PendingRelease>(MAX_BATCH, (batch) => this.#releaseBatch(batch));
   /** IDs of the permits (shares of a limit) that tasks in this worker currently use. */
   readonly #inUse = new Set<string>();
-  /** Names of the permits that existed in Redis at the last check, but were unknown to this worker. */
-  #unknown: ReadonlySet<string> = new Set();
 
   constructor(options: PermitsOptions) {
     this.#options = options;
@@ -84,16 +83,12 @@ export class Permits {
     opened(await calls.retry('release a retained permit', () => RELEASE_RETAINED.run(redis, settings.keys, id, since)));
   }
 
-  /**
-   * Releases the permits of dead workers and of tasks whose message no longer exists. Also reconciles this worker's
-   * permits with those in Redis.
-   */
+  /** Releases the permits of dead workers and of tasks whose message no longer exists. */
   async maintain(): Promise<void> {
     const { redis, settings, channel, currentJob } = this.#options;
     const owners = (await redis.command('SMEMBERS', admissionKeys.permitOwners(settings.keys))) as string[];
     for (const owner of owners)
       if (owner !== channel.instance && Leases.of(redis).areTrusted()) await this.#releaseAll(owner, true);
-    await this.#reconcile(channel.instance);
     for (const { id, since } of await abandonedPermits(redis, settings, channel.queues, currentJob))
       await this.releaseRetained(id, since);
   }
@@ -106,22 +101,23 @@ export class Permits {
     await redis.command('SREM', admissionKeys.permitOwners(settings.keys), channel.instance);
   }
 
-  async #reconcile(instance: string): Promise<void> {
-    const { redis, settings, lost } = this.#options;
-    const before = [...this.#inUse];
+  inUse(): Iterable<string> {
+    return this.#inUse;
+  }
+
+  async recorded(instance: string): Promise<string[]> {
+    const { redis, settings } = this.#options;
     const names = (await redis.command('HKEYS', admissionKeys.permits(settings.keys, instance))) as string[];
-    const stored = new Set(names.map((name) => permitId(instance, name)));
-    const gone = new Set(before.filter((permit) => this.#inUse.has(permit) && !stored.has(permit)));
-    for (const permit of gone) this.#inUse.delete(permit);
-    if (gone.size > 0) lost(gone);
-    // Redis may count a permit (a task's share of a limit) for this worker that no task here uses: the reply that
-    // granted it was lost, or its message was rejected. Release those, or they would use up the limit. Wait until two
-    // checks in a row have found one, because the reply for a new permit may still be on its way.
-    const unknown = new Set(names.filter((name) => !this.#inUse.has(permitId(instance, name))));
-    const unused = [...unknown].filter((name) => this.#unknown.has(name)).slice(0, MAX_BATCH);
-    this.#unknown = unknown;
-    const releases = unused.map((name) => ({ name, hasRun: false, comesAgain: true }));
-    if (releases.length > 0) await this.#releaseFor(instance, releases, false);
+    return names.map((name) => permitId(instance, name));
+  }
+
+  async onStale(_instance: string, permits: readonly string[]): Promise<void> {
+    await Promise.all(permits.map((permit) => this.releaseAndWait(permit, { hasRun: false, comesAgain: true })));
+  }
+
+  onMissing(_instance: string, permits: readonly string[]): void {
+    for (const permit of permits) this.#inUse.delete(permit);
+    this.#options.lost(new Set(permits));
   }
 
   async #releaseBatch(batch: readonly PendingRelease[]): Promise<void> {
@@ -136,7 +132,7 @@ export class Permits {
       for (const [instance, releases] of byInstance) await this.#releaseFor(instance, releases, false);
     } catch {
       // The release failed, so Redis still counts these tasks against their limits. The error can be ignored: the
-      // periodic `maintain` releases leftover permits, in this worker or, if it has exited, in another one.
+      // reconciler releases leftover permits or, if this worker has exited, another worker's `maintain` does.
     }
     for (const { done } of batch) done?.();
   }

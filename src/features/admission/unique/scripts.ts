@@ -260,6 +260,34 @@ export const SWEEP_UNIQUE = defineScript({
   }),
 });
 
+export const RECORDED_UNIQUE = defineScript({
+  file: 'features/admission/unique/lua/unique-recorded.lua',
+  call: (keys: BrokerKeys, instance: string, cursor: string | null, names: readonly string[]) =>
+    withRecords(keys, instance, cursor ?? '', ...names),
+  reply: reply.record({ cursor: reply.text, records: reply.rows({ name: reply.text, tag: reply.text }) }),
+});
+
+/** A holder record that differs from what its worker does. */
+export interface Correction extends Pick<UniqueCall, 'tag' | 'instance'> {
+  /** A unique key, or the name of a run. */
+  readonly name: string;
+  /** Set if the call runs and its record is missing. Otherwise the call has left the worker. */
+  readonly running?: Pick<EnteringCall, 'id' | 'queue' | 'isIntermediate'> & { readonly sentAt: string | null };
+}
+
+export const CORRECT_UNIQUE = defineBatch<Correction, { readonly isRestored?: true }>(
+  'features/admission/unique/lua/unique-correct.lua',
+  ({ name, tag, instance, running }) => ({
+    name,
+    tag,
+    instance,
+    id: running?.id,
+    queue: running?.queue,
+    since: running?.sentAt,
+    is_intermediate: running?.isIntermediate,
+  }),
+);
+
 export const UNIQUE_HOLDERS = defineScript({
   file: 'features/admission/unique/lua/unique-holders.lua',
   call: (keys: BrokerKeys, maxCount: number) => withRecords(keys, maxCount),

@@ -160,7 +160,7 @@ export class LimitGate {
     for (const request of [...state.active].filter((each) => each.isRunning && isLost(each))) {
       const { name, id, logFields } = request;
       logger.warn(
-        `Task ${name}[${id}] is asked to stop: the worker lost its lease, and with it the task's limit permit`,
+        `Task ${name}[${id}] is asked to stop: its limit permit is gone, because the worker lost its lease or Redis lost writes`,
         logFields,
       );
       request.hasLostPermit = true;

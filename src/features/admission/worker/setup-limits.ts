@@ -73,6 +73,7 @@ export async function setupLimits(parts: Parts, jobs: Jobs): Promise<LimitGate> 
     waitLists.destroy();
     throw error;
   }
+  channel.reconciler.add(waitLists.permits);
   if (limitConfigs.size > 0) {
     const names = [...limitConfigs.keys()].map(decodeURIComponent).join(', ');
     logger.info(`Limits over all celeriac workers: ${names}. Python workers on the same queues do not enforce them`);

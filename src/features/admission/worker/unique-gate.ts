@@ -27,6 +27,7 @@ import type { TaskDefinition } from '../../../tasks/task.ts';
 import { uniqueReader } from '../unique/key.ts';
 import { periodic } from '../../../util/async/periodic.ts';
 import { continuationOf, originOf } from './continuation.ts';
+import { HeldKeys } from './held-keys.ts';
 import type { RequestOutcome } from '../../../worker/request/end.ts';
 import type { GateResult } from '../../../worker/request/gate-result.ts';
 import type { Request } from '../../../worker/request/request.ts';
@@ -45,8 +46,8 @@ export class UniqueGate {
   readonly #calls: IdempotentCalls;
   readonly #closed = new AbortController();
   readonly #readers = new Map<TaskDefinition, KeyReader>();
-  /** The requests that acquired their unique key in `enter`. */
-  readonly #holders = new WeakMap<Request, UniqueCall>();
+  /** The requests that acquired their unique key in `enter`, until they have left and released it. */
+  readonly #holders: HeldKeys;
   /** The requests that have released their key. The value is true if waiting requests must be woken. */
   readonly #released = new WeakMap<Request, boolean>();
   /** Names of the tasks for which a missing key has already been logged. */
@@ -59,6 +60,8 @@ export class UniqueGate {
     const { redis, instance } = channel;
     this.#uniques = new Uniques(redis, broker, (holder) => channel.backpressure?.reach(holder));
     this.#calls = new IdempotentCalls({ redis, keys: broker.keys, logger, instance, closed: signal });
+    this.#holders = new HeldKeys(channel, broker.keys);
+    channel.reconciler.add(this.#holders);
     void periodic(
       SWEEP_SECONDS,
       signal,
@@ -138,8 +141,10 @@ export class UniqueGate {
 
   left(request: Request): void {
     if (request.type.definition.options.unique === undefined) return;
+    const forget = (): void => this.#holders.delete(request);
     if (request.delivery.isGone || this.#released.has(request))
-      this.#parts.background.run('releasing the key of a task', this.#releaseAndWake(request));
+      this.#parts.background.run('releasing the key of a task', this.#releaseAndWake(request).finally(forget));
+    else forget();
   }
 
   async #enterWithoutKey(request: Request, key: BadKey | null): Promise<boolean> {

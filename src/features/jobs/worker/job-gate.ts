@@ -33,6 +33,8 @@ export interface JobGatePorts extends Omit<JobAdmissionPorts, 'start' | 'shelve'
   readonly nodename: string;
   /** Returns the ID under which this worker process is currently registered in Redis. */
   readonly instance: () => string;
+  /** Called before the first job that is acknowledged early starts. */
+  readonly onFirstEarlyAck?: () => void;
   /** Fetches the postponed message of a revoked job at the given time (Unix milliseconds), even if no slot is free. */
   readonly recall: (id: string, atMs: number) => void;
 }
@@ -52,6 +54,7 @@ export class JobGate {
   readonly #admission: JobAdmission;
   /** Pruning of expired jobs starts with the first job, so that a worker without jobs sends no extra Redis commands. */
   #isPruning = false;
+  #hasAckedEarly = false;
 
   constructor(ports: JobGatePorts) {
     this.#ports = ports;
@@ -268,6 +271,8 @@ export class JobGate {
     const startedAt = stored.record?.startedAt ?? nowIso();
     // This stores STARTED even without `trackStarted`. Python's job managers recognize a running job by that state.
     request.isTracked = true;
+    if (!acksLate && !this.#hasAckedEarly) this.#ports.onFirstEarlyAck?.();
+    this.#hasAckedEarly ||= !acksLate;
     this.#running.set(request.delivery, {
       id,
       continues: request.continues ?? [],

@@ -15,6 +15,7 @@ import { jobKeys } from '../store/keys.ts';
 import { Members } from '../store/members.ts';
 import { isJobMessage } from '../../../protocol/job-message.ts';
 import { JobStore } from '../store/store.ts';
+import { earlyAckedJobs } from './early-acked-jobs.ts';
 import { JobGate } from './job-gate.ts';
 import { jobStopMessage } from './job-log-messages.ts';
 import { resetRest } from '../../../canvas/follow-ups/chain-tail.ts';
@@ -178,6 +179,7 @@ function openJobGate(parts: Parts): JobGate | undefined {
     isRedisFull: () => parts.credit.isNeeded,
     successful: parts.state.successful,
     instance: () => parts.channel.instance,
+    onFirstEarlyAck: () => parts.channel.reconciler.add(earlyAckedJobs(store, parts.state)),
     recall: (id, atMs) => void parts.revoked.endAt(id, atMs),
     requeue: (request) => parts.unfinished.requeue([request]),
   });
