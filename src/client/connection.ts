@@ -17,8 +17,9 @@ import { waitingForReplicas } from '../redis/connection/replicas.ts';
 import type { LamportClock } from '../util/values/lamport-clock.ts';
 import { MARK_SECONDS, SendMarks } from '../broker/routing/send-marks.ts';
 import type { RedisOptions } from '../redis/base/options.ts';
-import { Credit, type WriteKind } from '../redis/memory/credit.ts';
+import { Credit } from '../redis/memory/credit.ts';
 import { withOverdraft } from '../redis/memory/overdraft.ts';
+import { isWorkerCode } from '../tasks/context/context.ts';
 
 export interface ConnectionOptions {
   readonly config: Config;
@@ -32,48 +33,51 @@ export interface ConnectionOptions {
 /** A client with at most this many retries gives up long before a short-lived send mark expires. */
 const FEW_RETRIES = 10;
 
+/** Writes messages. Those that are sent together share a call, and so are accepted or refused together. */
+export interface Outlet {
+  /** The connection for writing messages, which waits for replicas if the settings ask for that. */
+  readonly sends: RedisPort;
+  /** Applies each write of messages once. */
+  readonly marks: SendMarks;
+  readonly producer: Producer;
+}
+
 /** The broker connection and its publishers. It connects to Redis on the first command. */
 export class Connection {
   readonly settings: BrokerSettings;
   readonly redis: RedisPort;
   readonly bindings: Bindings;
-  readonly producer: Producer;
-  /** The connection for writing messages, which waits for replicas if the settings ask for that. */
-  readonly sends: RedisPort;
-  /** Applies each write of messages once. */
-  readonly marks: SendMarks;
   /** The features' own writers of messages, which `idle` waits for. */
   readonly writers: { idle(): Promise<void> }[] = [];
   readonly events: EventDispatcher;
+  readonly #ofProgram: Outlet;
+  /** May overdraw a full Redis. The same as `#ofProgram` unless a worker runs. */
+  readonly #ofWorker: Outlet;
 
   constructor({ config, queues, clock, logger, retriesForever }: ConnectionOptions) {
     this.settings = brokerSettings(config, 'write');
     const { target, connection, keys, fanout, prioritySteps, deadletterQueue } = this.settings;
     const retryOptions: RedisOptions = retriesForever ? {} : { ...publishRetry(config), holdsProcess: false };
     const port = openRedis(target, { ...connection, ...retryOptions });
-    const portFor = (kind: WriteKind): RedisPort =>
-      retriesForever ? withOverdraft(port, { credit: Credit.of(config), kind }) : port;
-    const redis = portFor('state');
+    const credit = Credit.of(config);
+    const redis = retriesForever ? withOverdraft(port, { credit, kind: 'state' }) : port;
     this.redis = redis;
     // Watch for outages from the start, so that the first question about a worker takes them into account.
     Leases.of(redis, config.celeriacLeaseSeconds);
     this.bindings = new Bindings(redis, keys, queues().exchangeTypes, () => queues().all);
-    this.sends = waitingForReplicas(portFor('message'), {
-      replicas: config.celeriacWaitForReplicas,
-      timeoutMs: config.celeriacWaitForReplicasTimeout * 1000,
-      keepsWaiting: retriesForever,
-    });
     const givesUpSoon = (retryOptions.maxRetries ?? Infinity) <= FEW_RETRIES;
-    this.marks = new SendMarks(this.sends, keys, MARK_SECONDS[givesUpSoon ? 'short' : 'long']);
-    this.producer = new Producer({
-      redis: this.sends,
-      marks: this.marks,
-      keys,
-      bindings: this.bindings,
-      fanout,
-      prioritySteps,
-      deadletterQueue,
-    });
+    const outletOn = (through: RedisPort): Outlet => {
+      const sends = waitingForReplicas(through, {
+        replicas: config.celeriacWaitForReplicas,
+        timeoutMs: config.celeriacWaitForReplicasTimeout * 1000,
+        keepsWaiting: retriesForever,
+      });
+      const marks = new SendMarks(sends, keys, MARK_SECONDS[givesUpSoon ? 'short' : 'long']);
+      const routing = { keys, bindings: this.bindings, fanout, prioritySteps, deadletterQueue };
+      return { sends, marks, producer: new Producer({ ...routing, redis: sends, marks }) };
+    };
+    this.#ofProgram = outletOn(port);
+    this.#ofWorker = retriesForever ? outletOn(withOverdraft(port, { credit, kind: 'message' })) : this.#ofProgram;
     // Events sent on this connection, such as `task-sent`, use an anonymous node name, so that monitors do not
     // attribute them to a worker.
     const name = anonNodename(process.pid, hostname());
@@ -82,15 +86,33 @@ export class Connection {
     this.events = new EventDispatcher({ sink, hostname: name, clock });
   }
 
+  /**
+   * Returns the outlet for the calling code. A full Redis refuses the sends of a program that hosts a worker, like
+   * those of any client, because they free nothing.
+   */
+  outlet(): Outlet {
+    return this.#ofWorker !== this.#ofProgram && isWorkerCode() ? this.#ofWorker : this.#ofProgram;
+  }
+
+  /** The producer of the calling code's outlet. */
+  get producer(): Producer {
+    return this.outlet().producer;
+  }
+
+  /** The marks of the calling code's outlet. */
+  get marks(): SendMarks {
+    return this.outlet().marks;
+  }
+
   /** Resolves when all pending messages and events have been sent. */
   async idle(): Promise<void> {
-    await this.producer.idle();
+    for (const { producer } of [this.#ofProgram, this.#ofWorker]) await producer.idle();
     for (const writer of this.writers) await writer.idle();
     await this.events.idle();
   }
 
   close(): Promise<void> {
-    this.marks.discard();
+    for (const { marks } of [this.#ofProgram, this.#ofWorker]) marks.discard();
     return this.redis.close();
   }
 }

@@ -1,5 +1,5 @@
 /** Attaches unique tasks and debounce to sending. Limits need nothing from a sender. */
-import type { Connection } from '../../client/connection.ts';
+import type { Connection, Outlet } from '../../client/connection.ts';
 import type { Feature } from '../../client/feature.ts';
 import { REPLACED_KEYS_HEADER, replacedKeysAfter } from '../../protocol/replaced-keys.ts';
 import { Debounced } from './debounce/debounced.ts';
@@ -15,11 +15,11 @@ export const admission: Feature = {
   options: ADMISSION_OPTIONS,
 
   sending(app, parts) {
-    const debounced = perConnection(
+    const debounced = perOutlet(
       parts.broker,
-      ({ sends, marks, settings }) => new Debounced(sends, marks, settings),
+      ({ sends, marks }, { settings }) => new Debounced(sends, marks, settings),
     );
-    const writer = perConnection(parts.broker, ({ marks, settings, writers }) => {
+    const writer = perOutlet(parts.broker, ({ marks }, { settings, writers }) => {
       const created = uniqueSends(marks, settings.keys);
       writers.push(created);
       return created;
@@ -62,12 +62,13 @@ export const admission: Feature = {
   },
 };
 
-/** Returns a getter for an object that is created once for each connection. */
-function perConnection<T>(current: () => Connection, create: (connection: Connection) => T): () => T {
-  let last: { readonly connection: Connection; readonly value: T } | undefined;
+/** Returns a getter for an object that is created once for each outlet. */
+function perOutlet<T>(current: () => Connection, create: (outlet: Outlet, connection: Connection) => T): () => T {
+  const created = new WeakMap<Outlet, T>();
   return () => {
     const connection = current();
-    if (last?.connection !== connection) last = { connection, value: create(connection) };
-    return last.value;
+    const outlet = connection.outlet();
+    if (!created.has(outlet)) created.set(outlet, create(outlet, connection));
+    return created.get(outlet) as T;
   };
 }

@@ -5,7 +5,7 @@ import { ConfigError } from '../../errors.ts';
 import type { Logger } from '../../log.ts';
 import { headerValue, scopedKey } from '../../protocol/scope.ts';
 import { BadKey, checkKeyNames, isKeyNames, keyReader } from '../../tasks/arguments/argument-key.ts';
-import { currentTask } from '../../tasks/context/context.ts';
+import { currentTask, isWorkerCode, runAsWorker } from '../../tasks/context/context.ts';
 import type { Middleware } from '../../tasks/context/middleware.ts';
 import { checkValue, count, seconds } from '../../tasks/options/row.ts';
 import { defineTask, type TaskDefinition } from '../../tasks/task.ts';
@@ -92,8 +92,11 @@ function readOptions(name: string, given: Readonly<Record<string, unknown>>): Ba
  */
 function outsideRuns(handler: BatchHandler): BatchHandler {
   const base = new AsyncResource('CeleriacBatchTask');
-  return (items, batch) =>
-    base.runInAsyncScope(() => new AsyncResource('CeleriacBatch')).runInAsyncScope(() => handler(items, batch));
+  return (items, batch) => {
+    const call = (): unknown => handler(items, batch);
+    const scope = base.runInAsyncScope(() => new AsyncResource('CeleriacBatch'));
+    return scope.runInAsyncScope(isWorkerCode() ? () => runAsWorker(call) : call) as ReturnType<BatchHandler>;
+  };
 }
 
 /** Passes the members' common scope on to the calls that the handler sends. Their other passed headers may differ. */

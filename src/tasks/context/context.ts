@@ -139,6 +139,7 @@ export class TaskContext<App = unknown> {
     this.#runtime = runtime;
     this.#controller = controller;
     this.#raw = raw;
+    if ((request.isEager || request.calledDirectly) && !isWorkerCode()) callsOfProgram.add(this);
   }
 
   /** The task's registered name. */
@@ -402,7 +403,21 @@ export class TaskContext<App = unknown> {
   }
 }
 
-const running = globalSingleton('currentTask', () => new AsyncLocalStorage<TaskContext>());
+/** The store is null in a worker's code that has no current task. */
+const running = globalSingleton('currentTask', () => new AsyncLocalStorage<TaskContext | null>());
+/** The eager and direct calls that no worker has made. */
+const callsOfProgram = new WeakSet<TaskContext>();
+
+/** Returns true in code that a worker runs for a message, and false in the rest of the program that hosts the worker. */
+export function isWorkerCode(): boolean {
+  const context = running.getStore();
+  return context === null || (context !== undefined && !callsOfProgram.has(context));
+}
+
+/** Calls `work` as a worker's code, without a current task. */
+export function runAsWorker<Result>(work: () => Result): Result {
+  return running.run(null, work);
+}
 
 /**
  * Calls `work` with `context` as the current task. On Node 20 this costs 0.1 µs per synchronous run and 0.5 µs per
@@ -422,7 +437,7 @@ export function runAsCurrent<Result>(context: TaskContext, work: () => Result): 
  * ```
  */
 export function findCurrentTask(): TaskContext | undefined {
-  return running.getStore();
+  return running.getStore() ?? undefined;
 }
 
 /**
@@ -440,7 +455,7 @@ export function findCurrentTask(): TaskContext | undefined {
  * ```
  */
 export function currentTask(): TaskContext {
-  const context = running.getStore();
+  const context = findCurrentTask();
   if (context === undefined)
     throw new IllegalStateError('no task is running: currentTask() was called outside of a handler');
   return context;

@@ -7,6 +7,7 @@ import { plainValue } from '../../protocol/serializers/json.ts';
 import type { ResultTuple } from '../../protocol/result-meta.ts';
 import type { TaskEmbed } from '../../protocol/task-message.ts';
 import { warnIfEmptied } from '../../protocol/values/emptied.ts';
+import { isWorkerCode, runAsWorker } from '../../tasks/context/context.ts';
 import type { Request } from '../request/request.ts';
 import { deliveryInfoOf } from '../request/task-request.ts';
 import { followCancelled, type CancelledState, type CancelledTask } from '../../canvas/follow-ups/cancelled.ts';
@@ -66,7 +67,10 @@ export function followUps(ports: FollowUpPorts): FollowUps {
     );
   const countFailedPart = countFailed(ports);
   return {
-    followCancelled: (task, exception, state) => followCancelled(task, exception, ports, state),
+    followCancelled: (task, exception, state) => {
+      const follow = (): Promise<void> => followCancelled(task, exception, ports, state);
+      return isWorkerCode() ? follow() : runAsWorker(follow);
+    },
     sendFollowUps: (request, value, children) => {
       const { id, headers, body } = request;
       const finished = { id, rootId: headers.rootId, embed: body.embed };
