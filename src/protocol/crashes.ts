@@ -6,6 +6,7 @@
  *   "celeriac_crashes": {"among": 1, "suspects": 40, "alone": ["0190..."]}
  */
 import { isPlainObject } from '../util/values/objects.ts';
+import type { Envelope } from './envelope.ts';
 import { apply, insertMember, removeMember } from './serializers/json-edit.ts';
 import { isObjectAt, lastMember, scanMembers } from './serializers/json-scan.ts';
 import { markRedelivered } from './redelivery.ts';
@@ -23,12 +24,20 @@ export interface Crashes {
    * pool process.
    */
   readonly alone: readonly string[];
+  /** Set if the latest of those processes died while it decoded the message. */
+  readonly decoding?: true;
 }
 
 /** Computes a message's new crash counts from its current ones. Null means that the message has none. */
 export type ChangeCrashes = (before: Crashes | null) => Crashes | null;
 
 const FIELD = 'celeriac_crashes';
+const COSTLY_BYTES = 65_536;
+
+/** Returns true if decoding the body may take enough memory to crash a worker. */
+export function isCostlyToDecode({ body, headers }: Envelope): boolean {
+  return body.length >= COSTLY_BYTES || Boolean(headers['compression']);
+}
 
 /**
  * Returns the crash counts in `properties.delivery_info.celeriac_crashes`, or null if they are missing or malformed.
@@ -58,13 +67,27 @@ export function changeCrashes(raw: string, change: ChangeCrashes): string {
   return apply(raw, { start: recorded.valueStart, end: recorded.valueEnd, text });
 }
 
+/** Removes the crash counts from a dead letter, which may be malformed. */
+export function withoutCrashes(message: Buffer): Buffer {
+  if (!message.includes(FIELD)) return message;
+  try {
+    return Buffer.from(
+      changeCrashes(message.toString('latin1'), () => null),
+      'latin1',
+    );
+  } catch {
+    return message;
+  }
+}
+
 /**
  * Returns a message's crash counts with one more crash added. `process` identifies the process that died, and
  * `suspects` is the number of its messages that could have caused the crash, including this one.
  */
 export function addCrash(before: Crashes | null, process: string, suspects: number): Crashes {
   const { among, alone } = before ?? { among: 0, alone: [] };
-  return suspects === 1 ? { among, suspects, alone: [...alone, process] } : { among: among + 1, suspects, alone };
+  if (suspects === 1) return { among, suspects, alone: [...alone, process] };
+  return { ...before, among: among + 1, suspects, alone };
 }
 
 /**
@@ -94,13 +117,13 @@ function parse(json: string): Crashes | null {
 
 function crashesOf(recorded: unknown): Crashes | null {
   if (!isPlainObject(recorded)) return null;
-  const { among, suspects, alone } = recorded;
+  const { among, suspects, alone, decoding } = recorded;
   const isValid =
     isCount(among, 0) &&
     isCount(suspects, 1) &&
     Array.isArray(alone) &&
     alone.every((process) => typeof process === 'string');
-  return isValid ? { among, suspects, alone } : null;
+  return isValid ? { among, suspects, alone, ...(decoding === true && { decoding }) } : null;
 }
 
 function isCount(value: unknown, min: number): value is number {

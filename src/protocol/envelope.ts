@@ -28,6 +28,8 @@ export interface ReadBodyOptions {
   accept: ReadonlySet<string>;
   /** Maximum size of the body after decompression, in bytes. */
   maxBytes: number;
+  /** Changes the serialized body, after decompression and before it is decoded. */
+  readonly rewrite?: (body: Buffer | string) => Buffer;
 }
 
 /**
@@ -96,7 +98,8 @@ export function bodyBytes(envelope: Envelope): Buffer {
  */
 export function readBody(envelope: Envelope, options: ReadBodyOptions): unknown {
   const { contentType, contentEncoding } = envelope;
-  const decode = (data: Buffer | string): unknown => decodePayload(data, contentType, contentEncoding, options.accept);
+  const decode = (data: Buffer | string): unknown =>
+    decodePayload(options.rewrite?.(data) ?? data, contentType, contentEncoding, options.accept);
   const compression = envelope.headers['compression'];
   if (!compression) return decode(isText(envelope.properties['body_encoding']) ? envelope.body : bodyBytes(envelope));
   if (typeof compression !== 'string')

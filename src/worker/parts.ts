@@ -23,6 +23,7 @@ import { followUps, type FollowUps } from './canvas/follow-ups.ts';
 import { runInTaskContext } from './canvas/send-in-context.ts';
 import { Acceptance } from './consumer/acceptance.ts';
 import { createReceiver } from './consumer/consumer.ts';
+import { DecodeGuard } from './consumer/decode-guard.ts';
 import { Dispatcher } from './consumer/dispatcher.ts';
 import { Gates, type GateOrder } from './consumer/gates.ts';
 import { budgetBytes, MemoryBudget } from './consumer/memory-budget.ts';
@@ -106,6 +107,7 @@ export class Parts {
   readonly taskEvents: TaskEvents;
   /** Undefined if the pool's size is fixed. */
   readonly autoscaler: Autoscaler | undefined;
+  readonly crashIsolation: CrashIsolation;
   readonly dispatcher: Dispatcher;
   readonly coreGates: CoreGates;
   readonly revoked: RevokedMessages;
@@ -128,6 +130,7 @@ export class Parts {
   peers: PeerServices | undefined;
   #backend: Backend | undefined;
 
+  readonly #decodeGuard = new DecodeGuard(this);
   readonly #options: WorkerOptions;
   readonly #lifecycle: Lifecycle;
   readonly #runtime: TaskRuntime<CoreApp>;
@@ -168,6 +171,7 @@ export class Parts {
     this.events = openEvents({ app, redis: this.channel.redis, broker: this.broker, options });
     this.taskEvents = new TaskEvents(this.events);
     this.autoscaler = this.#createAutoscaler();
+    this.crashIsolation = this.#createCrashIsolation();
     this.dispatcher = this.#createDispatcher();
     this.coreGates = new CoreGates(this);
     this.revoked = new RevokedMessages(this);
@@ -248,7 +252,7 @@ export class Parts {
       prepare: this.#lifecycle.prepare,
       demand: () => this.dispatcher.demand(),
       queueRoom: this.queueSlots?.room,
-      deliver: (deliveries) => this.receiver.receive(deliveries),
+      deliver: (deliveries) => this.#decodeGuard.receive(deliveries),
       ...(config.workerCancelLongRunningTasksOnConnectionLoss
         ? { onTakenOver: (isLost) => this.unfinished.terminateTakenOver(isLost) }
         : {}),
@@ -290,7 +294,7 @@ export class Parts {
       channel,
       observer,
       stages: this,
-      crashIsolation: this.#createCrashIsolation(),
+      crashIsolation: this.crashIsolation,
       prefetchMultiplier: this.#options.prefetchMultiplier,
       prefetchBytes: prefetchBytes(),
       memory: this.memory,
@@ -316,6 +320,7 @@ export class Parts {
       isolates: this.pool.isolates,
       activeRequests: () => [...this.state.active, ...this.state.starting],
       recordRun: (isolationRun) => this.channel.membership.recordIsolationRun(isolationRun),
+      isDecoding: () => this.#decodeGuard.isBusy,
       requeueWaiting: (except) => {
         if (this.peers?.isAlone === true) return;
         this.background.run('requeuing waiting tasks', this.unfinished.requeueReserved(except));

@@ -7,6 +7,7 @@ import { InputError } from '../../errors.ts';
 import type { Logger } from '../../log.ts';
 import { printable } from '../../log/celery-log-lines.ts';
 import type { Envelope } from '../../protocol/envelope.ts';
+import { withoutCrashes } from '../../protocol/crashes.ts';
 import { withoutSentAt } from '../../protocol/sent-at.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import type { Bindings } from '../routing/bindings.ts';
@@ -166,7 +167,7 @@ export class DeadLetters {
         const lists = await listsOf(entry);
         if (lists === null) continue;
         const id = { answersKey: answers, field: 'answer:0', number: (calls += 1) };
-        const letter = { ...entry, message: withoutSentAt(entry.message) };
+        const letter = { ...entry, message: withoutCrashes(withoutSentAt(entry.message)) };
         if ((await RELEASE_DEAD_LETTER.run(redis, id, keys, letter, lists)).existed) released.push(entry.id);
       }
     } finally {

@@ -3,6 +3,7 @@
  * This class delivers such messages at once, and concurrently claims them: it moves them into `unacked` (see
  * holding/claim.ts).
  */
+import { isCostlyToDecode } from '../../protocol/crashes.ts';
 import type { Envelope } from '../../protocol/envelope.ts';
 import type { Sources } from '../base/sources.ts';
 import { Claim } from '../holding/claim.ts';
@@ -79,6 +80,8 @@ export class Arrivals {
       const valid = intake.validate(message);
       if (valid instanceof Error || valid.isRewritten) return 0;
       const { raw, envelope } = valid;
+      // A crash is counted only for a held message, so one that may cause it must be held before it is decoded.
+      if (isCostlyToDecode(envelope)) return 0;
       const queue = sources.queueOf(list);
       const claim = new Claim(unacked, envelope.properties['delivery_tag'] as string);
       if (!USABLE_AS_FIELD.test(claim.field) || needsOf(raw) !== null || !mayStartAtOnce(envelope, queue)) return 0;

@@ -1,7 +1,7 @@
 /**
  * Decides which messages of a dead worker may have crashed it, from the state that the worker stored in Redis. A task
- * that was deliberately running alone (worker/gates/crash-isolation.ts) is the cause. Otherwise every task that may
- * have been running is suspected.
+ * that was deliberately running alone (worker/gates/crash-isolation.ts) is the cause, and so is a message that was
+ * being decoded (worker/consumer/decode-guard.ts). Otherwise every task that may have been running is suspected.
  *
  * No message is suspected if the worker was shutting down, or if it does not store its state (celeriac 0.1.0, `celeriac
  * migrate`).
@@ -24,6 +24,8 @@ export interface RunState {
   readonly state: 'runs' | 'stops';
   /** An `IsolationRun` as JSON while the worker runs a task that is suspected of crashing workers, otherwise ''. */
   readonly trial: string;
+  /** The `unacked` field of a suspected message while the worker decodes it, otherwise ''. */
+  readonly decoding: string;
 }
 
 export interface Blame {
@@ -42,8 +44,16 @@ export interface Blame {
  * @param held - the number of the worker's unacknowledged messages
  * @returns null if no task can have caused the crash
  */
-export function blame({ state, trial: json }: Partial<RunState>, instance: string, held: number): Blame | null {
+export function blame(
+  { state, trial: json, decoding }: Partial<RunState>,
+  instance: string,
+  held: number,
+): Blame | null {
   if (state !== 'runs') return null;
+  if (decoding) {
+    const change: ChangeCrashes = (before) => ({ ...addCrash(before, instance, 1), decoding: true });
+    return { isolatedField: decoding, changeOf: (field) => (field === decoding ? change : (before) => before) };
+  }
   const run = parseIsolationRun(json);
   // `suspects` is the number of tasks that share the blame for this crash, and 1 means that the task is certainly the
   // cause. Use 1 only if the task is known to have run alone. Otherwise use at least 2, even if the worker had a single

@@ -85,6 +85,7 @@ export class Membership {
   #pauses = '[]';
   /** The isolation run as JSON, or ''. */
   #trial = '';
+  #decoding = '';
   /** When the process last rejoined, as a `performance.now()` value. */
   #rejoinedAt = -Infinity;
 
@@ -190,6 +191,12 @@ export class Membership {
     await this.#setField('trial', this.#trial);
   }
 
+  /** Records that the message with this field, which is suspected of crashing workers, is being decoded. Null ends that. */
+  async recordDecoding(field: string | null): Promise<void> {
+    this.#decoding = field ?? '';
+    await this.#setField('decoding', this.#decoding);
+  }
+
   /** Records the ids of the queue pauses that this worker has applied, which confirms them to the pause command. */
   async confirmPauses(ids: readonly string[]): Promise<void> {
     this.#pauses = JSON.stringify(ids);
@@ -199,7 +206,7 @@ export class Membership {
   /** Writes the fields of the record that change, because Redis may have lost their last values. */
   async rewrite(): Promise<void> {
     if (this.#state !== 'member') return;
-    const fields = Object.entries({ ...this.#changingFields(), trial: this.#trial });
+    const fields = Object.entries({ ...this.#changingFields(), trial: this.#trial, decoding: this.#decoding });
     await Promise.all(fields.map(([field, value]) => this.#setField(field, value)));
   }
 

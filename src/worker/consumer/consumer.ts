@@ -1,8 +1,8 @@
 /**
  * Creates the entry of the message flow. ARCHITECTURE.md describes each stage and where the message is acknowledged.
  *
- *   Receiver.receive -> strategy -> MemoryBudget.load -> Gates.admit -> Dispatcher.reserve -> Acceptance.accept
- *     -> Gates.mayStart -> Pool.run -> Settlement.settle -> Delivery.ack
+ *   DecodeGuard.receive -> Receiver.receive -> strategy -> MemoryBudget.load -> Gates.admit -> Dispatcher.reserve
+ *     -> Acceptance.accept -> Gates.mayStart -> Pool.run -> Settlement.settle -> Delivery.ack
  */
 import type { Channel } from '../../broker/channel.ts';
 import type { Delivery } from '../../broker/holding/delivery.ts';

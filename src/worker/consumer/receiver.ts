@@ -65,13 +65,17 @@ export class Receiver {
   /** Processes a batch of deliveries. Never throws, so one invalid message does not affect the others. */
   receive(deliveries: readonly Delivery[]): void {
     for (const delivery of deliveries) {
-      let pending: Promise<void> | undefined;
-      try {
-        pending = this.#receiveOne(delivery)?.catch((error: unknown) => this.#refuse(delivery, error));
-      } catch (error) {
-        pending = this.#refuse(delivery, error);
-      }
+      const pending = this.receiveOne(delivery);
       if (pending !== undefined) this.#options.background.run('receiving a message', pending);
+    }
+  }
+
+  /** Returns a promise if a step is asynchronous. */
+  receiveOne(delivery: Delivery): Promise<void> | undefined {
+    try {
+      return this.#route(delivery)?.catch((error: unknown) => this.#refuse(delivery, error));
+    } catch (error) {
+      return this.#refuse(delivery, error);
     }
   }
 
@@ -89,7 +93,7 @@ export class Receiver {
     return readBody(envelope, { accept: this.#options.accept, maxBytes: this.#options.maxBodyBytes });
   }
 
-  #receiveOne(delivery: Delivery): Promise<void> | undefined {
+  #route(delivery: Delivery): Promise<void> | undefined {
     const { accept, strategyOf } = this.#options;
     const envelope = delivery.decode();
     if (isTaskMessage(envelope)) {

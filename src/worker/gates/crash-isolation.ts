@@ -42,6 +42,8 @@ export interface CrashIsolationOptions {
   readonly recordRun: (isolationRun: IsolationRun | null) => Promise<void>;
   /** Requeues all reserved requests except the given one, so that other workers can run them. */
   readonly requeueWaiting: (except: Request | undefined) => void;
+  /** Returns true while a suspected message is decoded (../consumer/decode-guard.ts). No task starts meanwhile. */
+  readonly isDecoding?: () => boolean;
   /** Called when other tasks may be able to start again. */
   readonly changed: () => void;
   readonly logger: Logger;
@@ -78,13 +80,21 @@ export class CrashIsolation {
 
   /** True if every task, not only a suspect, must ask `mayBegin` before it starts. */
   get isWatching(): boolean {
-    return this.#state.name !== 'idle';
+    return this.#state.name !== 'idle' || this.#isDecoding;
   }
 
   /** True while the worker fetches no messages, so that one task can run alone. */
   get isBlocking(): boolean {
     const { name } = this.#state;
-    return name === 'draining' || name === 'isolating' || name === 'ending';
+    return name === 'draining' || name === 'isolating' || name === 'ending' || this.#isDecoding;
+  }
+
+  get isIsolating(): boolean {
+    return this.#state.name === 'isolating';
+  }
+
+  get #isDecoding(): boolean {
+    return this.#options.isDecoding?.() === true;
   }
 
   get #suspect(): Request | undefined {
@@ -96,6 +106,7 @@ export class CrashIsolation {
    */
   mayBegin(request: Request, running: number): boolean {
     const state = this.#state;
+    if (this.#isDecoding) return false;
     if ('suspect' in state) {
       if (state.name === 'overdue') void this.#end(state.suspect);
       return false;

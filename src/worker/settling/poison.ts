@@ -32,8 +32,10 @@ export function crashesAfter(
   return maxCrashes === 0 || isStopped ? crashes : addCrash(crashes, String(pid), suspects);
 }
 
-export function poisonError({ alone }: Crashes, maxCrashes: number): PythonError {
-  const text = `Worker exited prematurely: ${alone.length} processes died while this task ran alone in them, more than celeriac_max_crashes (${maxCrashes}) allows.`;
+export function poisonError({ alone, decoding }: Crashes, maxCrashes: number): PythonError {
+  const when = decoding === true ? "they decoded this task's message" : 'this task ran alone in them';
+  const advice = decoding === true ? ' Send smaller arguments, or give the workers more memory.' : '';
+  const text = `Worker exited prematurely: ${alone.length} processes died while ${when}, more than celeriac_max_crashes (${maxCrashes}) allows.${advice}`;
   return new PythonError('WorkerLostError', [text], { module: 'billiard.exceptions' });
 }
 

@@ -1,0 +1,103 @@
+/** A message that exhausts a worker's heap while it is decoded ends like any other task that crashes workers. */
+import { beforeEach, expect, test } from '@jest/globals';
+import { join } from 'node:path';
+import { Celeriac, chord, type AsyncResult } from '../../../src/index.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
+import { testPort } from '../../support/channel.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
+import { startWorker, type RunningWorker } from '../../support/processes.ts';
+import { endLeases } from '../../support/time-passes.ts';
+import { until } from '../../support/until.ts';
+
+const APP = join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'small-heap.mjs');
+/** 8 MB of JSON, which need far more than the heap. */
+const ROWS = Array.from({ length: 500_000 }, () => ({ a: [], b: {} }));
+const server = useRedis();
+let url: string;
+let redis: RedisPort;
+let client: Celeriac;
+let worker: RunningWorker | undefined;
+
+beforeEach(() => {
+  url = server.freshDb();
+  redis = testPort(url);
+  client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
+  worker = undefined;
+});
+
+const start = (heapMebibytes = 64, awaitReady = false): Promise<RunningWorker> =>
+  startWorker(
+    { broker: url },
+    {
+      app: APP,
+      args: ['--without-mingle'],
+      settings: { celeriac_max_crashes: 1, celeriac_recovery_interval: 0.2, accept_content: ['json', 'msgpack'] },
+      env: { NODE_OPTIONS: `--max-old-space-size=${heapMebibytes}` },
+      awaitReady,
+    },
+  );
+
+/** Restarts the worker until there is a dead letter, and returns how often it has died. */
+async function deathsUntilDeadLetter(): Promise<number> {
+  let deaths = 0;
+  const isDone = async (): Promise<boolean> => {
+    worker ??= await start();
+    if (worker.child.signalCode !== null) {
+      await worker.ended;
+      expect(worker.output()).toContain('heap out of memory');
+      expect((deaths += 1)).toBeLessThan(8);
+      await endLeases(redis);
+      worker = undefined;
+    }
+    return (await redis.command('XLEN', 'celeriac:quarantine')) === 1;
+  };
+  await until('a dead letter', isDone, 200_000);
+  return deaths;
+}
+
+const outcome = (sent: AsyncResult): Promise<unknown> => sent.get({ timeout: 60 }).catch(String);
+const LOST = expect.stringContaining("2 processes died while they decoded this task's message");
+
+test('its chord fails, its errback runs, the tasks around it succeed, and a larger worker can run the dead letter', async () => {
+  const before = await client.sendTask('late', { args: [[1]] });
+  const large = client.signature('early', { args: [ROWS], taskId: 'large' });
+  large.linkError(client.signature('early', { args: [[1, 2, 3]], taskId: 'errback', immutable: true }));
+  const body = await chord([large], client.signature('early')).applyAsync();
+  const after = await client.sendTask('late', { args: [[1, 2]] });
+  // The first death does not count, because any of the three could have caused it.
+  expect(await deathsUntilDeadLetter()).toBe(3);
+  const results = [before, after, client.asyncResult('errback'), client.asyncResult('large'), body];
+  expect(await Promise.all(results.map(outcome))).toEqual([1, 2, 3, LOST, expect.stringContaining('ChordError')]);
+  expect(await worker?.stop()).toBe(0);
+  expect(await redis.command('HLEN', 'unacked')).toBe(0);
+
+  await client.deadLetters.requeue('all');
+  await start(1024);
+  await until('the task to succeed', async () => (await client.asyncResult('large').state()) === 'SUCCESS');
+}, 300_000);
+
+test.each([
+  ['is compressed, and reaches an idle worker', 'early', { compression: 'zlib' }],
+  ['is MessagePack, is acknowledged late, and waits for its ETA', 'late', { serializer: 'msgpack', countdown: 1 }],
+])(
+  'it fails and becomes a dead letter if it %s',
+  async (_how, task, options) => {
+    worker = await start(64, true);
+    await until('it to be idle', async () => String(await redis.command('CLIENT', 'LIST')).includes('cmd=blmove'));
+    const large = await client.sendTask(task, { args: [ROWS], ...options });
+    expect([await deathsUntilDeadLetter(), await outcome(large)]).toEqual([3, LOST]);
+  },
+  300_000,
+);
+
+test('it becomes a dead letter if its task is not registered', async () => {
+  const large = await client.sendTask('unknown', { args: [ROWS] });
+  expect([await deathsUntilDeadLetter(), await large.state()]).toEqual([4, 'FAILURE']);
+}, 300_000);
+
+test('a large message is not blamed for the crashes of a task that is fetched with it', async () => {
+  const crashing = await client.sendTask('exhausts');
+  const large = await client.sendTask('late', { args: ['x'.repeat(100_000)] });
+  await deathsUntilDeadLetter();
+  expect([await outcome(crashing), await outcome(large)]).toEqual([expect.stringContaining('ran alone'), 100_000]);
+}, 300_000);
