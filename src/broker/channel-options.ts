@@ -41,6 +41,8 @@ export interface ChannelOptions {
   /** The thread that responds to remote control while the event loop is blocked. */
   readonly fallbackResponder?: FallbackResponderSpec | undefined;
   readonly maxMessageBytes: number;
+  /** A larger message would exhaust this process's heap before a crash could be counted. @defaultValue no limit */
+  readonly maxParsableBytes?: number;
   readonly quarantineMaxLength: number;
   /** If true, recovering a dead worker's messages records the crash in each of them. @defaultValue false */
   readonly recordsCrashes?: boolean;

@@ -67,3 +67,11 @@ function checkProperties({ delivery_info: info, delivery_tag: tag, priority }: E
   if (isExtended || priority === Infinity || priority === -Infinity)
     throw new DecodeError('envelope has a priority that is infinite or of an extended type');
 }
+
+/** @throws DecodeError if parsing a message of this size would exhaust the heap */
+export function requireParsable(bytes: number, maxBytes = Infinity): void {
+  if (bytes <= maxBytes) return;
+  throw new DecodeError(
+    `the message has ${bytes} bytes, and this worker's heap can parse at most ${maxBytes}. Send smaller arguments, or raise --max-old-space-size`,
+  );
+}

@@ -18,6 +18,7 @@ import type { TaskRuntime } from '../tasks/context/context.ts';
 import { reportSettled } from '../tasks/tracing/instruments.ts';
 import { Background } from '../util/async/background.ts';
 import { systemClock as clock } from '../util/async/clock.ts';
+import { maxParsableBytes } from '../util/system/heap.ts';
 import { logReconnectFailed } from './broker-loss.ts';
 import { followUps, type FollowUps } from './canvas/follow-ups.ts';
 import { runInTaskContext } from './canvas/send-in-context.ts';
@@ -246,6 +247,7 @@ export class Parts {
       loopBlockLimitSeconds: loopBlockLimitSeconds(this),
       fallbackResponder: this.#fallbackResponder?.threadSpec,
       maxMessageBytes: config.celeriacMaxMessageBytes,
+      maxParsableBytes: maxParsableBytes(),
       quarantineMaxLength: config.celeriacQuarantineMaxLength,
       recordsCrashes: config.celeriacMaxCrashes > 0,
       withoutMaintenance: this.#options.isIsolated === true,

@@ -10,7 +10,7 @@ import { DecodeError } from '../../errors.ts';
 import type { Logger } from '../../log.ts';
 import { printable } from '../../log/celery-log-lines.ts';
 import { unwrapEntry } from '../../protocol/redelivery.ts';
-import { validateEnvelope, type ValidMessage } from '../../protocol/validate-envelope.ts';
+import { requireParsable, validateEnvelope, type ValidMessage } from '../../protocol/validate-envelope.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import { deferred } from '../../util/async/deferred.ts';
 import type { BrokerKeys } from '../base/keys.ts';
@@ -29,6 +29,8 @@ export interface IntakeOptions {
   readonly keys: BrokerKeys;
   readonly logger: Logger;
   readonly maxMessageBytes: number;
+  /** See `ChannelOptions`. */
+  readonly maxParsableBytes?: number;
   /** Set if the worker has tasks whose messages need a position. */
   readonly numbering?: Numbering | undefined;
   readonly revokes?: RevokeFeed;
@@ -82,6 +84,7 @@ export class Intake {
       return new DecodeError(`the message has ${sizeOf(message)} bytes, over ${limit}`);
     }
     try {
+      if (typeof message !== 'string') requireParsable(message.length, this.#options.maxParsableBytes);
       return validateEnvelope(message);
     } catch (error) {
       return error as Error;

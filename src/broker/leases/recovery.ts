@@ -10,7 +10,7 @@ import type { Logger } from '../../log.ts';
 import { printable } from '../../log/celery-log-lines.ts';
 import { changeCrashes } from '../../protocol/crashes.ts';
 import { markRedelivered, unwrapEntry } from '../../protocol/redelivery.ts';
-import { validateEnvelope } from '../../protocol/validate-envelope.ts';
+import { requireParsable, validateEnvelope } from '../../protocol/validate-envelope.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import { blame, type Blame, type RunState } from './crash-suspects.ts';
 import { toFirstList, type EntryReader, type Rewrite } from '../holding/entries.ts';
@@ -27,6 +27,8 @@ export interface RecoveryOptions {
   readonly logger: Logger;
   readonly instance: string;
   readonly quarantineMaxLength: number;
+  /** See `ChannelOptions`. */
+  readonly maxParsableBytes?: number;
   /** If true, records the crash in each requeued message, for `celeriac_max_crashes`. @defaultValue false */
   readonly recordsCrashes?: boolean;
   /**
@@ -113,6 +115,7 @@ export class Recovery {
     const rewrite: Rewrite = (raw, field) => {
       // A worker validates a message only after it has moved it into `unacked`, so the dead worker may have left an
       // invalid one there. Validate it now: this throws for a malformed message, which then becomes a dead letter.
+      requireParsable(raw.length, this.#options.maxParsableBytes);
       const valid = validateEnvelope(Buffer.from(raw, 'latin1'));
       const marked = markRedelivered(Buffer.from(valid.raw).toString('latin1'));
       return blamed === null ? marked : changeCrashes(marked, blamed.changeOf(field));

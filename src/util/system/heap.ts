@@ -20,6 +20,15 @@ export function freeHeapBytes(): number {
 }
 
 /**
+ * Returns the size above which a JSON text cannot be parsed, because the text and its value are in the heap together.
+ * The used heap may be mostly garbage, so at least half of the heap counts as free.
+ */
+export function maxParsableBytes(): number {
+  const free = freeHeapBytes();
+  return Math.floor(Math.max(free, (free + getHeapStatistics().used_heap_size) / 2) / 2);
+}
+
+/**
  * Estimates the memory of decoded data, rather too high than too low.
  *
  * @param maxBytes - counting stops above this size. That also bounds the time for shared objects and cycles, which

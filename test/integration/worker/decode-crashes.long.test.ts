@@ -62,12 +62,13 @@ test('its chord fails, its errback runs, the tasks around it succeed, and a larg
   const before = await client.sendTask('late', { args: [[1]] });
   const large = client.signature('early', { args: [ROWS], taskId: 'large' });
   large.linkError(client.signature('early', { args: [[1, 2, 3]], taskId: 'errback', immutable: true }));
-  const body = await chord([large], client.signature('early')).applyAsync();
+  const body = await chord([large, client.signature('early', { args: [[]] })], client.signature('early')).applyAsync();
   const after = await client.sendTask('late', { args: [[1, 2]] });
-  // The first death does not count, because any of the three could have caused it.
+  // The first death does not count, because any of them could have caused it.
   expect(await deathsUntilDeadLetter()).toBe(3);
-  const results = [before, after, client.asyncResult('errback'), client.asyncResult('large'), body];
-  expect(await Promise.all(results.map(outcome))).toEqual([1, 2, 3, LOST, expect.stringContaining('ChordError')]);
+  const results = [before, after, client.asyncResult('errback'), client.asyncResult('large')];
+  expect(await Promise.all(results.map(outcome))).toEqual([1, 2, 3, LOST]);
+  await until('the chord to fail', async () => (await body.state()) === 'FAILURE');
   expect(await worker?.stop()).toBe(0);
   expect(await redis.command('HLEN', 'unacked')).toBe(0);
 
@@ -93,6 +94,12 @@ test.each([
 test('it becomes a dead letter if its task is not registered', async () => {
   const large = await client.sendTask('unknown', { args: [ROWS] });
   expect([await deathsUntilDeadLetter(), await large.state()]).toEqual([4, 'FAILURE']);
+}, 300_000);
+
+test('a message that does not even fit into the heap undecoded becomes a dead letter without a crash', async () => {
+  await client.sendTask('early', { args: ['x'.repeat(30_000_000)] });
+  expect(await deathsUntilDeadLetter()).toBe(0);
+  expect((await client.deadLetters.list())[0]?.reason).toContain('raise --max-old-space-size');
 }, 300_000);
 
 test('a large message is not blamed for the crashes of a task that is fetched with it', async () => {
