@@ -93,9 +93,9 @@ function readOptions(name: string, given: Readonly<Record<string, unknown>>): Ba
 function outsideRuns(handler: BatchHandler): BatchHandler {
   const base = new AsyncResource('CeleriacBatchTask');
   return (items, batch) => {
-    const call = (): unknown => handler(items, batch);
+    const call = (): ReturnType<BatchHandler> => handler(items, batch);
     const scope = base.runInAsyncScope(() => new AsyncResource('CeleriacBatch'));
-    return scope.runInAsyncScope(isWorkerCode() ? () => runAsWorker(call) : call) as ReturnType<BatchHandler>;
+    return scope.runInAsyncScope(isWorkerCode() ? () => runAsWorker(call) : call);
   };
 }
 

@@ -165,7 +165,7 @@ test.each([
 test('a job that was acknowledged early fails if Redis has lost its end, and one that still runs does not', async () => {
   await start();
   const manager = autoClose(new JobManager(client));
-  const statusOf = async ({ id }: AsyncResult): Promise<unknown> => (await manager.getJobStatus(id))?.status;
+  const statusOf = async ({ id }: AsyncResult): Promise<unknown> => (await manager.getJob(id)).status;
   const running = await send('job', 'slow');
   await started('slow');
   const end = proxy.hold('command', (command) => runs.includes('quick') && command.includes('succeeding'));

@@ -22,6 +22,8 @@ export function earlyAckedJobs({ redis, keys }: JobStore, state: WorkerState): O
   return {
     inUse: () => [...state.starting, ...state.active].map(({ id }) => id),
     async recorded(instance) {
+      // The result backend may be another server. Its outage must not hold up the checks of the other kinds.
+      if (!redis.isReady) return [];
       const sets = [keys.index('status', 'running'), keys.index('stopping')];
       const ids = (await Promise.all(sets.map((set) => redis.command('ZRANGE', set, 0, -1)))).flat() as string[];
       if (ids.length === 0) return [];
