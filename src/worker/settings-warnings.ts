@@ -6,12 +6,13 @@ import { totalmem } from 'node:os';
 import { ignoredQueueFields, readExchangeType } from '../broker/routing/read-queue.ts';
 import type { CoreApp } from '../client/app.ts';
 import { Routes } from '../client/routes.ts';
-import { isGiven, settingWithOrigin } from '../config/config.ts';
+import { isGiven, settingWithOrigin, type Config } from '../config/config.ts';
 import { unloadedEnvFileWarnings } from '../config/env-file.ts';
 import type { SettingName } from '../config/table.ts';
 import { CeleriacError } from '../errors.ts';
 import { compressorOf } from '../protocol/compression/compression.ts';
 import { acceptSet } from '../protocol/serializers/serializers.ts';
+import { zoneOffsetMinutes } from '../protocol/values/iso8601.ts';
 import { absentPythonModules } from '../client/task-modules.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
 import { pythonTasks } from '../tasks/python-tasks.ts';
@@ -103,6 +104,21 @@ export async function settingsWarnings(app: CoreApp): Promise<string[]> {
     );
   }
   return [...warnings, ...(await ignoredParts(app)), ...unloadedEnvFileWarnings(process.cwd(), process.env)];
+}
+
+/**
+ * Warns if the `timezone` setting and the process' time zone have different offsets now. Celery's monitors shift the
+ * time of an event by the difference between its `utcoffset` and their own, and Django sets `TZ` for them. Omitting the
+ * field would prevent that, but celery-exporter then misjudges the age of heartbeats unless it runs in UTC.
+ */
+export function timeZoneWarning(config: Config, now = new Date()): string | undefined {
+  const { timezone } = config;
+  if (timezone === null || zoneOffsetMinutes(timezone, now.getTime()) + now.getTimezoneOffset() === 0) return undefined;
+  const own = new Intl.DateTimeFormat().resolvedOptions().timeZone;
+  return (
+    `${settingWithOrigin(config, 'timezone')} is ${timezone}, but this process runs in ${own}. Flower shifts the times ` +
+    `of this worker's tasks if it runs in another time zone, as it does under Django. Start the worker with TZ=${timezone}`
+  );
 }
 
 /**

@@ -37,6 +37,7 @@ import { workerSnapshot, type WorkerSnapshot } from './metrics/snapshot.ts';
 import { EvictionWatch } from './metrics/eviction-watch.ts';
 import { QueueWatch, type QueueStats } from './metrics/queue-watch.ts';
 import { type WorkerState } from './request/state.ts';
+import { timeZoneWarning } from './settings-warnings.ts';
 import type { WorkerOptions } from './options.ts';
 import { loopBlockLimitSeconds, Parts, type Composition } from './parts.ts';
 
@@ -319,6 +320,8 @@ export abstract class CoreWorker {
   }
 
   async #startChannel(): Promise<void> {
+    const zoneWarning = timeZoneWarning(this.#config);
+    if (zoneWarning !== undefined) this.#logger.warn(zoneWarning);
     for (const warning of this.#parts.broker.target.warnings) this.#logger.warn(warning);
     try {
       await this.#parts.channel.start();

@@ -59,3 +59,10 @@ test('after startWorker fails, the app still reads results, and does not retry s
   expect(await app.asyncResult('none').state()).toBe('PENDING');
   await expect(app.sendTask('tasks.add', { args: [1, 2] })).rejects.toThrow(/nothing listens there/u);
 });
+
+test('a worker whose timezone is not that of its process warns once at the start', async () => {
+  autoClose(await startWorker(newApp({ timezone: 'Europe/Berlin' })));
+  expect(lines.filter((line) => line.includes('TZ='))).toEqual([
+    expect.stringMatching(/^WARNING .*TZ=Europe\/Berlin$/u),
+  ]);
+});

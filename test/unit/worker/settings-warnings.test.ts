@@ -1,8 +1,8 @@
 /** Errors in lazily read settings are detected when a command starts. */
 import { totalmem } from 'node:os';
 import { expect, test } from '@jest/globals';
-import { settingsWarnings } from '../../../src/worker/settings-warnings.ts';
-import type { Settings } from '../../../src/config/config.ts';
+import { settingsWarnings, timeZoneWarning } from '../../../src/worker/settings-warnings.ts';
+import { resolveConfig, type Settings } from '../../../src/config/config.ts';
 import { Celeriac } from '../../../src/index.ts';
 
 function warningsOf(settings: Settings): Promise<string[]> {
@@ -106,4 +106,14 @@ test('worker_max_memory_per_child far above the memory of the machine gets a war
     ),
   ]);
   expect(await warningsOf({ worker_max_memory_per_child: 524_288 })).toEqual([]);
+});
+
+test("only a timezone whose offset differs from the process' causes a warning, which names TZ", () => {
+  const warningFor = (timezone: string | null, now = new Date()): string | undefined =>
+    timeZoneWarning(resolveConfig({ module: { timezone } }), now);
+  expect(warningFor('Asia/Kolkata')).toMatch(/is Asia\/Kolkata, but .* in America\/New_York\. .* TZ=Asia\/Kolkata$/u);
+  expect(warningFor('UTC')).toContain('TZ=UTC');
+  expect([warningFor(null), warningFor('America/New_York'), warningFor('America/Toronto')].join('')).toBe('');
+  expect(warningFor('America/Panama', new Date('2026-01-01'))).toBeUndefined();
+  expect(warningFor('America/Panama', new Date('2026-07-01'))).toContain('TZ=America/Panama');
 });
