@@ -6,6 +6,7 @@
 import { BackendError } from '../errors.ts';
 import type { ResultRecord, TaskMeta } from '../protocol/result-meta.ts';
 import type { ValueOwner } from '../protocol/values/emptied.ts';
+import type { LoadJson } from '../protocol/serializers/json.ts';
 import { NoChords, type Chords } from './chords.ts';
 import type { RedisPort } from '../redis/base/port.ts';
 import { NoGroups, type Groups } from './groups.ts';
@@ -77,8 +78,11 @@ export interface Backend {
    * value is invalid.
    */
   fetch(taskId: string): Promise<TaskMeta>;
-  /** Like `fetch` for several tasks, in the given order. An invalid stored value yields an Error at its index. */
-  fetchMany(taskIds: readonly string[]): Promise<(TaskMeta | Error)[]>;
+  /**
+   * Like `fetch` for several tasks, in the given order. An invalid stored value yields an Error at its index.
+   * @param loadJson - parses JSON results instead of `loads`. The cache is then not used.
+   */
+  fetchMany(taskIds: readonly string[], loadJson?: LoadJson): Promise<(TaskMeta | Error)[]>;
   /**
    * Resolves with the task's result meta once the task is in a ready state. Rejects with TimeoutError if the timeout
    * expires first.

@@ -7,7 +7,7 @@
 import { SETTINGS } from '../config/table.ts';
 import { ConfigError, DecodeError } from '../errors.ts';
 import { isoformat, zoneOffsetMinutes } from '../protocol/values/iso8601.ts';
-import { dumps } from '../protocol/serializers/json.ts';
+import { dumps, type LoadJson } from '../protocol/serializers/json.ts';
 import {
   decodeMeta,
   decodeUntypedMeta,
@@ -26,6 +26,7 @@ import {
 } from '../protocol/serializers/serializers.ts';
 import { ARRAY_END_BYTES } from '../protocol/pickle/write.ts';
 import { PENDING, READY_STATES, SUCCESS } from '../protocol/states.ts';
+import { loadsVerbatim } from '../protocol/serializers/verbatim.ts';
 
 export interface MetaCodecOptions {
   /** `result_serializer`. */
@@ -82,8 +83,8 @@ export class MetaCodec {
    * serializer is not accepted. A custom JSON type (`__type__`) that is not registered in this process is an error only
    * in a ready state, so that an unreadable progress update does not fail a wait for the final result.
    */
-  decode(payload: Buffer): Promise<TaskMeta> {
-    return this.#decode(payload, ({ status }) => !READY_STATES.has(status));
+  decode(payload: Buffer, loadJson?: LoadJson): Promise<TaskMeta> {
+    return this.#decode(payload, ({ status }) => !READY_STATES.has(status), loadJson);
   }
 
   /**
@@ -98,11 +99,11 @@ export class MetaCodec {
    * @param mayBeUntyped - called if the meta contains a custom JSON type (`__type__`) that cannot be decoded here. If
    * it returns true, such values stay in their serialized form; otherwise the call rejects.
    */
-  async #decode(payload: Buffer, mayBeUntyped: (meta: TaskMeta) => boolean): Promise<TaskMeta> {
+  async #decode(payload: Buffer, mayBeUntyped: (meta: TaskMeta) => boolean, loadJson?: LoadJson): Promise<TaskMeta> {
     const plain = await this.#decompress(payload);
     const serializer = this.#detectSerializer(plain);
     try {
-      return decodeMeta(plain, { serializer, accept: this.#accept });
+      return decodeMeta(plain, { serializer, accept: this.#accept, loadJson });
     } catch (error) {
       if (!(error instanceof DecodeError) || serializer !== 'json') throw error;
       const meta = decodeUntypedMeta(plain);
@@ -161,10 +162,11 @@ export class MetaCodec {
   }
 
   /**
-   * Decodes the stored outcome of a chord header task (see `encodePart`). Rejects with DecodeError if it is invalid.
+   * Decodes the stored outcome of a chord header task (see `encodePart`), with a JSON result in the verbatim form.
+   * Rejects with DecodeError if it is invalid.
    */
   async decodePart(payload: Buffer): Promise<{ taskId: string; state: string; result: unknown }> {
-    const part = await this.decodeValue(payload);
+    const part = await this.decodeValue(payload, loadsVerbatim);
     const [, taskId, state, result] = Array.isArray(part) ? (part as unknown[]) : [];
     if (typeof taskId !== 'string' || typeof state !== 'string')
       throw new DecodeError('the stored chord part is invalid');
@@ -181,8 +183,9 @@ export class MetaCodec {
    * Decodes a stored value other than a result meta, such as a saved group. Rejects with DecodeError or
    * ContentDisallowedError.
    */
-  async decodeValue(payload: Buffer): Promise<unknown> {
-    return decodeStored(await this.#decompress(payload), contentTypeOf(this.#serializer), this.#accept);
+  async decodeValue(payload: Buffer, loadJson?: LoadJson): Promise<unknown> {
+    const data = await this.#decompress(payload);
+    return decodeStored(data, contentTypeOf(this.#serializer), this.#accept, undefined, loadJson);
   }
 
   async #decompress(payload: Buffer): Promise<Buffer> {

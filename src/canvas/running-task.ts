@@ -5,6 +5,8 @@
 import type { Backend } from '../backend/backend.ts';
 import type { Config } from '../config/config.ts';
 import { PythonError } from '../protocol/exceptions.ts';
+import { forwarded, withForwarded } from '../protocol/forwarding.ts';
+import { keepVerbatim, plainForm } from '../protocol/serializers/verbatim.ts';
 import type { ResultBase } from '../results/result-base.ts';
 import { annotated } from '../tasks/annotations.ts';
 import { runAsCurrent, type TaskCanvas, type TaskContext } from '../tasks/context/context.ts';
@@ -63,9 +65,13 @@ async function replace(context: TaskContext, given: unknown, { app, features }: 
     added.length === 0
       ? signature.copy()
       : added.reduce<Signature>((last, headers) => withHeaders(last, headers), signature);
-  const replacement = prepareReplacement(request, copy, app);
-  setHeirHeaders(request, replacement, features);
-  await definition?.hooks.onReplace?.(context, replacement);
+  const prepared = prepareReplacement(withForwarded(request), copy, app);
+  setHeirHeaders(request, prepared, features);
+  const hooks = definition?.hooks;
+  const replacement =
+    hooks?.onReplace === undefined
+      ? prepared
+      : await shownTo((shown) => hooks.onReplace?.(context, shown), prepared, app);
   if (request.isEager) {
     const result = await runAsCurrent(context, () => replacement.runEagerly([], {}, {}));
     return replacedBy(await result.get());
@@ -75,6 +81,17 @@ async function replace(context: TaskContext, given: unknown, { app, features }: 
   const sent = runAsCurrent(context, () => describe(request.id, replacement, app));
   await runAsCurrent(context, () => replacement.dispatch([], {}, {}));
   return replacedWith(sent);
+}
+
+/** Calls a hook with the plain form of a replacement. Returns the replacement with the hook's changes. */
+async function shownTo(
+  hook: (shown: Signature) => unknown,
+  replacement: Signature,
+  app: CanvasApp,
+): Promise<Signature> {
+  const shown = asSignature(plainForm(replacement), app);
+  await hook(shown);
+  return asSignature(keepVerbatim(shown, replacement), app);
 }
 
 /** Describes a replacement for the worker, which decides what it inherits (features/admission/worker/continuation.ts). */
@@ -188,7 +205,9 @@ async function addToChord(
   // many times. With `lazy` the caller sends the task itself, possibly through the original object, so modify the
   // original, as Celery does.
   const added = groupToChord(lazy ? signature : signature.copy(), app);
-  Object.assign(added.options, { group_id: group, group_index: groupIndex, chord, root_id: rootId });
+  // With `lazy`, user code gets the signature, so the body becomes verbatim only when it is sent.
+  const body = lazy ? chord : forwarded(chord);
+  Object.assign(added.options, { group_id: group, group_index: groupIndex, chord: body, root_id: rootId });
   added.freeze();
   // Increase the chord size before sending, so that the chord cannot complete without the new task.
   await (await backend()).chords.addToSize(group);

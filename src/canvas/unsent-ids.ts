@@ -3,11 +3,12 @@
  * its id appears only in the bodies of the messages that precede it.
  */
 import type { Config } from '../config/config.ts';
-import { readBody, type Envelope } from '../protocol/envelope.ts';
+import type { Envelope } from '../protocol/envelope.ts';
 import { acceptSet } from '../protocol/serializers/serializers.ts';
 import { readTaskBody, type TaskBody, type TaskEmbed } from '../protocol/task-message.ts';
 import { idString } from '../protocol/typed-ids.ts';
 import { MAX_SIGNATURE_DEPTH } from '../protocol/signature.ts';
+import { readTaskPayload } from '../protocol/forwarding.ts';
 
 /**
  * How a message leads to a later task. `chord`: the message is in the header of a chord whose body contains the task.
@@ -21,7 +22,7 @@ export type Relation = 'chord' | 'task';
 export async function bodyOf(envelope: Envelope, config: Config): Promise<TaskBody | null> {
   const reading = { accept: acceptSet(config.acceptContent), maxBytes: config.celeriacMaxMessageBytes };
   try {
-    return readTaskBody(await readBody(envelope, reading));
+    return readTaskBody(await readTaskPayload(envelope, reading));
   } catch {
     return null;
   }

@@ -9,6 +9,7 @@ import { Chord } from '../canvas/chord.ts';
 import { Chunks } from '../canvas/maps.ts';
 import { asSignature, type SignatureLike } from '../canvas/signature.ts';
 import { PythonError } from '../protocol/exceptions.ts';
+import { forwarded } from '../protocol/forwarding.ts';
 import { TaskContext, type TaskRuntime } from '../tasks/context/context.ts';
 import { progressOf, withProgress } from '../tasks/map-steps.ts';
 import { createRequest } from '../tasks/outcome/request.ts';
@@ -54,7 +55,7 @@ export function registerBuiltins(app: BuiltinsApp, features: readonly Feature[])
     callEach(localRuntime(app, features), map, { task, it }, asList(it).map(asList)),
   );
   define('celery.chunks', ['task', 'it', 'n'], async (task: unknown, it: unknown, n: number) =>
-    (await new Chunks(asSignature(task, app), asList(it), n, {}, app).delay()).asTuple());
+    (await new Chunks(asSignature(forwarded(task), app), asList(forwarded(it)), n, {}, app).delay()).asTuple());
   define('celery.chain', ['*args', '**kwargs'], () => {
     throw new PythonError('NotImplementedError', ['chain is not a real task']);
   });
@@ -70,8 +71,12 @@ export function registerBuiltins(app: BuiltinsApp, features: readonly Feature[])
       partialArgs: unknown,
       addToParent = true,
     ) => {
-      for (const member of asList(tasks)) {
-        await asSignature(member, app).dispatch(asList(partialArgs), {}, { group_id: groupId, add_to_parent: false });
+      for (const member of asList(forwarded(tasks))) {
+        await asSignature(member, app).dispatch(
+          asList(forwarded(partialArgs)),
+          {},
+          { group_id: groupId, add_to_parent: false },
+        );
       }
       if (addToParent) task.addTrail(result as never);
       return result;
@@ -80,12 +85,13 @@ export function registerBuiltins(app: BuiltinsApp, features: readonly Feature[])
   defineBound(
     'celery.chord',
     ['header', 'body', 'partial_args?', '**kwargs'],
-    async (_task: TaskContext, header: unknown, body: unknown, partialArgs: unknown = []) => {
+    async (_task: TaskContext, given: unknown, body: unknown, partialArgs: unknown = []) => {
+      const header = forwarded(given);
       const { kwargs } = isPlainObject(header) ? header : {};
       const tasks = isPlainObject(kwargs) ? kwargs['tasks'] : header;
       const members = asList(tasks).map((member) => asSignature(member, app));
-      const chord = new Chord(members, asSignature(body, app), {}, app);
-      return (await chord.dispatch(asList(partialArgs), {}, {})).asTuple();
+      const chord = new Chord(members, asSignature(forwarded(body), app), {}, app);
+      return (await chord.dispatch(asList(forwarded(partialArgs)), {}, {})).asTuple();
     },
   );
   defineBound(

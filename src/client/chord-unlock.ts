@@ -7,11 +7,14 @@ import { asSignature, type SignatureLike } from '../canvas/signature.ts';
 import { ChordError } from '../canvas/follow-ups/chord-error.ts';
 import { countFailed } from '../canvas/follow-ups/chord-parts.ts';
 import { failChord } from '../canvas/follow-ups/failed-chord.ts';
+import { headerValues } from '../canvas/follow-ups/join.ts';
 import type { FollowUpPorts } from '../canvas/follow-ups/ports.ts';
 import { BackendError, TimeoutError } from '../errors.ts';
 import { exceptionRepr, toWireException } from '../protocol/exceptions.ts';
 import type { TaskMeta } from '../protocol/result-meta.ts';
-import { READY_STATES } from '../protocol/states.ts';
+import { FAILURE, READY_STATES } from '../protocol/states.ts';
+import { forwarded } from '../protocol/forwarding.ts';
+import { loadsVerbatim } from '../protocol/serializers/verbatim.ts';
 import { GroupResult } from '../results/group-result.ts';
 import { resultFromTuple } from '../results/read-tuple.ts';
 import type { ResultBase } from '../results/result-base.ts';
@@ -44,7 +47,7 @@ export async function unlockChord(task: TaskContext, chord: ChordToUnlock, ports
   const taskIds = header.taskIds();
   let metas: (TaskMeta | Error)[];
   try {
-    metas = await backend.fetchMany(taskIds);
+    metas = await backend.fetchMany(taskIds, loadsVerbatim);
   } catch (exc) {
     throw task.retry({ exc, ...retryOptions });
   }
@@ -59,10 +62,10 @@ export async function unlockChord(task: TaskContext, chord: ChordToUnlock, ports
   }
   let values: unknown;
   try {
-    values = await header.get({ timeout: app.config.resultChordJoinTimeout });
+    values = await headerValues(header, app);
   } catch (error) {
     const cause = toWireException(error);
-    const culprit = await firstFailed(header.results).catch(() => null);
+    const culprit = firstFailed(header.results, new Map(taskIds.map((id, at) => [id, metas[at] as TaskMeta])));
     // All header tasks have finished, yet reading their results threw. If no failed task (`culprit`) is found and the
     // error is a timeout or a backend error, the result backend is at fault. Retry later instead of failing the chord.
     const isOutage = culprit === null && (error instanceof TimeoutError || error instanceof BackendError);
@@ -76,7 +79,7 @@ export async function unlockChord(task: TaskContext, chord: ChordToUnlock, ports
     );
   }
   try {
-    await asSignature(callback, app).dispatch([values], {}, {});
+    await asSignature(forwarded(callback), app).dispatch([values], {}, {});
   } catch (error) {
     const cause = toWireException(error);
     await failChord(
@@ -88,7 +91,6 @@ export async function unlockChord(task: TaskContext, chord: ChordToUnlock, ports
   }
 }
 
-async function firstFailed(results: readonly ResultBase[]): Promise<string | null> {
-  for (const result of results) if (await result.failed()) return result.id;
-  return null;
+function firstFailed(results: readonly ResultBase[], metas: ReadonlyMap<string, TaskMeta>): string | null {
+  return results.find((result) => result.taskIds().some((id) => metas.get(id)?.status === FAILURE))?.id ?? null;
 }

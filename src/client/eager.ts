@@ -17,6 +17,7 @@ import type { Config } from '../config/config.ts';
 import { EncodeError } from '../errors.ts';
 import { toWireException } from '../protocol/exceptions.ts';
 import { acceptSet, decodePayload, encodePayload } from '../protocol/serializers/serializers.ts';
+import { plainForm } from '../protocol/serializers/verbatim.ts';
 import { findCurrentTask, runAsCurrent, TaskContext, type TaskRuntime } from '../tasks/context/context.ts';
 import { describeError, tracebackOf } from '../tasks/outcome/failure.ts';
 import { needsEndCallbacks, lastThrown, runEndHooks, type Ending } from '../tasks/hooks.ts';
@@ -52,7 +53,7 @@ export async function runEagerly(
   runtime: Runtime,
 ): Promise<EagerResult> {
   const throws = options.throw ?? runtime.app.config.taskEagerPropagates;
-  let request = eagerRequest(definition, options, runtime.app.config);
+  let request = eagerRequest(definition, plainForm(options), runtime.app.config);
   for (;;) {
     const run = new EagerRun(definition, request, runtime, throws);
     const ended = await run.end();

@@ -12,6 +12,7 @@ import { ConfigError } from '../errors.ts';
 import { globToRegExp } from '../util/values/glob.ts';
 import { nearestName } from '../util/values/nearest.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
+import { plainForm } from '../protocol/serializers/verbatim.ts';
 
 interface Call {
   readonly args?: readonly unknown[];
@@ -70,12 +71,8 @@ export class Routes {
   #lookUp(name: string, options: Call): Route | undefined {
     for (const step of this.#stepsOf(name)) {
       if (typeof step !== 'function') return step;
-      const result: unknown = step(
-        name,
-        options.args ?? [],
-        options.kwargs ?? {},
-        options as Readonly<Record<string, unknown>>,
-      );
+      const call = plainForm(options);
+      const result: unknown = step(name, call.args ?? [], call.kwargs ?? {}, call as Readonly<Record<string, unknown>>);
       if (result !== null && result !== undefined) return readRoute(result, `the router for task "${name}"`);
     }
     return undefined;

@@ -22,6 +22,7 @@ import { resultTuple } from '../protocol/result-meta.ts';
 import { encodePayload } from '../protocol/serializers/serializers.ts';
 import { buildTaskMessage, type TaskMessage } from '../protocol/task-publish.ts';
 import { warnIfEmptied } from '../protocol/values/emptied.ts';
+import { keepVerbatim, plainForm } from '../protocol/serializers/verbatim.ts';
 import { signals } from '../signals/signals.ts';
 import { findCurrentTask, type SentTask } from '../tasks/context/context.ts';
 import { REPLY_TO } from '../tasks/outcome/reply-to.ts';
@@ -181,7 +182,7 @@ export class Sender {
     const recorder = sender?.isCapturing === true ? sender : this.recorder;
     if (recorder !== undefined) {
       this.#encode(message, serializer);
-      const { args = [], kwargs = {}, ...rest } = options;
+      const { args = [], kwargs = {}, ...rest } = plainForm(options);
       recorder.captureSend({ id, name: taskName, args, kwargs, options: rest });
       return id;
     }
@@ -223,7 +224,7 @@ export class Sender {
     const { config, queues, broker, logger } = this.#ports;
     const destination = destinationOf(queues(), options);
     const { exchange, routingKey, queue } = destination;
-    const { headers, body } = message;
+    const { headers } = message;
     const { task, id } = headers;
     const { beforeTaskPublish, afterTaskPublish } = signals;
     const announced = beforeTaskPublish.isListened
@@ -243,6 +244,7 @@ export class Sender {
     const isQueued = await (divert?.(envelope) ?? broker().producer.publish(envelope, exchange, routingKey, push));
     if (!isQueued && divert !== undefined) return false;
     if (afterTaskPublish.isListened) {
+      const body = plainForm(message.body);
       await afterTaskPublish.send({ sender: String(task), body, headers, exchange, routingKey }, logger());
     }
     if (config().taskSendSentEvent) this.#emitSentEvent(message, destination);
@@ -280,11 +282,13 @@ export class Sender {
     { exchange, routingKey }: Destination,
     options: PublishOptions,
   ): Promise<PublishOptions> {
-    const { headers, body, properties } = message;
+    const { headers, properties } = message;
+    const body = plainForm(message.body);
     if (options.priority !== undefined) properties['priority'] = options.priority;
     const sender = String(headers['task']);
     const payload = { sender, body, exchange, routingKey, headers, properties };
     await signals.beforeTaskPublish.send(payload, this.#ports.logger());
+    message.body = keepVerbatim(body, message.body);
     const { priority } = properties;
     return typeof priority === 'number' ? { ...options, priority } : options;
   }

@@ -7,7 +7,7 @@
 import { DecodeError } from '../errors.ts';
 import { decodeBase64 } from './values/bytes.ts';
 import { decompress } from './compression/compression.ts';
-import { dumps, loads } from './serializers/json.ts';
+import { dumps, loads, type LoadJson } from './serializers/json.ts';
 import { decodePayload } from './serializers/serializers.ts';
 import { isPlainObject } from '../util/values/objects.ts';
 import { transient } from '../util/values/transient.ts';
@@ -96,10 +96,10 @@ export function bodyBytes(envelope: Envelope): Buffer {
  * @throws DecodeError if any of these steps fails. If a promise is returned, it rejects instead.
  * @throws ContentDisallowedError if the content type is not in `options.accept`.
  */
-export function readBody(envelope: Envelope, options: ReadBodyOptions): unknown {
+export function readBody(envelope: Envelope, options: ReadBodyOptions, loadJson?: LoadJson): unknown {
   const { contentType, contentEncoding } = envelope;
   const decode = (data: Buffer | string): unknown =>
-    decodePayload(options.rewrite?.(data) ?? data, contentType, contentEncoding, options.accept);
+    decodePayload(options.rewrite?.(data) ?? data, contentType, contentEncoding, options.accept, loadJson);
   const compression = envelope.headers['compression'];
   if (!compression) return decode(isText(envelope.properties['body_encoding']) ? envelope.body : bodyBytes(envelope));
   if (typeof compression !== 'string')

@@ -1,5 +1,5 @@
 /** Reads a whole task message from its text, in the same way as the worker's receiver. */
-import { decodeEnvelope, readBody, type Envelope, type ReadBodyOptions } from './envelope.ts';
+import { decodeEnvelope, type Envelope, type ReadBodyOptions } from './envelope.ts';
 import {
   isProtocol1Body,
   isTaskMessage,
@@ -9,6 +9,7 @@ import {
   type TaskBody,
   type TaskHeaders,
 } from './task-message.ts';
+import { readTaskPayload } from './forwarding.ts';
 
 export interface WholeMessage {
   readonly envelope: Envelope;
@@ -19,7 +20,7 @@ export interface WholeMessage {
 /** Returns a promise only if decompression is asynchronous. */
 export function readWholeMessage(raw: string, options: ReadBodyOptions): WholeMessage | Promise<WholeMessage> {
   const envelope = decodeEnvelope(raw);
-  const decoded = readBody(envelope, options);
+  const decoded = readTaskPayload(envelope, options);
   return decoded instanceof Promise ? decoded.then((body) => messageOf(envelope, body)) : messageOf(envelope, decoded);
 }
 

@@ -9,12 +9,13 @@ import { decodeUtf8 } from './values/bytes.ts';
 import { storable } from './exceptions.ts';
 import { isoformat } from './values/iso8601.ts';
 import { parseUntypedJson } from './serializers/json-parser.ts';
-import { dumps } from './serializers/json.ts';
+import { dumps, type LoadJson } from './serializers/json.ts';
 import { setOwn } from './values/own-property.ts';
 import { contentTypeOf, decodeStored, encodePayload } from './serializers/serializers.ts';
 import { EXCEPTION_STATES, READY_STATES } from './states.ts';
 import { idString, idToWrite } from './typed-ids.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
+import { fieldsOf } from './serializers/verbatim.ts';
 
 /** Celery's serialized form of a task or group result: `[[id, parent or null], children or null]`. */
 export type ResultTuple = [[string, ResultTuple | null], ResultTuple[] | null];
@@ -176,6 +177,8 @@ export interface DecodeMetaOptions {
   serializer?: string;
   /** Accepted content types, from `result_accept_content`. @defaultValue only the serializer's content type */
   accept?: ReadonlySet<string>;
+  /** Parses a result that is JSON. @defaultValue loads */
+  loadJson?: LoadJson | undefined;
 }
 
 /**
@@ -186,7 +189,8 @@ export interface DecodeMetaOptions {
 export function decodeMeta(data: string | Buffer, options: DecodeMetaOptions = {}): TaskMeta {
   const { serializer = 'json' } = options;
   const contentType = contentTypeOf(serializer) ?? serializer;
-  return metaOf(decodeStored(data, contentType, options.accept ?? new Set([contentType])));
+  const accept = options.accept ?? new Set([contentType]);
+  return metaOf(fieldsOf(decodeStored(data, contentType, accept, undefined, options.loadJson)));
 }
 
 /**

@@ -7,6 +7,7 @@
 import { InvalidSignatureError } from '../errors.ts';
 import { isPlainObject } from '../util/values/objects.ts';
 import { receivedId } from './typed-ids.ts';
+import { fieldsOf, plainForm } from './serializers/verbatim.ts';
 
 /**
  * Maximum nesting depth of signatures. The serializers could not write much deeper ones, since JSON is limited to 512
@@ -56,7 +57,7 @@ export function readSignatureParts(given: unknown, where = 'signature'): Signatu
     task,
     args: readList(task, data['args']),
     kwargs: readRecord(task, 'kwargs', data['kwargs']),
-    options: withStringId(readRecord(task, 'options', data['options'])),
+    options: withStringId(plainOptions(readRecord(task, 'options', data['options']))),
     subtaskType: subtaskType === '' ? null : subtaskType,
     immutable: immutable !== null && immutable !== false && immutable !== 0,
     extra: extra ?? {},
@@ -83,8 +84,23 @@ function readList(task: string, value: unknown): readonly unknown[] {
 
 function readRecord(task: string, name: string, value: unknown): Readonly<Record<string, unknown>> {
   if (value === undefined || value === null) return {};
-  if (isPlainObject(value)) return value;
+  const fields = fieldsOf(value);
+  if (isPlainObject(fields)) return fields;
   throw invalidField(task, name, 'an object or null', value);
+}
+
+/** The options that hold signatures, whose arguments are passed on. */
+const SIGNATURE_OPTIONS: ReadonlySet<string> = new Set(['link', 'link_error', 'chord', 'chain']);
+
+/** Converts verbatim options, such as `countdown: 5.0`, to the plain form, because this process reads them. */
+function plainOptions(options: Readonly<Record<string, unknown>>): Readonly<Record<string, unknown>> {
+  let plain = options;
+  for (const [name, value] of Object.entries(options)) {
+    if (typeof value !== 'object' || SIGNATURE_OPTIONS.has(name)) continue;
+    const converted = plainForm(value);
+    if (converted !== value) plain = { ...plain, [name]: converted };
+  }
+  return plain;
 }
 
 /** Converts a `task_id` option that is a UUID to a string. Python sends one for `signature.set(task_id=order.uuid)`. */

@@ -10,6 +10,7 @@ import { Tuple } from './values/python-repr.ts';
 import { saferepr } from './values/saferepr.ts';
 import { idToWrite } from './typed-ids.ts';
 import { dateIsoformat } from './values/typed-values.ts';
+import { forwarded } from './forwarding.ts';
 
 export interface TaskMessageInput {
   id: string;
@@ -137,7 +138,13 @@ export function buildTaskMessage(given: TaskMessageInput): TaskMessage {
   if (expiration !== null) properties['expiration'] = expiration;
 
   const { callbacks = null, errbacks = null, chain = null, chord = null } = input;
-  return { headers, body: [args, kwargs, { callbacks, errbacks, chain, chord }], properties };
+  const embed = {
+    callbacks: forwarded(callbacks),
+    errbacks: forwarded(errbacks),
+    chain: forwarded(chain),
+    chord: forwarded(chord),
+  };
+  return { headers, body: [args, kwargs, embed], properties };
 }
 
 function stampsOf(names: readonly string[] | null, stamps: Readonly<Record<string, unknown>>): Record<string, unknown> {

@@ -13,6 +13,7 @@ import { acceptsJobKeyword, orderedNames, type Parameter } from './arguments/par
 import { isRetry, type Retry, type RetryPlan } from './outcome/predicates.ts';
 import { dumps, loads } from '../protocol/serializers/json.ts';
 import { encodePayload } from '../protocol/serializers/serializers.ts';
+import { isForwarder } from '../protocol/forwarding.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
 import { snakeCase } from '../util/values/snake-case.ts';
 
@@ -98,9 +99,10 @@ export function nextArguments(
  */
 export function retryEncodeError(
   retry: Retry,
-  request: Arguments,
+  request: Arguments & { readonly task: string },
   parameters: readonly Parameter[],
 ): EncodeError | undefined {
+  if (isForwarder(request.task)) return undefined;
   const next = nextArguments(retry.plan, request, parameters);
   try {
     const text = dumps(next);

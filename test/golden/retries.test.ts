@@ -101,7 +101,7 @@ async function retried(pair: Pair): Promise<Attempt> {
   const { first } = pair;
   const config = resolveConfig({ explicit: { task_ignore_result: pair.next.headers['ignore_result'] as boolean } });
   const envelope = {
-    body: '',
+    body: Buffer.from(JSON.stringify(first.body)).toString('base64'),
     contentType: 'application/json',
     contentEncoding: 'utf-8',
     headers: first.headers,
@@ -118,7 +118,7 @@ async function retried(pair: Pair): Promise<Attempt> {
       defineTask(lifted.headers.task, {}, () => 1),
       config,
     ),
-    delivery: { queue: 'celery' } as unknown as Delivery,
+    delivery: { queue: 'celery', decode: () => envelope } as unknown as Delivery,
     envelope,
     ...lifted,
     expiresAtMs: typeof expires === 'string' ? (parseIso8601(expires)?.epochMs ?? null) : null,

@@ -6,6 +6,7 @@ import type { Config } from '../../config/config.ts';
 import { BackendError } from '../../errors.ts';
 import type { Logger } from '../../log.ts';
 import type { ResultRecord, TaskMeta } from '../../protocol/result-meta.ts';
+import type { LoadJson } from '../../protocol/serializers/json.ts';
 import type { WaitOptions } from '../awaited-results.ts';
 import type { Backend, OpenOptions, StoredMetas, StoreOptions } from '../backend.ts';
 import { completionLockMs, type Chords } from '../chords.ts';
@@ -92,7 +93,8 @@ export class PolledBackend implements Backend {
     return meta as TaskMeta;
   }
 
-  async fetchMany(taskIds: readonly string[]): Promise<(TaskMeta | Error)[]> {
+  async fetchMany(taskIds: readonly string[], loadJson?: LoadJson): Promise<(TaskMeta | Error)[]> {
+    if (loadJson !== undefined) return this.#results.fetchMany(taskIds, loadJson);
     const cached = taskIds.map((taskId) => this.#cache.get(taskId));
     const read = await this.#results.fetchMany(taskIds.filter((_, at) => cached[at] === undefined));
     let next = 0;

@@ -11,6 +11,7 @@ import type { Logger } from '../../log.ts';
 import type { ResultRecord, TaskMeta } from '../../protocol/result-meta.ts';
 import { FAILURE, READY_STATES, SUCCESS } from '../../protocol/states.ts';
 import { warnIfEmptied } from '../../protocol/values/emptied.ts';
+import type { LoadJson } from '../../protocol/serializers/json.ts';
 import type { RedisPort, SubscriberPort } from '../../redis/base/port.ts';
 import { Batcher } from '../../util/async/batcher.ts';
 import type { Backend, StoredMetas, StoreOptions } from '../backend.ts';
@@ -180,15 +181,16 @@ export class RedisBackend implements Backend {
     return this.#cache.get(taskId) ?? this.#decode(taskId, await this.#reader.add(taskId));
   }
 
-  async fetchMany(taskIds: readonly string[]): Promise<(TaskMeta | Error)[]> {
+  async fetchMany(taskIds: readonly string[], loadJson?: LoadJson): Promise<(TaskMeta | Error)[]> {
     for (const taskId of taskIds) this.#options.keys.task(taskId);
+    if (loadJson !== undefined) return Promise.all(taskIds.map((taskId) => this.#fetchOne(taskId, loadJson)));
     return Promise.all(taskIds.map(async (taskId) => this.#cache.get(taskId) ?? this.#fetchOne(taskId)));
   }
 
-  async #fetchOne(taskId: string): Promise<TaskMeta | Error> {
+  async #fetchOne(taskId: string, loadJson?: LoadJson): Promise<TaskMeta | Error> {
     const payload = await this.#reader.add(taskId);
     try {
-      return await this.#decode(taskId, payload);
+      return await this.#decode(taskId, payload, loadJson);
     } catch (error) {
       return error instanceof Error ? error : new BackendError(String(error));
     }
@@ -235,9 +237,10 @@ export class RedisBackend implements Backend {
     return taskIds.map(() => null);
   }
 
-  async #decode(taskId: string, payload: Buffer | null): Promise<TaskMeta> {
+  async #decode(taskId: string, payload: Buffer | null, loadJson?: LoadJson): Promise<TaskMeta> {
     if (payload === null || payload.length === 0) return pendingMeta(taskId);
-    return this.#cache.put(taskId, await this.#options.codec.decode(payload));
+    const meta = await this.#options.codec.decode(payload, loadJson);
+    return loadJson === undefined ? this.#cache.put(taskId, meta) : meta;
   }
 }
 

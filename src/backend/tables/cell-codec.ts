@@ -4,7 +4,7 @@ import { DecodeError } from '../../errors.ts';
 import { decompressResult, isCompressed } from '../../protocol/compression/result-compression.ts';
 import { storableResult, type ResultRecord } from '../../protocol/result-meta.ts';
 import { parseUntypedJson } from '../../protocol/serializers/json-parser.ts';
-import { plainValue } from '../../protocol/serializers/json.ts';
+import { plainValue, type LoadJson } from '../../protocol/serializers/json.ts';
 import {
   acceptSet,
   contentTypeOf,
@@ -46,10 +46,10 @@ export class CellCodec {
    * @param state - the task's state, if the value is its result. Unless it is a ready state, a type that this process
    * does not know causes no error: in JSON it stays in its serialized form, and in a pickle it becomes a placeholder.
    */
-  async decode(stored: Buffer, contentType: string, state: string = PENDING): Promise<unknown> {
+  async decode(stored: Buffer, contentType: string, state: string = PENDING, loadJson?: LoadJson): Promise<unknown> {
     const data = isCompressed(stored) ? await decompressResult(stored, this.#maxBytes) : stored;
     try {
-      return decodeStored(data, contentType, this.#accept, state);
+      return decodeStored(data, contentType, this.#accept, state, loadJson);
     } catch (error) {
       const mayBeUntyped = contentType === 'application/json' && !READY_STATES.has(state);
       if (!mayBeUntyped || !(error instanceof DecodeError)) throw error;

@@ -11,6 +11,7 @@ import { DecodeError } from '../../errors.ts';
 import type { Logger } from '../../log.ts';
 import type { ResultTuple, TaskMeta } from '../../protocol/result-meta.ts';
 import { PENDING, PROPAGATE_STATES, READY_STATES, SUCCESS } from '../../protocol/states.ts';
+import { loadsVerbatim } from '../../protocol/serializers/verbatim.ts';
 import { Batcher } from '../../util/async/batcher.ts';
 import { pause } from '../../util/async/sleep.ts';
 import type { ChordEnd, ChordPart, Chords, AddPartReply } from '../chords.ts';
@@ -85,7 +86,7 @@ export class DjangoChords implements Chords {
     const counter = await this.#counterOf(groupId);
     if (counter === null) return [];
     const { taskIds, members } = counter;
-    const metas = await this.#options.results.fetchMany(taskIds);
+    const metas = await this.#options.results.fetchMany(taskIds, loadsVerbatim);
     const byId = new Map(taskIds.map((taskId, at) => [taskId, metas[at] as TaskMeta | Error]));
     return members.map((member) => partOf(groupId, member, byId)).filter(({ state }) => READY_STATES.has(state));
   }

@@ -6,6 +6,7 @@ import { zoneOf } from '../../config/zone.ts';
 import type { ResultRecord, ResultTuple, TaskMeta } from '../../protocol/result-meta.ts';
 import type { EncodedPayload } from '../../protocol/serializers/serializers.ts';
 import { STARTED, SUCCESS } from '../../protocol/states.ts';
+import type { LoadJson } from '../../protocol/serializers/json.ts';
 import { withCommand } from '../../util/values/command-advice.ts';
 import { isPlainObject } from '../../util/values/objects.ts';
 import type { Row } from '../sql/driver.ts';
@@ -68,7 +69,7 @@ export class DjangoRows implements RowFormat {
     };
   }
 
-  async readTask(row: Row): Promise<TaskMeta> {
+  async readTask(row: Row, loadJson?: LoadJson): Promise<TaskMeta> {
     const status = stringColumn(row, 'status') ?? '';
     const meta = await this.#decode(row, 'meta');
     const { children = null, ...extra } = isPlainObject(meta) ? meta : {};
@@ -83,7 +84,7 @@ export class DjangoRows implements RowFormat {
     return {
       taskId: stringColumn(row, 'task_id'),
       status,
-      result: await this.#decode(row, 'result', status),
+      result: await this.#decode(row, 'result', status, loadJson),
       traceback: stringColumn(row, 'traceback'),
       children: Array.isArray(children) ? (children as unknown[]) : null,
       dateDone: stringColumn(row, 'date_done'),
@@ -101,13 +102,13 @@ export class DjangoRows implements RowFormat {
     return this.#decode(row, 'result', SUCCESS);
   }
 
-  async #decode(row: Row, column: string, state?: string): Promise<unknown> {
+  async #decode(row: Row, column: string, state?: string, loadJson?: LoadJson): Promise<unknown> {
     const text = stringColumn(row, column);
     if (text === null || text === '') return null;
     const data = Buffer.from(text, stringColumn(row, 'content_encoding') === 'binary' ? 'base64' : 'utf8');
     // If the application created the row before the task ran, `content_type` can be empty. Assume the configured result
     // serializer then.
-    return this.#codec.decode(data, stringColumn(row, 'content_type') || this.#codec.contentType, state);
+    return this.#codec.decode(data, stringColumn(row, 'content_type') || this.#codec.contentType, state, loadJson);
   }
 }
 

@@ -6,6 +6,7 @@ import { JSON_ONLY, type Logger } from '../../log.ts';
 import type { ResultRecord, ResultTuple, TaskMeta } from '../../protocol/result-meta.ts';
 import { SUCCESS, WAITING_STATES } from '../../protocol/states.ts';
 import { warnIfEmptied } from '../../protocol/values/emptied.ts';
+import type { LoadJson } from '../../protocol/serializers/json.ts';
 import { sleep } from '../../util/async/sleep.ts';
 import type { StoreOptions } from '../backend.ts';
 import type { Groups } from '../groups.ts';
@@ -103,7 +104,7 @@ export class ResultTables implements ResultStore {
     return storing;
   }
 
-  async fetchMany(taskIds: readonly string[]): Promise<(TaskMeta | Error)[]> {
+  async fetchMany(taskIds: readonly string[], loadJson?: LoadJson): Promise<(TaskMeta | Error)[]> {
     for (const taskId of taskIds) checkedId(taskId, 'task');
     return Promise.all(
       taskIds.map(async (taskId) => {
@@ -112,7 +113,7 @@ export class ResultTables implements ResultStore {
         const row = taskId.includes('\0') ? null : await this.#reader.add(taskId);
         return row === null
           ? pendingMeta(taskId)
-          : this.#options.format.readTask(row).catch((error: unknown) => error as Error);
+          : this.#options.format.readTask(row, loadJson).catch((error: unknown) => error as Error);
       }),
     );
   }

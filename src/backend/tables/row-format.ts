@@ -5,6 +5,7 @@
 import type { Config } from '../../config/config.ts';
 import { DecodeError } from '../../errors.ts';
 import type { ResultRecord, ResultTuple, TaskMeta } from '../../protocol/result-meta.ts';
+import type { LoadJson } from '../../protocol/serializers/json.ts';
 import type { Row } from '../sql/driver.ts';
 import type { Query } from '../sql/session.ts';
 import type { Cells, Table, TableLayout } from './table.ts';
@@ -25,7 +26,7 @@ export interface RowFormat {
    */
   taskRow(record: ResultRecord, format: ResultFormat, serializer: string | undefined): Cells;
   /** Converts a row to a result meta. Rejects with DecodeError or ContentDisallowedError. */
-  readTask(row: Row): Promise<TaskMeta>;
+  readTask(row: Row, loadJson?: LoadJson): Promise<TaskMeta>;
   groupRow(groupId: string, tuple: ResultTuple, format: ResultFormat): Cells;
   readGroup(row: Row): Promise<unknown>;
 }

@@ -11,6 +11,7 @@ import { loadStoredPickle } from '../../protocol/pickle/read.ts';
 import { dumpPickle, PickledResult } from '../../protocol/pickle/write.ts';
 import type { ExtendedMeta, ResultRecord, ResultTuple, TaskMeta } from '../../protocol/result-meta.ts';
 import { PENDING, READY_STATES, SUCCESS } from '../../protocol/states.ts';
+import type { LoadJson } from '../../protocol/serializers/json.ts';
 import { isPlainObject } from '../../util/values/objects.ts';
 import type { Row } from '../sql/driver.ts';
 import type { Query } from '../sql/session.ts';
@@ -81,13 +82,13 @@ export class SqlalchemyRows implements RowFormat {
     };
   }
 
-  async readTask(row: Row): Promise<TaskMeta> {
+  async readTask(row: Row, loadJson?: LoadJson): Promise<TaskMeta> {
     const status = stringColumn(row, 'status') ?? '';
     const children = await this.#decode(row, 'children');
     return {
       taskId: stringColumn(row, 'task_id'),
       status,
-      result: await this.#decode(row, 'result', status),
+      result: await this.#decode(row, 'result', status, loadJson),
       traceback: stringColumn(row, 'traceback'),
       children: Array.isArray(children) ? (children as unknown[]) : null,
       dateDone: stringColumn(row, 'date_done'),
@@ -141,11 +142,13 @@ export class SqlalchemyRows implements RowFormat {
     return Buffer.from(this.#codec.encode(value).data);
   }
 
-  async #decode(row: Row, column: string, state: string = PENDING): Promise<unknown> {
+  async #decode(row: Row, column: string, state: string = PENDING, loadJson?: LoadJson): Promise<unknown> {
     const data = row[column] ?? null;
     if (data === null) return null;
     if (!Buffer.isBuffer(data)) throw new DecodeError(`the column ${column} of a stored result is not binary`);
-    return isPickle(data) ? loadStoredPickle(data, state) : this.#codec.decode(data, this.#codec.contentType, state);
+    return isPickle(data)
+      ? loadStoredPickle(data, state)
+      : this.#codec.decode(data, this.#codec.contentType, state, loadJson);
   }
 }
 

@@ -8,6 +8,7 @@
  */
 import { FailedResults } from '../../backend/failed-results.ts';
 import type { ExtendedMeta } from '../../protocol/result-meta.ts';
+import { forwarded } from '../../protocol/forwarding.ts';
 import { type SignatureLike } from '../signature.ts';
 import type { FollowUpPorts, Failed, HeaderTask } from './ports.ts';
 import { unsentTasks, type WireRecord } from './unsent-tasks.ts';
@@ -32,7 +33,7 @@ export async function failRest(
   { stores, countFailed, stored }: FailRestOptions,
   { backend, app }: FollowUpPorts,
 ): Promise<void> {
-  const tasks = rest.flatMap((element) => unsentTasks(element, app));
+  const tasks = forwarded(rest).flatMap((element) => unsentTasks(element, app));
   // Store the failures concurrently, because a long chain that fails early leaves many tasks.
   await Promise.all(
     tasks.map(async ({ id, signature, options, isPart }) => {

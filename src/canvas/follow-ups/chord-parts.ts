@@ -8,6 +8,8 @@ import { asSignature } from '../signature.ts';
 import { BackendError } from '../../errors.ts';
 import { exceptionRepr, readWireException, toWireException, type WireException } from '../../protocol/exceptions.ts';
 import { PROPAGATE_STATES } from '../../protocol/states.ts';
+import { forwarded } from '../../protocol/forwarding.ts';
+import { plainForm } from '../../protocol/serializers/verbatim.ts';
 import { ChordError, raisedRepr } from './chord-error.ts';
 import { failChord } from './failed-chord.ts';
 import type { CountFailed } from './chain-tail.ts';
@@ -70,7 +72,7 @@ async function complete(task: HeaderTask, groupId: string, token: string, ports:
   // lock. If not, the task may have been redelivered to another worker, and the body would be sent twice.
   if (!(await chords.hold(groupId, token))) return;
   try {
-    await asSignature(task.chord, ports.app).dispatch([results], {}, {});
+    await asSignature(forwarded(task.chord), ports.app).dispatch([results], {}, {});
   } catch (error) {
     await fail(task, new ChordError(`Callback error: ${reprOf(error)}`), ports);
   }
@@ -117,7 +119,7 @@ async function readResults(groupId: string, ports: FollowUpPorts): Promise<unkno
   if (parts.length < Math.max(size ?? 0, header?.taskIds().length ?? 0)) return undefined;
   if (header !== null) return joinHeader(header, ports);
   const failed = parts.find(({ state }) => PROPAGATE_STATES.has(state));
-  if (failed !== undefined) throw dependencyError(failed);
+  if (failed !== undefined) throw dependencyError(plainForm(failed));
   return parts.map(({ result }) => result);
 }
 

@@ -8,6 +8,8 @@ import { randomUUID } from 'node:crypto';
 import { Group } from '../group.ts';
 import { asSignature, type Signature } from '../signature.ts';
 import { exceptionRepr, toWireException } from '../../protocol/exceptions.ts';
+import { forwarded } from '../../protocol/forwarding.ts';
+import { assertKnownTypes, plainForm } from '../../protocol/serializers/verbatim.ts';
 import { TaskContext } from '../../tasks/context/context.ts';
 import { createRequest, type TaskRequest } from '../../tasks/outcome/request.ts';
 import type { TaskDefinition } from '../../tasks/task.ts';
@@ -21,7 +23,7 @@ type ErrbackPorts = Pick<FollowUpPorts, 'app' | 'runtime' | 'logger'>;
 export async function callErrbacks(request: TaskRequest, failed: Failed, ports: ErrbackPorts): Promise<void> {
   const { app } = ports;
   const sent: Signature[] = [];
-  for (const errback of request.errbacks ?? []) {
+  for (const errback of forwarded(request.errbacks) ?? []) {
     const signature = readErrback(errback, request, ports);
     if (signature === null) continue;
     const definition = app.registry.find(signature.task);
@@ -81,7 +83,7 @@ async function callLocally(
   { app, runtime, logger }: ErrbackPorts,
 ): Promise<void> {
   const error = app.errors.restore(exception, traceback);
-  const [args, kwargs] = signature.merged([failedRequest, error, traceback], {}, {});
+  const [args, kwargs] = plainForm(signature.merged([failedRequest, error, traceback], {}, {}));
   const request = createRequest({
     id: randomUUID(),
     task: definition.name,
@@ -93,6 +95,7 @@ async function callLocally(
     calledDirectly: true,
   });
   try {
+    assertKnownTypes([signature.args, signature.kwargs]);
     await callDirectly(definition, new TaskContext(definition, request, runtime), args, kwargs, true);
   } catch (thrown) {
     logger.error(

@@ -18,6 +18,7 @@ import { asSignature, type Signature, type SignatureLike } from '../signature.ts
 import { findCurrentTask } from '../../tasks/context/context.ts';
 import { isPlainObject } from '../../util/values/objects.ts';
 import type { WireSignature } from '../../protocol/task-message.ts';
+import { forwarded } from '../../protocol/forwarding.ts';
 import { GroupResult } from '../../results/group-result.ts';
 import { createRequest } from '../../tasks/outcome/request.ts';
 import { failRest, type CountFailed } from './chain-tail.ts';
@@ -35,7 +36,7 @@ export async function failChord(
 ): Promise<void> {
   const { logger } = ports;
   try {
-    const callback = asSignature(body, ports.app);
+    const callback = asSignature(forwarded(body), ports.app);
     if (callback instanceof Group) await failGroup(callback as Group, error, countFailed, ports);
     else await failBody(callback, error, countFailed, ports);
   } catch (thrown) {

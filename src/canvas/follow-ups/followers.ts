@@ -6,6 +6,7 @@
 import type { CanvasApp } from '../canvas-app.ts';
 import { Group } from '../group.ts';
 import { asSignature, type Signature } from '../signature.ts';
+import { forwarded } from '../../protocol/forwarding.ts';
 
 /** The signatures to send after a task succeeds, taken from its message or eager call. */
 export interface Followers {
@@ -34,7 +35,7 @@ export async function sendFollowers({ id, rootId, embed }: Finished, value: unkn
   // Options for every task sent below. `priority` is an explicit null because Celery's own messages have that for a
   // chain, group or chord task that inherits no priority.
   const lineage = { parent_id: id, root_id: rootId ?? id, priority: null };
-  const { callbacks, chain } = embed;
+  const [callbacks, chain] = [forwarded(embed.callbacks), forwarded(embed.chain)];
   const next = chain?.at(-1);
   // Parse all signatures before sending any, so that an invalid one fails the task with nothing sent.
   const following = next === undefined ? null : asSignature(next, app);

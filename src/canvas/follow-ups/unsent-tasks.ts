@@ -7,6 +7,7 @@ import { nested } from '../nesting.ts';
 import { asSignature, Signature } from '../signature.ts';
 import { isPlainObject } from '../../util/values/objects.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
+import { fieldsOf } from '../../protocol/serializers/verbatim.ts';
 
 /** A signature in its JSON form. */
 export type WireRecord = Readonly<Record<string, unknown>>;
@@ -61,7 +62,8 @@ function collectTasks(signature: Signature, counts: boolean): UnsentTask[] {
 }
 
 function ownTask(signature: WireRecord, counts: boolean): UnsentTask[] {
-  const options = isPlainObject(signature['options']) ? signature['options'] : {};
+  const fields = fieldsOf(signature['options']);
+  const options = isPlainObject(fields) ? fields : {};
   const id = textOrNull(options['task_id']);
   if (id === null) return [];
   const { chord } = options;

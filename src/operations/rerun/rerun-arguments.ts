@@ -6,6 +6,7 @@ import { encodePayload } from '../../protocol/serializers/serializers.ts';
 import type { TaskBody } from '../../protocol/task-message.ts';
 import { Tuple } from '../../protocol/values/python-repr.ts';
 import { saferepr } from '../../protocol/values/saferepr.ts';
+import { withForwarded } from '../../protocol/forwarding.ts';
 
 export interface ArgumentChanges {
   /** Replaces all positional arguments. */
@@ -16,7 +17,7 @@ export interface ArgumentChanges {
 
 export function replaceArguments(config: Config, envelope: Envelope, body: TaskBody, options: ArgumentChanges): void {
   const { args, kwargs } = withOverrides(body, options);
-  const { data } = encodePayload([args, kwargs, body.embed], envelope.contentType);
+  const { data } = encodePayload([args, kwargs, withForwarded(body.embed)], envelope.contentType);
   envelope.body = Buffer.from(data).toString('base64');
   envelope.properties['body_encoding'] = 'base64';
   delete envelope.headers['compression'];
@@ -54,7 +55,7 @@ const STRING = /(['"])(?:\\.|(?!\1)[^\\])*\1?/gu;
 const WHOLE_FLOAT = /(?<![\w.])\d+\.0(?![\w.])/u;
 const FLOAT_NOTE = 'Its arguments are encoded again, so a whole float such as 1.0 arrives as the integer 1.';
 
-/** Returns the notes for a rerun whose arguments pass through JavaScript values, which have no whole floats. */
+/** Returns the notes for a rerun whose arguments are not read verbatim, and so lose their whole floats. */
 export function encodingNotes(before: Readonly<Record<string, unknown>>, { args }: ArgumentChanges): string[] {
   const kept = [args === undefined ? before['argsrepr'] : null, before['kwargsrepr']];
   return kept.some((text) => typeof text === 'string' && WHOLE_FLOAT.test(text.replace(STRING, '')))

@@ -11,13 +11,14 @@ import type { Failure, Failures } from '../../features/history/failures.ts';
 import type { HistoryKeys } from '../../features/history/keys.ts';
 import type { TaskRecord } from '../../features/history/record.ts';
 import type { RerunMessage, RerunSource } from '../../features/history/scripts.ts';
-import { decodeEnvelope, encodeEnvelope, readBody, type Envelope } from '../../protocol/envelope.ts';
+import { decodeEnvelope, encodeEnvelope, type Envelope } from '../../protocol/envelope.ts';
 import { CALL_HEADER, RERUN_HEADER } from '../../protocol/origin.ts';
 import type { TaskMeta } from '../../protocol/result-meta.ts';
 import { SENT_AT } from '../../protocol/sent-at.ts';
 import { acceptSet } from '../../protocol/serializers/serializers.ts';
 import { FAILURE, PENDING, READY_STATES, RETRY } from '../../protocol/states.ts';
 import { readTaskBody, type TaskBody } from '../../protocol/task-message.ts';
+import { readTaskPayload, verbatimArguments } from '../../protocol/forwarding.ts';
 import { withCommand } from '../../util/values/command-advice.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
@@ -194,11 +195,13 @@ async function fromMessage(
 ): Promise<RerunPlan> {
   rejectOtherScope(ports.config, taskId, envelope.headers, changes.scope);
   const body = await bodyOf(ports, envelope);
-  const notes = isChanged(changes) ? encodingNotes(envelope.headers, changes) : [];
+  const notes: string[] = [];
   if (isChanged(changes)) {
     if (body === null)
       refuse(taskId, 'its arguments cannot be changed, since its message is of protocol 1 or cannot be read here');
-    replaceArguments(ports.config, envelope, body, changes);
+    const verbatim = await verbatimArguments(envelope);
+    if (verbatim === null) notes.push(...encodingNotes(envelope.headers, changes));
+    replaceArguments(ports.config, envelope, { ...body, ...verbatim }, changes);
   }
   // A chord that the task is a part of is not in the chain, but in the `chord` option. It is not reset, because it
   // cannot complete once it has failed.
@@ -349,7 +352,7 @@ function deliveryInfoOf({ properties: { delivery_info: info } }: Envelope): Read
 async function bodyOf({ config }: RerunPorts, envelope: Envelope): Promise<TaskBody | null> {
   try {
     const accept = acceptSet([envelope.contentType ?? 'json']);
-    return readTaskBody(await readBody(envelope, { accept, maxBytes: config.celeriacMaxMessageBytes }));
+    return readTaskBody(await readTaskPayload(envelope, { accept, maxBytes: config.celeriacMaxMessageBytes }));
   } catch {
     return null;
   }

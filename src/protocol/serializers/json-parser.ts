@@ -35,16 +35,24 @@ const ESCAPES = new Map([
 
 const isDigit = (code: number): boolean => code >= 0x30 && code <= 0x39;
 
+/** Functions that replace parsed values, the innermost first. */
+export interface JsonHooks {
+  readonly float?: (value: number) => unknown;
+  readonly object?: (object: Record<string, unknown>) => unknown;
+  /** Like `object`, but also gets the keys in the order of the text. */
+  readonly orderedObject?: (object: Record<string, unknown>, keys: readonly string[]) => unknown;
+}
+
 class JsonParser {
   readonly #text: string;
-  readonly #objectHook: (object: Record<string, unknown>) => unknown;
+  readonly #hooks: JsonHooks;
   #at = 0;
   // oxlint-disable-next-line no-control-regex -- control characters are exactly what a JSON string must not hold
   readonly #plainRun = /[^"\\\u0000-\u001f]*/y;
 
-  constructor(text: string, objectHook: (object: Record<string, unknown>) => unknown) {
+  constructor(text: string, hooks: JsonHooks) {
     this.#text = text;
-    this.#objectHook = objectHook;
+    this.#hooks = hooks;
   }
 
   parse(): unknown {
@@ -130,6 +138,8 @@ class JsonParser {
       this.#at += 1;
       return object;
     }
+    const { object: hook, orderedObject } = this.#hooks;
+    const keys: string[] = [];
     for (;;) {
       if (this.#text.charCodeAt(this.#at) !== QUOTE) this.#fail('a key in double quotes');
       const key = this.#string();
@@ -137,14 +147,17 @@ class JsonParser {
       if (this.#text.charCodeAt(this.#at) !== COLON) this.#fail("':'");
       this.#at += 1;
       this.#skipSpace();
+      if (orderedObject !== undefined && !Object.hasOwn(object, key)) keys.push(key);
       setOwn(object, key, this.#value(depth + 1));
       this.#skipSpace();
       const code = this.#text.charCodeAt(this.#at);
       if (code !== COMMA && code !== CLOSE_OBJECT) this.#fail("',' or '}'");
       this.#at += 1;
-      if (code === CLOSE_OBJECT) return this.#objectHook(object);
+      if (code === CLOSE_OBJECT) break;
       this.#skipSpace();
     }
+    if (orderedObject !== undefined) return orderedObject(object, keys);
+    return hook === undefined ? object : hook(object);
   }
 
   #string(): string {
@@ -187,7 +200,7 @@ class JsonParser {
     return this.#at - start;
   }
 
-  #number(): number | bigint {
+  #number(): unknown {
     const text = this.#text;
     const start = this.#at;
     if (text.charCodeAt(this.#at) === MINUS) {
@@ -212,17 +225,25 @@ class JsonParser {
       if (this.#skipDigits() === 0) this.#at = fractionEnd;
     }
     const literal = text.slice(start, this.#at);
-    if (this.#at !== end) return Number(literal);
+    if (this.#at !== end) return this.#hooks.float?.(Number(literal)) ?? Number(literal);
     const integer = parseDecimalInt(literal);
     if (integer === null) throw new DecodeError(`the integer at character ${start} has too many digits`);
     return integer;
   }
 }
 
-function asTyped(object: Record<string, unknown>): unknown {
-  if (!Object.hasOwn(object, '__type__') || !Object.hasOwn(object, '__value__')) return object;
-  if (Object.keys(object).length !== 2) return object;
-  return decodeTyped(object['__type__'], object['__value__']);
+/** Returns true for `{"__type__", "__value__"}`. */
+export function isTypedObject(object: Record<string, unknown>): boolean {
+  return Object.hasOwn(object, '__type__') && Object.hasOwn(object, '__value__') && Object.keys(object).length === 2;
+}
+
+const TYPED: JsonHooks = {
+  object: (object) => (isTypedObject(object) ? decodeTyped(object['__type__'], object['__value__']) : object),
+};
+
+/** @throws DecodeError, with the character offset, for input that Python also rejects. */
+export function parseJsonWith(text: string, hooks: JsonHooks): unknown {
+  return new JsonParser(text, hooks).parse();
 }
 
 /**
@@ -231,7 +252,7 @@ function asTyped(object: Record<string, unknown>): unknown {
  * @throws DecodeError, with the character offset, for input that Python also rejects.
  */
 export function parsePythonJson(text: string): unknown {
-  return new JsonParser(text, asTyped).parse();
+  return parseJsonWith(text, TYPED);
 }
 
 /**
@@ -239,5 +260,5 @@ export function parsePythonJson(text: string): unknown {
  * known.
  */
 export function parseUntypedJson(text: string): unknown {
-  return new JsonParser(text, (object) => object).parse();
+  return parseJsonWith(text, {});
 }

@@ -52,6 +52,11 @@ export function isBuiltInType(value: object): boolean {
   return typed !== null && BUILT_IN.includes(typed.type);
 }
 
+export function kindOfMarker(marker: unknown): 'built-in' | 'registered' | 'unknown' {
+  if (BUILT_IN.includes(marker as string)) return 'built-in';
+  return customTypes.has(marker as string) ? 'registered' : 'unknown';
+}
+
 /** Returns the `__type__` and `__value__` for a value with a typed JSON encoding, or null for any other object. */
 export function encodeTyped(value: object): { type: string; value: unknown } | null {
   for (const [marker, { type, encode }] of customTypes) {

@@ -3,7 +3,8 @@
  * bytes.
  *
  * JavaScript causes two differences. `1.0` equals `1`, so a float without a fraction is written back as an integer.
- * Keys that look like array indices come first in an object; use a Map to preserve their order.
+ * Keys that look like array indices come first in an object; use a Map to preserve their order. verbatim.ts
+ * avoids both for values that are only passed on.
  */
 import { types } from 'node:util';
 import { DecodeError } from '../../errors.ts';
@@ -11,7 +12,10 @@ import { enterObject, mapKey, MAX_DEPTH, Refusal, assertEncodable, toEncodeError
 import { JsonOutput } from './json-output.ts';
 import { parsePythonJson } from './json-parser.ts';
 import { encodeTyped } from './json-types.ts';
-import { isTooLongInt, formatNumber, MAX_INT_DIGITS } from '../values/python-number.ts';
+import { floatRepr, isTooLongInt, formatNumber, MAX_INT_DIGITS, WholeFloat } from '../values/python-number.ts';
+
+/** A function that parses JSON: `loads`, or one that returns another form of the values. */
+export type LoadJson = (text: string) => unknown;
 
 /**
  * Parses JSON with Python's rules (see json-parser.ts), including kombu's typed values.
@@ -111,6 +115,7 @@ function encodeObject(value: object, ancestors: object[]): void {
   const isPlain = Object.getPrototypeOf(value) === Object.prototype;
   const typed = isPlain || value instanceof EncodedJson ? null : encodeTyped(value);
   if (value instanceof EncodedJson) output.raw(value.text);
+  else if (!isPlain && value instanceof WholeFloat) output.raw(floatRepr(value.value));
   else if (typed !== null) encodeRecord({ __type__: typed.type, __value__: typed.value ?? null }, ancestors);
   else if ('toJSON' in value && typeof value.toJSON === 'function')
     encode((value as { toJSON(): unknown }).toJSON(), ancestors);

@@ -10,10 +10,11 @@ import { loadPickle, loadStoredPickle } from '../pickle/read.ts';
 import { dumpPickle } from '../pickle/write.ts';
 import { decodeUtf8, toBuffer } from '../values/bytes.ts';
 import { describe } from '../values/encodable.ts';
-import { dumps, loads } from './json.ts';
+import { dumps, loads, type LoadJson } from './json.ts';
 import { unpackMsgpack } from './msgpack-reader.ts';
 import { packMsgpack } from './msgpack.ts';
 import { findCustomSerializer, customSerializerNames } from './own-serializers.ts';
+import { plainForm } from './verbatim.ts';
 import { dumpYaml } from './yaml-dump.ts';
 import { loadYaml } from './yaml.ts';
 
@@ -23,7 +24,7 @@ export interface EncodedPayload {
   readonly data: string | Buffer;
 }
 
-const JSON_TYPE = 'application/json';
+export const JSON_TYPE = 'application/json';
 const MSGPACK_TYPE = 'application/x-msgpack';
 const YAML_TYPE = 'application/x-yaml';
 const TEXT_TYPE = 'text/plain';
@@ -87,7 +88,11 @@ export function isAccepted(contentType: string | null | undefined, accept: Reado
 export function encodePayload(value: unknown, serializer: string | null): EncodedPayload {
   const custom = serializer === null ? undefined : findCustomSerializer(serializer);
   if (custom !== undefined)
-    return { contentType: custom.contentType, contentEncoding: custom.contentEncoding, data: custom.encode(value) };
+    return {
+      contentType: custom.contentType,
+      contentEncoding: custom.contentEncoding,
+      data: custom.encode(plainForm(value)),
+    };
   switch (serializer === null ? defaultTypeOf(value) : contentTypeOf(serializer)) {
     case JSON_TYPE:
       return { contentType: JSON_TYPE, contentEncoding: 'utf-8', data: dumps(value) };
@@ -132,6 +137,7 @@ export function decodePayload(
   contentType: string | null | undefined,
   contentEncoding: string | null | undefined,
   accept: ReadonlySet<string>,
+  loadJson: LoadJson = loads,
 ): unknown {
   const type = typeOf(contentType);
   if (!isAccepted(type, accept)) {
@@ -143,7 +149,7 @@ export function decodePayload(
   if (custom !== undefined) return custom.decode(data);
   switch (type) {
     case JSON_TYPE:
-      return loads(typeof data === 'string' ? data : decodeUtf8(data));
+      return loadJson(typeof data === 'string' ? data : decodeUtf8(data));
     case MSGPACK_TYPE:
       if (typeof data === 'string') throw new DecodeError('msgpack is bytes, but the envelope carries text');
       return unpackMsgpack(data);
@@ -166,12 +172,13 @@ export function decodeStored(
   contentType: string | undefined,
   accept: ReadonlySet<string>,
   state?: string,
+  loadJson?: LoadJson,
 ): unknown {
   const isPickle = contentType === PICKLE_TYPE && findCustomSerializer(PICKLE_TYPE) === undefined;
   if (isPickle && isAccepted(PICKLE_TYPE, accept) && typeof data !== 'string' && data.length > 0) {
     return loadStoredPickle(data, state);
   }
-  return decodePayload(data, contentType, null, accept);
+  return decodePayload(data, contentType, null, accept, loadJson);
 }
 
 function decodeText(data: Buffer, contentEncoding: string): string | Buffer {

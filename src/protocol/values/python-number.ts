@@ -33,6 +33,26 @@ export function floatRepr(value: number): string {
   return Number.isInteger(value) ? `${value}.0` : String(value);
 }
 
+/** A float without a fraction, such as `2.0`, that is written as a float again. See serializers/verbatim.ts. */
+export class WholeFloat {
+  readonly #brand = true;
+  readonly value: number;
+
+  constructor(value: number) {
+    this.value = value;
+  }
+
+  /** Unlike `instanceof`, this cannot throw for a Proxy. */
+  static is(value: unknown): value is WholeFloat {
+    return typeof value === 'object' && value !== null && #brand in value && value.#brand;
+  }
+
+  /** Returns the number, for serializers other than JSON. */
+  toJSON(): number {
+    return this.value;
+  }
+}
+
 function isDigit(code: number): boolean {
   return code >= 0x30 && code <= 0x39;
 }

@@ -8,7 +8,7 @@
 import { types } from 'node:util';
 import { Duration, TimeZone } from './durations-and-zones.ts';
 import { identifyError, isErrorLike } from './error-identity.ts';
-import { floatRepr } from './python-number.ts';
+import { floatRepr, WholeFloat } from './python-number.ts';
 import { DateTime, Decimal, PlainDate, PlainTime, Uuid } from './typed-values.ts';
 import { fromInstant, parseIsoDateTime, type IsoTime } from './python-iso.ts';
 
@@ -63,6 +63,7 @@ export function scalarRepr(value: unknown): string | null {
     case 'undefined':
       return 'None';
     default:
+      if (WholeFloat.is(value)) return floatRepr(value.value);
       return value === null ? 'None' : null;
   }
 }
@@ -133,6 +134,7 @@ function resultRepr({ id, results }: ResultLike): string {
 function isPythonType(value: object): boolean {
   return (
     types.isUint8Array(value) ||
+    value instanceof WholeFloat ||
     value instanceof PlainDate ||
     value instanceof PlainTime ||
     value instanceof Decimal ||

@@ -3,11 +3,12 @@
  * sent on behalf of the finished task, so they have it as their parent and are listed among its children.
  */
 import type { WireException } from '../../protocol/exceptions.ts';
-import { plainValue } from '../../protocol/serializers/json.ts';
+import { EncodedJson } from '../../protocol/serializers/json.ts';
 import type { ResultTuple } from '../../protocol/result-meta.ts';
 import type { TaskEmbed } from '../../protocol/task-message.ts';
 import { warnIfEmptied } from '../../protocol/values/emptied.ts';
 import { isWorkerCode, runAsWorker } from '../../tasks/context/context.ts';
+import { loadsVerbatim } from '../../protocol/serializers/verbatim.ts';
 import type { Request } from '../request/request.ts';
 import { deliveryInfoOf } from '../request/task-request.ts';
 import { followCancelled, type CancelledState, type CancelledTask } from '../../canvas/follow-ups/cancelled.ts';
@@ -74,14 +75,14 @@ export function followUps(ports: FollowUpPorts): FollowUps {
     sendFollowUps: (request, value, children) => {
       const { id, headers, body } = request;
       const finished = { id, rootId: headers.rootId, embed: body.embed };
-      return inTask(request, children, () => sendFollowers(finished, plainValue(value), ports.app));
+      return inTask(request, children, () => sendFollowers(finished, toSend(value), ports.app));
     },
     count: async (request, state, result, children) => {
       const task = headerTask(request);
       if (task === null) return;
       // A task that ignores its result still passes it to its chord.
       await warnIfEmptied({ name: request.headers.task, logger: ports.logger }, 'its result', () =>
-        countPart(task, state, plainValue(result), ports, (work) => inTask(request, children, work)),
+        countPart(task, state, toSend(result), ports, (work) => inTask(request, children, work)),
       );
     },
     fail: async (request, failed, stores, children) => {
@@ -93,6 +94,11 @@ export function followUps(ports: FollowUpPorts): FollowUps {
       });
     },
   };
+}
+
+/** Decodes the result of a pool's child, which is only passed on. */
+function toSend(result: unknown): unknown {
+  return result instanceof EncodedJson ? loadsVerbatim(result.text) : result;
 }
 
 /** Describes the request as a part of its chord's header. Returns null if the task is not part of a chord. */

@@ -15,9 +15,10 @@
  */
 import type { Delivery } from '../../broker/holding/delivery.ts';
 import { isCostlyToDecode, readCrashes, type Crashes } from '../../protocol/crashes.ts';
-import { readBody, type Envelope } from '../../protocol/envelope.ts';
+import type { Envelope } from '../../protocol/envelope.ts';
 import { scanElements, skipSpace } from '../../protocol/serializers/json-scan.ts';
 import { readHeaders, readTaskBody, type TaskBody } from '../../protocol/task-message.ts';
+import { readTaskPayload } from '../../protocol/forwarding.ts';
 import { sleep } from '../../util/async/sleep.ts';
 import type { Parts } from '../parts.ts';
 import { Request } from '../request/request.ts';
@@ -116,7 +117,7 @@ export class DecodeGuard {
     if (envelope.contentType !== 'application/json') return NO_BODY;
     const { accept, maxBodyBytes: maxBytes } = this.#parts;
     try {
-      return readTaskBody(await readBody(envelope, { accept, maxBytes, rewrite: withoutArguments }));
+      return readTaskBody(await readTaskPayload(envelope, { accept, maxBytes, rewrite: withoutArguments }));
     } catch {
       return NO_BODY;
     }

@@ -10,7 +10,7 @@
 import type { Delivery } from '../../broker/holding/delivery.ts';
 import { ContentDisallowedError, DecodeError, InvalidTaskError, NotRegisteredError } from '../../errors.ts';
 import { HIDDEN, JSON_ONLY, sentences, type Logger } from '../../log.ts';
-import { readBody, type Envelope } from '../../protocol/envelope.ts';
+import type { Envelope } from '../../protocol/envelope.ts';
 import { isAccepted } from '../../protocol/serializers/serializers.ts';
 import { pyRepr } from '../../protocol/values/python-repr.ts';
 import { UnsupportedValueError } from '../../protocol/values/unsupported-value.ts';
@@ -24,6 +24,7 @@ import {
   type TaskEmbed,
   type TaskHeaders,
 } from '../../protocol/task-message.ts';
+import { readTaskPayload } from '../../protocol/forwarding.ts';
 import type { Background } from '../../util/async/background.ts';
 import { errorMessage } from '../../util/values/error-message.ts';
 import { emitRejected } from '../reporting/worker-signals.ts';
@@ -90,7 +91,7 @@ export class Receiver {
   }
 
   #decodeBody(envelope: Envelope): unknown {
-    return readBody(envelope, { accept: this.#options.accept, maxBytes: this.#options.maxBodyBytes });
+    return readTaskPayload(envelope, { accept: this.#options.accept, maxBytes: this.#options.maxBodyBytes });
   }
 
   #route(delivery: Delivery): Promise<void> | undefined {

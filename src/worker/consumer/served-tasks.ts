@@ -10,7 +10,7 @@ export interface Service {
   readonly tasksOf: (body: TaskBody) => string[];
   /**
    * True if the built-in task only sends these tasks. It can then run without them, but would convert Python's values
-   * on the way, such as `2.0` to `2`.
+   * on the way unless they are JSON, such as a pickled tuple to a list.
    */
   readonly onlySends: boolean;
 }

@@ -11,7 +11,8 @@ import { Places } from '../../broker/places/places.ts';
 import type { BrokerSettings } from '../../broker/base/settings.ts';
 import type { CoreApp } from '../../client/app.ts';
 import type { EventDispatcher } from '../../events/dispatcher.ts';
-import { readBody, type Envelope } from '../../protocol/envelope.ts';
+import type { Envelope } from '../../protocol/envelope.ts';
+import { readTaskPayload } from '../../protocol/forwarding.ts';
 import type { SubscriberPort } from '../../redis/base/port.ts';
 import type { Autoscaler } from '../pool/base/autoscale.ts';
 import type { CommandTable } from './command.ts';
@@ -81,7 +82,7 @@ export function openRemoteControl(options: RemoteControlOptions): Pidbox {
   const exchange = `${config.controlExchange}.pidbox`;
   const [bindingKey, member] = mailboxBinding(broker, config.controlExchange, nodename);
   const loopDelay = new LoopDelayMeter();
-  const bodyOf = (envelope: Envelope): unknown => readBody(envelope, { accept, maxBytes: maxBodyBytes });
+  const bodyOf = (envelope: Envelope): unknown => readTaskPayload(envelope, { accept, maxBytes: maxBodyBytes });
   const deferred = new DeferredTasks({ channel, keys, places: new Places(redis, broker), nodename, bodyOf });
   const ownStats = celeriacStats(options, loopDelay, () => deferred.countParked());
   return new Pidbox({

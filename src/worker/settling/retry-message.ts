@@ -21,6 +21,8 @@ import { nextArguments } from '../../tasks/retry.ts';
 import type { Request } from '../request/request.ts';
 import type { ReceivedEventHeaders } from '../reporting/task-events.ts';
 import { CALL_HEADER, SNOOZED_HEADER } from '../../protocol/origin.ts';
+import { verbatimArguments } from '../../protocol/forwarding.ts';
+import { keepVerbatim } from '../../protocol/serializers/verbatim.ts';
 
 /** @returns the headers of the next attempt that a `task-received` event needs. */
 export async function sendRetry(
@@ -32,7 +34,9 @@ export async function sendRetry(
   const { headers, body, envelope, deliveryInfo, type } = request;
   const { options } = plan;
   const own = type.definition.options;
-  const { args, kwargs } = nextArguments(plan, body, type.definition.parameters);
+  const received = await verbatimArguments(request.delivery.decode());
+  const { args, kwargs } = keepVerbatim(nextArguments(plan, body, type.definition.parameters), received);
+  const current = keepVerbatim({ args: body.args, kwargs: body.kwargs }, received);
   const custom = plan.snooze === undefined ? headers.custom : { ...headers.custom, [SNOOZED_HEADER]: true };
   // These stay even if the retry has headers of its own.
   const call =
@@ -40,8 +44,8 @@ export async function sendRetry(
   const message = buildTaskMessage({
     // Producers hide sensitive arguments from logs by setting their own `argsrepr` or `kwargsrepr`. Copy such a value,
     // because null would generate a new one that shows the real arguments.
-    argsrepr: isCustomRepr(headers.argsrepr, new Tuple(body.args), config) ? headers.argsrepr : null,
-    kwargsrepr: isCustomRepr(headers.kwargsrepr, body.kwargs, config) ? headers.kwargsrepr : null,
+    argsrepr: isCustomRepr(headers.argsrepr, new Tuple(current.args), config) ? headers.argsrepr : null,
+    kwargsrepr: isCustomRepr(headers.kwargsrepr, current.kwargs, config) ? headers.kwargsrepr : null,
     reprLevels: config.taskReprMaxlevels,
     ...(config.celeriacHideArguments ? HIDDEN_ARGUMENTS : {}),
     id: headers.id,

@@ -33,6 +33,8 @@
 import { BackendError, EncodeError } from '../../errors.ts';
 import { sentences } from '../../log.ts';
 import { exceptionRepr, toWireException } from '../../protocol/exceptions.ts';
+import { ACCUMULATE } from '../../protocol/forwarding.ts';
+import { accumulated } from '../canvas/accumulated.ts';
 import { signals } from '../../signals/signals.ts';
 import { needsEndCallbacks } from '../../tasks/hooks.ts';
 import type { SuccessOutcome } from '../../tasks/outcome/outcome.ts';
@@ -98,10 +100,12 @@ export class Settlement {
         await this.#settleOther(request, outcome);
         return;
       }
+      let success = outcome;
       try {
+        if (request.headers.task === ACCUMULATE) success = accumulated(request, outcome);
         if (hasNoFollowUps(request.body.embed)) {
-          await storeState(request, { state: 'SUCCESS', result: outcome.value, children: outcome.children }, ports);
-        } else if (!(await succeedInCanvas(request, outcome, ports))) return;
+          await storeState(request, { state: 'SUCCESS', result: success.value, children: success.children }, ports);
+        } else if (!(await succeedInCanvas(request, success, ports))) return;
       } catch (error) {
         await this.#failUnstorable(request, error);
         return;
@@ -113,7 +117,7 @@ export class Settlement {
       if (needsEndCallbacks(definition) && (await runHooksOrFail(request, outcome, ports))) return;
       if (!request.isAcknowledged) await endHold(request, 'ack', ports);
       if (deduplicates) ports.successful.add(request.id);
-      reportSuccess(request, outcome, ports);
+      reportSuccess(request, success, ports);
     } catch (error) {
       const exception = toWireException(error);
       const logLine = sentences.taskInternalError(request.name, request.id, exceptionRepr(exception), stackOf(error));

@@ -18,6 +18,7 @@ for (const name of ['store.once_by_key', 'store.single_by_key']) {
   app.task(name, { bind: true }, async (task, userId, what) => {
     if (what === 'fail') throw new Error('no');
     if (what === 'retry' && task.request.retries === 0) throw task.retry({ countdown: 3600 });
+    if (what === 'retry now' && task.request.retries === 0) throw task.retry({ countdown: 0 });
     if (what.startsWith('/')) await waitFor(what);
   });
 }
@@ -122,6 +123,17 @@ print(json.dumps(left))`);
       expect(left).toEqual([]);
     },
   );
+
+  withCelery('a lock on a whole float is released after a retry, and for a compressed message', async () => {
+    const left = await python(`
+left = []
+for task in (once_by_key, single_by_key):
+    for what, options in (('retry now', {}), ('nothing', {'compression': 'gzip'})):
+        task.apply_async((2.0, what), **options).get(timeout=60)
+        left += locks()
+print(json.dumps(left))`);
+    expect(left).toEqual([]);
+  });
 
   withCelery('a lock is held while its task runs or awaits a retry, and is released on failure or expiry', async () => {
     const seen = await python(`

@@ -5,8 +5,10 @@
 import { beforeAll, describe, expect, test } from '@jest/globals';
 import { openBackend } from '../../../src/backend/open.ts';
 import { otherBackendFindings } from '../../../src/cli/doctor/other-backend.ts';
-import { JobManager } from '../../../src/index.ts';
+import { chord, JobManager } from '../../../src/index.ts';
 import { serve } from '../../../src/manager/api/server.ts';
+import { bodyBytes, decodeEnvelope } from '../../../src/protocol/envelope.ts';
+import { EncodedJson } from '../../../src/protocol/serializers/json.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
 import type { CeleryVersion } from '../../support/processes.ts';
 import { until } from '../../support/until.ts';
@@ -39,6 +41,25 @@ describe.each<[Kind, CeleryVersion]>([
     djangoChords(() => site);
     killedAtTheBody(() => site, ['command']);
   }
+});
+
+test.each<Kind>(['django-db', 'db+'])('with %s, a chord passes JSON results on exactly', async (kind) => {
+  const text = '[2.0, {"2024": 1.0, "7": {"__type__": "money", "__value__": 3.0}}]';
+  const site = await new Site({ redis, kind, celery: '5.6' }).migrate();
+  const settings = kind === 'db+' ? { celeriac_database_result_format: 'serializer' } : {};
+  const app = site.app(settings);
+  await site.startWorker({ settings });
+  // A stored SUCCESS is not overwritten, so it stands for the result of a Python task.
+  await (await app.backend()).store(record('part', 'SUCCESS', new EncodedJson(text)));
+  const body = app.signature('py.echo');
+  if (kind === 'django-db') await chord([app.signature('node.echo', { args: [0], taskId: 'part' })], body).delay();
+  else {
+    const kwargs = { result: [app.asyncResult('part').asTuple()] };
+    await app.sendTask('celery.chord_unlock', { args: ['group', body], kwargs, queue: 'node' });
+  }
+  await until('the body', async () => (await app.broker.command('LLEN', 'celery')) === 1);
+  const envelope = decodeEnvelope(String(await app.broker.command('RPOP', 'celery')));
+  expect(bodyBytes(envelope).toString()).toContain(`[[[${text}]], {}, `);
 });
 
 /** Opens the backend with the options that a worker uses. */

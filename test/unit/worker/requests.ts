@@ -3,7 +3,8 @@ import type { Holder } from '../../../src/broker/base/holder.ts';
 import { Delivery } from '../../../src/broker/holding/delivery.ts';
 import { resolveConfig, type Settings } from '../../../src/config/config.ts';
 import type { Crashes } from '../../../src/protocol/crashes.ts';
-import type { Envelope } from '../../../src/protocol/envelope.ts';
+import { encodeEnvelope, type Envelope } from '../../../src/protocol/envelope.ts';
+import { dumps } from '../../../src/protocol/serializers/json.ts';
 import { readHeaders, readTaskBody } from '../../../src/protocol/task-message.ts';
 import { buildTaskMessage, type TaskMessageInput } from '../../../src/protocol/task-publish.ts';
 import { defineTask } from '../../support/define-task.ts';
@@ -44,7 +45,7 @@ export function makeRequest(
   // Every Celery 5.6 producer sets this header. Omit it, so that the task's option applies.
   if (message.ignoreResult === undefined) delete built.headers['ignore_result'];
   const envelope: Envelope = {
-    body: '',
+    body: dumps(built.body),
     contentType: 'application/json',
     contentEncoding: 'utf-8',
     headers: built.headers,
@@ -52,12 +53,13 @@ export function makeRequest(
       ...built.properties,
       delivery_info: { exchange: '', routing_key: 'celery', ...(crashes && { celeriac_crashes: crashes }) },
       priority: 0,
+      delivery_tag: 'tag',
     },
   };
   const type = compileTaskType(defineTask('t.t', options, handler), resolveConfig({ explicit: settings }));
   const request = new Request({
     type,
-    delivery: new Delivery(holder, 'tag', 'celery', '{}'),
+    delivery: new Delivery(holder, 'tag', 'celery', encodeEnvelope(envelope)),
     envelope,
     headers: readHeaders(envelope),
     body: readTaskBody(built.body),

@@ -4,10 +4,9 @@
  */
 import { createHash } from 'node:crypto';
 import { types } from 'node:util';
-import { dumps, loads } from '../../../protocol/serializers/json.ts';
+import { dumps, plainValue } from '../../../protocol/serializers/json.ts';
 import { dictEntries, isDict, pyRepr } from '../../../protocol/values/python-repr.ts';
 import { dateIsoformat, Decimal, PlainDate, PlainTime, Uuid } from '../../../protocol/values/typed-values.ts';
-import { isObjectNotArray } from '../../../util/values/objects.ts';
 import type { Args, Kwargs } from '../../../tasks/arguments/binding.ts';
 import type { PythonLock } from '../../../tasks/options/feature-types.ts';
 
@@ -37,25 +36,6 @@ export function pythonLockKey(lock: PythonLock, params: readonly string[], call:
       .update(`${call.task}${sortedJson(args)}${sortedJson(kwargs)}`)
       .digest('hex')
   );
-}
-
-/**
- * Python's lock keys distinguish 1.0 from 1, but JavaScript numbers do not. Such floats are therefore parsed as objects
- * with this single field.
- */
-const WHOLE_FLOAT = '\0float';
-
-/** Parses a JSON message body for {@link pythonLockKey}, preserving floats such as 1.0. */
-export function loadsWithFloats(json: string): unknown {
-  const stringOrNumber = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/gu;
-  return loads(
-    json.replace(stringOrNumber, (token) => (token.endsWith('.0') ? dumps({ [WHOLE_FLOAT]: token }) : token)),
-  );
-}
-
-function floatText(value: unknown): string | undefined {
-  const text = isObjectNotArray(value) ? value[WHOLE_FLOAT] : undefined;
-  return typeof text === 'string' ? text : undefined;
 }
 
 /** The arguments that `*args` collects. */
@@ -88,8 +68,7 @@ function bind(params: readonly string[], { args, kwargs }: LockedCall): Map<stri
   return named;
 }
 
-const isMapping = (value: unknown): value is object =>
-  typeof value === 'object' && value !== null && isDict(value) && floatText(value) === undefined;
+const isMapping = (value: unknown): value is object => typeof value === 'object' && value !== null && isDict(value);
 
 /** Sorts entries by key as Python does. Strings are ordered by code point, which matches their UTF-8 byte order. */
 function sortedEntries(dict: object): [unknown, unknown][] {
@@ -104,7 +83,7 @@ function sortedEntries(dict: object): [unknown, unknown][] {
 function sortedJson(value: unknown): string {
   if (value instanceof Collected) return sortedJson(value.items);
   if (Array.isArray(value)) return `[${value.map(sortedJson).join(', ')}]`;
-  if (!isMapping(value)) return floatText(value) ?? dumps(value);
+  if (!isMapping(value)) return dumps(value);
   return `{${sortedEntries(value)
     .map(([key, item]) => `${dumps(String(key))}: ${sortedJson(item)}`)
     .join(', ')}}`;
@@ -112,7 +91,7 @@ function sortedJson(value: unknown): string {
 
 /** Equivalent to celery-once's `str(force_string(value))`. */
 function onceString(value: unknown): string {
-  const forced = forceString(value);
+  const forced = forceString(plainValue(value));
   if (types.isDate(forced)) return dateIsoformat(forced, ' ') ?? '';
   const hasOwnText = [Decimal, Uuid, PlainDate, PlainTime].some((type) => forced instanceof type);
   return typeof forced === 'string' || hasOwnText ? String(forced) : repr(forced);
@@ -129,7 +108,7 @@ function forceString(value: unknown): unknown {
 function repr(value: unknown): string {
   if (value instanceof Collected) return `(${value.items.map(repr).join(', ')}${value.items.length === 1 ? ',' : ''})`;
   if (Array.isArray(value)) return `[${value.map(repr).join(', ')}]`;
-  return isMapping(value) ? dictRepr(dictEntries(value)) : (floatText(value) ?? pyRepr(value));
+  return isMapping(value) ? dictRepr(dictEntries(value)) : pyRepr(value);
 }
 
 function dictRepr(entries: readonly [unknown, unknown][]): string {

@@ -5,13 +5,14 @@
  */
 import type { Push } from '../../../broker/routing/producer.ts';
 import { SEND_UNIQUE, type OutgoingMessage } from './scripts.ts';
-import { encodeEnvelope, readBody, type Envelope } from '../../../protocol/envelope.ts';
+import { encodeEnvelope, type Envelope } from '../../../protocol/envelope.ts';
 import { parseIso8601 } from '../../../protocol/values/iso8601.ts';
 import { isLaterAttempt, SAME_KEY_HEADER } from '../../../protocol/origin.ts';
 import { isIntermediateStep } from '../../../protocol/replaced-keys.ts';
 import { SENT_AT } from '../../../protocol/sent-at.ts';
 import { readTaskBody } from '../../../protocol/task-message.ts';
 import type { TaskMessage } from '../../../protocol/task-publish.ts';
+import { readTaskPayload } from '../../../protocol/forwarding.ts';
 import type { KeyReader } from '../../../tasks/arguments/argument-key.ts';
 import { findCurrentTask } from '../../../tasks/context/context.ts';
 import type { TaskDefinition } from '../../../tasks/task.ts';
@@ -150,7 +151,7 @@ function textOf(envelope: Envelope): readonly [head: string, tail?: string] {
 async function keyOf(envelope: Envelope, read: KeyReader): Promise<string | null> {
   const accept = new Set([String(envelope.contentType)]);
   try {
-    const { args, kwargs } = readTaskBody(await readBody(envelope, { accept, maxBytes: MAX_STRING_BYTES }));
+    const { args, kwargs } = readTaskBody(await readTaskPayload(envelope, { accept, maxBytes: MAX_STRING_BYTES }));
     const key = read(args, kwargs, envelope.headers);
     return typeof key === 'string' ? key : null;
   } catch {

@@ -8,11 +8,10 @@
  */
 import { settingWithOrigin, type Config } from '../../../config/config.ts';
 import type { Logger } from '../../../log.ts';
-import { bodyBytes } from '../../../protocol/envelope.ts';
-import { readTaskBody, type TaskBody } from '../../../protocol/task-message.ts';
+import { verbatimArguments } from '../../../protocol/forwarding.ts';
 import type { RedisPort } from '../../../redis/base/port.ts';
 import { parseRedisTarget, type RedisTarget } from '../../../redis/address/url.ts';
-import { loadsWithFloats, pythonLockKey } from '../unique/python-lock.ts';
+import { pythonLockKey } from '../unique/python-lock.ts';
 import type { PythonLock } from '../../../tasks/options/feature-types.ts';
 import type { TaskRegistry } from '../../../tasks/registry.ts';
 import { pythonTasks, type PythonTask } from '../../../tasks/python-tasks.ts';
@@ -100,7 +99,9 @@ export class PythonLocks {
     const { name: task, parameters } = request.type.definition;
     const stars = { positional: '', key: '', rest: '*', varargs: '*', keywords: '**' };
     const params = lock.params ?? parameters.map(({ kind, name }) => stars[kind] + snakeCase(name));
-    const { args, kwargs } = bodyWithFloats(request);
+    // Python's keys tell `1.0` from `1`.
+    const received = request.isAdopted ? null : await verbatimArguments(request.delivery.decode());
+    const { args, kwargs } = received ?? request.body;
     const key = pythonLockKey(lock, params, { task, args, kwargs });
     if (key !== null) await this.#redisOf(lock).command('DEL', key);
   }
@@ -120,13 +121,4 @@ function isFinal({ type, headers, isAcknowledged }: Request, { kind }: RequestOu
   if (kind !== 'lost') return !['retry', 'paused', 'ignored', 'rejected'].includes(kind);
   if (type.retryOnWorkerLost) return headers.retries >= (type.definition.options.maxRetries ?? Infinity);
   return isAcknowledged || !type.rejectOnWorkerLost;
-}
-
-function bodyWithFloats({ delivery, body, isAdopted }: Request): TaskBody {
-  const envelope = delivery.decode();
-  if (isAdopted || envelope.contentType !== 'application/json' || envelope.headers['compression']) return body;
-  const read = loadsWithFloats(bodyBytes(envelope).toString());
-  // A protocol 2 body is the array `[args, kwargs, embed]`. Anything else is a protocol 1 body, for which the already
-  // decoded `body` is used.
-  return Array.isArray(read) ? readTaskBody(read) : body;
 }

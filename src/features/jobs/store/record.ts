@@ -7,8 +7,9 @@
 import { promisify } from 'node:util';
 import { deflateRaw, inflateRaw } from 'node:zlib';
 import { DecodeError } from '../../../errors.ts';
-import { dumps, loads } from '../../../protocol/serializers/json.ts';
+import { dumps } from '../../../protocol/serializers/json.ts';
 import type { TaskBody, TaskHeaders } from '../../../protocol/task-message.ts';
+import { loadsCall, withForwarded } from '../../../protocol/forwarding.ts';
 import { textOrNull } from '../../../util/values/text-or-null.ts';
 import { isObjectNotArray } from '../../../util/values/objects.ts';
 import { readStatus, type JobStatus } from './status.ts';
@@ -101,14 +102,14 @@ export async function unpackMessage(key: string, bytes: Buffer): Promise<Message
 
 /** Serializes a message. Special argument types, such as dates and decimals, are preserved. */
 export function writeMessage(record: MessageRecord): string {
-  return dumps(record);
+  return dumps(withForwarded(record));
 }
 
 /** Parses a stored message. @throws DecodeError if the message is corrupt */
 export function readMessage(key: string, text: string): MessageRecord {
   let value: unknown;
   try {
-    value = loads(text);
+    value = loadsCall(text);
   } catch (cause) {
     throw new DecodeError(`${key} holds no message`, { cause });
   }

@@ -18,6 +18,8 @@ import { dumps, loads } from '../../../protocol/serializers/json.ts';
 import { acceptSet } from '../../../protocol/serializers/serializers.ts';
 import { readWholeMessage, type WholeMessage as Message } from '../../../protocol/read-message.ts';
 import { warnIfEmptied } from '../../../protocol/values/emptied.ts';
+import { isForwarder, loadsCall } from '../../../protocol/forwarding.ts';
+import { readTaskBody } from '../../../protocol/task-message.ts';
 import { annotated } from '../../../tasks/annotations.ts';
 import { abortRun } from '../../../tasks/context/abort-run.ts';
 import { TaskContext, type TaskRuntime } from '../../../tasks/context/context.ts';
@@ -225,12 +227,12 @@ export class ChildRunner {
  * and the worker only has the originals.
  */
 function withArguments(outcome: RunOutcome, request: TaskRequest, { parameters }: TaskDefinition): RunOutcome {
-  if (outcome.kind !== 'retry') return outcome;
+  if (outcome.kind !== 'retry' || isForwarder(request.task)) return outcome;
   return { ...outcome, plan: { ...outcome.plan, ...nextArguments(outcome.plan, request, parameters) } };
 }
 
 function adoptedBy(message: Message, { headers, body }: Adopted): Message {
-  return { ...message, headers: { ...message.headers, ...headers }, body };
+  return { ...message, headers: { ...message.headers, ...headers }, body: readTaskBody(loadsCall(body)) };
 }
 
 function endingOf({ kind, error, state }: WireEnding, { value }: ChildRun): Ending {

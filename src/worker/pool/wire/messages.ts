@@ -7,7 +7,7 @@ import type { AppSource } from '../../../client/app-source.ts';
 import type { LogMethod } from '../../../log.ts';
 import type { ErrorIdentity } from '../../../protocol/values/error-identity.ts';
 import type { ResultTuple } from '../../../protocol/result-meta.ts';
-import type { TaskBody, TaskHeaders } from '../../../protocol/task-message.ts';
+import type { TaskHeaders } from '../../../protocol/task-message.ts';
 import type { SuccessOutcome } from '../../../tasks/outcome/outcome.ts';
 
 /** The startup data that the pool sends to a new child. */
@@ -53,7 +53,8 @@ export interface RunHead {
 
 export interface Adopted {
   readonly headers: Pick<TaskHeaders, 'group' | 'groupIndex' | 'rootId' | 'parentId' | 'custom'>;
-  readonly body: TaskBody;
+  /** `[args, kwargs, embed]` as JSON. */
+  readonly body: string;
 }
 
 export type AbortReason =

@@ -1,5 +1,6 @@
 /** Builds the frame heads that the pool sends to a child to start a run and to call its hooks. */
 import { dumps } from '../../../protocol/serializers/json.ts';
+import { withForwarded } from '../../../protocol/forwarding.ts';
 import { describeError } from '../../../tasks/outcome/failure.ts';
 import type { Ending } from '../../../tasks/hooks.ts';
 import type { Request } from '../../request/request.ts';
@@ -48,5 +49,8 @@ export function wireEnding(ending: Ending): WireEnding {
 
 function adoptedOf({ headers, body }: Request): Adopted {
   const { group, groupIndex, rootId, parentId, custom } = headers;
-  return { headers: { group, groupIndex, rootId, parentId, custom }, body };
+  return {
+    headers: { group, groupIndex, rootId, parentId, custom },
+    body: dumps([body.args, body.kwargs, withForwarded(body.embed)]),
+  };
 }
