@@ -11,7 +11,19 @@ export interface PythonApp {
   /** The settings that differ from Celery's defaults. */
   readonly settings: Readonly<Record<string, unknown>>;
   readonly tasks: readonly PythonTask[];
+  /** By task name. They are not part of `tasks`, because `--check` ignores the bodies of functions. */
+  readonly needs: Readonly<Record<string, TaskNeeds>>;
   readonly findings: readonly Finding[];
+}
+
+/** The nearest use of each kind in a task's source. `python` is a package, and `unread` is code that was not followed. */
+export type TaskNeeds = Readonly<Partial<Record<'orm' | 'network' | 'python' | 'unread', Use>>>;
+
+export interface Use {
+  /** The name in the source, such as `requests.post`. */
+  readonly name: string;
+  /** The functions that lead to it from the task. */
+  readonly via: readonly string[];
 }
 
 export interface PythonTask {

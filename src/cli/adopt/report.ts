@@ -1,9 +1,10 @@
 /**
- * Builds the report of `celeriac adopt`. It lists the blockers, the steps to take before a worker starts, and notes on
- * the features that cannot be migrated, with advice for each.
+ * Builds the report of `celeriac adopt`. It lists the blockers, the steps to take before a worker starts, the ranking
+ * of the tasks, and notes on the features that cannot be migrated, with advice for each.
  */
 
 import type { Finding } from './python-app.ts';
+import { rankingSection } from './ranking.ts';
 import type { Adoption } from './settings.ts';
 
 const ADVICE: Readonly<Record<Finding['kind'], readonly [title: string, advice: string]>> = {
@@ -95,7 +96,7 @@ const ADVICE: Readonly<Record<Finding['kind'], readonly [title: string, advice: 
   ],
   errback: [
     'Errbacks that take `request, exc, traceback`',
-    'A celeriac worker sends an errback only the id of the failed task. Change these errbacks to accept that id and read `AsyncResult(id)`.',
+    'Only the errbacks of moved tasks, and of chains and chords that contain one, need a change. A celeriac worker sends them only the id of the failed task. Declare them with `bind=True`, and replace the three parameters with that id: `def on_error(self, task_id, ...)`. Then Python workers send the id too, which they may not do without `bind=True`. Read the error from `AsyncResult(task_id)`, if the task stores it.',
   ],
   lock: [
     'Locks with a backend or key of your own',
@@ -146,17 +147,17 @@ const BLOCKERS: ReadonlySet<Finding['kind']> = new Set([
   'store',
 ]);
 
-/** Maximum number of tasks or handlers named on one line of the printed report. The file has all of them. */
+/** Maximum number of tasks or handlers in one list of the printed report. The file has all of them. */
 const MAX_DETAILS = 5;
 
 /** Returns the complete report, for adopt-report.md. */
 export function report(adoption: Adoption): string {
-  return format(adoption, (details) => details.join(', '));
+  return format(adoption, Infinity, (details) => details.join(', '));
 }
 
 /** Returns the report with long lists cut short. @param moved - the names of the tasks that are never cut. */
 export function shortReport(adoption: Adoption, moved: readonly string[]): string {
-  return format(adoption, (details) => {
+  return format(adoption, MAX_DETAILS, (details) => {
     const shown = details.filter((detail, i) => i < MAX_DETAILS || moved.includes(detail));
     const more = details.length - shown.length;
     return `${shown.join(', ')}${more > 0 ? ` and ${more} more (see adopt-report.md)` : ''}`;
@@ -165,7 +166,7 @@ export function shortReport(adoption: Adoption, moved: readonly string[]): strin
 
 type FormatList = (details: readonly string[]) => string;
 
-function format(adoption: Adoption, list: FormatList): string {
+function format(adoption: Adoption, maxRanked: number, list: FormatList): string {
   const { name, celery, tasks, findings } = adoption;
   const blockers = sections(findings.filter(isBlocker), list);
   const notes = sections(
@@ -177,6 +178,7 @@ function format(adoption: Adoption, list: FormatList): string {
     `# ${name}: ${tasks.length} ${tasks.length === 1 ? 'task' : 'tasks'}, Celery ${celery}`,
     ...(blockers.length === 0 ? [] : ['## Blockers', 'Resolve these before you start a worker.', ...blockers]),
     ...(steps.length === 0 ? [] : ['## Before you start a worker', steps.join('\n')]),
+    ...rankingSection(adoption.needs, maxRanked),
     ...(notes.length === 0 ? [] : ['## Notes', 'These may matter to a task that you move or call.', ...notes]),
     '## What was checked',
     `${blockers.length === 0 ? 'No blockers were found. ' : ''}This report comes from importing the app and reading its settings and tasks. ` +

@@ -29,6 +29,7 @@ export interface Adoption {
   readonly driver: string | undefined;
   /** The app's tasks, with only the options that celeriac accepts. */
   readonly tasks: readonly PythonTask[];
+  readonly needs: PythonApp['needs'];
   readonly findings: readonly Finding[];
 }
 
@@ -84,7 +85,7 @@ export function adopt(app: PythonApp): Adoption {
     return entries.length === 0 ? [] : [[name, Object.fromEntries(entries)]];
   });
   if (shared.length > 0) settings['celeriac_python_tasks'] = Object.fromEntries(shared);
-  return { name: app.name, celery: app.celery, settings, variables, driver, tasks, findings };
+  return { name: app.name, celery: app.celery, settings, variables, driver, tasks, needs: app.needs, findings };
 }
 
 /** Returns the settings that celeriac can use, sorted by name and with their passwords. Adds the others to `findings`. */

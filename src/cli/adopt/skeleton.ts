@@ -2,6 +2,7 @@
 import { camelCase } from '../../config/table.ts';
 import { isSharedOption } from '../../tasks/python-tasks.ts';
 import { snakeCase } from '../../util/values/snake-case.ts';
+import { batchOptions } from './batch-options.ts';
 import { typeIncluding } from './default-types.ts';
 import { pythonObjectsIn, type Finding, type PythonParameter, type PythonTask } from './python-app.ts';
 import { isPickled, type Adoption } from './settings.ts';
@@ -105,11 +106,14 @@ function skeleton(task: PythonTask, name: string, adoption: Adoption, appFile: s
   );
   const property = ([option, value]: readonly [string, unknown]): string => `${camelCase(option)}: ${literal(value)}`;
   const firstErrors = own.find(([option]) => ERROR_OPTIONS.has(camelCase(option)));
+  const batch = task.batch === undefined ? undefined : batchOptions(task, adoption.settings);
+  const kept = own.filter(([option]) => batch?.names.includes(option) !== true);
   const lines = [
     ...options.filter((each) => !own.includes(each)).map((each) => `// From settings.json: ${property(each)}`),
     ...(task.isBound ? ['bind: true,'] : []),
     ...(params === null ? [] : [`params: ${literal(params)},`]),
-    ...own.flatMap((each) => [...(each === firstErrors ? ERRORS_WARNING : []), `${property(each)},`]),
+    ...kept.flatMap((each) => [...(each === firstErrors ? ERRORS_WARNING : []), `${property(each)},`]),
+    ...(batch?.lines ?? []),
   ];
   const left = codeLeftBehind(task, adoption);
   const untranslated = untranslatedOptions(task, adoption);

@@ -111,8 +111,15 @@ describe.each<CeleryVersion>(['today', '5.6'])('adopt with Celery %s', (version)
       );
       expect([first.stdout, ...files.map((name) => project.read(`${out}/${name}`))].join('')).not.toContain('hunter2');
       const report = project.read(`${out}/adopt-report.md`);
-      expect(first.stdout).toContain(report);
-      expect(report.match(/^## .*/gmu)).toEqual(['## Before you start a worker', '## Notes', '## What was checked']);
+      // The printed ranking is cut short.
+      const ranking = /## Where to start[^]*?(?=## Notes)/u;
+      expect(first.stdout.replace(ranking, '')).toContain(report.replace(ranking, ''));
+      expect(report.match(/^## .*/gmu)).toEqual([
+        '## Before you start a worker',
+        '## Where to start',
+        '## Notes',
+        '## What was checked',
+      ]);
       expect(report.split('\n').filter((line) => line.startsWith('- '))).toEqual([
         '- Set `CELERY_BROKER_URL`. It has a password, so it is not in settings.json: `redis://:**@127.0.0.1:1/0`',
         '- `store.route_by_size`',
@@ -171,10 +178,10 @@ app = Celery('clicks', broker='redis://127.0.0.1:1/0')
 def count(self, requests: list) -> None: pass`;
   project.write('clicks.py', app(50));
   const { stdout } = await adopt(['clicks', '--out', 'clicks-out', '--task', 'clicks.count'], '5.6');
-  expect(stdout.match(/^##+ .*/gmu)).toEqual(['## What was checked']);
+  expect(stdout.match(/^## .*/gmu)).toEqual(['## Where to start', '## What was checked']);
   expect(project.read('clicks-out/python-tasks.ts')).toContain('app.remote<[...args: Array<unknown>], unknown>');
   const skeleton = project.read('clicks-out/moved/count.ts');
-  expect(skeleton.replace(/\s+/gu, ' ')).toContain(
+  expect(skeleton.replace(/\/\/.*/gu, '').replace(/\s+/gu, ' ')).toContain(
     "app.batch( 'clicks.count', { size: 50, wait: 30, acksLate: true, }",
   );
 

@@ -197,13 +197,18 @@ create_tasks(locked, 1)`,
   expect(mail).toContain("its tenant is task.request.headers['tenant']");
 });
 
+test('adopt advises bind=True for the errbacks of moved tasks', async () => {
+  const output = await adopt(`${APP}\n@app.task\ndef on_error(request, exc, traceback, rule_id): pass`);
+  expect(output).toMatch(/- `shop.on_error`\n\nOnly the errbacks of moved tasks.*`bind=True`.*\(self, task_id, /u);
+});
+
 test('adopt reports no problems for an ordinary Django project', async () => {
   const output = await adopt(`${DJANGO}
 ${APP}
 @app.task(bind=True, queue='web', routing_key='web', autoretry_for=[OSError], retry_kwargs={'max_retries': 2},
     retry_backoff=True, retry_jitter=False, rate_limit='1/s', compression='gzip', acks_on_failure_or_timeout=False, typing=True, ignore_result=True)
 def resize(self): pass`);
-  expect(output.match(/^##+ .*/gmu)).toEqual(['## What was checked']);
+  expect(output.match(/^## .*/gmu)).toEqual(['## Where to start', '## What was checked']);
 });
 
 test('adopt reports an app without a broker as probably unconfigured', async () => {

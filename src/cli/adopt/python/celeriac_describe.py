@@ -16,6 +16,7 @@ from kombu.transport.virtual.exchange import TopicExchange
 
 from celeriac_code import find_task_code, find_worker_code
 from celeriac_headers import add_header_settings
+from celeriac_needs import needs_of
 from celeriac_options import batch_of, find_other_options, own_options
 from celeriac_settings import Findings, settings_of
 from celeriac_types import hints_of, typescript, union
@@ -212,4 +213,6 @@ def main(answer):
     find_health_check(app, found)
     if names:
         settings["celeriac_python_queues"] = tasks_by_queue(app, names, found)
-    answer({"name": str(app.main or app_name), "celery": celery.__version__, "settings": settings, "tasks": tasks, "findings": found.list()})
+    needs = {name: needs_of(app.tasks[name]) for name in names}
+    described = {"settings": settings, "tasks": tasks, "needs": needs, "findings": found.list()}
+    answer({"name": str(app.main or app_name), "celery": celery.__version__, **described})

@@ -1,0 +1,89 @@
+/** `celeriac adopt` ranks the tasks of an app by reading their source. It needs no Redis. */
+import { beforeAll, expect, test } from '@jest/globals';
+import { existsSync } from 'node:fs';
+import { adoptedApp, Project, type Ended } from '../../support/adopting.ts';
+import { findPython } from '../../support/processes.ts';
+
+const project = new Project();
+const adopt = (...flags: string[]): Promise<Ended> =>
+  project.celeriac(['adopt', 'ranked', '--python', findPython() as string, ...flags]);
+
+let first: Ended;
+let report: string;
+
+beforeAll(async () => {
+  project.write('ranked.py', adoptedApp('ranked'));
+  project.write('late.py', "open('ran', 'w')\ndef work(): pass");
+  project.write(
+    'site-packages/requests.py',
+    'class Session: pass\nclass Timeout(Exception): pass\ndef post(url): pass',
+  );
+  project.write('site-packages/imaging.py', 'def shrink(path): pass');
+  first = await adopt();
+  report = project.read('adopt-report.md');
+});
+
+/** Returns the tasks under a title, in their order, each with its reason. */
+function ranked(title: string, text = report): string[] {
+  const [, list = ''] = new RegExp(`### ${title}: \\d+\n\n([^]*?)\n\n`, 'u').exec(text) ?? [];
+  return list.split('\n').map((line) => line.replace(/^\d+\. `ranked\.(\w+)`(.*)\.$/u, '$1$2'));
+}
+
+test('tasks without the ORM can move whole, and those with network I/O come first', () => {
+  const free = 'shows no use of the ORM or of a Python-only package';
+  expect(ranked('Can move whole')).toEqual([
+    `ping does network I/O (requests.post), and ${free}`,
+    `notify does network I/O (session.get, through fetch), and ${free}`,
+    ...['add', 'fan_out', 'recursive', 'shadowed'].map((name) => `${name} ${free}`),
+  ]);
+});
+
+test('tasks with network I/O beside the ORM are worth splitting, the nearest I/O first', () => {
+  expect(ranked('Worth splitting')).toEqual([
+    'mail does network I/O (send_mail) and uses the ORM (User, through a decorator)',
+    'thumbnail does network I/O (urlopen) and needs a Python package (imaging.shrink)',
+    'Sync does network I/O (requests.post, through self.push) and uses the ORM (User.objects.all)',
+    'deliver does network I/O (session.get, through relay > fetch) and uses the ORM (User.objects.get, through load)',
+  ]);
+});
+
+test('tasks that are tied to Python, with no network I/O within two calls, should stay', () => {
+  const none = 'and no network I/O was found';
+  expect(ranked('Should stay in Python')).toEqual([
+    `by_name uses the ORM (model.objects.all), ${none}`,
+    `catches uses the ORM (User.objects.get, through load), ${none}`,
+    `direct uses the ORM (User.objects.get, through catches > load), ${none}`,
+    `far uses the ORM (transaction.atomic), ${none}, but some code was not read (fetch, through far_relay > relay)`,
+    `unpickle needs a Python package (pickle.loads), ${none}`,
+  ]);
+});
+
+test('a task that depends on code that was not read is never said to move whole', () => {
+  expect(ranked('Read these yourself')).toEqual(
+    [
+      ['computed', 'a computed function'],
+      ['deep', 'load, through outer > inner'],
+      ['generated', 'code whose source is missing'],
+      ['imports_late', 'work'],
+      ['lazy', 'client.send'],
+      ['pickled', 'user.save, an attribute of an argument'],
+      ['service', 'Service'],
+    ].map(([name, code]) => `${name} depends on code that was not read (${code})`),
+  );
+});
+
+test('ranking runs no task, lazy object or import, and says that it is an estimate', () => {
+  expect(first).toMatchObject({ code: 0, stderr: '' });
+  expect(existsSync(project.path('ran'))).toBe(false);
+  expect(first.stdout).toContain('This ranking is an estimate');
+});
+
+test('the printed report has the first five tasks of each verdict', () => {
+  expect(ranked('Can move whole', first.stdout)).toEqual(ranked('Can move whole').slice(0, 5));
+  expect(first.stdout).toMatch(/### Can move whole: 6\n[^#]*And 1 more \(see adopt-report\.md\)/u);
+});
+
+test('another verdict does not fail --check', async () => {
+  project.write('ranked.py', adoptedApp('ranked').replace('return x + y', 'return load(x)'));
+  expect(await adopt('--check')).toMatchObject({ code: 0 });
+});

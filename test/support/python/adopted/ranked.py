@@ -1,0 +1,155 @@
+"""A task for each rule of the ranking. The test writes the modules `late`, `requests` and `imaging`."""
+import dataclasses
+import functools
+import json
+import pickle
+import sys
+
+import django
+from celery import Celery, Task, group, shared_task
+from celery.utils.log import get_task_logger
+from django.conf import settings
+from django.db import transaction
+from django.utils.functional import SimpleLazyObject
+
+settings.configure(INSTALLED_APPS=["django.contrib.contenttypes", "django.contrib.auth"])
+django.setup()
+sys.path.insert(0, "site-packages")
+
+import requests
+from django.contrib.auth.models import User
+
+app = Celery("ranked", broker="redis://127.0.0.1:1/0")
+logger = get_task_logger(__name__)
+session = requests.Session()
+client = SimpleLazyObject(lambda: open("ran", "w"))
+HANDLERS = {}
+
+
+@dataclasses.dataclass
+class Options:
+    url: str
+
+
+class Service:
+    def run(self): load(1)
+
+
+def load(pk): return User.objects.get(pk=pk)
+def inner(): load(1)
+def outer(): inner()
+@functools.lru_cache
+def fetch(url): return session.get(url)
+def relay(url): fetch(url)
+def far_relay(url): relay(url)
+
+
+def with_user(function):
+    @functools.wraps(function)
+    def wrapper(pk): return function(User(pk=pk))
+    return wrapper
+
+
+# Can move whole
+
+@app.task
+def add(x, y):
+    open("ran", "w")
+    return x + y
+
+@app.task(bind=True, autoretry_for=[OSError])
+def ping(self, options):
+    options = Options(**options)
+    logger.info(json.dumps([self.request.id, settings.DEBUG]))
+    requests.post(options.url).raise_for_status()
+    raise self.retry()
+
+@shared_task
+def notify(urls): return list(map(fetch, urls.split()))
+
+@app.task
+def fan_out(ids):
+    catches.delay(0)
+    group(catches.s(pk) for pk in ids).delay()
+
+@app.task
+def recursive(n): return n and recursive(n - 1)
+
+@app.task
+def shadowed(requests, load): return requests.get(load)
+
+
+# Worth splitting
+
+@app.task
+def deliver(pk): relay(load(pk).url)
+
+@app.task
+@with_user
+def mail(user):
+    from django.core.mail import send_mail
+    send_mail(user.email)
+
+@app.task
+def thumbnail(url):
+    import imaging
+    from urllib.request import urlopen
+    imaging.shrink(urlopen(url))
+
+class Sync(Task):
+    name = "ranked.Sync"
+    def run(self): self.push(User.objects.all())
+    def push(self, users): requests.post(users)
+
+app.register_task(Sync())
+
+
+# Should stay
+
+@shared_task
+def catches(pk):
+    try:
+        load(pk)
+    except requests.Timeout:
+        raise requests.Timeout()
+
+@app.task
+def direct(): catches(1)
+
+@app.task
+def by_name(name):
+    model = HANDLERS[name]
+    model.objects.all()
+
+@app.task
+def far(url):
+    with transaction.atomic():
+        far_relay(url)
+
+@app.task
+def unpickle(data): pickle.loads(data)
+
+
+# Not read
+
+@app.task
+def deep(): outer()
+
+@app.task
+def service(): Service().run()
+
+@app.task
+def computed(name): HANDLERS[name]()
+
+@app.task
+def lazy(): client.send()
+
+@app.task
+def pickled(user): user.save()
+
+@app.task
+def imports_late():
+    from late import work
+    work()
+
+exec("@app.task\ndef generated(): pass")
