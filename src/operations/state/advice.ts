@@ -87,6 +87,6 @@ function chordAdvice({ size, ended, missing: [part] }: Of<'chord'>): string {
   );
 }
 
-function whyAdvice(taskId: string): string {
+export function whyAdvice(taskId: string): string {
   return `Look at that task: celeriac why ${taskId}`;
 }

@@ -2,6 +2,7 @@
 import { parseStep, STEP_PREFIX, waitsForTask } from '../../features/jobs/store/journal.ts';
 import { jobKeys } from '../../features/jobs/store/keys.ts';
 import type { OperationsPorts } from '../base/ports.ts';
+import { whyAdvice } from '../state/advice.ts';
 import type { Whereabouts } from '../state/task-location.ts';
 
 const MAX_LISTED_STEPS = 3;
@@ -24,6 +25,6 @@ export async function withAwaitedSteps(ports: OperationsPorts, found: Whereabout
     .slice(0, MAX_LISTED_STEPS)
     .map((step) => `Its step "${step.name}" waits for task ${step.taskId}.`);
   const more = steps.length > listed.length ? [`Further steps that wait: ${steps.length - listed.length}.`] : [];
-  const advice = waitsFor?.kind === 'time' ? `See where that task is: celeriac why ${first.taskId}` : found.advice;
+  const advice = waitsFor?.kind === 'time' ? whyAdvice(first.taskId) : found.advice;
   return { ...found, summary: [found.summary, ...listed, ...more].join(' '), advice };
 }

@@ -133,7 +133,7 @@ export class ChildCalls {
   #errorOf(name: string, signature: AnySignature, { id, failure }: ChildCall): unknown {
     if (typeof failure === 'object') return valueOf(failure, signature.port().results.errors);
     return new TimeoutError(
-      `step "${name}" has found no outcome of ${signature.task}[${id}] within result_expires, so it is unknown whether that task ran. See: celeriac why ${id}`,
+      `step "${name}" has found no outcome of ${signature.task}[${id}] within result_expires, so it is unknown whether that task ran. Check its queue, and that it stores its result`,
     );
   }
 
