@@ -3,6 +3,7 @@
  * rolls back resources. Everything that would leave the process is recorded instead.
  */
 import { randomUUID } from 'node:crypto';
+import { types } from 'node:util';
 import { MemoryKeyValue } from '../backend/key-value.ts';
 import { ANY_CALL } from '../backend/progress.ts';
 import { taskCanvas } from '../canvas/running-task.ts';
@@ -22,6 +23,7 @@ import type { RunOutcome } from '../tasks/outcome/outcome.ts';
 import { createRequest, type TaskRequest } from '../tasks/outcome/request.ts';
 import { runTask as run } from '../tasks/trace.ts';
 import '../app/context.ts';
+import { failedCall } from '../features/jobs/run/child-calls.ts';
 import { Journal } from '../features/jobs/run/journal.ts';
 import { decodeResult, encodeResult } from '../features/jobs/run/step-result.ts';
 import { STANDARD_KEYS } from '../features/jobs/store/keys.ts';
@@ -40,7 +42,7 @@ export interface RunTaskOptions<Args extends readonly unknown[] = readonly unkno
   readonly request?: Partial<TaskRequest>;
   /** Initial checkpoint data, as if an earlier run had saved it. */
   readonly checkpoint?: unknown;
-  /** Results by step name, as if an earlier run had finished these steps. */
+  /** Results by step name, as if an earlier run had finished these steps. An Error fails a step that is another task. */
   readonly steps?: Readonly<Record<string, unknown>>;
   /** Controls `task.signal`. Abort it with an error to test how the task handles being stopped. */
   readonly controller?: AbortController;
@@ -142,10 +144,12 @@ export async function runTask<Args extends readonly unknown[], Result>(
     guard: (write) => write(),
   });
   for (const [name, value] of Object.entries(options.steps ?? {}))
-    await journal.saveStep(
-      { name, state: 'completed', attempts: 1, duration: 0, error: null },
-      encodeResult(name, value),
-    );
+    if (types.isNativeError(value)) await journal.saveCalls(name, [failedCall(value, request.retries)]);
+    else
+      await journal.saveStep(
+        { name, state: 'completed', attempts: 1, duration: 0, error: null },
+        encodeResult(name, value),
+      );
   const outcome = storableOrFailed(await run(definition, context, args, kwargs), context);
   const error = outcome.kind === 'success' ? undefined : lastThrown(context);
   const ending = endingOf(outcome);

@@ -149,6 +149,12 @@ function newCall(signature: AnySignature, retries: number): ChildCall {
   return { id: randomUUID(), isSent: false, dueMs: dueTimeOf(signature), retries };
 }
 
+/** Returns a call that has failed with this error, for tests. */
+export function failedCall(error: Error, retries: number): ChildCall {
+  const failure = { status: FAILURE, result: toWireException(error), traceback: null };
+  return { id: randomUUID(), isSent: true, dueMs: Date.now(), retries, failure };
+}
+
 function hasFailed({ failure }: ChildCall): boolean {
   return failure !== undefined;
 }

@@ -76,6 +76,9 @@ declare module '../../../tasks/context/context.ts' {
      */
     // oxlint-disable-next-line typescript/unified-signatures -- each form has its own description
     step<Result>(name: string, signature: Signature<never, Result>): Promise<Result>;
+    /** For a task without types, such as Python's, you can name the type of its result: `task.step<Order>(...)`. */
+    // oxlint-disable-next-line typescript/unified-signatures -- a union would keep the result from being inferred
+    step<Result>(name: string, signature: AnySignature): Promise<Result>;
 
     /**
      * Calls `each` for every item of a source that need not fit into memory, and saves the cursor up to which all items

@@ -6,6 +6,7 @@
  *
  * A checkpoint only lists finished items, so a crash repeats at most the items since the last save (`every`).
  */
+import { IllegalStateError } from '../../../errors.ts';
 import { warnIfEmptied } from '../../../protocol/values/emptied.ts';
 import { isObjectNotArray } from '../../../util/values/objects.ts';
 import { DoneItems, markBatch } from './done-items.ts';
@@ -130,6 +131,10 @@ export async function processItems<Item, State>(
       await loop.report(() => [done.size, total, message(item, index, total)], done.size === total);
     },
   });
+  if (done.size < total)
+    throw new IllegalStateError(
+      'processWithCheckpoints: items were removed from the list while it was processed, so others were skipped. Pass a copy of the list',
+    );
   // All items are done, but do not delete the checkpoint yet: if the worker crashed before storing the task's result,
   // the next run would repeat every item. Save it instead; `clearsOnSuccess` makes the worker delete it after the
   // result is stored.

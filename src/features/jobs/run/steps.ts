@@ -5,7 +5,7 @@
  */
 import type { AnySignature } from '../../../canvas/signature.ts';
 import { IllegalStateError } from '../../../errors.ts';
-import { warnIfEmptied } from '../../../protocol/values/emptied.ts';
+import { warnIfEmptied, warnOnce } from '../../../protocol/values/emptied.ts';
 import type { TaskContext } from '../../../tasks/context/context.ts';
 import { isInHook, isLate } from '../../../tasks/context/write-guard.ts';
 import { describeReason, isIgnore, isPause, isReject, isRetry } from '../../../tasks/outcome/predicates.ts';
@@ -170,14 +170,7 @@ export class Steps {
   /** The next run may skip the step or item that used the name first. The second use must not get its result then. */
   async #refuseDuplicate(name: string, first: Block, second: Block): Promise<never> {
     if (first.path !== second.path) await this.#ports.journal.reserveName(name, first.path);
-    throw this.#duplicateError(name);
-  }
-
-  /** Also warns, since a handler that tolerates failed steps would skip this one without a word. */
-  #duplicateError(name: string): IllegalStateError {
-    const message = `step "${name}" is used twice in one run. In a loop, add the item's id to the name`;
-    this.#warn(message);
-    return new IllegalStateError(message);
+    throw duplicateError(name, second);
   }
 
   async #resultOf(name: string, parent: Block, work: (() => unknown) | AnySignature): Promise<string> {
@@ -186,7 +179,7 @@ export class Steps {
     const interruption = this.#interruptionOf(parent);
     if (typeof work !== 'function') await this.#children.check(name, work);
     await journal.load();
-    if (!journal.allowsName(name, parent.path)) throw this.#duplicateError(name);
+    if (!journal.allowsName(name, parent.path)) throw duplicateError(name, parent);
     const stored = journal.results.get(name);
     if (stored !== undefined) return onReplay(name).then(() => stored);
     if (interruption !== undefined) return rethrow(interruption);
@@ -211,6 +204,11 @@ export class Steps {
     try {
       const result = await block.run(async () => {
         const value = await (typeof work === 'function' ? work() : this.#children.run(name, work));
+        if (isSignature(value))
+          warnOnce(
+            task,
+            'a step has returned a signature, which is not sent. To run it, write task.step(name, signature)',
+          );
         return warnIfEmptied(task, `the result of step "${name}"`, () => encodeResult(name, value));
       });
       await journal.saveStep(ended('completed'), result, block.loopPaths);
@@ -251,6 +249,15 @@ export class Steps {
 /** Does not use `instanceof`, because node_modules may contain two copies of celeriac. */
 function isSignature(value: unknown): boolean {
   return typeof value === 'object' && value !== null && 'subtaskType' in value && 'applyAsync' in value;
+}
+
+/** Counts as an interruption, since a handler that tolerates failed steps would skip this one and succeed. */
+function duplicateError(name: string, block: Block): IllegalStateError {
+  const error = new IllegalStateError(
+    `step "${name}" is used twice in one run. In a loop, add the item's id to the name. To try several steps again, put them into one step`,
+  );
+  block.interrupt(error);
+  return error;
 }
 
 function endOf(error: unknown): [state: JobStep['state'], error?: string] {

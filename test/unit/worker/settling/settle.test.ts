@@ -361,6 +361,7 @@ test.each<[string, Outcome, object, string[]]>([
 test("a job's retry is sent even if its state cannot be stored, as in a long outage", async () => {
   const jobs = {
     isRunning: () => true,
+    keepPast: async () => undefined,
     store: (...[, , write]: Parameters<JobGate['store']>) => write?.(),
     forget: () => undefined,
   } as unknown as JobGate;

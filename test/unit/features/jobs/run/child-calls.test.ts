@@ -43,3 +43,14 @@ test('a canvas is refused', async () => {
   const both = app.task('both', { bind: true }, (task) => task.step('both', chain(load.si(1), load.si(2))));
   expect(String((await runTask(both)).error)).toMatch('can run one task, but not a chain');
 });
+
+test("runTask throws the child's error that a test supplies", async () => {
+  const { error, sent } = await runTask(shop().deliver, { args: [7], steps: { load: new Error('not found') } });
+  expect({ error: String(error), sent }).toEqual({ error: expect.stringContaining('not found'), sent: [] });
+});
+
+test('a function that returns a signature causes a warning', async () => {
+  const { app, load } = shop();
+  const { logs } = await runTask(app.task('thunk', { bind: true }, (task) => task.step('load', () => load.s(1))));
+  expect(logs).toMatchObject([{ level: 'warn', message: expect.stringContaining('task.step(name, signature)') }]);
+});

@@ -66,6 +66,18 @@ test('an error that wraps an interruption does not fail the job, and is logged',
   expect(run.warnings()).toEqual([expect.stringContaining('"Error: refused" is ignored')]);
 });
 
+test('a job fails if it catches the error of a name that is used twice', async () => {
+  const settled = newJob()((task) => Promise.allSettled([1, 2].map((n) => task.step('send', () => n))));
+  await expect(settled).rejects.toThrow('step "send" is used twice');
+});
+
+test('a job fails if its list shrinks while it is processed', async () => {
+  const list = [1, 2, 3, 4];
+  await expect(newJob()((task) => task.processWithCheckpoints(list, () => list.shift()))).rejects.toThrow(
+    'Pass a copy',
+  );
+});
+
 test('a fallback step does not run after a snooze', async () => {
   const done: string[] = [];
   const first = newJob()((task) =>
@@ -170,9 +182,9 @@ describe('a step that has thrown', () => {
 
   test('keeps its name from the steps of other items', async () => {
     const run = newJob();
-    await run((task) =>
+    const twice = run((task) =>
       task.processWithCheckpoints([1, 2], (n) => swallow(() => task.step('send', () => n > 1 || fail()))),
     );
-    expect(run.warnings()).toEqual([expect.stringContaining('step "send" is used twice')]);
+    await expect(twice).rejects.toThrow('step "send" is used twice');
   });
 });
