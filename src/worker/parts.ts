@@ -131,7 +131,7 @@ export class Parts {
   peers: PeerServices | undefined;
   #backend: Backend | undefined;
 
-  readonly #decodeGuard = new DecodeGuard(this);
+  readonly #decodeGuard: DecodeGuard = new DecodeGuard(this);
   readonly #options: WorkerOptions;
   readonly #lifecycle: Lifecycle;
   readonly #runtime: TaskRuntime<CoreApp>;

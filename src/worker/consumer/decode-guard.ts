@@ -13,28 +13,46 @@
  *
  * Failing needs the headers of a registered task. Any other message is decoded once more instead.
  */
+import type { Channel } from '../../broker/channel.ts';
 import type { Delivery } from '../../broker/holding/delivery.ts';
+import type { Config } from '../../config/config.ts';
 import { isCostlyToDecode, readCrashes, type Crashes } from '../../protocol/crashes.ts';
 import type { Envelope } from '../../protocol/envelope.ts';
 import { scanElements, skipSpace } from '../../protocol/serializers/json-scan.ts';
 import { readHeaders, readTaskBody, type TaskBody } from '../../protocol/task-message.ts';
 import { readTaskPayload } from '../../protocol/forwarding.ts';
 import { sleep } from '../../util/async/sleep.ts';
-import type { Parts } from '../parts.ts';
+import type { CoreGates } from '../gates/core-gates.ts';
+import type { CrashIsolation } from '../gates/crash-isolation.ts';
 import { Request } from '../request/request.ts';
 import type { TaskType } from '../request/task-type.ts';
+import type { Features } from '../settling/features.ts';
 import { poisonError } from '../settling/poison.ts';
+import type { Receiver, ReceiverOptions } from './receiver.ts';
+
+export interface DecodeGuardPorts extends Pick<ReceiverOptions, 'logger' | 'background' | 'accept' | 'maxBodyBytes'> {
+  readonly config: Config;
+  readonly nodename: string;
+  readonly signal: AbortSignal;
+  readonly channel: Channel;
+  readonly types: ReadonlyMap<string, TaskType>;
+  readonly receiver: Receiver;
+  readonly coreGates: Pick<CoreGates, 'checkCrashLimit'>;
+  readonly crashIsolation: Pick<CrashIsolation, 'isIsolating'>;
+  readonly features: Pick<Features, 'left'>;
+  readonly dispatcher: { poolChanged(): void };
+}
 
 const NO_BODY = readTaskBody([[], {}, null]);
 const POLL_MS = 20;
 
 export class DecodeGuard {
-  readonly #parts: Parts;
+  readonly #ports: DecodeGuardPorts;
   /** Set while batches wait here. Later ones wait behind them, to keep the order. */
   #last: Promise<void> | undefined;
 
-  constructor(parts: Parts) {
-    this.#parts = parts;
+  constructor(ports: DecodeGuardPorts) {
+    this.#ports = ports;
   }
 
   /** True while no task may start, and no message may be fetched. */
@@ -44,7 +62,7 @@ export class DecodeGuard {
 
   /** Passes deliveries to the receiver, in order. */
   receive(deliveries: readonly Delivery[]): void {
-    const { receiver, background, dispatcher } = this.#parts;
+    const { receiver, background, dispatcher } = this.#ports;
     if (this.#last === undefined && deliveries.every((delivery) => this.#crashesOf(delivery) === null)) {
       receiver.receive(deliveries);
       return;
@@ -61,14 +79,14 @@ export class DecodeGuard {
 
   /** Returns null unless decoding the message may have crashed a worker. */
   #crashesOf(delivery: Delivery): Crashes | null {
-    const { channel, config } = this.#parts;
+    const { channel, config } = this.#ports;
     if (channel.isBroadcast(delivery) || config.celeriacMaxCrashes === 0) return null;
     const envelope = delivery.decode();
     return isCostlyToDecode(envelope) ? readCrashes(envelope.properties) : null;
   }
 
   async #receiveAll(deliveries: readonly Delivery[]): Promise<void> {
-    const { receiver, crashIsolation, signal, background } = this.#parts;
+    const { receiver, crashIsolation, signal, background } = this.#ports;
     for (const delivery of deliveries) {
       const crashes = this.#crashesOf(delivery);
       if (crashes === null) {
@@ -86,7 +104,7 @@ export class DecodeGuard {
   }
 
   async #receiveSuspect(delivery: Delivery, crashes: Crashes): Promise<void> {
-    const { receiver, config, types, logger } = this.#parts;
+    const { receiver, config, types, logger } = this.#ports;
     const excess = crashes.decoding === true ? crashes.alone.length - config.celeriacMaxCrashes : 0;
     const envelope = delivery.decode();
     const type = types.get(String(envelope.headers['task']));
@@ -96,12 +114,12 @@ export class DecodeGuard {
     const { message: reason } = poisonError(crashes, config.celeriacMaxCrashes);
     logger.error(`A message of queue "${delivery.queue}" becomes a dead letter: ${reason}`);
     await delivery.deadLetter(reason);
-    await this.#parts.channel.waiting?.giveUpPermit(delivery);
+    await this.#ports.channel.waiting?.giveUpPermit(delivery);
   }
 
   /** The request passes no other gate, because they need its arguments. */
   async #fail(delivery: Delivery, type: TaskType, body: TaskBody): Promise<void> {
-    const { coreGates, features, nodename: hostname } = this.#parts;
+    const { coreGates, features, nodename: hostname } = this.#ports;
     const envelope = delivery.decode();
     const headers = readHeaders(envelope);
     const request = new Request({ type, delivery, envelope, headers, body, etaMs: null, expiresAtMs: null, hostname });
@@ -115,7 +133,7 @@ export class DecodeGuard {
   /** Reads only the callbacks, chain and chord. Only JSON can be skipped without being decoded. */
   async #readWithoutArguments(envelope: Envelope): Promise<TaskBody> {
     if (envelope.contentType !== 'application/json') return NO_BODY;
-    const { accept, maxBodyBytes: maxBytes } = this.#parts;
+    const { accept, maxBodyBytes: maxBytes } = this.#ports;
     try {
       return readTaskBody(await readTaskPayload(envelope, { accept, maxBytes, rewrite: withoutArguments }));
     } catch {
@@ -124,7 +142,7 @@ export class DecodeGuard {
   }
 
   async #record(field: string | null): Promise<void> {
-    const { channel, logger } = this.#parts;
+    const { channel, logger } = this.#ports;
     await channel.membership.recordDecoding(field).catch((error: unknown) => {
       logger.warn('Could not record which message is decoded, so a crash may not count against it', { error });
     });
