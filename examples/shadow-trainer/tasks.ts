@@ -39,6 +39,9 @@ export const processVideo = app.task(
         await task.progress(frame, track.length, `Rendering frame ${frame} of ${track.length}`);
       }
     });
-    return { output_path, frames: track.length, distance: distanceOf(track) };
+    const distance = distanceOf(track);
+    // A Python worker runs this step, because the database belongs to the API.
+    const id = await task.step('save', app.signature('tasks.library.save_video', { args: [output_path, distance] }));
+    return { video_id: id, output_path, frames: track.length, distance };
   },
 );

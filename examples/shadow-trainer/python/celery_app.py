@@ -1,4 +1,4 @@
-"""The API's Celery app. It declares only the name of the task, which runs in TypeScript."""
+"""The API's Celery app. It declares only the name of the video task, which runs in TypeScript."""
 
 from celery import Celery
 

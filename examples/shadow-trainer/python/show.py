@@ -8,6 +8,7 @@ import time
 from celery_job_manager import CeleryJobManager
 from film import film
 from job_manager import JobManager
+from library import open_library
 
 
 def job_manager():
@@ -36,3 +37,6 @@ process(video, late, soft_time_limit=0.1)
 
 assert filecmp.cmp(old, new, shallow=False), "the managers disagree"
 print("\nBoth managers made the same video.")
+with open_library(folder) as db:
+    for video_id, path in db.execute("SELECT id, path FROM videos"):
+        print(f"The Python worker saved {os.path.basename(path)} as video {video_id}.")

@@ -29,6 +29,7 @@ const missing = await programFolders(['ffmpeg'], keptLog()).then(
     const env = { ...process.env, NODE_OPTIONS: '', CELERIAC_REDIS_URL: server.url };
     const { stdout } = await promisify(execFile)(process.execPath, words, { cwd: root, env });
     expect(stdout).toContain('Both managers made the same video.');
+    expect(stdout.match(/The Python worker saved .*/g)).toEqual(['The Python worker saved new.mp4 as video 1.']);
     expect(stdout).toMatch(/Rendering frame \d+ of 250/);
     const folder = /'(\S+)\/new\.mp4'/.exec(stdout)?.[1] as string;
     rmSync(folder, { recursive: true });
@@ -39,7 +40,7 @@ const missing = await programFolders(['ffmpeg'], keptLog()).then(
     const { jobs } = await manager.listJobs();
     expect(jobs).toMatchObject([
       { status: 'failed', error: { type: 'SoftTimeLimitExceeded' }, metadata: { original_filename: 'run.mp4' } },
-      { status: 'completed', result: { frames: 250 }, metadata: { original_filename: 'run.mp4' } },
+      { status: 'completed', result: { frames: 250, video_id: 1 }, metadata: { original_filename: 'run.mp4' } },
     ]);
     expect(await manager.getJobLogs(jobs[1]?.jobId as string)).toMatchObject([{ message: 'rendered' }]);
   });
