@@ -104,6 +104,11 @@ export class Connection {
     return this.outlet().marks;
   }
 
+  /** The port of the calling code's outlet. It is part of the released declarations. */
+  get sends(): RedisPort {
+    return this.outlet().sends;
+  }
+
   /** Resolves when all pending messages and events have been sent. */
   async idle(): Promise<void> {
     for (const { producer } of [this.#ofProgram, this.#ofWorker]) await producer.idle();
