@@ -48,7 +48,7 @@ const LASTING_KEYS = {
   jobs: { 'job:*': 'ttl', 'checkpoint:*': 'ttl', 'celeriac:job:*': 'ttl', 'celeriac:jobs:*': 'bounded' },
   limits: { 'celeriac:limits': 'bounded', 'celeriac:position': 'ttl', 'celeriac:rate:*': 'ttl' },
   'unique tasks': { 'celeriac:position': 'ttl', 'celeriac:unique:*': 'ttl' },
-  // A call waited for its unique key, and was then purged or taken by a Python worker.
+  // A call waited for its unique key, and was then purged, replaced by a debounced call or taken by a Python worker.
   'vanished unique calls': { 'celeriac:awaited-unique:*': 'ttl', 'celeriac:waiting-unique:*': 'ttl' },
 } as const satisfies Record<string, Record<string, Lifetime>>;
 
