@@ -8,15 +8,15 @@
 -- as long as passing it, so an item that belongs among the last MAX_SHIFTED may be inserted from the back instead.
 local MAX_AHEAD, MAX_SHIFTED, SHIFT_COST = 10000, 1000, 10
 
-local function position_of(item) return item.position or 0 end
+local function item_position(item) return item.position or 0 end
 
 local function rank_of(item) return item.is_first and -1 or item.step or 0 end
 
-local BY_POSITION = { is_after = function(a, b) return position_of(a) > position_of(b) end }
+local BY_POSITION = { is_after = function(a, b) return item_position(a) > item_position(b) end }
 local BY_PRIORITY = { is_after = function(a, b) return rank_of(a) > rank_of(b) end, max_ahead = MAX_AHEAD }
 local BY_PRIORITY_AND_POSITION = {
   is_after = function(a, b)
-    if rank_of(a) == rank_of(b) then return position_of(a) > position_of(b) end
+    if rank_of(a) == rank_of(b) then return item_position(a) > item_position(b) end
     return rank_of(a) > rank_of(b)
   end,
   max_ahead = MAX_AHEAD,
