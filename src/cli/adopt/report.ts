@@ -96,7 +96,7 @@ const ADVICE: Readonly<Record<Finding['kind'], readonly [title: string, advice: 
   ],
   errback: [
     'Errbacks that take `request, exc, traceback`',
-    'Only the errbacks of moved tasks, and of chains and chords that contain one, need a change. A celeriac worker sends them only the id of the failed task. Declare them with `bind=True`, and replace the three parameters with that id: `def on_error(self, task_id, ...)`. Then Python workers send the id too, which they may not do without `bind=True`. Read the error from `AsyncResult(task_id)`, if the task stores it.',
+    'Only the errbacks of moved tasks, and of chains and chords that contain one, need a change. A celeriac worker sends them only the id of the failed task. Declare them with `bind=True`, and replace the three parameters with that id: `def on_error(self, task_id, ...)`. Then Python workers send the id too, which they may not do without `bind=True`. Read the error from `AsyncResult(task_id)`, if the task stores it. Until an errback is declared that way, Python workers call it themselves, even if it has moved.',
   ],
   lock: [
     'Locks with a backend or key of your own',

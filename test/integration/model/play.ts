@@ -43,7 +43,7 @@ export async function play(url: string, { setup, steps }: Scenario, timeoutMs: n
     for (const call of states.flatMap(({ calls }) => calls)) if (call.lingers === 'waiting') call.lingers = false;
     await agreed(world, states, () => true, timeoutMs);
     await world.discardDeadLetters();
-    const mayVanish = history.some((line) => /purge|python takes over|debounce again/u.test(line));
+    const mayVanish = history.some((line) => /purge|python takes over/u.test(line));
     const activities = ACTIVITIES.filter((activity) => mayVanish || activity !== 'vanished unique calls');
     await expectNoKeys(() => world.leakedKeys(activities, 'running'), timeoutMs);
     // A worker that has lost a connection waits for one lease before it recovers a killed one.

@@ -11,6 +11,7 @@
 --- @include "features/admission/debounce/lua/last-call.lua"
 --- @include "features/admission/debounce/lua/open-records.lua"
 --- @include "features/admission/debounce/lua/turn.lua"
+--- @include "features/admission/lua/keys.lua"
 
 local name_key, unacked_key, index_key, expiry_key, open_key = KEYS[1], KEYS[2], KEYS[3], KEYS[7], KEYS[8]
 local id, tag, message, route, wait, expected, listed = unpack(ARGV, 7, 13)
@@ -22,6 +23,18 @@ local function find_listed()
     local index = redis.call('LPOS', KEYS[i], listed, 'RANK', -1)
     if index then return KEYS[i], index end
   end
+end
+
+-- Deletes the record of a replaced call that waits for a unique key (../../unique/lua/waiters.lua).
+local function forget_waiter(own, replaced)
+  local awaited_key = key_awaited_unique(own, replaced.tag)
+  local unique_key = redis.call('GET', awaited_key)
+  if not unique_key then return end
+  local waiting_key = key_waiting_unique(own, unique_key)
+  local by_id = redis.call('HGET', waiting_key, replaced.id)
+  local is_by_id = by_id and cmsgpack.unpack(by_id).tag == replaced.tag
+  redis.call('HDEL', waiting_key, is_by_id and replaced.id or replaced.tag)
+  redis.call('DEL', awaited_key)
 end
 
 return send_once(function()
@@ -55,6 +68,7 @@ return send_once(function()
     set_owner(index_key, parked_key, tag, due)
     redis.call('HDEL', name_key, 'entry', 'pinned', 'unique')
     if list_key then redis.call('LREM', list_key, -1, listed) end
+    if list_key or owner_key then forget_waiter(call.own, last) end
     if owner_key then
       delete_entries(unacked_key, index_key, owner_key, last.tag)
       sync_backlog(call.own .. 'backlog:' .. last.queue, key_waiting(call.own, escape_queue(last.queue)), false)
