@@ -72,6 +72,6 @@ function checkProperties({ delivery_info: info, delivery_tag: tag, priority }: E
 export function requireParsable(bytes: number, maxBytes = Infinity): void {
   if (bytes <= maxBytes) return;
   throw new DecodeError(
-    `the message has ${bytes} bytes, and this worker's heap can parse at most ${maxBytes}. Send smaller arguments, or raise --max-old-space-size`,
+    `the message has ${bytes} bytes, and this worker's heap can parse at most ${maxBytes}. Send smaller arguments, or give the workers a larger heap`,
   );
 }

@@ -23,6 +23,7 @@ const TASKS: Record<string, TaskOptions> = {
   'late skip': { unique: { by: '0' }, acksLate: true },
   limited: { limits: { concurrency: 1, by: '0' } },
   ordered: { limits: { concurrency: 1, by: '0', keepOrder: true } },
+  'late limited': { limits: { concurrency: 1, by: '0' }, acksLate: true },
   'late ordered': { limits: { concurrency: 1, by: '0', keepOrder: true }, acksLate: true },
 };
 const keys = new BrokerKeys();
@@ -162,6 +163,21 @@ test.each([
   expect([await takenKeys(), runs]).toEqual([[], ['slow']]);
 });
 
+test.each(['limited', 'late limited'])('a running task gets its permit again, and finishes (%s)', async (task) => {
+  await start();
+  const lose = await snapshot(redis);
+  const counters = async (): Promise<string[]> => (await redis.command('KEYS', `${keys.own}running:*`)) as string[];
+  const first = await send(task, 'slow');
+  await started('slow');
+  await lose(proxy);
+  await until('the permit to be back', async () => (await counters()).length === 1);
+  const second = await send(task, 'next');
+  await until('the next call to wait', async () => (await client.why(second.id)).place === 'limited');
+  gate.resolve(undefined);
+  expect([await first.get({ timeout: 60 }), await second.get({ timeout: 60 })]).toEqual(['slow', 'next']);
+  await until('both permits to be released', async () => (await counters()).length === 0);
+});
+
 test('a job that was acknowledged early fails if Redis has lost its end, and one that still runs does not', async () => {
   await start();
   const manager = autoClose(new JobManager(client));
@@ -197,7 +213,7 @@ test('a worker writes its record again, so that a later crash is not blamed on a
 
 test('when Redis loses writes at random under load, nothing stays taken, and nothing is freed while its holder runs or waits', async () => {
   const random = seededRandom(3);
-  const names = Object.keys(TASKS);
+  const names = Object.keys(TASKS).filter((name) => name !== 'late limited');
   const exclusive = names.filter((name) => name !== 'join until started');
   await Promise.all([start('a@h'), start('b@h')]);
   for (const task of exclusive) await send(task, `slow ${task}`, 'long');

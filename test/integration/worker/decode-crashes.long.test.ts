@@ -99,7 +99,7 @@ test('it becomes a dead letter if its task is not registered', async () => {
 test('a message that does not even fit into the heap undecoded becomes a dead letter without a crash', async () => {
   await client.sendTask('early', { args: ['x'.repeat(30_000_000)] });
   expect(await deathsUntilDeadLetter()).toBe(0);
-  expect((await client.deadLetters.list())[0]?.reason).toContain('raise --max-old-space-size');
+  expect((await client.deadLetters.list())[0]?.reason).toContain('give the workers a larger heap');
 }, 300_000);
 
 test('a large message is not blamed for the crashes of a task that is fetched with it', async () => {

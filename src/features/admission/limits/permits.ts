@@ -11,7 +11,15 @@ import type { PlaceSettings } from '../../../broker/places/place.ts';
 import type { RedisPort } from '../../../redis/base/port.ts';
 import { Coalescer } from '../../../util/async/coalescer.ts';
 import { abandonedPermits, type JobLookup } from './retained-permits.ts';
-import { PERMIT_COVERS, POSTPONE_RATE, RELEASE_RETAINED, RELEASE_PERMITS, type PermitRelease } from './scripts.ts';
+import {
+  PERMIT_COVERS,
+  POSTPONE_RATE,
+  RELEASE_RETAINED,
+  RELEASE_PERMITS,
+  RESTORE_PERMIT,
+  type LostPermit,
+  type PermitRelease,
+} from './scripts.ts';
 import { admissionKeys } from '../keys.ts';
 
 export interface PermitsOptions {
@@ -59,6 +67,19 @@ export class Permits implements OwnedResources {
     const { redis, settings, calls } = this.#options;
     const [instance = '', name = ''] = permit.split('/');
     return calls.retry('check a permit', () => PERMIT_COVERS.run(redis, settings.keys, instance, name, limitKeys));
+  }
+
+  /** Acquires a permit again that Redis has lost. Returns false if its task must stop. */
+  async restore(permit: string, lost: LostPermit): Promise<boolean> {
+    const { redis, settings, calls, channel } = this.#options;
+    const [instance = '', name = ''] = permit.split('/');
+    if (instance !== channel.instance) return false;
+    this.#inUse.add(permit);
+    const isRestored = await calls.retry('restore a permit', () =>
+      RESTORE_PERMIT.run(redis, settings.keys, instance, name, lost),
+    );
+    if (!isRestored) this.#inUse.delete(permit);
+    return isRestored;
   }
 
   /** Postpones the next permit of the last of these limit keys that has a rate. Returns false if none has one. */

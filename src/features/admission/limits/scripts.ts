@@ -138,6 +138,22 @@ export const PERMIT_COVERS = defineScript({
   reply: reply.flag,
 });
 
+export interface LostPermit {
+  readonly id: string;
+  /** The field of the task's message, or null if that is acknowledged. */
+  readonly field: string | null;
+  readonly limitKeys: readonly string[];
+}
+
+export const RESTORE_PERMIT = defineScript({
+  file: 'features/admission/limits/lua/restore-permit.lua',
+  call: (keys: BrokerKeys, instance: string, name: string, { id, field, limitKeys }: LostPermit) => ({
+    keys: [admissionKeys.permits(keys, instance), keys.members, admissionKeys.permitOwners(keys), keys.held(instance)],
+    args: [keys.own, instance, name, id, field ?? '', ...limitKeys],
+  }),
+  reply: reply.flag,
+});
+
 export const POSTPONE_RATE = defineScript({
   file: 'features/admission/limits/lua/postpone-rate.lua',
   call: (keys: BrokerKeys, limitKeys: readonly string[], seconds: number) => ({

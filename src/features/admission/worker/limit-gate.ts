@@ -149,15 +149,18 @@ export class LimitGate {
   }
 
   /**
-   * Handles permits that other workers released because they considered this
-   * worker dead. Other tasks may already be using that capacity, so running handlers are aborted and waiting requests
-   * are requeued.
+   * Handles permits that Redis has lost, or that other workers released because they considered this worker dead. A
+   * running task gets its permit again if it can, and is aborted otherwise. Waiting requests are requeued.
    */
   async abortLostPermits(permits: ReadonlySet<string>): Promise<void> {
     const { logger, pool, state, unfinished } = this.#parts;
     const isLost = (request: Request): boolean =>
       permits.has(request.delivery.permit ?? '') && this.#rulesOf(request).some((rule) => rule.limitsConcurrency);
-    for (const request of [...state.active].filter((each) => each.isRunning && isLost(each))) {
+    const running = [...state.active].filter((each) => each.isRunning && isLost(each));
+    const restoring = running.map((request) => this.#restorePermit(request));
+    const requeuing = unfinished.requeue(unfinished.removeWaiting(isLost));
+    const [restored] = await Promise.all([Promise.all(restoring), requeuing]);
+    for (const request of running.filter((each, i) => each.isRunning && restored[i] !== true)) {
       const { name, id, logFields } = request;
       logger.warn(
         `Task ${name}[${id}] is asked to stop: its limit permit is gone, because the worker lost its lease or Redis lost writes`,
@@ -166,7 +169,14 @@ export class LimitGate {
       request.hasLostPermit = true;
       pool.abort(request, new WorkerShutdownError('the worker lost its lease'));
     }
-    await unfinished.requeue(unfinished.removeWaiting(isLost));
+  }
+
+  async #restorePermit(request: Request): Promise<boolean> {
+    const { id, delivery, isAcknowledged } = request;
+    const keys = this.#readKeys(request, this.#rulesOf(request));
+    if (keys instanceof Error) return false;
+    const lost = { id, field: isAcknowledged ? null : delivery.field, limitKeys: keys.limitKeys };
+    return this.waitLists.permits.restore(delivery.permit ?? '', lost).catch(() => false);
   }
 
   #keepsOrder(request: Request): boolean {
