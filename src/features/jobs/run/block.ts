@@ -66,11 +66,11 @@ export class Block {
     return new Block(this.#ports, kind, path, this.#chain);
   }
 
-  /** The first interruption counts, but a retry or snooze may follow a caught soft time limit or pause. */
+  /** The first interruption counts, but a retry, snooze or pause may follow a caught soft time limit. */
   interrupt(reason: unknown): void {
     for (const block of this.#chain) {
       const earlier = block.#interruption;
-      const yields = isRetry(reason) && (isSoftLimit(earlier) || isPause(earlier));
+      const yields = (isRetry(reason) || isPause(reason)) && isSoftLimit(earlier);
       if (earlier === undefined || yields) block.#interruption = reason;
     }
   }

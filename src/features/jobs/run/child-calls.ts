@@ -7,12 +7,14 @@ import type { AnySignature, TaskSignature } from '../../../canvas/signature.ts';
 import type { Config } from '../../../config/config.ts';
 import { BackendError, TimeoutError } from '../../../errors.ts';
 import { readWireException, toWireException } from '../../../protocol/exceptions.ts';
+import { resumedIds } from '../../../protocol/job-message.ts';
 import type { TaskMeta } from '../../../protocol/result-meta.ts';
 import { FAILURE, PENDING, READY_STATES, SUCCESS } from '../../../protocol/states.ts';
 import { parseIso8601 } from '../../../protocol/values/iso8601.ts';
 import { AsyncResult } from '../../../results/async-result.ts';
 import { valueOf } from '../../../results/value.ts';
 import type { TaskContext } from '../../../tasks/context/context.ts';
+import type { TaskRequest } from '../../../tasks/outcome/request.ts';
 import type { ChildCall } from '../store/journal.ts';
 import type { Journal } from './journal.ts';
 
@@ -48,10 +50,7 @@ export class ChildCalls {
   /** Returns the child's result. @throws its error, or the snooze with which the run waits for it. */
   async run(name: string, signature: AnySignature): Promise<unknown> {
     const { request } = this.#task;
-    // A retry has normally forgotten the failures already, unless it came before the first step.
-    const calls = (this.#journal.calls().get(name) ?? []).filter(
-      (call) => !hasFailed(call) || call.retries >= request.retries,
-    );
+    const calls = (this.#journal.calls().get(name) ?? []).filter((call) => !isObsolete(call, request));
     const index = this.#thrown.get(name) ?? 0;
     let call = calls[index] ?? newCall(signature, request.retries);
     const save = (change: Partial<ChildCall>): Promise<void> => {
@@ -63,7 +62,11 @@ export class ChildCalls {
       if (isNew) await save({});
       const outcome = await this.#outcomeOf(name, signature, call, isNew, save);
       if (outcome?.status === SUCCESS) return outcome.result;
-      await save({ retries: request.retries, failure: outcome === null ? 'timeout' : failureOf(outcome) });
+      await save({
+        retries: request.retries,
+        parentId: request.id,
+        failure: outcome === null ? 'timeout' : failureOf(outcome),
+      });
     }
     this.#thrown.set(name, index + 1);
     throw this.#errorOf(name, signature, call);
@@ -153,6 +156,16 @@ function newCall(signature: AnySignature, retries: number): ChildCall {
 export function failedCall(error: Error, retries: number): ChildCall {
   const failure = { status: FAILURE, result: toWireException(error), traceback: null };
   return { id: randomUUID(), isSent: true, dueMs: Date.now(), retries, failure };
+}
+
+/**
+ * Returns true for a call that failed before a retry, or before the job failed. A run normally forgets those as it ends,
+ * but not if it ended before its first step, or was killed at its hard time limit.
+ */
+function isObsolete(call: ChildCall, { id, retries, headers }: TaskRequest): boolean {
+  const { parentId = id } = call;
+  // A job lists the paused jobs that it continues, but no failed one.
+  return hasFailed(call) && (call.retries < retries || !(parentId === id || resumedIds(headers).includes(parentId)));
 }
 
 function hasFailed({ failure }: ChildCall): boolean {

@@ -119,14 +119,17 @@ export class Steps {
 
   /**
    * Returns the error that ends the run. An interruption wins over an ordinary error, which may only be its wrapper.
+   * A snooze or pause also wins over the retry of a handler that catches everything, which would use up its retries.
    *
    * Waits for the started steps, so that they do not overlap the next run. An interruption also waits for lists outside
    * steps. A failure does not, because it may be the handler's own timeout for an item that hangs.
    */
   async afterThrow(thrown: unknown): Promise<unknown> {
+    const interruption = this.#interruptionOfRun();
+    const followsInterruption = isRetry(thrown) && this.#isUsed && (isRetry(interruption) || isPause(interruption));
     const isDeliberate = isRetry(thrown) || isPause(thrown) || isIgnore(thrown) || isReject(thrown);
-    const error = isDeliberate ? thrown : (this.#interruptionOfRun() ?? thrown);
-    if (error !== thrown && (isRetry(error) || isPause(error)))
+    const error = isDeliberate && !followsInterruption ? thrown : (interruption ?? thrown);
+    if (!isDeliberate && (isRetry(error) || isPause(error)))
       this.#warn(`"${describeReason(thrown)}" is ignored, because the run was interrupted: ${error.message}`);
     this.#hasThrown = true;
     // The iterator also visits the steps that start inside those that it waits for.

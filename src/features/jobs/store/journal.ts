@@ -53,6 +53,8 @@ export interface ChildCall {
   readonly dueMs: number;
   /** The parent's `retries` when it learned of the failure. */
   readonly retries: number;
+  /** The parent's id then. */
+  readonly parentId?: string;
   readonly failure?: 'timeout' | Pick<TaskMeta, 'status' | 'result' | 'traceback'>;
 }
 

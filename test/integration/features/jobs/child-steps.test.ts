@@ -83,6 +83,27 @@ describe('a step whose child fails', () => {
     expect(await lines('bad')).toHaveLength(3);
   });
 
+  test('throws the same error after a pause', async () => {
+    const { app, manager, port, go, lines } = await open();
+    await go('bad');
+    const id = await manager.createJob('stubborn', { args: [1] });
+    await until('the error', async () => (await port.command('SCARD', 'errors')) === 2);
+    await manager.pauseJob(id);
+    await until('the pause', async () => (await app.asyncResult(id).state()) === 'PAUSED');
+    await go('end');
+    await app.asyncResult(await manager.resumeJob(id)).get();
+    expect(await lines('bad')).toHaveLength(1);
+  });
+
+  test('sends a new call after the resume of a job that has failed at its hard time limit', async () => {
+    const { app, manager, go, lines } = await open();
+    await Promise.all([go('bad'), go('end')]);
+    const id = await manager.createJob('stubborn', { args: [1, 'hang'], timeLimit: 4 });
+    await until('the failure', async () => (await manager.getJob(id)).status === 'failed');
+    await app.asyncResult(await manager.resumeJob(id)).get();
+    expect(await lines('bad')).toHaveLength(2);
+  });
+
   test('sends a new call after a retry, and after the resume of the failed job', async () => {
     const { app, manager, port, go, lines } = await open();
     await Promise.all([go('bad'), go('end')]);

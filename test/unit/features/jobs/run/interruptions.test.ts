@@ -78,6 +78,11 @@ test('a job fails if its list shrinks while it is processed', async () => {
   );
 });
 
+test("a handler that retries after every error keeps a step's snooze, and uses up no retry", async () => {
+  const run = newJob()((task) => task.step('a', () => task.snooze(5)).catch((exc: unknown) => task.retry({ exc })));
+  await expect(run).rejects.toMatchObject({ plan: { retries: 0, countdownSeconds: 5 } });
+});
+
 test('a fallback step does not run after a snooze', async () => {
   const done: string[] = [];
   const first = newJob()((task) =>
