@@ -39,7 +39,7 @@ CELERY_RESULT_BACKEND = "django-db"
     ).toBe(moved.replace(/return .*/u, ''));
     project.write(path, moved);
 
-    const start = `cd "${project.folder}" && exec ${inShell(block(/ worker -Q/u))}`;
+    const start = `cd "${project.folder}" && exec env ${inShell(block(/ worker -Q/u))}`;
     const worker = await launch('sh', ['-c', start], project.env, / ready\./u);
     const [, printed = ''] = /It prints `(.+?)`/u.exec(page) ?? [];
     expect(await type(project, block(/manage\.py shell/u))).toContain(`${printed}\n`);

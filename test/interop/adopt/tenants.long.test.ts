@@ -54,7 +54,7 @@ let printed: string;
 const step = (name: string): Promise<string> =>
   type(project, `python -m django shell -v 0 -c "import scenario; scenario.${name}()"`);
 const start = (line: string): Promise<unknown> =>
-  launch('sh', ['-c', `cd "${project.folder}" && exec ${inShell(line)}`], project.env, / ready\./u);
+  launch('sh', ['-c', `cd "${project.folder}" && exec env ${inShell(line)}`], project.env, / ready\./u);
 const rerun = (words: string[], env = {}): Promise<Ended> =>
   project.celeriac(['-A', 'worker/tasks.ts', 'tasks', 'rerun', ...words], env);
 
