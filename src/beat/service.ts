@@ -79,14 +79,14 @@ export class Beat {
     this.#keepAlive = setTimeout(() => undefined, Infinity);
     logger.info(sentences.beatStarting());
     logger.debug(sentences.beatTicking(this.#scheduler.maxIntervalSeconds));
-    const zoneWarning = oldZoneDataWarning();
-    if (zoneWarning !== null) logger.warn(`beat: ${zoneWarning}`);
     await this.#emitInitSignals();
     // Beat stops answering `celery inspect ping` when its last tick is too old. Start that clock now, so that a beat
     // that hangs before its first tick fails the health check too.
     this.#tickedAt = performance.now();
     this.#openRemoteControl();
     await this.#scheduler.open();
+    const zoneWarning = oldZoneDataWarning();
+    if (zoneWarning !== null) logger.warn(`beat: ${zoneWarning}`);
     while (!signal.aborted) {
       const seconds = await this.#scheduler.tick();
       this.#tickedAt = performance.now();
