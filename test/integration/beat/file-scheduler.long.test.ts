@@ -430,8 +430,10 @@ describe('the Beat class', () => {
 
   test('a beat warns at its start if the time zone data is old', async () => {
     const clock = jest.spyOn(Date, 'now').mockReturnValue(Date.UTC(2100, 0));
-    const beat = autoClose(new Beat(appOf({}), stubbornScheduler(), { stopTimeoutMs: 1 }));
+    const scheduler = stubbornScheduler();
+    const beat = autoClose(new Beat(appOf({}), scheduler, { stopTimeoutMs: 1 }));
     void beat.run();
+    await until('the first tick', () => scheduler.ticks() > 0);
     clock.mockRestore();
     expect(log).toContainEqual(expect.stringMatching(/^WARNING beat: Node.js has time zone data of 20\d\d/));
   });

@@ -105,7 +105,10 @@ describe('due entries', () => {
     onCleanup(signals.beforeTaskPublish.connect(({ sender }) => heard.push(`send ${sender}`)));
     onCleanup(signals.afterTaskPublish.connect(({ sender }) => heard.push(`sent ${sender}`)));
     expect(await scheduler.tick()).toBe(4);
-    expect(heard.join()).toBe('send a,sent a,send b,send c,send d,sent b,sent c,sent d');
+    // Concurrent sends reach Redis in order, but those that share a batch are confirmed together.
+    expect([...heard.slice(0, 5), ...heard.slice(5).toSorted()].join()).toBe(
+      'send a,sent a,send b,send c,send d,sent b,sent c,sent d',
+    );
     expect(await sent()).toEqual(names);
   });
 

@@ -215,7 +215,8 @@ describe('task.checkpoint', () => {
     });
     const ttl = (await redis.command('TTL', key)) as number;
     expect(ttl).toBeGreaterThan(86_000);
-    expect(ttl).toBeLessThanOrEqual(86_400);
+    // A day after the retry's ETA, rounded up.
+    expect(ttl).toBeLessThanOrEqual(86_401);
     gate.resolve(undefined);
     expect(await result.get({ timeout: 60 })).toBe(41);
     expect(await redis.command('EXISTS', key)).toBe(0);
