@@ -28,7 +28,7 @@ export type { Unknown, Workflow, WorkflowChord, WorkflowTask } from './operation
 export type { Departure, UnfinishedTask } from './features/history/roster.ts';
 export type { Rerun, RerunOptions } from './operations/rerun/rerun.ts';
 export type { ErrorGroup, TaskFilter } from './features/history/query.ts';
-export type { Gap } from './features/history/batch.ts';
+export type { Gap } from './features/history/chunk.ts';
 export type { MinuteCounts } from './features/history/counters.ts';
 export type { Coverage } from './features/history/coverage.ts';
 export type { FailureGroup } from './features/history/error-groups.ts';

@@ -56,7 +56,7 @@ try {
 /** Writes the newest bucket of each resolution as the recorder does, and copies it to the older ones. */
 async function fill() {
   const bounds = { seconds: 60, tasks: 1, bytes: 1 };
-  const nothing = { batch: null, tasks: 0, bounds };
+  const nothing = { chunk: null, tasks: 0, bounds };
   const replacements = [];
   for (const resolution of RUNS_BY_NAME.resolutions) {
     const writer = new TableWriter(redis, keys, RUNS_BY_NAME, app.config.celeriacHistoryMaxBytes);

@@ -1,7 +1,7 @@
 /** Composes a worker from the core and the features. ARCHITECTURE.md says what each gate does to a request that it stops. */
 import { Admission } from '../features/admission/worker/admission.ts';
 import { sharedLimitCommands } from '../features/admission/worker/commands.ts';
-import { planMapStep } from '../features/admission/worker/map-gate.ts';
+import { planMapSlice } from '../features/admission/worker/map-gate.ts';
 import { FailureHistory } from '../features/history/worker/failure-history.ts';
 import { Jobs } from '../features/jobs/worker/jobs.ts';
 import type { Composition, Parts } from '../worker/parts.ts';
@@ -50,7 +50,7 @@ export function composeWorker(parts: Parts): Composition {
       (request) => jobs.isNotRetried(request),
       (request) => jobs.mayStart(request),
       (request) => core.checkCrashLimit(request),
-      (request) => !admission.isLimited(request) || planMapStep(request, parts),
+      (request) => !admission.isLimited(request) || planMapSlice(request, parts),
       (request) => admission.unique?.begin(request) ?? true,
       (request) => admission.pythonLocks.starting(request),
       // A revoke or the expiry may have come while the gates above waited for Redis.

@@ -7,7 +7,7 @@
  * sends a pending run again, and Redis ignores the repetition (run.ts).
  */
 import type { CoreApp } from '../client/app.ts';
-import { ClockSteps, scheduleBaseTime, SYSTEM_CLOCKS } from './clock-steps.ts';
+import { ClockJumps, scheduleBaseTime, SYSTEM_CLOCKS } from './clock-jumps.ts';
 import { scheduleContext } from './context.ts';
 import { readEntries } from './entries.ts';
 import type { Entry, EntryDefinition } from './entry.ts';
@@ -40,7 +40,7 @@ export class FileScheduler implements Scheduler {
   readonly maxIntervalSeconds: number;
   readonly #app: CoreApp;
   readonly #now: () => number;
-  readonly #steps: ClockSteps;
+  readonly #jumps: ClockJumps;
   readonly #context: ScheduleContext;
   readonly #file: RunsFile;
   readonly #sender: EntrySender;
@@ -61,7 +61,7 @@ export class FileScheduler implements Scheduler {
     this.maxIntervalSeconds = maxInterval === 0 ? MAX_INTERVAL_SECONDS : maxInterval;
     this.#app = app;
     this.#now = clocks.wall;
-    this.#steps = new ClockSteps(clocks);
+    this.#jumps = new ClockJumps(clocks);
     this.#context = scheduleContext(app.config);
     this.#file = new RunsFile(filename, app.logger);
     this.#sender = new EntrySender(app);
@@ -98,9 +98,9 @@ export class FileScheduler implements Scheduler {
    * sends one entry per tick.
    */
   async tick(): Promise<number> {
-    const step = this.#steps.next();
+    const jump = this.#jumps.next();
     const now = this.#now();
-    if (step !== 0) this.#handleClockStep(step, now);
+    if (jump !== 0) this.#handleClockJump(jump, now);
     const due: [PlannedEntry, Run][] = [];
     let next = this.#earliest();
     for (; next !== undefined && next.checkAt <= now; next = this.#earliest()) {
@@ -215,10 +215,10 @@ export class FileScheduler implements Scheduler {
     return earliest;
   }
 
-  #handleClockStep(step: number, now: number): void {
-    const seconds = (Math.abs(step) / 1000).toFixed(1);
-    this.#app.logger.info(`beat: the clock went ${step < 0 ? 'back' : 'forward'} by ${seconds} seconds`);
-    const openedAt = this.#openedAt + step;
+  #handleClockJump(jump: number, now: number): void {
+    const seconds = (Math.abs(jump) / 1000).toFixed(1);
+    this.#app.logger.info(`beat: the clock went ${jump < 0 ? 'back' : 'forward'} by ${seconds} seconds`);
+    const openedAt = this.#openedAt + jump;
     for (const { entry } of this.#plan.values()) {
       const isNew = entry.totalRunCount === 0 && entry.lastRunAt === this.#openedAt;
       this.#replan(isNew ? { ...entry, lastRunAt: openedAt } : entry, now);

@@ -224,7 +224,7 @@ export class Channel {
   }
 
   /**
-   * Resolves when the fetch that is under way has delivered all its batches. Wait for this before you requeue one of its
+   * Resolves when the fetch that is under way has delivered all its chunks. Wait for this before you requeue one of its
    * messages at the front, because only a single requeue keeps their order.
    */
   whenDelivered(): Promise<void> {
@@ -279,19 +279,19 @@ export class Channel {
    * @param needed - for each delivery, the task that a worker must have to run it
    */
   leaveToOthers(needed: ReadonlyMap<Delivery, string>): Promise<void> {
-    const marks = new Map<string, string>();
-    for (const [delivery, task] of needed) if (!isSkippedByHeader(delivery, task)) marks.set(delivery.field, task);
-    const mark: Rewrite = (raw, field) => {
-      const task = marks.get(field);
+    const needs = new Map<string, string>();
+    for (const [delivery, task] of needed) if (!isSkippedByHeader(delivery, task)) needs.set(delivery.field, task);
+    const addNeeds: Rewrite = (raw, field) => {
+      const task = needs.get(field);
       return task === undefined ? raw : withNeeds(raw, task);
     };
     const deliveries = [...needed.keys()];
     return this.#requeueUnwanted(deliveries, (unacked, fields) =>
-      // A name is learned once, but each message that needs a mark is taken. Putting back a whole backlog of those
+      // A name is learned once, but each message that needs a header is taken. Putting back a whole backlog of those
       // would take quadratic time, and hold up the tasks behind it.
-      marks.size > 0 && this.#putBack.isOverBudget
-        ? unacked.requeueFront(fields, mark)
-        : this.#putBack.run(unacked, deliveries, mark),
+      needs.size > 0 && this.#putBack.isOverBudget
+        ? unacked.requeueFront(fields, addNeeds)
+        : this.#putBack.run(unacked, deliveries, addNeeds),
     );
   }
 

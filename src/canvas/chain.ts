@@ -29,7 +29,7 @@ type Args = readonly unknown[];
 type Kwargs = Readonly<Record<string, unknown>>;
 
 /** The tasks of a chain and their results, ready for sending. Both lists are in reverse order. */
-interface Steps {
+interface Members {
   readonly tasks: Signature[];
   readonly results: ResultBase[];
 }
@@ -56,12 +56,12 @@ const CHAIN_OPTIONS: ReadonlySet<string> = new Set([
 
 /** Tasks that run one after another, each with the result of the one before. `chain()` creates it. */
 export class Chain<in Accepts extends Args = Args, out Result = unknown> extends Signature<Accepts, Result> {
-  /** @param tasks - the steps of the chain. The array is not copied. */
+  /** @param tasks - the members of the chain. The array is not copied. */
   constructor(tasks: Signature[], options: WireOptions = {}, app?: CanvasApp) {
     super({ task: 'celery.chain', args: [], kwargs: { tasks }, options, subtaskType: 'chain' }, app);
   }
 
-  /** The steps, in the order in which they run. */
+  /** The members, in the order in which they run. */
   get tasks(): Signature[] {
     return this.kwargs['tasks'] as Signature[];
   }
@@ -117,18 +117,18 @@ export class Chain<in Accepts extends Args = Args, out Result = unknown> extends
     const first = tasks.pop();
     // An empty chain sends nothing and returns an empty result. Celery returns None.
     if (last === undefined || first === undefined) return new Group([], {}, this.app).freeze();
-    // The chain's callbacks (`link`) belong to its last step. If that step is a chord, attach them to its body, because
+    // The chain's callbacks (`link`) belong to its last member. If that member is a chord, attach them to its body, because
     // Python workers before Celery 5.7 raise an error for callbacks on the chord itself.
     if (last instanceof Chord && last.body !== null) (last as Chord).body = withCallbacks(last.body, { link });
     else if (listOf(link).length > 0) last.options['link'] = [...listOf(last.options['link']), ...listOf(link)];
     if (tasks.some((task) => task instanceof Chord)) await this.#assertChordsAllowed();
     const more = options['chain'];
     const chain = Array.isArray(more) ? [...(more as unknown[]), ...tasks] : tasks;
-    // Send only the first step; the remaining steps travel in its `chain` option. The chain's `parent_id` is
-    // deliberately left out, so the first step's parent is the task that is sending it, if any. (A chord's body, in
+    // Send only the first member; the remaining members travel in its `chain` option. The chain's `parent_id` is
+    // deliberately left out, so the first member's parent is the task that is sending it, if any. (A chord's body, in
     // contrast, keeps the chord's parent.)
     const sent = await first.dispatch([], {}, { ...options, chain });
-    // Return the result of the last step, which `results[0]` holds because the list is reversed. If the first step was
+    // Return the result of the last member, which `results[0]` holds because the list is reversed. If the first member was
     // the only one, use the result of sending it instead: for a group, that lists the tasks that were actually sent.
     return tasks.length === 0 ? sent : (results[0] as ResultBase);
   }
@@ -161,7 +161,7 @@ export class Chain<in Accepts extends Args = Args, out Result = unknown> extends
     return results[0] ?? new Group([], {}, this.app).freeze();
   }
 
-  /** Returns how many results this chain adds to an enclosing chord: as many as its last non-empty step. @internal */
+  /** Returns how many results this chain adds to an enclosing chord: as many as its last non-empty member. @internal */
   override chordSize(): number {
     return nested(() => {
       for (const task of this.tasks.toReversed()) {
@@ -209,7 +209,7 @@ export class Chain<in Accepts extends Args = Args, out Result = unknown> extends
   }
 
   /**
-   * Returns copies of the steps, with the chain's callbacks on the last step and its errbacks on every step. @internal
+   * Returns copies of the members, with the chain's callbacks on the last member and its errbacks on every member. @internal
    */
   unchained(): Signature[] {
     const tasks = this.tasks.map((task) => task.clone());
@@ -235,7 +235,7 @@ export class Chain<in Accepts extends Args = Args, out Result = unknown> extends
    * still send such a chain as a follow-up task.
    */
   #rejectLostArguments(args: unknown, kwargs: unknown): void {
-    const [first] = normalizeLeadingSteps(this.tasks, false);
+    const [first] = normalizeLeadingMembers(this.tasks, false);
     if (first instanceof Group && !this.immutable && !this.isEager() && wouldUse(first, args, kwargs))
       throw new TypeError('a chain passes no arguments to a leading group: send the group itself, or use a chord');
   }
@@ -253,36 +253,36 @@ export class Chain<in Accepts extends Args = Args, out Result = unknown> extends
    * Flattens nested chains, converts each group followed by a task into a chord, and assigns all ids. Celery:
    * prepare_steps.
    */
-  #prepare(given: PrepareOptions): Steps {
+  #prepare(given: PrepareOptions): Members {
     return nested(() => {
       const { args, kwargs, linkError, clone, ...ids } = given;
-      const steps = normalizeLeadingSteps(this.tasks, clone);
+      const members = normalizeLeadingMembers(this.tasks, clone);
       const tasks: Signature[] = [];
       const results: ResultBase[] = [];
-      let next: NextStep | null = null;
-      for (let step = steps.pop(); step !== undefined; step = steps.pop()) {
-        const isFirst = steps.length === 0;
-        let task = unrollSingle(step);
+      let next: NextMember | null = null;
+      for (let member = members.pop(); member !== undefined; member = members.pop()) {
+        const isFirst = members.length === 0;
+        let task = unrollSingle(member);
         if (isEmptyGroup(task) && !(isFirst && next === null)) continue;
-        // If this step is a chord whose body is a chain, rewrite `chord(header, a | b)` as the steps `chord(header,
+        // If this member is a chord whose body is a chain, rewrite `chord(header, a | b)` as the members `chord(header,
         // a)`, `b`. Do that only when working on copies: `freeze()` passes the caller's own signatures, which get ids
         // but must keep their structure.
         const tail = clone && task instanceof Chord ? unrollChordBody(task as Chord) : null;
         if (tail !== null) {
-          steps.push(...tail);
+          members.push(...tail);
           continue;
         }
         if (clone) task = isFirst && storesArguments(task) ? task.clone(args, kwargs) : task.clone();
         else if (isFirst) task.args = [...args, ...task.args];
         if (task instanceof Chain) {
-          steps.push(...(task as Chain).tasks);
+          members.push(...(task as Chain).tasks);
           continue;
         }
         const isLast = next === null;
         if (task instanceof Group && next !== null) {
           tasks.pop();
           const bodyResult = results.pop() as ResultBase;
-          // A group followed by another step becomes a chord with that step as its body. As in Celery, the chord takes
+          // A group followed by another member becomes a chord with that member as its body. As in Celery, the chord takes
           // the body's task id, unless the body's result is a group result (it has `memberTuples`).
           const own = next.result.memberTuples === undefined ? { task_id: next.result.id } : {};
           task = new Chord(task, next.task, { ...own, root_id: ids.rootId ?? null }, this.app);
@@ -307,55 +307,55 @@ export class Chain<in Accepts extends Args = Args, out Result = unknown> extends
   }
 }
 
-/** The step that runs after the current one, and the result whose parent is the current step's result. */
-interface NextStep {
+/** The member that runs after the current one, and the result whose parent is the current member's result. */
+interface NextMember {
   readonly task: Signature;
   readonly result: ResultBase;
 }
 
 /**
- * Returns the step that follows a chord just created from a group and the task after it. That task is now the chord's
- * body, so it no longer counts as the next step.
+ * Returns the member that follows a chord just created from a group and the task after it. That task is now the chord's
+ * body, so it no longer counts as the next member.
  */
 function nextAfter(
   task: Signature | undefined,
   result: ResultBase | undefined,
   bodyResult: ResultBase,
   known: ResultBase,
-): NextStep | null {
+): NextMember | null {
   if (task === undefined) return null;
   let node: ResultBase | null = result ?? null;
   while (node !== null && node.parent !== bodyResult) node = node.parent;
-  // `node` is the later step's result whose parent is the body's old result. Clear that link: the caller links `node`
+  // `node` is the later member's result whose parent is the body's old result. Clear that link: the caller links `node`
   // to the new chord's result, and the body would otherwise appear twice among its ancestors.
   if (node !== null) node.parent = null;
   return { task, result: node ?? known };
 }
 
 /**
- * Returns the steps with leading nested chains flattened and leading empty groups removed. The first step receives the
- * chain's arguments, so it must be a step that runs. An empty group stays only if there is no other step.
+ * Returns the members with leading nested chains flattened and leading empty groups removed. The first member receives the
+ * chain's arguments, so it must be a member that runs. An empty group stays only if there is no other member.
  */
-function normalizeLeadingSteps(tasks: readonly Signature[], clone: boolean): Signature[] {
-  const steps = [...tasks];
+function normalizeLeadingMembers(tasks: readonly Signature[], clone: boolean): Signature[] {
+  const members = [...tasks];
   let empty: Signature | undefined;
-  for (let head = steps[0]; head !== undefined; head = steps[0]) {
+  for (let head = members[0]; head !== undefined; head = members[0]) {
     if (head instanceof Chain) {
-      steps.splice(0, 1, ...((clone ? head.clone() : head) as Chain).tasks);
+      members.splice(0, 1, ...((clone ? head.clone() : head) as Chain).tasks);
       continue;
     }
-    steps[0] = unrollSingle(head);
-    if (steps.length === 1 || !isEmptyGroup(steps[0])) break;
-    empty = steps.shift();
+    members[0] = unrollSingle(head);
+    if (members.length === 1 || !isEmptyGroup(members[0])) break;
+    empty = members.shift();
   }
-  return steps.length === 0 && empty !== undefined ? [empty] : steps;
+  return members.length === 0 && empty !== undefined ? [empty] : members;
 }
 
 /**
- * Rewrites `chord(header, a | b | c)` as the steps `chord(header, a)`, `b`, `c`. Every header task carries a copy of
+ * Rewrites `chord(header, a | b | c)` as the members `chord(header, a)`, `b`, `c`. Every header task carries a copy of
  * the body, so this keeps the rest of the chain out of those copies.
  *
- * Returns null if the body is not a chain, or if it starts with a group, which would run the remaining steps once per
+ * Returns null if the body is not a chain, or if it starts with a group, which would run the remaining members once per
  * member. Celery: _unroll_body.
  */
 function unrollChordBody(chord: Chord): Signature[] | null {

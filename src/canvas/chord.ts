@@ -249,7 +249,7 @@ export class Chord<in Accepts extends Args = Args, out Result = unknown> extends
     body.splitBodies();
     const bodyResult = freezeLast(body, { taskId: taskId ?? randomUUID(), groupId, rootId });
     body.slim();
-    // Remove two options that belong to the body only. `chain` lists the steps to run after this chord, and every
+    // Remove two options that belong to the body only. `chain` lists the members to run after this chord, and every
     // header task would otherwise start them. `chord` names the body of an enclosing chord, whereas the header tasks
     // must lead to this chord's body.
     delete headerOptions['chain'];

@@ -34,7 +34,7 @@ function visit(part: Part, supplied: number): void {
   omitDefaultsIn(options['link_error'], 1);
   if (subtaskType === null) part.args = argumentsFor(part, part.args, supplied);
   else if (subtaskType === 'chain')
-    listOf(kwargs['tasks']).forEach((step, index) => omitDefaultsIn(step, index === 0 ? supplied : 1));
+    listOf(kwargs['tasks']).forEach((member, index) => omitDefaultsIn(member, index === 0 ? supplied : 1));
   else {
     omitDefaultsIn(kwargs['tasks'] ?? kwargs['header'], supplied);
     omitDefaultsIn(kwargs['body'], 1);

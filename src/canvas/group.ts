@@ -1,7 +1,7 @@
 /**
  * A group is a set of tasks that run in parallel and share a group id. Counterpart: celery/canvas.py group, 5.7.0.
  *
- * Differs from Celery: the tasks are published in batches, and a chord's size is stored before the first task is sent.
+ * Differs from Celery: the tasks are published in chunks, and a chord's size is stored before the first task is sent.
  */
 // oxlint-disable prefer-rest-params -- see canvas/call-checks.ts
 import { randomUUID } from 'node:crypto';
@@ -28,10 +28,10 @@ type Args = readonly unknown[];
 type Kwargs = Readonly<Record<string, unknown>>;
 
 /**
- * Number of tasks published concurrently. Larger batches are slower, because V8's garbage collector has to copy the
+ * Number of tasks published concurrently. Larger chunks are slower, because V8's garbage collector has to copy the
  * pending messages.
  */
-const BATCH_SIZE = 200;
+const CHUNK_SIZE = 200;
 
 interface Prepared {
   readonly signature: Signature;
@@ -249,10 +249,10 @@ export class Group<in Accepts extends Args = Args, out Results extends Args = Ar
       const backend = await chordBackendOf(this.port());
       await backend.chords.setSize(groupId, size);
     }
-    for (let start = 0; start < prepared.length; start += BATCH_SIZE) {
-      const batch = prepared.slice(start, start + BATCH_SIZE);
+    for (let start = 0; start < prepared.length; start += CHUNK_SIZE) {
+      const chunk = prepared.slice(start, start + CHUNK_SIZE);
       await Promise.all(
-        batch.map(({ signature }) =>
+        chunk.map(({ signature }) =>
           signature.dispatch(args, kwargs, {
             ...options,
             add_to_parent: false,
@@ -264,7 +264,7 @@ export class Group<in Accepts extends Args = Args, out Results extends Args = Ar
   }
 
   /**
-   * Returns true if this group is the last step of a chain in a chord's header. It must then not store a chord size,
+   * Returns true if this group is the last member of a chain in a chord's header. It must then not store a chord size,
    * because the whole header's size is already stored under the same group id. Celery overwrites that size with this
    * group's, so the chord completes too early or never.
    */

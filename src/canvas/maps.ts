@@ -1,5 +1,5 @@
 /**
- * Signatures that call one task for many items, either in one message (`xmap`, `xstarmap`) or in batches (`chunks`).
+ * Signatures that call one task for many items, either in one message (`xmap`, `xstarmap`) or in chunks (`chunks`).
  * They are always immutable.
  * Counterpart: celery/canvas.py _basemap, xmap, xstarmap and chunks, 5.7.0. As in Celery, a copy (which is what a
  * chain, group or chord contains) is a plain signature of celery.map, celery.starmap or celery.chunks, which a worker

@@ -7,14 +7,14 @@ import { MAX_SIGNATURE_DEPTH } from '../protocol/signature.ts';
 
 let level = 0;
 
-/** Runs `step` one nesting level deeper. `step` must be synchronous. @throws InvalidSignatureError */
-export function nested<T>(step: () => T): T {
+/** Runs `work` one nesting level deeper. `work` must be synchronous. @throws InvalidSignatureError */
+export function nested<T>(work: () => T): T {
   if (level >= MAX_SIGNATURE_DEPTH) {
     throw new InvalidSignatureError(`signatures are nested more than ${MAX_SIGNATURE_DEPTH} levels deep`);
   }
   level += 1;
   try {
-    return step();
+    return work();
   } finally {
     level -= 1;
   }

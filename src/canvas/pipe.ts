@@ -25,13 +25,13 @@ export function pipeAll(tasks: readonly Signature[]): Signature {
   for (const task of tasks) {
     // `pipe` copies the whole chain on every call, so append a plain task in place instead. That is safe because this
     // function created `whole` and no other code has a reference to it.
-    if (whole instanceof Chain && isPlainStep(whole as Chain, task)) (whole as Chain).tasks.push(task.clone());
+    if (whole instanceof Chain && isPlainMember(whole as Chain, task)) (whole as Chain).tasks.push(task.clone());
     else whole = pipe(whole, task);
   }
   return whole;
 }
 
-function isPlainStep(chain: Chain, task: Signature): boolean {
+function isPlainMember(chain: Chain, task: Signature): boolean {
   const last = chain.tasks.at(-1);
   return task.subtaskType === null && !(last instanceof Group) && !(last instanceof Chord);
 }
@@ -67,8 +67,8 @@ function pipeChain(left: Chain, right: Signature): Signature {
     const { tasks } = copy;
     const chord = new Chord(tasks.pop(), next, {}, left.app);
     const before = tasks.at(-1);
-    // The chain's trailing group and `next` have just become a new chord. If the step before it is a chord too, append
-    // the new chord to that chord's body instead of adding a step to the chain.
+    // The chain's trailing group and `next` have just become a new chord. If the member before it is a chord too, append
+    // the new chord to that chord's body instead of adding a member to the chain.
     if (before instanceof Chord) appendToBody(before as Chord, chord);
     else tasks.push(chord);
     return copy;

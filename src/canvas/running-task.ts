@@ -124,7 +124,7 @@ function heirOf(id: string, replacement: Signature): Signature | undefined {
   return finalTasks(replacement).find((task) => task.id === id);
 }
 
-/** Returns the single tasks that a signature runs one after another: the steps of a chain, and the body of a chord. */
+/** Returns the single tasks that a signature runs one after another: the members of a chain, and the body of a chord. */
 function finalTasks(signature: Signature): Signature[] {
   if (signature instanceof Chain) return (signature as Chain).tasks.flatMap(finalTasks);
   if (!(signature instanceof Chord)) return [signature];
@@ -237,7 +237,7 @@ function withHeaders(signature: Signature, headers: Readonly<Record<string, unkn
   });
 }
 
-/** Returns the steps of a chain, the members of a group or the header of a chord. Returns null for a single task. */
+/** Returns the members of a chain or group, or the header of a chord. Returns null for a single task. */
 function partsOf(signature: Signature): Signature[] | null {
   const hasParts = signature instanceof Chain || signature instanceof Group || signature instanceof Chord;
   return hasParts ? signature.tasks : null;

@@ -70,9 +70,9 @@ export interface StampingVisitor {
   onGroupStart?(group: AnySignature, stamps: Stamps): Stamps | null | undefined;
   /** Called after the members of a group have been stamped. */
   onGroupEnd?(group: AnySignature, stamps: Stamps): void;
-  /** Called before the steps of a chain. Returns the stamps to add to them. */
+  /** Called before the members of a chain. Returns the stamps to add to them. */
   onChainStart?(chain: AnySignature, stamps: Stamps): Stamps | null | undefined;
-  /** Called after the steps of a chain have been stamped. */
+  /** Called after the members of a chain have been stamped. */
   onChainEnd?(chain: AnySignature, stamps: Stamps): void;
   /** @defaultValue the result of calling `onGroupStart` with the header */
   onChordHeaderStart?(chord: AnySignature, stamps: Stamps): Stamps | null | undefined;
@@ -377,7 +377,7 @@ export class Signature<in Accepts extends Args = Args, out Result = unknown> {
    * sent.
    */
   splitBodies(): void {
-    // Chain overrides this. A plain task has no steps to rewrite.
+    // Chain overrides this. A plain task has no members to rewrite.
   }
 
   /** Returns this signature and all its callbacks, recursively. @internal */

@@ -11,7 +11,7 @@ import { asSignature, type SignatureLike } from '../canvas/signature.ts';
 import { PythonError } from '../protocol/exceptions.ts';
 import { forwarded } from '../protocol/forwarding.ts';
 import { TaskContext, type TaskRuntime } from '../tasks/context/context.ts';
-import { progressOf, withProgress } from '../tasks/map-steps.ts';
+import { progressOf, withProgress } from '../tasks/map-slices.ts';
 import { createRequest } from '../tasks/outcome/request.ts';
 import { defineTask } from '../tasks/task.ts';
 import { callDirectly } from '../tasks/trace.ts';
@@ -121,7 +121,7 @@ const GROUP_PARAMS = ['tasks', 'result', 'group_id', 'partial_args', 'add_to_par
 
 /**
  * Calls a registered task directly, once per argument list, and returns the results. If the task has limits, this may
- * take several messages (tasks/map-steps.ts).
+ * take several messages (tasks/map-slices.ts).
  *
  * @throws NotRegisteredError
  */
@@ -134,17 +134,17 @@ async function callEach(
   const { app } = runtime;
   const definition = app.registry.get(asSignature(signature, app).task);
   const headers = map.request.headers;
-  const { done, step } = progressOf(signature);
+  const { done, slice } = progressOf(signature);
   const results = [...done];
-  for (const args of calls.slice(done.length, step === null ? undefined : Math.max(step.end, done.length + 1))) {
+  for (const args of calls.slice(done.length, slice === null ? undefined : Math.max(slice.end, done.length + 1))) {
     const request = createRequest({ id: randomUUID(), task: definition.name, args, headers, calledDirectly: true });
     results.push(
       (await callDirectly(definition, new TaskContext(definition, request, runtime), args, {}, true)) ?? null,
     );
   }
-  if (step === null || results.length >= calls.length) return results;
+  if (slice === null || results.length >= calls.length) return results;
   const { deliveryInfo, ignoreResult } = map.request;
-  const options = { queue: step.queue, priority: deliveryInfo.priority, ignore_result: ignoreResult, headers };
+  const options = { queue: slice.queue, priority: deliveryInfo.priority, ignore_result: ignoreResult, headers };
   const kwargs = { task: withProgress(signature, results, null), it };
   return map.replace(asSignature({ task: map.name, args: [], kwargs, options, immutable: true }, app));
 }

@@ -39,10 +39,10 @@ const KINDS: Readonly<Record<keyof Route, 'text' | 'number' | 'deliveryMode'>> =
 export class Routes {
   readonly #entries: readonly Entry[];
   /**
-   * Cache of the routing steps for each task name: the router functions to try, followed by the first matching static
+   * Cache of the routing candidates for each task name: the router functions to try, followed by the first matching static
    * route, if any.
    */
-  readonly #steps = new Map<string, readonly (Router | Route)[]>();
+  readonly #candidates = new Map<string, readonly (Router | Route)[]>();
 
   /** @throws ConfigError if the `task_routes` value is invalid. */
   constructor(setting: unknown) {
@@ -69,32 +69,37 @@ export class Routes {
   }
 
   #lookUp(name: string, options: Call): Route | undefined {
-    for (const step of this.#stepsOf(name)) {
-      if (typeof step !== 'function') return step;
+    for (const candidate of this.#candidatesOf(name)) {
+      if (typeof candidate !== 'function') return candidate;
       const call = plainForm(options);
-      const result: unknown = step(name, call.args ?? [], call.kwargs ?? {}, call as Readonly<Record<string, unknown>>);
+      const result: unknown = candidate(
+        name,
+        call.args ?? [],
+        call.kwargs ?? {},
+        call as Readonly<Record<string, unknown>>,
+      );
       if (result !== null && result !== undefined) return readRoute(result, `the router for task "${name}"`);
     }
     return undefined;
   }
 
-  #stepsOf(name: string): readonly (Router | Route)[] {
-    const known = this.#steps.get(name);
+  #candidatesOf(name: string): readonly (Router | Route)[] {
+    const known = this.#candidates.get(name);
     if (known !== undefined) return known;
-    const steps: (Router | Route)[] = [];
+    const candidates: (Router | Route)[] = [];
     for (const entry of this.#entries) {
       if ('router' in entry) {
-        steps.push(entry.router);
+        candidates.push(entry.router);
         continue;
       }
       const route = entry.byName(name);
       if (route === undefined) continue;
-      steps.push(route);
+      candidates.push(route);
       break;
     }
-    if (this.#steps.size >= MAX_CACHED_NAMES) this.#steps.clear();
-    this.#steps.set(name, steps);
-    return steps;
+    if (this.#candidates.size >= MAX_CACHED_NAMES) this.#candidates.clear();
+    this.#candidates.set(name, candidates);
+    return candidates;
   }
 }
 

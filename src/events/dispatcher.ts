@@ -2,7 +2,7 @@
  * Sends monitoring events, or does nothing if events are disabled. Counterpart: celery/events/dispatcher.py
  * EventDispatcher, 5.6.3.
  *
- * A worker's task events are batched and sent after 200 events or 10 ms, like those of Python workers with an event
+ * A worker's task events are buffered and sent after 200 events or 10 ms, like those of Python workers with an event
  * loop. Each event keeps the timestamp and clock value from when it happened. Other events are sent one by one.
  *
  * Code on the hot path checks `sendsTasks` before it builds an event. That only reads a field, so disabled events cost
@@ -24,7 +24,7 @@ import { setTimeout } from '../util/async/timers.ts';
 /** Destination for outgoing events. Implemented by EventPublisher. */
 export interface EventSink {
   /**
-   * True if the sink accepts pre-serialized JSON. Batched events are then serialized immediately, which takes half the
+   * True if the sink accepts pre-serialized JSON. Buffered events are then serialized immediately, which takes half the
    * time of serializing them at the flush.
    */
   readonly acceptsJson?: boolean;
@@ -41,28 +41,28 @@ export interface EventDispatcherOptions {
   readonly isEnabled?: boolean;
   /** The event groups to send, such as `task` or `worker`. Null enables all groups permanently. @defaultValue null */
   readonly groups?: readonly string[] | null;
-  /** The event groups that are sent in batches. @defaultValue none */
-  readonly batched?: readonly string[];
+  /** The event groups that are sent in chunks. @defaultValue none */
+  readonly buffered?: readonly string[];
 }
 
 /**
- * Maximum number of events per batch. Celery's equivalent, EventDispatcher.buffer_limit, is 24.
+ * Maximum number of events per chunk. Celery's equivalent, EventDispatcher.buffer_limit, is 24.
  *
- * Measured CPU time to send one task's events: 6 us with batches of 50, 3 us with 200, and 8 us with 300. Bigger
- * batches are slower because V8 treats strings over 128 KiB as large objects, and base64 adds a third to the size.
+ * Measured CPU time to send one task's events: 6 us with chunks of 50, 3 us with 200, and 8 us with 300. Bigger
+ * chunks are slower because V8 treats strings over 128 KiB as large objects, and base64 adds a third to the size.
  */
-const MAX_BATCH_SIZE = 200;
-const MAX_BATCH_CHARS = 70_000;
+const MAX_CHUNK_SIZE = 200;
+const MAX_CHUNK_CHARS = 70_000;
 /**
- * Maximum time an event waits in a batch. Celery flushes on every loop iteration, but a Node.js iteration is much
+ * Maximum time an event waits in a chunk. Celery flushes on every loop iteration, but a Node.js iteration is much
  * shorter and was measured to produce only one or two events.
  */
-const BATCH_DELAY_MS = 10;
+const CHUNK_DELAY_MS = 10;
 /** How long the UTC offset is cached. The offset changes only twice a year. */
 const OFFSET_CACHE_MS = 60_000;
 
-/** A pending batch of one group's events. Stored in `json` if the sink accepts JSON, otherwise in `events`. */
-interface EventBatch {
+/** A pending chunk of one group's events. Stored in `json` if the sink accepts JSON, otherwise in `events`. */
+interface EventChunk {
   readonly events: Event[];
   json: string;
   count: number;
@@ -74,7 +74,7 @@ export class EventDispatcher {
   readonly #sink: EventSink;
   readonly #clock: LamportClock;
   readonly #groups: Set<string> | null;
-  readonly #batches: ReadonlyMap<string, EventBatch>;
+  readonly #chunks: ReadonlyMap<string, EventChunk>;
   #sendsTasks: boolean;
   #isFlushScheduled = false;
   #utcoffset = 0;
@@ -84,13 +84,13 @@ export class EventDispatcher {
   #lastMs = 0;
   #lastSeconds = '';
 
-  constructor({ sink, hostname, clock, isEnabled = true, groups = null, batched = [] }: EventDispatcherOptions) {
+  constructor({ sink, hostname, clock, isEnabled = true, groups = null, buffered = [] }: EventDispatcherOptions) {
     this.hostname = hostname;
     this.isEnabled = isEnabled;
     this.#sink = sink;
     this.#clock = clock;
     this.#groups = groups === null ? null : new Set(groups);
-    this.#batches = new Map(batched.map((group) => [group, { events: [], json: '', count: 0 }]));
+    this.#chunks = new Map(buffered.map((group) => [group, { events: [], json: '', count: 0 }]));
     this.#sendsTasks = this.#sends('task');
   }
 
@@ -100,7 +100,7 @@ export class EventDispatcher {
   }
 
   /**
-   * Sends an event, or adds it to its group's batch.
+   * Sends an event, or adds it to its group's chunk.
    *
    * @param type - `<group>-<subject>`, such as `task-started`.
    * @param fields - must be serializable. Otherwise the event is dropped and an error is logged.
@@ -108,27 +108,27 @@ export class EventDispatcher {
   send(type: string, fields: EventFields = {}): void {
     const group = eventGroup(type);
     if (!this.#sends(group)) return;
-    const batched = this.#batches.get(group);
-    if (batched === undefined) {
+    const chunk = this.#chunks.get(group);
+    if (chunk === undefined) {
       this.#sink.publish(this.#event(type, fields), eventRoutingKey(type));
       return;
     }
     try {
-      if (this.#sink.acceptsJson === true) batched.json += this.#serialize(type, fields);
-      else batched.events.push(this.#event(type, fields));
+      if (this.#sink.acceptsJson === true) chunk.json += this.#serialize(type, fields);
+      else chunk.events.push(this.#event(type, fields));
     } catch {
-      // Keep the event out of the batch. The sink logs and drops an event that it cannot serialize.
+      // Keep the event out of the chunk. The sink logs and drops an event that it cannot serialize.
       this.#sink.publish(this.#event(type, fields), eventRoutingKey(type));
       return;
     }
-    batched.count += 1;
-    const isFull = batched.count >= MAX_BATCH_SIZE || batched.json.length >= MAX_BATCH_CHARS;
-    if (isFull) this.#flushGroup(group, batched);
+    chunk.count += 1;
+    const isFull = chunk.count >= MAX_CHUNK_SIZE || chunk.json.length >= MAX_CHUNK_CHARS;
+    if (isFull) this.#flushGroup(group, chunk);
     else this.#flushSoon();
   }
 
   /**
-   * Sends a custom event from task code immediately, without batching, even if its group is disabled. Celery:
+   * Sends a custom event from task code immediately, without buffering, even if its group is disabled. Celery:
    * Task.send_event, 5.6.3.
    */
   sendCustom(type: string, fields: EventFields, routingKey = eventRoutingKey(type)): void {
@@ -150,12 +150,12 @@ export class EventDispatcher {
     return true;
   }
 
-  /** Sends all pending batches. */
+  /** Sends all pending chunks. */
   flush(): void {
-    for (const [group, batched] of this.#batches) if (batched.count > 0) this.#flushGroup(group, batched);
+    for (const [group, chunk] of this.#chunks) if (chunk.count > 0) this.#flushGroup(group, chunk);
   }
 
-  /** Flushes pending batches and resolves when every event that Redis can currently accept has been sent. */
+  /** Flushes pending chunks and resolves when every event that Redis can currently accept has been sent. */
   async idle(): Promise<void> {
     this.flush();
     await this.#sink.idle();
@@ -175,7 +175,7 @@ export class EventDispatcher {
     return this.#utcoffset;
   }
 
-  /** Serializes an event as `dumps` would, with a leading comma so that it can be appended to a batch. */
+  /** Serializes an event as `dumps` would, with a leading comma so that it can be appended to a chunk. */
   #serialize(type: string, fields: EventFields): string {
     const now = Date.now();
     this.#offset(now);
@@ -216,14 +216,14 @@ export class EventDispatcher {
     setTimeout(() => {
       this.#isFlushScheduled = false;
       this.flush();
-    }, BATCH_DELAY_MS);
+    }, CHUNK_DELAY_MS);
   }
 
-  #flushGroup(group: string, batched: EventBatch): void {
-    const { json, count } = batched;
-    const events = batched.events.splice(0);
-    batched.json = '';
-    batched.count = 0;
+  #flushGroup(group: string, chunk: EventChunk): void {
+    const { json, count } = chunk;
+    const events = chunk.events.splice(0);
+    chunk.json = '';
+    chunk.count = 0;
     this.#sink.publish(json === '' ? events : { json: `[${json.slice(2)}]`, count }, multiRoutingKey(group));
   }
 }

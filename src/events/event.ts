@@ -3,7 +3,7 @@
  *
  * An event is a flat object with common fields and type-specific fields. Its group is the part of its type before the
  * first dash. All events go to one fanout exchange. The routing key is the type with dots instead of dashes, or
- * `<group>.multi` for a batch.
+ * `<group>.multi` for a chunk.
  */
 
 /** The type-specific fields of an event, keyed by their wire names. */
@@ -39,7 +39,7 @@ export function eventRoutingKey(type: string): string {
   return type.replaceAll('-', '.');
 }
 
-/** Returns the routing key for a batch of one group's events, which is sent as an array. */
+/** Returns the routing key for a chunk of one group's events, which is sent as an array. */
 export function multiRoutingKey(group: string): string {
   return `${group}.multi`;
 }

@@ -70,7 +70,7 @@ export class EventPublisher {
     options.redis.on('ready', () => this.#flushBuffer());
   }
 
-  /** Publishes one event or a batch, or buffers it if it cannot be sent now. */
+  /** Publishes one event or a chunk, or buffers it if it cannot be sent now. */
   publish(payload: Payload, routingKey: string): void {
     if (this.#buffer.length > 0 || !this.#canSend()) this.#addToBuffer(payload, routingKey);
     else this.#send(payload, routingKey);
@@ -91,7 +91,7 @@ export class EventPublisher {
     try {
       text = this.#encode(payload, routingKey);
     } catch (error) {
-      // Split a batch, so that only the faulty event is dropped.
+      // Split a chunk, so that only the faulty event is dropped.
       if (Array.isArray(payload) && payload.length > 1) for (const event of payload) this.#send([event], routingKey);
       else this.#options.logger.error(`An event could not be serialized: ${errorMessage(error)}`);
       return;

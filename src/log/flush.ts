@@ -38,7 +38,7 @@ async function endWinston(winston: WinstonStream): Promise<void> {
   while (winston.writableLength + winston.readableLength > 0 && performance.now() < deadline) await pause(POLL_MS);
   await new Promise<void>((resolve) => winston.end(resolve));
   await Promise.allSettled(transports.map(async (transport) => transport.flush?.()));
-  // Many transports send their last batch in `close()`, which winston calls without awaiting it. There is no promise to
+  // Many transports send their last chunk in `close()`, which winston calls without awaiting it. There is no promise to
   // wait for, so wait until the process has no more open sockets and file operations than before the flush.
   do await pause(POLL_MS);
   while (pendingIo() > ioBefore && performance.now() < deadline);

@@ -1,12 +1,12 @@
 /**
- * Reads jobs from Redis. Reads requested in the same event loop tick are batched into one call, which also fetches the
+ * Reads jobs from Redis. Reads requested in the same event loop tick are combined into one call, which also fetches the
  * task states. For lists, each call has a size limit and large results are omitted. `getJob` returns them in full.
  */
 import type { Backend } from '../backend/backend.ts';
 import type { JobStore, SizedJob, StoredJob } from '../features/jobs/store/store.ts';
 import { isCompressed } from '../protocol/compression/result-compression.ts';
 import type { TaskMeta } from '../protocol/result-meta.ts';
-import { Batcher } from '../util/async/batcher.ts';
+import { Chunker } from '../util/async/chunker.ts';
 import { jobOf, type Job } from './job.ts';
 import { jsonText } from '../util/values/json-text.ts';
 import type { Members } from '../features/jobs/store/members.ts';
@@ -22,30 +22,30 @@ export interface JobReaderPorts {
  * The result of one read: the jobs for the first ids requested, as many as fit in the size limit. An element is null if
  * that job no longer exists.
  */
-export interface JobBatch {
+export interface JobChunk {
   readonly jobs: readonly (Job | null)[];
   /** Total stored size of these jobs, in bytes. */
   readonly bytes: number;
 }
 
-const MAX_BATCH_JOBS = 100;
+const MAX_CHUNK_JOBS = 100;
 /** Maximum stored size, in bytes, of a result that is included in a job list. */
 const MAX_LISTED_RESULT_BYTES = 65_536;
 /** Maximum total size, in bytes, of the jobs read in one Redis call. */
-const MAX_BATCH_BYTES = 2_097_152;
+const MAX_CHUNK_BYTES = 2_097_152;
 
 export class JobReader {
   readonly #ports: JobReaderPorts;
-  readonly #batcher: Batcher<string, Job | null>;
+  readonly #chunker: Chunker<string, Job | null>;
 
   constructor(ports: JobReaderPorts) {
     this.#ports = ports;
-    this.#batcher = new Batcher({ maxItems: MAX_BATCH_JOBS, maxInFlight: 4, run: (ids) => this.#read(ids) });
+    this.#chunker = new Chunker({ maxItems: MAX_CHUNK_JOBS, maxInFlight: 4, run: (ids) => this.#read(ids) });
   }
 
   /** Returns the job with its full result and its steps, or null if it does not exist. */
   async one(id: string): Promise<Job | null> {
-    const job = await this.#batcher.add(id);
+    const job = await this.#chunker.add(id);
     if (job === null || job.status === 'completed' || job.status === 'cancelled') return job;
     const steps = (await readSteps(this.#ports.store, id)) ?? [];
     if (job.worker !== null) return { ...job, steps };
@@ -57,7 +57,7 @@ export class JobReader {
     };
   }
 
-  /** Reads the jobs in consecutive batches. Large results are omitted, as in job lists. */
+  /** Reads the jobs in consecutive chunks. Large results are omitted, as in job lists. */
   async many(ids: readonly string[]): Promise<(Job | null)[]> {
     const jobs: (Job | null)[] = [];
     while (jobs.length < ids.length) jobs.push(...(await this.first(ids.slice(jobs.length))).jobs);
@@ -67,9 +67,9 @@ export class JobReader {
   /**
    * Reads jobs from the start of `ids` until the size limit of one Redis call is reached. Always reads at least one.
    */
-  async first(ids: readonly string[]): Promise<JobBatch> {
+  async first(ids: readonly string[]): Promise<JobChunk> {
     const { store, backend } = this.#ports;
-    const sizeLimits = { maxExtraBytes: MAX_LISTED_RESULT_BYTES, total: MAX_BATCH_BYTES };
+    const sizeLimits = { maxExtraBytes: MAX_LISTED_RESULT_BYTES, total: MAX_CHUNK_BYTES };
     const stored = await store.readFirst(ids, backend.metas.key, sizeLimits);
     const liveInstances = await this.#liveInstances(stored);
     const jobs: (Job | null)[] = [];

@@ -1,6 +1,6 @@
 /**
  * The header that tells a task of a replacement which unique keys the replaced tasks had. It travels in the options of
- * each signature, so a Python worker that sends a later step passes it on.
+ * each signature, so a Python worker that sends a later part passes it on.
  *
  * Its value is a list of digests, the innermost replacement last. A key itself may be long, or an argument that logs
  * and events must not show. Each key has two digests: of the key alone, and with the id of the first task that was
@@ -20,7 +20,7 @@ export function replacedKeysAfter(headers: Headers, id: string, key: string | nu
   const inherited = digestsIn(headers);
   if (key === null) return inherited;
   const own = digestOf(key);
-  const added = isIntermediateStep(headers, id, key) ? [own] : [digestOf(key, id), own];
+  const added = isIntermediatePart(headers, id, key) ? [own] : [digestOf(key, id), own];
   return [...inherited.filter((digest) => !added.includes(digest as string)), ...added].slice(-MAX_DIGESTS);
 }
 
@@ -34,7 +34,7 @@ export function replacesKey(headers: Headers, key: string): boolean {
  * Returns true if a message belongs to the replacement of a task with this unique key, and has not taken over that
  * task's id. Its outcome is then not that of the whole replacement.
  */
-export function isIntermediateStep(headers: Headers, id: string, key: string): boolean {
+export function isIntermediatePart(headers: Headers, id: string, key: string): boolean {
   return replacesKey(headers, key) && !digestsIn(headers).includes(digestOf(key, id));
 }
 

@@ -5,22 +5,22 @@
  */
 import type { Event, Scope } from '@sentry/node';
 
-const MARK = 'celeriac-run:';
-let markCount = 0;
+const NONCE = 'celeriac-run:';
+let nonceCount = 0;
 
 /**
- * Adds a unique mark to the fingerprint of a scope's events, so that Sentry's `Dedupe` integration does not drop them.
- * The scope's event processor removes the mark again. It runs after those of integrations and before `beforeSend`, so
- * the mark does not affect grouping.
+ * Adds a unique nonce to the fingerprint of a scope's events, so that Sentry's `Dedupe` integration does not drop them.
+ * The scope's event processor removes the nonce again. It runs after those of integrations and before `beforeSend`, so
+ * the nonce does not affect grouping.
  */
 export function markAsDistinct(scope: Scope): void {
-  markCount += 1;
-  scope.setFingerprint([...scope.getScopeData().fingerprint, `${MARK}${markCount}`]);
-  scope.addEventProcessor(withoutMarks);
+  nonceCount += 1;
+  scope.setFingerprint([...scope.getScopeData().fingerprint, `${NONCE}${nonceCount}`]);
+  scope.addEventProcessor(withoutNonces);
 }
 
-function withoutMarks({ fingerprint = [], ...event }: Event): Event {
-  const kept = fingerprint.filter((part: unknown) => !String(part).startsWith(MARK));
+function withoutNonces({ fingerprint = [], ...event }: Event): Event {
+  const kept = fingerprint.filter((part: unknown) => !String(part).startsWith(NONCE));
   return kept.length === 0 ? event : { ...event, fingerprint: kept };
 }
 

@@ -19,7 +19,7 @@ import { ConfigError } from '../errors.ts';
 import { type ErrorIdentity } from '../protocol/values/error-identity.ts';
 import { exceptionRepr, toWireException } from '../protocol/exceptions.ts';
 import { runAsCurrent, type TaskContext } from './context/context.ts';
-import { inSavedScope, recordThrown, lastThrown } from './context/run-details.ts';
+import { inSavedAsyncContext, recordThrown, lastThrown } from './context/run-details.ts';
 import { describeError, isOneOf, tracebackOf, type ErrorKind } from './outcome/failure.ts';
 import { type TaskHooks } from './options/options.ts';
 import { isRetry } from './outcome/predicates.ts';
@@ -123,7 +123,7 @@ export async function runEndHooks(
   const { hooks } = definition;
   for (const [hook, call] of callsAfter(hooks, context, ending)) {
     try {
-      await inSavedScope(context, () => runAsHook(context, () => runAsCurrent(context, call)));
+      await inSavedAsyncContext(context, () => runAsHook(context, () => runAsCurrent(context, call)));
     } catch (error) {
       if (LOGGED_ONLY.has(hook) && logsHookErrors) {
         const text = exceptionRepr(toWireException(error));

@@ -300,7 +300,7 @@ function flatten(namespace: Record<string, unknown>): Record<string, unknown> {
   const isTranspiled = property(inner, '__esModule') === true;
   const isCommonJs = 'module.exports' in namespace || isTranspiled;
   if (!isCommonJs && !looksLikeModule(inner)) return { ...namespace };
-  const { __esModule: _mark, ...exports } = inner as Record<string, unknown>;
+  const { __esModule: _flag, ...exports } = inner as Record<string, unknown>;
   return isTranspiled || 'default' in exports
     ? { ...namespace, ...exports }
     : { ...namespace, ...exports, default: inner };

@@ -9,7 +9,7 @@ import { isPlainRevoke, revokedBy } from './context/abort-run.ts';
 import { runAsCurrent, type TaskContext } from './context/context.ts';
 import { describeError, isAbort, isOneOf, tracebackOf } from './outcome/failure.ts';
 import { callThrough, type Middleware } from './context/middleware.ts';
-import { saveScope, recordThrown } from './context/run-details.ts';
+import { saveAsyncContext, recordThrown } from './context/run-details.ts';
 import { type RetryOutcome, type RunOutcome, type SuccessOutcome } from './outcome/outcome.ts';
 import {
   describeReason,
@@ -80,8 +80,8 @@ async function run(
     if (writing !== undefined) await writing;
     const runtimeSeconds = secondsSince(startedAt);
     const outcome = { kind: 'success', value: value === undefined ? null : value, runtimeSeconds } as const;
-    const lastStep = context.beforeOutcome;
-    return withTrail(context, lastStep === undefined ? outcome : { ...outcome, ...(await lastStep(true)) });
+    const beforeOutcome = context.beforeOutcome;
+    return withTrail(context, beforeOutcome === undefined ? outcome : { ...outcome, ...(await beforeOutcome(true)) });
   } catch (caught) {
     const thrown = context.afterThrow === undefined ? caught : await context.afterThrow(caught);
     if (context.resources !== undefined) await context.resources.rollback(thrown);
@@ -131,7 +131,7 @@ function withMiddlewareStack(
 ): unknown {
   if (appMiddleware.length === 0 && options.middleware === undefined) return runAsCurrent(context, handler);
   const layers: readonly Middleware[] = appMiddleware.concat(options.middleware ?? []);
-  return runAsCurrent(context, () => callThrough(layers, context, () => saveScope(context, handler)));
+  return runAsCurrent(context, () => callThrough(layers, context, () => saveAsyncContext(context, handler)));
 }
 
 /** Commits the run's resources. Throws instead if the run was terminated or its result cannot be serialized. */

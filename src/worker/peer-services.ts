@@ -196,7 +196,7 @@ export class PeerServices {
     return this.#discovery.hasNamesake || this.#gossip?.peers.has(this.#options.nodename) === true;
   }
 
-  /** Loads revoked IDs and runs mingle. Never rejects, because the worker can run without these steps. */
+  /** Loads revoked IDs and runs mingle. Never rejects, because the worker can run without these phases. */
   async prepare(): Promise<void> {
     const { app, flags, channel, state, ...rest } = this.#options;
     await this.#revokes.load();

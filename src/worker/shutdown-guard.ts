@@ -1,5 +1,5 @@
 /**
- * Keeps a worker's shutdown from hanging on Redis. A cleanup step is skipped if it fails, or if Redis has been
+ * Keeps a worker's shutdown from hanging on Redis. A cleanup operation is skipped if it fails, or if Redis has been
  * unreachable for too long. Other workers recover anything that is left in Redis.
  *
  * A lost connection may be in a backoff delay that is longer than the shutdown waits, although Redis is back. The guard
@@ -22,10 +22,10 @@ export class ShutdownGuard {
   #isUnreachable = false;
   /** Resolves when Redis counts as unreachable. It is replaced if Redis returns while running tasks finish. */
   #unreachable: Deferred<void> = deferred();
-  #pendingSteps = 0;
+  #pendingOperations = 0;
   #hasFailed = false;
 
-  /** @param onError - called with the error of the first step that fails. */
+  /** @param onError - called with the error of the first operation that fails. */
   constructor(isReady: () => boolean, timeoutMs: number, onError: (error: unknown) => void) {
     this.#isReady = isReady;
     this.#timeoutMs = timeoutMs;
@@ -34,22 +34,24 @@ export class ShutdownGuard {
     reconnectNow();
   }
 
-  /** Resolves when the step has completed or failed, or when Redis has been unreachable for too long. */
-  async run(step: Promise<unknown> | undefined): Promise<void> {
-    if (step === undefined) return;
+  /** Resolves when the operation has completed or failed, or when Redis has been unreachable for too long. */
+  async run(operation: Promise<unknown> | undefined): Promise<void> {
+    if (operation === undefined) return;
     this.#check();
-    this.#pendingSteps += 1;
-    const settled = step.catch((error: unknown) => this.#failed(error)).finally(() => (this.#pendingSteps -= 1));
+    this.#pendingOperations += 1;
+    const settled = operation
+      .catch((error: unknown) => this.#failed(error))
+      .finally(() => (this.#pendingOperations -= 1));
     await Promise.race([settled, this.#unreachable.promise]);
   }
 
   /**
-   * Stops monitoring Redis. Returns `done` if all steps succeeded, `away` if Redis was unreachable, or `refused` if a
-   * step failed.
+   * Stops monitoring Redis. Returns `done` if all operations succeeded, `away` if Redis was unreachable, or `refused` if a
+   * operation failed.
    */
   end(): 'done' | 'away' | 'refused' {
     clearInterval(this.#timer);
-    this.#isUnreachable ||= this.#pendingSteps > 0;
+    this.#isUnreachable ||= this.#pendingOperations > 0;
     if (this.#isUnreachable) return 'away';
     return this.#hasFailed ? 'refused' : 'done';
   }
@@ -73,7 +75,7 @@ export class ShutdownGuard {
   }
 
   #failed(error: unknown): void {
-    // Report only the first failed shutdown step, and none while Redis counts as unreachable. The steps that were then
+    // Report only the first failed shutdown operation, and none while Redis counts as unreachable. The operations that were then
     // abandoned all fail when the connection is closed, and their errors add nothing.
     if (this.#isUnreachable || this.#hasFailed) return;
     this.#hasFailed = true;

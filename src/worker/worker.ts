@@ -12,7 +12,7 @@
  * Tasks that are still running after that are aborted through their signal, and their outcomes are ignored. Their
  * messages are requeued if they use late acknowledgement.
  *
- * Calling `stop()` before or during startup skips the remaining startup steps and makes `start()` resolve.
+ * Calling `stop()` before or during startup skips the remaining startup phases and makes `start()` resolve.
  */
 import type { Backend } from '../backend/backend.ts';
 import { openBackend } from '../backend/open.ts';
@@ -67,9 +67,9 @@ export abstract class CoreWorker {
   readonly #exitReport: ExitReport;
   readonly #releasers = new CleanupStack();
   readonly #stopController = new AbortController();
-  /** Resolves when the worker stops. Startup steps are raced against it, so that a shutdown does not wait for them. */
+  /** Resolves when the worker stops. Startup phases are raced against it, so that a shutdown does not wait for them. */
   readonly #stopRequested = deferred<unknown>();
-  /** The promise of the startup steps that write to Redis. Undefined until those steps begin. */
+  /** The promise of the startup phases that write to Redis. Undefined until those phases begin. */
   #joining: Promise<void> | undefined;
   #stopping: Promise<void> | undefined;
   #hasStarted = false;
@@ -211,14 +211,14 @@ export abstract class CoreWorker {
   }
 
   /**
-   * Awaits a startup step. If the worker is stopped meanwhile, it abandons the step and throws, so that no further step
+   * Awaits a startup phase. If the worker is stopped meanwhile, it abandons the phase and throws, so that no further phase
    * runs.
    */
-  async #unlessStopped<T>(step: Promise<T>): Promise<T> {
-    // If the worker stops first, nothing awaits `step` anymore. This handler keeps a later failure of it from becoming
+  async #unlessStopped<T>(phase: Promise<T>): Promise<T> {
+    // If the worker stops first, nothing awaits `phase` anymore. This handler keeps a later failure of it from becoming
     // an unhandled rejection.
-    step.catch(() => undefined);
-    const result = await Promise.race([step, this.#stopRequested.promise]);
+    phase.catch(() => undefined);
+    const result = await Promise.race([phase, this.#stopRequested.promise]);
     if (this.isStopping) throw new WorkerShutdownError();
     return result as T;
   }
@@ -294,7 +294,7 @@ export abstract class CoreWorker {
     if (!this.isStopping) await peers?.start();
   }
 
-  /** Waits for any startup step in progress, so that the shutdown can remove what that step writes to Redis. */
+  /** Waits for any startup phase in progress, so that the shutdown can remove what that phase writes to Redis. */
   async #waitForJoin(guard: ShutdownGuard): Promise<void> {
     if (!this.#hasStarted) {
       // Startup may be retrying a failed Redis call indefinitely. `stopTaking` cancels those retries, so that the wait
@@ -304,7 +304,7 @@ export abstract class CoreWorker {
       // the connections instead of waiting for Redis.
       if (!this.#parts.channel.redis.isReady) this.#abandon();
     }
-    // Wait for the startup steps, but only for a limited time. `guard` gives up only if the main Redis connection is
+    // Wait for the startup phases, but only for a limited time. `guard` gives up only if the main Redis connection is
     // down, whereas startup may be stuck on a second connection that Redis keeps refusing.
     await guard.run(Promise.race([this.#joining?.catch(() => undefined), sleep(SHUTDOWN_REDIS_TIMEOUT_MS)]));
   }

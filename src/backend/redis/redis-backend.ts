@@ -13,7 +13,7 @@ import { FAILURE, READY_STATES, SUCCESS } from '../../protocol/states.ts';
 import { warnIfEmptied } from '../../protocol/values/emptied.ts';
 import type { LoadJson } from '../../protocol/serializers/json.ts';
 import type { RedisPort, SubscriberPort } from '../../redis/base/port.ts';
-import { Batcher } from '../../util/async/batcher.ts';
+import { Chunker } from '../../util/async/chunker.ts';
 import type { Backend, StoredMetas, StoreOptions } from '../backend.ts';
 import { completionLockMs } from '../chords.ts';
 import { RedisChords } from './redis-chords.ts';
@@ -64,8 +64,8 @@ export class RedisBackend implements Backend {
   readonly #writer: ResultWriter;
   readonly #republisher: Republisher;
   readonly #waiter: ResultWaiter<TaskMeta>;
-  readonly #reader: Batcher<string, Buffer | null>;
-  readonly #deleter: Batcher<string, null>;
+  readonly #reader: Chunker<string, Buffer | null>;
+  readonly #deleter: Chunker<string, null>;
   readonly #cache: MetaCache;
   readonly #closing = new AbortController();
 
@@ -117,11 +117,11 @@ export class RedisBackend implements Backend {
       key: (taskId) => keys.task(taskId),
       read: (taskId, payload) => this.#decode(taskId, payload),
     };
-    this.#reader = new Batcher({
+    this.#reader = new Chunker({
       maxItems: CHUNK,
       run: (ids) => withRetries('results not read', retryContext, () => this.#read(ids)),
     });
-    this.#deleter = new Batcher({
+    this.#deleter = new Chunker({
       maxItems: CHUNK,
       run: (ids) => withRetries('results not deleted', retryContext, () => this.#delete(ids)),
     });

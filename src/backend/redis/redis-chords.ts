@@ -7,7 +7,7 @@ import { BackendError } from '../../errors.ts';
 import { SUCCESS } from '../../protocol/states.ts';
 import { withoutScript } from '../../redis/base/errors.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
-import { Batcher } from '../../util/async/batcher.ts';
+import { Chunker } from '../../util/async/chunker.ts';
 import { sleep } from '../../util/async/sleep.ts';
 import type { ChordEnd, ChordPart, Chords, AddPartReply } from '../chords.ts';
 import type { MetaCodec } from '../meta-codec.ts';
@@ -41,11 +41,11 @@ const BUSY_PAUSE_MS = 200;
 
 export class RedisChords implements Chords {
   readonly #options: RedisChordsOptions;
-  readonly #adder: Batcher<PartToAdd, string>;
+  readonly #adder: Chunker<PartToAdd, string>;
 
   constructor(options: RedisChordsOptions) {
     this.#options = options;
-    this.#adder = new Batcher({
+    this.#adder = new Chunker({
       maxItems: 100,
       maxBytes: 1024 * 1024,
       weigh: ({ member }) => member.length,
@@ -89,13 +89,13 @@ export class RedisChords implements Chords {
     const key = keys.chordParts(groupId);
     const partKeys = isOrdered ? null : await this.#partKeysOf(groupId);
     const parts = new Map<string, ChordPart>();
-    const step = isOrdered ? 2 : 1;
+    const stride = isOrdered ? 2 : 1;
     for (let start = 0; ; start += CHUNK) {
       const range = [key, start, start + CHUNK - 1] as const;
       const reply = (await withRetries('chord parts not read', retryContext, () =>
         isOrdered ? redis.commandBuffers('ZRANGE', ...range, 'WITHSCORES') : redis.commandBuffers('LRANGE', ...range),
       )) as Buffer[];
-      for (let i = 0; i < reply.length; i += step) {
+      for (let i = 0; i < reply.length; i += stride) {
         const { taskId, state, result } = await codec.decodePart(reply[i] as Buffer);
         // Build a key for dropping duplicate results. The task id alone is not enough: a header can list the same id
         // twice (a frozen signature used twice), and the body needs both results. So the key also has the task's index
@@ -107,7 +107,7 @@ export class RedisChords implements Chords {
         if (known === undefined || (known.state !== SUCCESS && state === SUCCESS))
           parts.set(partKey, { groupId, groupIndex: null, taskId, state, result });
       }
-      if (reply.length < CHUNK * step) return [...parts.values()];
+      if (reply.length < CHUNK * stride) return [...parts.values()];
     }
   }
 
@@ -129,9 +129,9 @@ export class RedisChords implements Chords {
   async end(groupId: string, token: string, how: ChordEnd): Promise<void> {
     const { redis, keys, retryContext, expiresSeconds, lockMs } = this.#options;
     const doneSeconds = Math.max(DONE_SECONDS, Math.ceil((lockMs / 1000) * 2));
-    const markSeconds = how === 'failed' ? expiresSeconds : doneSeconds;
+    const keptSeconds = how === 'failed' ? expiresSeconds : doneSeconds;
     await withRetries('chord not ended', retryContext, () =>
-      END_CHORD.run(redis, keys.chord(groupId), token, how, markSeconds),
+      END_CHORD.run(redis, keys.chord(groupId), token, how, keptSeconds),
     );
   }
 

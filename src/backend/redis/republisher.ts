@@ -11,7 +11,7 @@ import { sleep } from '../../util/async/sleep.ts';
 import { setTimeout } from '../../util/async/timers.ts';
 import { REPUBLISH } from './scripts.ts';
 
-/** A batch accepts results for `COLLECT_MS` and is published after `DELAY_MS`, so each waits at least the difference. */
+/** A chunk accepts results for `COLLECT_MS` and is published after `DELAY_MS`, so each waits at least the difference. */
 const COLLECT_MS = 100;
 const DELAY_MS = 300;
 
@@ -21,7 +21,7 @@ const MAX_FLUSH_MS = 1000;
 const MAX_KEYS = 200;
 const MAX_BYTES = 1024 * 1024;
 
-interface Batch {
+interface Chunk {
   readonly keys: string[];
   readonly closesAtMs: number;
   bytes: number;
@@ -30,8 +30,8 @@ interface Batch {
 export class Republisher {
   readonly #redis: RedisPort;
   readonly #logger: Logger;
-  readonly #timers = new Map<Batch, NodeJS.Timeout>();
-  #latest: Batch | null = null;
+  readonly #timers = new Map<Chunk, NodeJS.Timeout>();
+  #latest: Chunk | null = null;
 
   constructor(redis: RedisPort, logger: Logger) {
     this.#redis = redis;
@@ -40,33 +40,33 @@ export class Republisher {
 
   add(key: string, bytes: number): void {
     const now = performance.now();
-    let batch = this.#latest;
-    if (batch === null || now > batch.closesAtMs || batch.keys.length === MAX_KEYS || batch.bytes + bytes > MAX_BYTES)
-      batch = this.#open(now);
-    batch.keys.push(key);
-    batch.bytes += bytes;
+    let chunk = this.#latest;
+    if (chunk === null || now > chunk.closesAtMs || chunk.keys.length === MAX_KEYS || chunk.bytes + bytes > MAX_BYTES)
+      chunk = this.#open(now);
+    chunk.keys.push(key);
+    chunk.bytes += bytes;
   }
 
-  /** Publishes all batches at once, for a backend that closes. Waits only briefly for Redis. */
+  /** Publishes all chunks at once, for a backend that closes. Waits only briefly for Redis. */
   async flush(): Promise<void> {
     if (this.#timers.size === 0) return;
-    const sent = Promise.all([...this.#timers.keys()].map((batch) => this.#publish(batch)));
+    const sent = Promise.all([...this.#timers.keys()].map((chunk) => this.#publish(chunk)));
     const done = new AbortController();
     await Promise.race([sent.finally(() => done.abort()), sleep(MAX_FLUSH_MS, done.signal)]);
   }
 
-  #open(now: number): Batch {
-    const batch: Batch = { keys: [], closesAtMs: now + COLLECT_MS, bytes: 0 };
-    this.#timers.set(batch, setTimeout(() => void this.#publish(batch), DELAY_MS).unref());
-    this.#latest = batch;
-    return batch;
+  #open(now: number): Chunk {
+    const chunk: Chunk = { keys: [], closesAtMs: now + COLLECT_MS, bytes: 0 };
+    this.#timers.set(chunk, setTimeout(() => void this.#publish(chunk), DELAY_MS).unref());
+    this.#latest = chunk;
+    return chunk;
   }
 
-  async #publish(batch: Batch): Promise<void> {
-    clearTimeout(this.#timers.get(batch));
-    this.#timers.delete(batch);
-    if (this.#latest === batch) this.#latest = null;
-    await REPUBLISH.run(this.#redis, batch.keys).catch((error: unknown) =>
+  async #publish(chunk: Chunk): Promise<void> {
+    clearTimeout(this.#timers.get(chunk));
+    this.#timers.delete(chunk);
+    if (this.#latest === chunk) this.#latest = null;
+    await REPUBLISH.run(this.#redis, chunk.keys).catch((error: unknown) =>
       this.#logger.debug('results were not published a second time', { error }),
     );
   }

@@ -6,7 +6,7 @@
  * last waiter is gone. The GET is sent only after the SUBSCRIBE is confirmed, so one of the two sees the result no
  * matter when it is stored. After a reconnect, all subscribed ids are read again to catch missed messages.
  *
- * Commands from one event loop iteration are batched, so thousands of waits take only a few round trips.
+ * Commands from one event loop iteration are combined, so thousands of waits take only a few round trips.
  */
 import { BackendError } from '../../errors.ts';
 import { JSON_ONLY, type Logger } from '../../log.ts';

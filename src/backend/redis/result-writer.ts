@@ -1,6 +1,6 @@
 /**
- * Writes result metas to Redis in batches, one script call per batch. Writes from the same event loop iteration share a
- * batch, and writes that arrive during a call form the next one, so batches grow with load.
+ * Writes result metas to Redis in chunks, one script call per chunk. Writes from the same event loop iteration share a
+ * chunk, and writes that arrive during a call form the next one, so chunks grow with load.
  * Counterpart: `store_result`, `ensure` and `_set` of celery/backends/base.py and redis.py, 5.6.3.
  *
  * Invariants: only one call is in flight, and retries go to the front of the queue, so the writes of a task are never
@@ -12,7 +12,7 @@
  * During an outage, a task's new progress update replaces its queued one, so the number of running tasks bounds the
  * queue.
  *
- * Measured CPU time per record (Redis 7.0 and Node 20 on one noisy machine, 214-byte metas, batches of 100):
+ * Measured CPU time per record (Redis 7.0 and Node 20 on one noisy machine, 214-byte metas, chunks of 100):
  *
  *   method                                                   Redis    Node
  *   this script                                              6.1 us   4 us
@@ -103,7 +103,7 @@ export class ResultWriter {
   #isAbandoned = false;
   #hasStored = false;
   /**
-   * True if this writer had already stored a result when the current batch was sent. A permission error from Redis then
+   * True if this writer had already stored a result when the current chunk was sent. A permission error from Redis then
    * means that access was revoked and may come back, so the write is retried.
    */
   #hadPermission = false;
@@ -220,16 +220,16 @@ export class ResultWriter {
   }
 
   /**
-   * Sends batches until the queue is empty. Only one loop runs at a time. Never rejects; errors go to each record's
+   * Sends chunks until the queue is empty. Only one loop runs at a time. Never rejects; errors go to each record's
    * promise.
    */
   async #pump(): Promise<void> {
     while (this.#queue.length > 0) {
-      // When Redis replies to a batch, many promise continuations run and may queue new results. nextTick fires after
-      // all of them, so those results are sent as one batch. A microtask would resume this loop after only the first
+      // When Redis replies to a chunk, many promise continuations run and may queue new results. nextTick fires after
+      // all of them, so those results are sent as one chunk. A microtask would resume this loop after only the first
       // few.
       await new Promise<void>((resolve) => process.nextTick(resolve));
-      this.#sending = this.#nextBatch();
+      this.#sending = this.#nextChunk();
       if (this.#sending.length === 0) break;
       this.#hadPermission = this.#hasStored;
       const { toRetry, failure } = await this.#send(this.#sending);
@@ -242,7 +242,7 @@ export class ResultWriter {
     this.#pumping = null;
   }
 
-  #nextBatch(): PendingWrite[] {
+  #nextChunk(): PendingWrite[] {
     let count = 0;
     let bytes = 0;
     for (const { value } of this.#queue) {
@@ -254,44 +254,44 @@ export class ResultWriter {
   }
 
   /**
-   * Sends a batch once. Resolves or rejects the writes that have a final outcome, and returns those to retry. Never
+   * Sends a chunk once. Resolves or rejects the writes that have a final outcome, and returns those to retry. Never
    * rejects.
    */
-  async #send(batch: readonly PendingWrite[]): Promise<Attempt> {
+  async #send(chunk: readonly PendingWrite[]): Promise<Attempt> {
     let replies: StoreReply[];
     try {
-      replies = await STORE.run(this.#options.redis, batch);
+      replies = await STORE.run(this.#options.redis, chunk);
     } catch (error) {
       if (!(error instanceof RedisReplyError) || this.#isRetryable(error.reply)) {
         const failure = errorMessage(error);
-        return { toRetry: batch.filter((waiting) => this.#countRetry(waiting, failure, error)), failure };
+        return { toRetry: chunk.filter((waiting) => this.#countRetry(waiting, failure, error)), failure };
       }
-      const [only] = batch;
-      if (batch.length > 1 || only === undefined) return this.#sendEach(batch);
+      const [only] = chunk;
+      if (chunk.length > 1 || only === undefined) return this.#sendEach(chunk);
       this.#reject(only, errorMessage(error), error);
       return { toRetry: [], failure: null };
     }
-    return this.#settle(batch, replies);
+    return this.#settle(chunk, replies);
   }
 
   /**
-   * Sends the records one by one after Redis rejected the whole batch, because a single record (an oversized one, for
+   * Sends the records one by one after Redis rejected the whole chunk, because a single record (an oversized one, for
    * example) may be the cause.
    */
-  async #sendEach(batch: readonly PendingWrite[]): Promise<Attempt> {
+  async #sendEach(chunk: readonly PendingWrite[]): Promise<Attempt> {
     const toRetry: PendingWrite[] = [];
-    for (const [i, waiting] of batch.entries()) {
+    for (const [i, waiting] of chunk.entries()) {
       const attempt = await this.#send([waiting]);
       toRetry.push(...attempt.toRetry);
-      if (attempt.failure !== null) return { toRetry: [...toRetry, ...batch.slice(i + 1)], failure: attempt.failure };
+      if (attempt.failure !== null) return { toRetry: [...toRetry, ...chunk.slice(i + 1)], failure: attempt.failure };
     }
     return { toRetry, failure: null };
   }
 
-  async #settle(batch: readonly PendingWrite[], replies: readonly StoreReply[]): Promise<Attempt> {
+  async #settle(chunk: readonly PendingWrite[], replies: readonly StoreReply[]): Promise<Attempt> {
     const toRetry: PendingWrite[] = [];
     let failure: string | null = null;
-    for (const [i, waiting] of batch.entries()) {
+    for (const [i, waiting] of chunk.entries()) {
       const outcome = replies[i] as StoreReply;
       if (typeof outcome === 'string') {
         if (outcome === 'unreceived') waiting.republisher?.add(waiting.key, waiting.value.length);
@@ -312,7 +312,7 @@ export class ResultWriter {
         default: {
           const reply = withoutScript(detail.toString());
           if (!this.#isRetryable(reply)) this.#reject(waiting, reply);
-          else if (!waiting.isSuccess && isStoredLater(batch, replies, i)) this.#resolve(waiting);
+          else if (!waiting.isSuccess && isStoredLater(chunk, replies, i)) this.#resolve(waiting);
           else if (this.#countRetry(waiting, reply)) {
             toRetry.push(waiting);
             failure = reply;
@@ -399,10 +399,10 @@ function notStored(write: Write, reason: string): Promise<never> {
 }
 
 /**
- * True if a later state of the same task in this batch was stored. Retrying the rejected write at `index` would then
+ * True if a later state of the same task in this chunk was stored. Retrying the rejected write at `index` would then
  * overwrite the newer state.
  */
-function isStoredLater(batch: readonly PendingWrite[], replies: readonly StoreReply[], index: number): boolean {
-  const { key } = batch[index] as PendingWrite;
-  return batch.some((other, i) => i > index && other.key === key && typeof replies[i] === 'string');
+function isStoredLater(chunk: readonly PendingWrite[], replies: readonly StoreReply[], index: number): boolean {
+  const { key } = chunk[index] as PendingWrite;
+  return chunk.some((other, i) => i > index && other.key === key && typeof replies[i] === 'string');
 }

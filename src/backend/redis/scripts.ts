@@ -149,9 +149,9 @@ export const RENEW_CHORD_LOCK = defineScript({
 
 export const END_CHORD = defineScript({
   file: 'backend/redis/lua/end-chord.lua',
-  call: (keys: readonly string[], token: string, outcome: ChordEnd, markSeconds: number) => ({
+  call: (keys: readonly string[], token: string, outcome: ChordEnd, keptSeconds: number) => ({
     keys,
-    args: [token, outcome, markSeconds],
+    args: [token, outcome, keptSeconds],
   }),
   reply: reply.ignored,
 });

@@ -1,6 +1,6 @@
 /**
  * Runs operations on a database, with retries. A failed operation is retried from the start, so it must be idempotent:
- * the reply to a COMMIT can be lost. One connection is enough, because callers batch their work. A second one is opened
+ * the reply to a COMMIT can be lost. One connection is enough, because callers combine their work. A second one is opened
  * only to wait for rows that another transaction has locked.
  */
 import type { Logger } from '../../log.ts';

@@ -39,7 +39,7 @@ const DIALECT: Dialect = {
 };
 
 /**
- * Maximum number of cached prepared statements. Each batch size needs a separate statement, and all clients of a server
+ * Maximum number of cached prepared statements. Each chunk size needs a separate statement, and all clients of a server
  * share a limit of 16382.
  */
 const PREPARED_STATEMENTS = 64;

@@ -94,11 +94,11 @@ class SqliteConnection implements Connection {
     file?.close();
   }
 
-  async #whenUnlocked<T>(step: (file: Libsql.Database) => T): Promise<T> {
+  async #whenUnlocked<T>(work: (file: Libsql.Database) => T): Promise<T> {
     for (let pauseMs = 1; ; pauseMs = Math.min(pauseMs * 2, MAX_PAUSE_MS)) {
       if (this.#file === null) throw new Error('the file was closed');
       try {
-        return step(this.#file);
+        return work(this.#file);
       } catch (error) {
         if (!String(fieldOf(error, 'code')).startsWith('SQLITE_BUSY')) throw error;
       }

@@ -4,7 +4,7 @@
  *
  * Python simply decrements the count for each part, so it counts a redelivered part twice. To avoid that, celeriac
  * marks counted parts in the same row, by setting the parent in the tuple `[[id, parent], null]` to `false`. Python
- * treats `false` as no parent and never rewrites the tuples. The marks are deleted with the row.
+ * treats `false` as no parent and never rewrites the tuples. These flags are deleted with the row.
  */
 import { BackendError } from '../../errors.ts';
 import type { ChordPart } from '../chords.ts';
@@ -71,7 +71,7 @@ export class ChordCounter {
     return this.#occurrencesOf(taskIds).filter(({ head }) => head[1] !== false).length;
   }
 
-  /** Resets the counter to wait for exactly these tasks, and clears their "counted" marks. */
+  /** Resets the counter to wait for exactly these tasks, and clears their "counted" flags. */
   waitFor(taskIds: readonly string[]): void {
     const occurrences = this.#occurrencesOf(taskIds);
     for (const { head } of occurrences) if (head[1] === false) head[1] = null;

@@ -12,7 +12,7 @@ import type { Logger } from '../../log.ts';
 import type { ResultTuple, TaskMeta } from '../../protocol/result-meta.ts';
 import { PENDING, PROPAGATE_STATES, READY_STATES, SUCCESS } from '../../protocol/states.ts';
 import { loadsVerbatim } from '../../protocol/serializers/verbatim.ts';
-import { Batcher } from '../../util/async/batcher.ts';
+import { Chunker } from '../../util/async/chunker.ts';
 import { pause } from '../../util/async/sleep.ts';
 import type { ChordEnd, ChordPart, Chords, AddPartReply } from '../chords.ts';
 import { checkedId } from '../ids.ts';
@@ -42,7 +42,7 @@ const BUSY_PAUSE_MS = 200;
 export class DjangoChords implements Chords {
   readonly #options: DjangoChordsOptions;
   /** One queue for each chord that is being counted, so that a locked counter delays only its own chord. */
-  readonly #adders = new Map<string, Batcher<ChordPart, AddPartReply>>();
+  readonly #adders = new Map<string, Chunker<ChordPart, AddPartReply>>();
 
   constructor(options: DjangoChordsOptions) {
     this.#options = options;
@@ -138,14 +138,14 @@ export class DjangoChords implements Chords {
     return reply;
   }
 
-  #newAdder(groupId: string): Batcher<ChordPart, AddPartReply> {
+  #newAdder(groupId: string): Chunker<ChordPart, AddPartReply> {
     const run = async (parts: readonly ChordPart[]): Promise<AddPartReply[]> => {
       const last = await this.#options.database.write(`tasks of chord ${groupId} not counted`, (query) =>
         this.#count(query, groupId, parts),
       );
       return parts.map((part) => (last === null ? 'done' : last.has(part) ? 'complete' : 'counted'));
     };
-    return new Batcher({ maxItems: 1000, maxInFlight: 1, run });
+    return new Chunker({ maxItems: 1000, maxInFlight: 1, run });
   }
 
   /**
@@ -159,7 +159,7 @@ export class DjangoChords implements Chords {
     const unreadyIds = (): Promise<string[]> => (unready ??= this.#unready(query, counter.taskIds));
     // `counter.count` is the number of header tasks still to finish. celeriac marks each task that it counts, but a
     // Python worker only decrements the number. So a task that was redelivered, or is not listed in the row, may have
-    // been counted without a mark. Process those tasks last, and decrement for them only if the counter exceeds the
+    // been counted without that flag. Process those tasks last, and decrement for them only if the counter exceeds the
     // number of unmarked tasks that have no final result.
     const mayBeCounted = (part: ChordPart): boolean => part.isRedelivered === true || !counter.has(part.taskId);
     const last = new Set<ChordPart>();

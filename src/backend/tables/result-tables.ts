@@ -1,6 +1,6 @@
 /**
- * Stores task states and groups in SQL tables, using a RowFormat. States are written in batches, one transaction at a
- * time, so their order is preserved and batches grow with load.
+ * Stores task states and groups in SQL tables, using a RowFormat. States are written in chunks, one transaction at a
+ * time, so their order is preserved and chunks grow with load.
  */
 import { JSON_ONLY, type Logger } from '../../log.ts';
 import type { ResultRecord, ResultTuple, TaskMeta } from '../../protocol/result-meta.ts';
@@ -16,7 +16,7 @@ import type { ResultStore } from '../polled/polled-backend.ts';
 import type { Database } from '../sql/database.ts';
 import { errorKindOf, type Row } from '../sql/driver.ts';
 import { list, sql } from '../sql/statement.ts';
-import { RowBatcher } from './row-batcher.ts';
+import { RowChunker } from './row-chunker.ts';
 import type { ResultFormat, RowFormat } from './row-format.ts';
 import { shortenedRecords } from './shortened-records.ts';
 import { CHUNK, Table, type Cells, type Condition, type WriteMethod } from './table.ts';
@@ -52,9 +52,9 @@ export class ResultTables implements ResultStore {
   readonly groups: Groups;
   readonly #groups: Table;
   readonly #options: ResultTablesOptions;
-  readonly #writer: RowBatcher<Write, null>;
-  readonly #reader: RowBatcher<string, Row | null>;
-  readonly #deleter: RowBatcher<string, null>;
+  readonly #writer: RowChunker<Write, null>;
+  readonly #reader: RowChunker<string, Row | null>;
+  readonly #deleter: RowChunker<string, null>;
   readonly #storing = new Set<Promise<void>>();
   #resultFormat: Promise<ResultFormat> | null = null;
 
@@ -64,25 +64,25 @@ export class ResultTables implements ResultStore {
     this.displayUrl = options.displayUrl;
     this.tasks = new Table(database, format.tasks);
     this.#groups = new Table(database, format.groups);
-    this.#writer = new RowBatcher({
+    this.#writer = new RowChunker({
       maxItems: 200,
       maxInFlight: 1,
       maxBytes: 1024 * 1024,
       weigh: ({ cells }) => bytesOf(cells),
       keyOf: ({ record }) => record.taskId,
-      runBatch: (writes) => this.#write(writes, 'writeUnlessLocked'),
+      runChunk: (writes) => this.#write(writes, 'writeUnlessLocked'),
       runAlone: (write) => this.#writeOrShorten(write).then(() => null),
     });
-    this.#reader = new RowBatcher({
+    this.#reader = new RowChunker({
       maxItems: CHUNK,
       keyOf: (id) => id,
-      runBatch: (ids) => this.#read(ids),
+      runChunk: (ids) => this.#read(ids),
       runAlone: (id) => this.#read([id]).then(([row = null]) => row),
     });
-    this.#deleter = new RowBatcher({
+    this.#deleter = new RowChunker({
       maxItems: CHUNK,
       keyOf: (id) => id,
-      runBatch: (ids) => this.#delete(ids, 'writeUnlessLocked'),
+      runChunk: (ids) => this.#delete(ids, 'writeUnlessLocked'),
       runAlone: (id) => this.#delete([id], 'write').then(() => null),
     });
     this.groups = {
@@ -200,7 +200,7 @@ export class ResultTables implements ResultStore {
     }
   }
 
-  /** Merges a batch into one write per task, with the same effect as applying the writes in order. */
+  /** Merges a chunk into one write per task, with the same effect as applying the writes in order. */
   #merged(writes: readonly Write[]): Write[] {
     const { keptIfNull = [] } = this.tasks.layout;
     const byTask = new Map<string, Write>();

@@ -22,7 +22,7 @@ import type { Cells, Table, TableLayout } from './table.ts';
 
 /** Length of the `name`, `worker` and `queue` columns. */
 const NAME_LENGTH = 155;
-const PICKLE_MARK = 0x80;
+const PICKLE_PREFIX = 0x80;
 
 export class SqlalchemyRows implements RowFormat {
   readonly tasks: TableLayout;
@@ -154,5 +154,5 @@ export class SqlalchemyRows implements RowFormat {
 
 /** A pickle starts with 0x80. That byte alone is msgpack for an empty map. */
 function isPickle(data: Buffer): boolean {
-  return data[0] === PICKLE_MARK && data.length > 1;
+  return data[0] === PICKLE_PREFIX && data.length > 1;
 }

@@ -61,8 +61,8 @@ export class Table {
     const { name, key } = this.layout;
     const found = new Map<string, Row>();
     for (let start = 0; start < keys.length; start += CHUNK) {
-      const batch = list(keys.slice(start, start + CHUNK));
-      const { rows } = await query(sql`SELECT ${columns} FROM ${name} WHERE ${this.#key} IN (${batch})`);
+      const chunk = list(keys.slice(start, start + CHUNK));
+      const { rows } = await query(sql`SELECT ${columns} FROM ${name} WHERE ${this.#key} IN (${chunk})`);
       for (const row of rows) found.set(String(row[key]), row);
     }
     return found;
@@ -110,10 +110,10 @@ export class Table {
       values,
       when.predicate(dialect.stored(name, new Name(when.column))),
     );
-    const insert = async (batch: readonly Cells[], idOf: ((row: Cells) => Statement | Value) | null): Promise<void> => {
-      if (batch.length === 0) return;
+    const insert = async (chunk: readonly Cells[], idOf: ((row: Cells) => Statement | Value) | null): Promise<void> => {
+      if (chunk.length === 0) return;
       const names = [...(idOf === null ? [] : [ID]), ...columns.map((column) => new Name(column))];
-      const tuples = batch.map((row) => {
+      const tuples = chunk.map((row) => {
         const cells = columns.map((column) => this.#pieceOf(row[column] ?? null));
         return sql`(${list(idOf === null ? cells : [idOf(row), ...cells])})`;
       });
@@ -146,7 +146,7 @@ export class Table {
   }
 
   /**
-   * Deletes the rows that are older than `instant` in every zone that their time may be in. It works in small batches,
+   * Deletes the rows that are older than `instant` in every zone that their time may be in. It works in small chunks,
    * so that result writes can run in between.
    */
   async deleteOlderThan(instant: number): Promise<void> {

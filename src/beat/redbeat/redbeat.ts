@@ -39,7 +39,7 @@ export interface RedBeatEntryOptions {
 const RUN_FIELDS = new Set<string>(['lastRunAt', 'totalRunCount', 'zone'] satisfies (keyof RedBeatEntry)[]);
 
 /** How many entries `list` requests at a time. */
-const LIST_BATCH = 500;
+const LIST_CHUNK = 500;
 
 /** The periodic tasks in Redis. The package exports it as `RedBeat`, from src/app. */
 export class CoreRedBeat {
@@ -85,9 +85,9 @@ export class CoreRedBeat {
   async list(): Promise<RedBeatEntry[]> {
     const names = (await this.#withStore((store) => store.scores(0))).map(([name]) => name).sort();
     const entries: (RedBeatEntry | null)[] = [];
-    for (let at = 0; at < names.length; at += LIST_BATCH) {
-      const batch = names.slice(at, at + LIST_BATCH).map((name) => this.load(name).catch(ignoreUnreadable));
-      entries.push(...(await Promise.all(batch)));
+    for (let at = 0; at < names.length; at += LIST_CHUNK) {
+      const chunk = names.slice(at, at + LIST_CHUNK).map((name) => this.load(name).catch(ignoreUnreadable));
+      entries.push(...(await Promise.all(chunk)));
     }
     return entries.filter((entry) => entry !== null);
   }

@@ -17,7 +17,7 @@ import { withUnlimitedRetries } from '../../redis/base/options.ts';
 import { clusterPrefixOf } from '../../redis/base/port.ts';
 import { OutageLog } from '../../util/async/outage-log.ts';
 import { errorMessage } from '../../util/values/error-message.ts';
-import { ClockSteps, SYSTEM_CLOCKS } from '../clock-steps.ts';
+import { ClockJumps, SYSTEM_CLOCKS } from '../clock-jumps.ts';
 import { scheduleContext } from '../context.ts';
 import { readEntries } from '../entries.ts';
 import { afterChange } from '../schedule-change.ts';
@@ -49,7 +49,7 @@ export class RedBeatScheduler implements Scheduler {
   readonly maxIntervalSeconds: number;
   readonly #app: CoreApp;
   readonly #now: () => number;
-  readonly #steps: ClockSteps;
+  readonly #jumps: ClockJumps;
   readonly #context: ScheduleContext;
   readonly #store: RedBeatStore;
   readonly #locks: Readonly<Record<EntryKind, LeaderLock>>;
@@ -66,7 +66,7 @@ export class RedBeatScheduler implements Scheduler {
   /**
    * Milliseconds by which the system clock has jumped, and by which the entries in `#created` have yet to be corrected.
    */
-  #clockStep = 0;
+  #clockJump = 0;
   /**
    * When this beat last read the due entries as the lock's owner, in Unix milliseconds. A tick at an earlier time
    * checks for last runs that lie in the future. Infinity forces that check, at startup and while another beat, with
@@ -85,7 +85,7 @@ export class RedBeatScheduler implements Scheduler {
     const { target, connection, keys, lockSeconds } = redbeatSettings(config);
     this.#app = app;
     this.#now = clocks.wall;
-    this.#steps = new ClockSteps(clocks);
+    this.#jumps = new ClockJumps(clocks);
     this.#context = scheduleContext(config);
     const maxSleep = config.beatMaxLoopInterval === 0 ? MAX_INTERVAL_SECONDS : config.beatMaxLoopInterval;
     const seconds = lockSeconds ?? maxSleep * LOCK_TIMEOUT_FACTOR;
@@ -142,11 +142,11 @@ export class RedBeatScheduler implements Scheduler {
   async #tick(): Promise<number> {
     this.#hasSendFailed = false;
     await clusterPrefixOf(this.#store.redis);
-    this.#clockStep += this.#steps.next();
+    this.#clockJump += this.#jumps.next();
     if (this.#created === null) await this.#install();
-    else if (this.#clockStep !== 0)
-      this.#created = await this.#store.adjustForClockStep(this.#created, this.#clockStep, this.#now());
-    this.#clockStep = 0;
+    else if (this.#clockJump !== 0)
+      this.#created = await this.#store.adjustForClockJump(this.#created, this.#clockJump, this.#now());
+    this.#clockJump = 0;
     const { standard, extended } = this.#locks;
     const wakeAt = await this.#sendDue(standard);
     if (this.#isInterrupted || !(standard.hasSeenExtended || this.#hasStatics('extended'))) return wakeAt;

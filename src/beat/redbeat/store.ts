@@ -6,7 +6,7 @@ import { createHash } from 'node:crypto';
 import { IllegalStateError } from '../../errors.ts';
 import type { RedisCommand, RedisPort } from '../../redis/base/port.ts';
 import type { Schedule, ScheduleContext } from '../schedules/schedule.ts';
-import { scheduleBaseTime } from '../clock-steps.ts';
+import { scheduleBaseTime } from '../clock-jumps.ts';
 import { afterChange, isChangedCrontab, type ScheduleChange } from '../schedule-change.ts';
 import { CHANGE_FIELD, DEFINITION_FIELDS, ENTRY_KINDS, type EntryKind, type RedBeatKeys } from './keys.ts';
 import {
@@ -126,12 +126,12 @@ export class RedBeatStore {
   }
 
   /**
-   * Shifts the initial last run time of new entries by `step`, after the system clock has jumped by that amount. Skips
+   * Shifts the initial last run time of new entries by `jump`, after the system clock has jumped by that amount. Skips
    * entries that have run since they were created.
    */
-  async adjustForClockStep({ names, at }: CreatedEntries, step: number, now: number): Promise<CreatedEntries> {
+  async adjustForClockJump({ names, at }: CreatedEntries, jump: number, now: number): Promise<CreatedEntries> {
     const { zone } = this.#context;
-    const lastRunAt = at + step;
+    const lastRunAt = at + jump;
     for (const name of names) {
       const texts = await this.read(name);
       if (texts?.meta?.toString() !== writeMeta(at, null, zone)) continue;

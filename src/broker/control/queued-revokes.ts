@@ -56,7 +56,7 @@ const LOCK_MS = 10_000;
 const COOLDOWN_FACTOR = 100;
 const MIN_COOLDOWN_MS = 200;
 const RETRY_MS = 2000;
-const BATCH = 1000;
+const CHUNK = 1000;
 const LIVE_PLACES = PLACES.filter((place) => place !== 'dead-letter');
 
 const READ = defineScript({
@@ -172,14 +172,14 @@ export class QueuedRevokes {
     this.#isSearching = true;
     while (!signal.aborted && (this.#isStale || this.#unchecked.revokes.size > 0)) {
       this.#isStale = false;
-      const pauseMs = await this.#step().catch((error: unknown) => this.#failed(error));
+      const pauseMs = await this.#advance().catch((error: unknown) => this.#failed(error));
       await sleep(pauseMs, signal);
     }
     this.#isSearching = false;
   }
 
-  /** Returns the milliseconds until the next step. */
-  async #step(): Promise<number> {
+  /** Returns the milliseconds until the next call. */
+  async #advance(): Promise<number> {
     const { redis, settings, config } = this.#options;
     const unchecked = await this.#read();
     const queues = [...unchecked.checks.keys()];
@@ -190,8 +190,8 @@ export class QueuedRevokes {
       return Math.max(MIN_COOLDOWN_MS, Math.min(this.#maxCooldownMs, Number(await redis.command('PTTL', lock))));
     const since = performance.now();
     const tags = await this.#search(unchecked, queues, lock);
-    for (let at = 0; at < tags.length; at += BATCH)
-      await SAVE.run(redis, settings.keys, config.workerRevokesMax, tags.slice(at, at + BATCH), 0, []);
+    for (let at = 0; at < tags.length; at += CHUNK)
+      await SAVE.run(redis, settings.keys, config.workerRevokesMax, tags.slice(at, at + CHUNK), 0, []);
     await SAVE.run(
       redis,
       settings.keys,

@@ -40,7 +40,7 @@ const RETRY_MS = 2000;
 const COOLDOWN_FACTOR = 4;
 /** Maximum number of search strings. Beyond it, the empty string is added instead, which matches every message. */
 export const MAX_TERMS = 16;
-const BATCH = 200;
+const CHUNK = 200;
 
 const BEGIN = defineScript({
   file: 'broker/control/lua/begin-revoke-search.lua',
@@ -80,7 +80,7 @@ export class RevokeSearch {
       const [consumed, terms] = [queues(), this.#terms];
       this.#terms = consumed === null ? terms : new Set();
       try {
-        isDone = consumed !== null && (await this.#step(consumed, [...terms]));
+        isDone = consumed !== null && (await this.#advance(consumed, [...terms]));
         this.#outageLog.recovered((seconds) => `Searching Redis for revoked tasks works again, after ${seconds} s`);
         if (!isDone) await sleep(POLL_MS, signal);
       } catch (error) {
@@ -93,7 +93,7 @@ export class RevokeSearch {
   }
 
   /** Submits search strings, and runs the search if the lock is free. Returns true when no search is pending. */
-  async #step(queues: readonly string[], newTerms: readonly string[]): Promise<boolean> {
+  async #advance(queues: readonly string[], newTerms: readonly string[]): Promise<boolean> {
     const { redis, settings } = this.#options;
     const counts = await this.#places.count(queues);
     const isEmpty = [...counts.values()].every(({ parked, limited }) => parked + limited === 0);
@@ -129,7 +129,7 @@ export class RevokeSearch {
     };
     for await (const message of this.#places.scan({ queues, places: ['parked', 'limited'], containing, onProgress })) {
       if ((message.place === 'parked' || message.place === 'limited') && isRevoked(message)) revoked.push(message);
-      if (revoked.length >= BATCH && !(await flush())) return false;
+      if (revoked.length >= CHUNK && !(await flush())) return false;
     }
     return flush();
   }

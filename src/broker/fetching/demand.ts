@@ -21,13 +21,13 @@ export function withinRoom(
   count: number,
 ): { queues: readonly string[]; count: number } {
   const open = queues.filter((queue) => room?.get(queue) !== 0);
-  return { queues: open, count: Math.min(count, MAX_BATCH, ...open.map((queue) => room?.get(queue) ?? count)) };
+  return { queues: open, count: Math.min(count, MAX_CHUNK, ...open.map((queue) => room?.get(queue) ?? count)) };
 }
 
 export const NO_DEMAND: Demand = { free: 0, room: 0, ahead: 0 };
 
 /** Maximum number of messages per fetch, regardless of the prefetch setting. */
-export const MAX_BATCH = 1000;
+export const MAX_CHUNK = 1000;
 
 /** A fetch stops taking messages once it has reached this many bytes. */
-export const MAX_BATCH_BYTES = 2_097_152;
+export const MAX_CHUNK_BYTES = 2_097_152;

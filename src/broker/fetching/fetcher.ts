@@ -16,7 +16,7 @@ import type { Unacked } from '../holding/unacked.ts';
 import { Arrivals } from './arrivals.ts';
 import { Backpressure } from './backpressure.ts';
 import { BlockingWaits } from './blocking-waits.ts';
-import { MAX_BATCH, type Demand } from './demand.ts';
+import { MAX_CHUNK, type Demand } from './demand.ts';
 import { FromWaitLists } from './from-wait-lists.ts';
 import { FromLists, type FromListsOptions } from './from-lists.ts';
 import { FromParked } from './from-parked.ts';
@@ -57,7 +57,7 @@ export class Fetcher {
   #hasQueueOpened = false;
   /**
    * True if a blocking pop on every queue has just timed out. The queues are then known to be empty, so the next
-   * iteration skips the script call that fetches a batch.
+   * iteration skips the script call that fetches a chunk.
    */
   #areListsEmpty = false;
   #mustReconcile = true;
@@ -100,10 +100,10 @@ export class Fetcher {
       intake: this.#intake,
       mayStartAtOnce: ({ headers: { task } }, queue) => this.#mayStartAtOnce(task, queue),
     });
-    // Near the memory limit, limited messages count against the demand, so that they move in small batches.
+    // Near the memory limit, limited messages count against the demand, so that they move in small chunks.
     const waiting: FetcherOptions['waiting'] = () => (this.backpressure.isNearLimit ? undefined : options.waiting());
-    this.#lists = new FromLists({ ...options, waiting }, this.#intake, this.#inboxes, (batch) =>
-      this.#mustReconcile ? this.#intake.reconcile(this.#isTurnLost, batch) : undefined,
+    this.#lists = new FromLists({ ...options, waiting }, this.#intake, this.#inboxes, (chunk) =>
+      this.#mustReconcile ? this.#intake.reconcile(this.#isTurnLost, chunk) : undefined,
     );
     this.#parked = new FromParked(options, this.#intake);
     this.#waitLists = new FromWaitLists(options, this.#intake);
@@ -185,8 +185,8 @@ export class Fetcher {
 
   /** Delivers messages that this worker took ownership of outside the fetch loop. */
   adopt(unacked: Unacked, messages: readonly { field: string; queue: string; raw: string }[]): Promise<void> {
-    const batch = messages.map(({ field, queue, raw }) => ({ field, queue, message: raw }));
-    return this.#intake.accept(unacked, batch, 'early');
+    const chunk = messages.map(({ field, queue, raw }) => ({ field, queue, message: raw }));
+    return this.#intake.accept(unacked, chunk, 'early');
   }
 
   /**
@@ -345,11 +345,11 @@ export class Fetcher {
    * messages to choose the next one.
    */
   async #drainFairQueues({ fairQueues, fairPending }: WaitListSource): Promise<number> {
-    if (fairQueues.size === 0 || fairPending >= MAX_BATCH) return 0;
+    if (fairQueues.size === 0 || fairPending >= MAX_CHUNK) return 0;
     const { backpressure } = this;
     const { max = Infinity } = this.#options.demand();
     if (max === 0) return 0;
-    const free = Math.min(Math.ceil(max / 2), MAX_BATCH / (backpressure.isNearLimit ? 20 : 2));
+    const free = Math.min(Math.ceil(max / 2), MAX_CHUNK / (backpressure.isNearLimit ? 20 : 2));
     return this.#lists.take(
       { free, room: 0, ahead: 0, max },
       (queue) => fairQueues.has(queue) && !backpressure.holdsBack(queue),

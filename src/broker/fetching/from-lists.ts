@@ -1,16 +1,16 @@
 /**
- * Takes batches of messages from the queues' lists with the TAKE script. Also takes the messages from blocking pops
+ * Takes chunks of messages from the queues' lists with the TAKE script. Also takes the messages from blocking pops
  * that could not use the fast path (arrivals.ts).
  */
 import { deferred } from '../../util/async/deferred.ts';
 import type { SourceLists, Sources } from '../base/sources.ts';
 import type { WaitListSource } from '../base/waiting.ts';
 import type { Unacked } from '../holding/unacked.ts';
-import { BatchPlan, type BatchRequest } from './batch-plan.ts';
-import { MAX_BATCH, type Demand, type QueueRoom } from './demand.ts';
+import { ChunkPlan, type ChunkRequest } from './chunk-plan.ts';
+import { MAX_CHUNK, type Demand, type QueueRoom } from './demand.ts';
 import type { Inbox, Inboxes } from './inboxes.ts';
 import { sizeOf, type Fetched, type Intake, type IntakeOptions } from './intake.ts';
-import type { Marks, ScanReport } from './marks.ts';
+import type { Anchors, ScanReport } from './anchors.ts';
 import type { SkippedTasks } from './skipped-tasks.ts';
 import { TAKE } from './scripts.ts';
 import type { Refill, ThrottledTasks } from './throttled-tasks.ts';
@@ -49,10 +49,10 @@ export interface IdlePlan {
   readonly takeInMs: number;
 }
 
-/** Delivers the messages of lost replies, which are older than `batch`. Returns undefined if none can have been lost. */
-type AdoptLost = (batch: readonly Fetched[]) => Promise<void> | undefined;
+/** Delivers the messages of lost replies, which are older than `chunk`. Returns undefined if none can have been lost. */
+type AdoptLost = (chunk: readonly Fetched[]) => Promise<void> | undefined;
 
-/** The parts of a fetch that all its batches share. */
+/** The parts of a fetch that all its chunks share. */
 interface Fetch {
   readonly demand: Demand;
   readonly lists: SourceLists;
@@ -61,7 +61,7 @@ interface Fetch {
 
 interface Taken {
   readonly unacked: Unacked;
-  readonly batch: readonly Fetched[];
+  readonly chunk: readonly Fetched[];
   /** True if the script may have left a message in one of the inboxes. */
   readonly hasLeftovers: boolean;
 }
@@ -88,7 +88,7 @@ export class FromLists {
     this.#adoptLost = adoptLost;
   }
 
-  /** Resolves when the fetch that is under way has delivered its last batch, or has failed. */
+  /** Resolves when the fetch that is under way has delivered its last chunk, or has failed. */
   get delivered(): Promise<void> {
     return this.#delivered;
   }
@@ -113,37 +113,37 @@ export class FromLists {
     const { sources, throttled } = this.#options;
     const wanted = Math.min(refill.wanted(), free + room);
     const lists = sources.of(isWanted);
-    refill.marks.keepOnly(lists.keys);
+    refill.anchors.keepOnly(lists.keys);
     const taken = await this.#take({ demand: { free: wanted, room: 0, ahead: 0 }, lists, refill }, []);
-    const exhausted = lists.keys.filter((list) => refill.marks.isExhausted(list));
-    if (taken < wanted && !refill.marks.isUnfinished) throttled.end(refill, exhausted);
+    const exhausted = lists.keys.filter((list) => refill.anchors.isExhausted(list));
+    if (taken < wanted && !refill.anchors.isUnfinished) throttled.end(refill, exhausted);
     else if (taken === 0) refill.pausedUntil = Date.now() + SCAN_PAUSE_MS;
   }
 
-  /** Requests each batch before it decodes the previous one, so that Redis and the worker do not take turns. */
+  /** Requests each chunk before it decodes the previous one, so that Redis and the worker do not take turns. */
   async #take(fetch: Fetch, inboxes: readonly Inbox[]): Promise<number> {
     const maySplit = fetch.refill === undefined && this.#options.queueRoom === undefined && !this.#wasRemovalDeep;
-    // A second batch would not know that it is behind a message that the first has skipped in an inbox.
+    // A second chunk would not know that it is behind a message that the first has skipped in an inbox.
     const maySkipInInbox = inboxes.length > 0 && this.#options.skippedTasks.text !== '';
-    const plan = new BatchPlan(fetch.demand, maySplit && !maySkipInInbox);
+    const plan = new ChunkPlan(fetch.demand, maySplit && !maySkipInInbox);
     const done = deferred<undefined>();
     this.#delivered = done.promise;
     let count = 0;
     try {
       let pending: Promise<Taken> | undefined = this.#request(fetch, plan.next, inboxes);
       while (pending !== undefined) {
-        const { unacked, batch, hasLeftovers }: Taken = await pending;
-        count += batch.length;
-        // A call that is resent after a reconnect takes a second batch, which must not overtake the first.
-        const adopting = this.#adoptLost(batch);
-        const bytes = batch.reduce((sum, { message }) => sum + sizeOf(message), 0);
-        const hasNext: boolean = adopting === undefined && plan.advance(batch.length, bytes);
+        const { unacked, chunk, hasLeftovers }: Taken = await pending;
+        count += chunk.length;
+        // A call that is resent after a reconnect takes a second chunk, which must not overtake the first.
+        const adopting = this.#adoptLost(chunk);
+        const bytes = chunk.reduce((sum, { message }) => sum + sizeOf(message), 0);
+        const hasNext: boolean = adopting === undefined && plan.advance(chunk.length, bytes);
         pending = hasNext ? this.#request(fetch, plan.next, []) : undefined;
-        // An error is thrown in the next round, after this batch has been delivered.
+        // An error is thrown in the next round, after this chunk has been delivered.
         pending?.catch(() => undefined);
         // Let the acks and results that are due go out first, so that Redis has work during the decoding.
         await (hasNext ? new Promise((resolve) => setImmediate(resolve)) : adopting);
-        await this.#intake.accept(unacked, batch, 'hidden');
+        await this.#intake.accept(unacked, chunk, 'hidden');
         // Other workers cannot see a message in an inbox.
         if (hasLeftovers) await this.#inboxes.requeue(inboxes);
       }
@@ -153,14 +153,14 @@ export class FromLists {
     }
   }
 
-  async #request(fetch: Fetch, wanted: BatchRequest, inboxes: readonly Inbox[]): Promise<Taken> {
+  async #request(fetch: Fetch, wanted: ChunkRequest, inboxes: readonly Inbox[]): Promise<Taken> {
     const { redis, keys, sources, skippedTasks, waiting, numbering, maxMessageBytes, queueRoom } = this.#options;
     const { demand, refill } = fetch;
     const { unacked } = this.#intake;
-    const { text, marks } = refill ?? skippedTasks;
+    const { text, anchors } = refill ?? skippedTasks;
     const lists = sources.withInboxes(inboxes, fetch.lists);
-    this.#forgetUnfiltered(marks, text === '' ? [] : sources.lists);
-    if (lists.keys.length === 0) return { unacked, batch: [], hasLeftovers: false };
+    this.#forgetUnfiltered(anchors, text === '' ? [] : sources.lists);
+    if (lists.keys.length === 0) return { unacked, chunk: [], hasLeftovers: false };
     const request = {
       maxMessageBytes,
       ...wanted,
@@ -169,8 +169,8 @@ export class FromLists {
     };
     const filters = {
       skipped: text,
-      marks: text === '' ? '' : marks.request(lists.keys, refill === undefined),
-      limited: refill === undefined && (demand.max ?? Infinity) >= MAX_BATCH ? (waiting()?.limited ?? '') : '',
+      anchors: text === '' ? '' : anchors.request(lists.keys, refill === undefined),
+      limited: refill === undefined && (demand.max ?? Infinity) >= MAX_CHUNK ? (waiting()?.limited ?? '') : '',
       numbering: numbering?.requestFor(unacked.instance) ?? '',
     };
     const reply = await this.#inboxes.emptying(inboxes, () =>
@@ -178,12 +178,12 @@ export class FromLists {
     );
     this.#served = reply.served;
     if (refill === undefined) this.#wasRemovalDeep = reply.removalDepth >= DEEP_REMOVAL;
-    const hasSkipInInbox = text !== '' && this.#recordScans(reply.scans, lists, new Map(inboxes), marks);
+    const hasSkipInInbox = text !== '' && this.#recordScans(reply.scans, lists, new Map(inboxes), anchors);
     this.#logWrongTypes(reply.wrongType.map((list) => lists.keys[list] as string));
 
     const leftAt = new Map(reply.leftAt.map(({ field, micros }) => [field, micros]));
     const nextBehind = reply.scans.length === 0 ? undefined : neighborsOf(reply.scans, lists, new Map(inboxes));
-    const batch = reply.taken.map(({ list, field, message }) => {
+    const chunk = reply.taken.map(({ list, field, message }) => {
       sources.markSeen(lists.keys[list] as string);
       return {
         field,
@@ -193,7 +193,7 @@ export class FromLists {
         behind: nextBehind?.(list),
       };
     });
-    return { unacked, batch, hasLeftovers: inboxes.length > wanted.free || hasSkipInInbox || queueRoom !== undefined };
+    return { unacked, chunk, hasLeftovers: inboxes.length > wanted.free || hasSkipInInbox || queueRoom !== undefined };
   }
 
   idlePlan(): IdlePlan {
@@ -208,13 +208,13 @@ export class FromLists {
   }
 
   #takeInMs(coveredLists: number): number {
-    if (this.#options.skippedTasks.marks.isUnfinished || this.#options.throttled.needsRefill) return SCAN_PAUSE_MS;
+    if (this.#options.skippedTasks.anchors.isUnfinished || this.#options.throttled.needsRefill) return SCAN_PAUSE_MS;
     if (this.#listsWithSkips.size > 0) return SKIPPING_POLL_MS;
     return coveredLists === this.#options.sources.lists.length ? Infinity : UNWATCHED_POLL_MS;
   }
 
-  #forgetUnfiltered(marks: Marks, filtered: readonly string[]): void {
-    marks.keepOnly(filtered);
+  #forgetUnfiltered(anchors: Anchors, filtered: readonly string[]): void {
+    anchors.keepOnly(filtered);
     for (const list of this.#listsWithSkips) if (!filtered.includes(list)) this.#listsWithSkips.delete(list);
   }
 
@@ -228,14 +228,14 @@ export class FromLists {
     scans: readonly { list: number; report: ScanReport }[],
     lists: SourceLists,
     listOfInbox: ReadonlyMap<string, string>,
-    marks: Marks,
+    anchors: Anchors,
   ): boolean {
     const { skippedTasks } = this.#options;
     const reports = new Map(scans.map(({ list, report }) => [lists.keys[list] as string, report]));
     for (const [i, key] of lists.keys.entries()) {
       const [queue, report] = [lists.queues[i] as string, reports.get(key)];
-      if (!listOfInbox.has(key)) marks.record(key, queue, report);
-      if (marks === skippedTasks.marks && report?.trail !== undefined) skippedTasks.recordSkip(queue);
+      if (!listOfInbox.has(key)) anchors.record(key, queue, report);
+      if (anchors === skippedTasks.anchors && report?.trail !== undefined) skippedTasks.recordSkip(queue);
       this.#listsWithSkips.delete(key);
     }
     for (const key of reports.keys()) this.#listsWithSkips.add(listOfInbox.get(key) ?? key);

@@ -3,7 +3,7 @@ import { unwrapEntry } from '../../protocol/redelivery.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import type { Sources } from '../base/sources.ts';
-import { MAX_BATCH_BYTES, withinRoom, type QueueRoom } from './demand.ts';
+import { MAX_CHUNK_BYTES, withinRoom, type QueueRoom } from './demand.ts';
 import type { Intake } from './intake.ts';
 import type { Numbering } from './numbering.ts';
 import { TAKE_DUE } from './scripts.ts';
@@ -68,19 +68,19 @@ export class FromParked {
         unacked.instance,
         queues,
         count,
-        MAX_BATCH_BYTES,
+        MAX_CHUNK_BYTES,
         numbering?.requestFor(unacked.instance) ?? '',
       ),
     );
     if (taken.length > 0 || secondsToNext !== null) this.#usedAt = performance.now();
     const pollMs = performance.now() - this.#usedAt > QUIET_AFTER_MS ? QUIET_POLL_MS : POLL_MS;
     this.pollBy(Date.now() + Math.min(pollMs, (secondsToNext ?? Infinity) * 1000));
-    const batch = taken.map(({ queue, field, entry }) => ({
+    const chunk = taken.map(({ queue, field, entry }) => ({
       field,
       queue: queues[queue] as string,
       message: unwrapEntry(entry).raw,
     }));
-    await this.#intake.accept(unacked, batch, 'due');
-    return batch.length;
+    await this.#intake.accept(unacked, chunk, 'due');
+    return chunk.length;
   }
 }

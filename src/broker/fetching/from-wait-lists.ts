@@ -3,7 +3,7 @@ import { unwrapEntry } from '../../protocol/redelivery.ts';
 import type { Sources } from '../base/sources.ts';
 import type { WaitListSource } from '../base/waiting.ts';
 import { MIN_WAIT_MS } from './blocking-waits.ts';
-import { MAX_BATCH_BYTES, withinRoom, type Demand, type QueueRoom } from './demand.ts';
+import { MAX_CHUNK_BYTES, withinRoom, type Demand, type QueueRoom } from './demand.ts';
 import type { Intake } from './intake.ts';
 
 export interface FromWaitListsOptions {
@@ -50,7 +50,7 @@ export class FromWaitLists {
     this.#hadTurn = false;
     if (yields || Date.now() < waiting.dueAt) return 0;
     // Each message whose limit is being checked may need a slot. While a backlog moves into the wait lists, there are
-    // always such messages, so the slots that they leave are known only between two batches.
+    // always such messages, so the slots that they leave are known only between two chunks.
     if (waiting.capacity <= 0 && waiting.capacity + waiting.admitting > 0) await waiting.idle();
     const { capacity } = waiting;
     if (capacity <= 0) return 0;
@@ -58,14 +58,14 @@ export class FromWaitLists {
     const { unacked } = this.#intake;
     const { sources, queueRoom } = this.#options;
     const { queues, count } = withinRoom(queueRoom, sources.rotated((this.#round += 1)), capacity);
-    const started = await this.#intake.taking(() => waiting.take(unacked.instance, queues, count, MAX_BATCH_BYTES));
-    const batch = started.map(({ field, queue, entry, permit }) => ({
+    const started = await this.#intake.taking(() => waiting.take(unacked.instance, queues, count, MAX_CHUNK_BYTES));
+    const chunk = started.map(({ field, queue, entry, permit }) => ({
       field,
       queue,
       permit,
       message: unwrapEntry(entry).raw,
     }));
-    await this.#intake.accept(unacked, batch, 'due');
-    return batch.length;
+    await this.#intake.accept(unacked, chunk, 'due');
+    return chunk.length;
   }
 }

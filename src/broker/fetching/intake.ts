@@ -21,7 +21,7 @@ import { InFlight } from '../holding/in-flight.ts';
 import { splitPosition } from '../holding/position.ts';
 import { READ_ENTRIES, REVEAL } from '../holding/scripts.ts';
 import type { Unacked } from '../holding/unacked.ts';
-import { MAX_BATCH, MAX_BATCH_BYTES } from './demand.ts';
+import { MAX_CHUNK, MAX_CHUNK_BYTES } from './demand.ts';
 import type { Numbering } from './numbering.ts';
 
 export interface IntakeOptions {
@@ -34,7 +34,7 @@ export interface IntakeOptions {
   /** Set if the worker has tasks whose messages need a position. */
   readonly numbering?: Numbering | undefined;
   readonly revokes?: RevokeFeed;
-  /** Receives every batch; must not throw. */
+  /** Receives every chunk; must not throw. */
   readonly deliver: (deliveries: Delivery[]) => void;
   /** Called with the messages that other workers requeued while they considered this worker dead. */
   readonly onLost: (fields: readonly string[]) => void;
@@ -92,16 +92,16 @@ export class Intake {
   }
 
   /**
-   * Delivers the valid messages of a batch, and turns the others into dead letters.
+   * Delivers the valid messages of a chunk, and turns the others into dead letters.
    *
    * @param state - `hidden` if the messages may still have the far-future score that keeps Python workers from
    * restoring them before validation. For messages that waited for an ETA or a limit, `due` if the wait is over and
    * `early` if it is not.
    */
-  async accept(unacked: Unacked, batch: readonly Fetched[], state: 'hidden' | 'due' | 'early'): Promise<void> {
+  async accept(unacked: Unacked, chunk: readonly Fetched[], state: 'hidden' | 'due' | 'early'): Promise<void> {
     const deliveries: Delivery[] = [];
     const rewritten = new Set<Delivery>();
-    for (const fetched of batch) {
+    for (const fetched of chunk) {
       const { position, message } =
         typeof fetched.message === 'number' ? { ...fetched, position: null } : splitPosition(fetched.message);
       const valid = this.validate(message);
@@ -148,16 +148,16 @@ export class Intake {
     if (lost.length > 0) onLost(lost);
     while (unknown.length > 0) {
       const entries = await this.taking(() =>
-        READ_ENTRIES.run(redis, keys, MAX_BATCH_BYTES, unknown.slice(0, MAX_BATCH)),
+        READ_ENTRIES.run(redis, keys, MAX_CHUNK_BYTES, unknown.slice(0, MAX_CHUNK)),
       );
-      const batch = unknown.splice(0, entries.length).flatMap((field, i) => {
+      const chunk = unknown.splice(0, entries.length).flatMap((field, i) => {
         const entry = entries[i] ?? null;
         if (entry === null) return [];
         const { raw, queue } = unwrapEntry(entry.toString('latin1'), true);
         return [{ field, queue, message: Buffer.from(raw, 'latin1'), hadTurn }];
       });
-      logger.info(`Adopted ${batch.length} message(s) taken just before the connection was lost`);
-      await this.accept(unacked, batch, 'hidden');
+      logger.info(`Adopted ${chunk.length} message(s) taken just before the connection was lost`);
+      await this.accept(unacked, chunk, 'hidden');
     }
   }
 

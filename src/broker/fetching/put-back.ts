@@ -5,7 +5,7 @@
  * taken before it and has already returned. So messages may return in any order, while further fetches are under way.
  */
 import { createHash } from 'node:crypto';
-import type { Delivery, ListMark } from '../holding/delivery.ts';
+import type { Delivery, Anchor } from '../holding/delivery.ts';
 import type { Rewrite } from '../holding/entries.ts';
 import type { Unacked } from '../holding/unacked.ts';
 import { PUT_BACK } from './scripts.ts';
@@ -22,7 +22,7 @@ const BUDGET = { passed: 50_000_000, periodMs: 600_000 };
 /** As in lua/skip-tasks.lua. */
 const DIGESTED_BYTES = 2048;
 
-interface Returned extends ListMark {
+interface Returned extends Anchor {
   readonly serial: number;
   readonly at: number;
 }
@@ -60,21 +60,21 @@ export class PutBack {
   async #insert(
     unacked: Unacked,
     list: string,
-    batch: readonly { readonly delivery: Delivery; readonly message: Buffer }[],
+    chunk: readonly { readonly delivery: Delivery; readonly message: Buffer }[],
   ): Promise<number> {
     const since = performance.now() - REMEMBER_MS;
     const returned = (this.#returned.get(list) ?? []).filter(({ at }) => at > since);
-    const messages = batch.map(({ delivery: { field, serial, behind }, message }) => ({
+    const messages = chunk.map(({ delivery: { field, serial, behind }, message }) => ({
       field,
       message,
       neighbors: { skipped: behind, returned: returned.findLast((other) => other.serial < serial) },
     }));
-    const skipped = this.#skippedTasks.textOf(batch[0]?.delivery.queue ?? '');
+    const skipped = this.#skippedTasks.textOf(chunk[0]?.delivery.queue ?? '');
     const { passed, depths } = await unacked.run(PUT_BACK, list, skipped, messages);
     const at = performance.now();
     if (at >= this.#spent.until) this.#spent = { passed: 0, until: at + BUDGET.periodMs };
     this.#spent.passed += passed;
-    for (const [i, { delivery, message }] of batch.slice(0, depths.length).entries())
+    for (const [i, { delivery, message }] of chunk.slice(0, depths.length).entries())
       returned.push({ serial: delivery.serial, at, digest: digestOf(message), depth: depths[i] as number });
     this.#returned.set(list, returned.sort(bySerial).slice(-MAX_REMEMBERED));
     return depths.length;

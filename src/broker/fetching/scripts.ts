@@ -4,10 +4,10 @@ import { defineScript } from '../../redis/scripting/script.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { once, type CallId } from '../base/once.ts';
 import type { SourceLists } from '../base/sources.ts';
-import type { ListMark } from '../holding/delivery.ts';
+import type { Anchor } from '../holding/delivery.ts';
 import { DUE_TOLERANCE_MICROS } from '../holding/position.ts';
 import { holdKeys } from '../holding/scripts.ts';
-import type { ScanReport } from './marks.ts';
+import type { ScanReport } from './anchors.ts';
 
 /** The error code that scripts return if the calling worker is no longer registered in Redis (lua/membership.lua). */
 export const NO_MEMBER = 'NOMEMBER';
@@ -35,7 +35,7 @@ export interface TakeRequest {
 /** Task filters and scan positions for the TAKE script. Each value is JSON, or '' if unused. */
 export interface TakeFilters {
   readonly skipped: string;
-  readonly marks: string;
+  readonly anchors: string;
   readonly limited: string;
   /** A `NumberingRequest`. */
   readonly numbering: string;
@@ -79,7 +79,7 @@ export const TAKE = defineScript({
         maxMessageBytes: Math.min(request.maxMessageBytes, Number.MAX_SAFE_INTEGER),
       }),
       filters.skipped,
-      filters.marks,
+      filters.anchors,
       filters.limited,
       filters.numbering,
       ...lists.queuesJson,
@@ -160,8 +160,8 @@ export const MOVE_TO_FRONT = defineScript({
 
 /** The queued messages behind which a message belongs (put-back.ts). */
 interface Neighbors {
-  readonly skipped: ListMark | undefined;
-  readonly returned: ListMark | undefined;
+  readonly skipped: Anchor | undefined;
+  readonly returned: Anchor | undefined;
 }
 
 export const PUT_BACK = defineScript({

@@ -6,7 +6,7 @@
 import { asciiString } from '../../protocol/redelivery.ts';
 import type { Delivery } from '../holding/delivery.ts';
 import { needsSpelling } from '../holding/needs.ts';
-import { Marks } from './marks.ts';
+import { Anchors } from './anchors.ts';
 
 /**
  * Maximum number of task names kept per queue. An evicted name costs one extra round trip when that task arrives again.
@@ -27,7 +27,7 @@ interface Names {
 }
 
 export class SkippedTasks {
-  readonly marks = new Marks();
+  readonly anchors = new Anchors();
   readonly #throttled = new Set<string>();
   readonly #queues = new Map<string, Names>();
   #json: string | undefined = '';
@@ -71,7 +71,7 @@ export class SkippedTasks {
   unthrottle(task: string, exhausted: readonly string[]): void {
     this.#throttled.delete(task);
     this.#json = undefined;
-    this.marks.keepOnly(exhausted);
+    this.anchors.keepOnly(exhausted);
   }
 
   /** Makes fetches leave this task's messages in the queue, and those that are marked as needing it (holding/needs.ts). */
@@ -82,7 +82,7 @@ export class SkippedTasks {
     if (names.tasks.has(task)) return;
     if (names.tasks.size >= MAX_NAMES) names.tasks.delete(names.tasks.values().next().value as string);
     names.tasks.add(task);
-    this.marks.checkpoint(queue, task);
+    this.anchors.checkpoint(queue, task);
     this.#json = undefined;
   }
 
@@ -90,7 +90,7 @@ export class SkippedTasks {
   remove(queue: string, tasks: readonly string[]): void {
     const names = this.#queues.get(queue);
     if (names === undefined || tasks.length === 0) return;
-    for (const task of tasks) if (names.tasks.delete(task)) this.marks.rollBack(queue, task);
+    for (const task of tasks) if (names.tasks.delete(task)) this.anchors.rollBack(queue, task);
     if (names.tasks.size === 0) this.#queues.delete(queue);
     this.#json = undefined;
   }
@@ -104,7 +104,7 @@ export class SkippedTasks {
   /** Clears the filter of each queue that has had no skipped message for `afterMs`. */
   forget(afterMs: number): void {
     for (const [queue, names] of this.#queues) {
-      if (this.marks.hasRuns(queue)) names.seenAt = Date.now();
+      if (this.anchors.hasRuns(queue)) names.seenAt = Date.now();
       else if (Date.now() - names.seenAt >= afterMs) this.remove(queue, this.tasksOf(queue));
     }
   }
@@ -121,7 +121,7 @@ export function hasVisibleTaskName(raw: string, task: string): boolean {
   return shown?.index === raw.indexOf('"task":') && spellings(task).includes(shown[1] as string);
 }
 
-/** Returns true if a filter with this task is certain to skip the message, without a mark of what it needs. */
+/** Returns true if a filter with this task is certain to skip the message, without a header that says what it needs. */
 export function isSkippedByHeader(delivery: Delivery, task: string): boolean {
   const { raw } = delivery;
   const hasOneName = raw.indexOf('"task":') === raw.lastIndexOf('"task":');

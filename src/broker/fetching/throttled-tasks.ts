@@ -7,9 +7,9 @@
  *   2. The worker can accept more. A "refill" fetch takes only this task's messages and skips all others.
  *   3. A refill finds too few messages. Normal fetches include the task again.
  */
-import { Batcher } from '../../util/async/batcher.ts';
+import { Chunker } from '../../util/async/chunker.ts';
 import type { Delivery } from '../holding/delivery.ts';
-import { Marks } from './marks.ts';
+import { Anchors } from './anchors.ts';
 import { onlyTask, hasVisibleTaskName, type SkippedTasks } from './skipped-tasks.ts';
 
 export interface ThrottledTasksOptions {
@@ -26,7 +26,7 @@ export interface Refill {
   readonly task: string;
   /** The JSON filter that makes the TAKE script fetch only this task. */
   readonly text: string;
-  readonly marks: Marks;
+  readonly anchors: Anchors;
   /** Returns how many messages of the task the worker can accept now, or Infinity if the rate limit was removed. */
   readonly wanted: () => number;
   /**
@@ -45,12 +45,12 @@ export class ThrottledTasks {
   readonly #options: ThrottledTasksOptions;
   readonly #refills = new Map<string, Refill>();
   /** By task. They outlast a refill, so that a task that is throttled again does not cause another full scan. */
-  readonly #marks = new Map<string, Marks>();
-  readonly #requeues: Batcher<Delivery, undefined>;
+  readonly #anchors = new Map<string, Anchors>();
+  readonly #requeues: Chunker<Delivery, undefined>;
 
   constructor(options: ThrottledTasksOptions) {
     this.#options = options;
-    this.#requeues = new Batcher({ maxItems: 10_000, maxInFlight: 1, run: (batch) => this.#requeueAll(batch) });
+    this.#requeues = new Chunker({ maxItems: 10_000, maxInFlight: 1, run: (chunk) => this.#requeueAll(chunk) });
   }
 
   /** True if the worker can accept more messages of any throttled task. */
@@ -76,13 +76,13 @@ export class ThrottledTasks {
     const refill = this.#refills.get(task) ?? {
       task,
       text: onlyTask(task),
-      marks: this.#marks.get(task) ?? new Marks(),
+      anchors: this.#anchors.get(task) ?? new Anchors(),
       wanted,
       requeuing: 0,
       pausedUntil: 0,
     };
     this.#refills.set(task, refill);
-    this.#marks.set(task, refill.marks);
+    this.#anchors.set(task, refill.anchors);
     skippedTasks.throttle(task);
     refill.requeuing += 1;
     const requeued = whenDelivered().then(() => this.#requeues.add(delivery));

@@ -63,7 +63,7 @@ export class Claim implements Holder {
   async ack(): Promise<boolean> {
     if (this.#isSent) return (await this.whenReplied) && this.#unacked.ack(this.field);
     this.isAcknowledged = true;
-    // A task starts when its early ack resolves. The claim is not batched, so it can overtake the acks of older tasks.
+    // A task starts when its early ack resolves. The claim is not buffered, so it can overtake the acks of older tasks.
     await this.#unacked.afterLastAck();
     return this.whenReplied;
   }

@@ -20,7 +20,7 @@ const SUPERSEDED: Holder = {
 };
 
 /** Identifies a queued message, and says how far from the front of its list it was last seen. */
-export interface ListMark {
+export interface Anchor {
   readonly digest: string;
   readonly depth: number;
 }
@@ -38,7 +38,7 @@ export class Delivery {
   /** Numbers the deliveries of this process in the order in which they were taken. */
   readonly serial = (lastSerial += 1);
   /** The last message that the fetch skipped before it took this one. */
-  behind: ListMark | undefined;
+  behind: Anchor | undefined;
   /** The envelope as received, not decoded, and without its position. */
   raw: string;
   /** True if the message waited in Redis and is now due by the Redis clock, regardless of the local clock. */
@@ -200,7 +200,7 @@ export class Delivery {
   }
 
   /**
-   * Marks the delivery as finished without calling Redis, for callers that move the message themselves, as in a batch
+   * Marks the delivery as finished without calling Redis, for callers that move the message themselves, as in a chunk
    * requeue. Returns its field in `unacked`.
    */
   release(): string {

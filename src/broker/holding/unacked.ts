@@ -1,14 +1,14 @@
 /**
  * Acknowledges, requeues, parks (stores until the ETA) or dead-letters one worker process's messages in kombu's
  * `unacked` hash. Each operation checks ownership first (lua/fence.lua), and resolves to false if another worker has
- * taken the message over. Acks made in the same event loop iteration are batched into one round trip, as are parks.
+ * taken the message over. Acks made in the same event loop iteration are combined into one round trip, as are parks.
  */
 import type { Logger } from '../../log.ts';
 import { markReturned, type Crashes } from '../../protocol/crashes.ts';
 import { markRedelivered } from '../../protocol/redelivery.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import type { TypedScript } from '../../redis/scripting/script.ts';
-import { Batcher } from '../../util/async/batcher.ts';
+import { Chunker } from '../../util/async/chunker.ts';
 import type { FailedMessage, Holder } from '../base/holder.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import type { CallId } from '../base/once.ts';
@@ -55,14 +55,14 @@ export interface UnackedOptions {
  * Maximum number of fields per script call. More would block Redis for too long, and approach the limit of Lua's
  * `unpack`.
  */
-const MAX_BATCH = 500;
+const MAX_CHUNK = 500;
 
 export class Unacked implements Holder {
   readonly instance: string;
   readonly #options: UnackedOptions;
   readonly #calls: IdempotentCalls;
-  readonly #acks = new Batcher({ maxItems: MAX_BATCH, run: (fields: string[]) => this.#ackAll(fields) });
-  readonly #parkings = new Batcher({ maxItems: MAX_BATCH, run: (parkings: ParkRequest[]) => this.#parkAll(parkings) });
+  readonly #acks = new Chunker({ maxItems: MAX_CHUNK, run: (fields: string[]) => this.#ackAll(fields) });
+  readonly #parkings = new Chunker({ maxItems: MAX_CHUNK, run: (parkings: ParkRequest[]) => this.#parkAll(parkings) });
   #lastAck = Promise.resolve(true);
   #parking = 0;
   #claimed = 0;
@@ -154,17 +154,17 @@ export class Unacked implements Holder {
    */
   async requeueFront(fields: readonly string[], rewrite: Rewrite = markRedelivered): Promise<number> {
     let count = 0;
-    for (let end = fields.length; end > 0; end -= MAX_BATCH) {
-      const batch = fields.slice(Math.max(0, end - MAX_BATCH), end).reverse();
-      count += await this.#requeue(batch, 'front', rewrite);
+    for (let end = fields.length; end > 0; end -= MAX_CHUNK) {
+      const chunk = fields.slice(Math.max(0, end - MAX_CHUNK), end).reverse();
+      count += await this.#requeue(chunk, 'front', rewrite);
     }
     return count;
   }
 
   /** Requeues messages at the back of their queues, in order, without marking them as redelivered. */
   async requeueBack(fields: readonly string[]): Promise<void> {
-    for (let start = 0; start < fields.length; start += MAX_BATCH)
-      await this.#requeue(fields.slice(start, start + MAX_BATCH), 'back', unmarked);
+    for (let start = 0; start < fields.length; start += MAX_CHUNK)
+      await this.#requeue(fields.slice(start, start + MAX_CHUNK), 'back', unmarked);
   }
 
   /** Requeues an already acknowledged message at the front of a list. */
@@ -203,12 +203,12 @@ export class Unacked implements Holder {
     await this.#parkings.idle();
   }
 
-  /** Reads messages for requeuing, in batches that are not empty and fit into one call. */
+  /** Reads messages for requeuing, in chunks that are not empty and fit into one call. */
   async *read(fields: readonly string[], rewrite: Rewrite): AsyncGenerator<RequeueRequest['messages']> {
     for (let start = 0; start < fields.length;) {
-      const batch = fields.slice(start, start + MAX_BATCH);
-      const { restorable, rest } = await this.#calls.retry('read', () => this.#options.entries.read(batch, rewrite));
-      start += batch.length - rest.length;
+      const chunk = fields.slice(start, start + MAX_CHUNK);
+      const { restorable, rest } = await this.#calls.retry('read', () => this.#options.entries.read(chunk, rewrite));
+      start += chunk.length - rest.length;
       const messages = toFirstList(restorable);
       if (messages.length > 0) yield messages;
     }

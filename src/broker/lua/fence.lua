@@ -16,7 +16,7 @@ local function owns(index_key, owner_key, field)
   return is_current(index_key, field, redis.call('ZSCORE', owner_key, field))
 end
 
--- Batch version of `owns` for 1 to 7,000 fields, using only two commands. Returns a boolean for each field.
+-- The version of `owns` for 1 to 7,000 fields, using only two commands. Returns a boolean for each field.
 local function owns_each(index_key, owner_key, fields)
   local owned = redis.call('ZMSCORE', owner_key, unpack(fields))
   local indexed = redis.call('ZMSCORE', index_key, unpack(fields))

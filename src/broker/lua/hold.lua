@@ -1,4 +1,4 @@
---- @include "redis/lua/batches.lua"
+--- @include "redis/lua/chunks.lua"
 --- @include "broker/lua/scores.lua"
 
 -- Returns two functions that store messages in kombu's `unacked` hash, owned by one worker process:
@@ -33,14 +33,14 @@ local function begin_holds(unacked_key, index_key, held_key, is_hidden)
   end
 
   local function write_scores()
-    -- An optimization for batches of over 30 messages. Redis stores a sorted set of up to 128 short members in a
+    -- An optimization for chunks of over 30 messages. Redis stores a sorted set of up to 128 short members in a
     -- compact encoding, in which every write or lookup parses all scores. Adding a 100-byte dummy member and removing
     -- it again switches the set to the skip list encoding, and Redis does not switch back. Fetching and acknowledging a
-    -- batch of 100 then costs a third less.
+    -- chunk of 100 then costs a third less.
     local long = #scored > 60 and string.rep('-', 100)
     for _, key in ipairs({ index_key, held_key }) do
       if long then redis.call('ZADD', key, now, long) end
-      call_in_batches('ZADD', key, scored)
+      call_in_chunks('ZADD', key, scored)
       if long then redis.call('ZREM', key, long) end
     end
   end

@@ -8,7 +8,7 @@ local function needs_of(message)
   return (string.match(message, '^"celeriac_needs": "([^"]*)", ', (last or 1) + 1))
 end
 
--- Returns the message as its sender wrote it: without a position and without the mark.
+-- Returns the message as its sender wrote it: without a position and without that header.
 local function as_sent(message)
   return (string.gsub(without_position(message), '^{"celeriac_needs": "[^"]*", ', '{', 1))
 end

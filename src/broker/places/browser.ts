@@ -33,10 +33,10 @@ export interface Browsed {
 }
 
 /** The outcome of one call to Redis. Messages that cannot be decoded count as scanned, also if they are not returned. */
-export interface BrowsedBatch {
+export interface BrowsedChunk {
   readonly hits: readonly Browsed[];
   readonly scanned: number;
-  /** Continues after this batch. Null after the last one. */
+  /** Continues after this chunk. Null after the last one. */
   readonly cursor: string | null;
 }
 
@@ -75,8 +75,8 @@ type Order = readonly [place: number, queue: string, priority: number];
 
 const START: Position = { offset: 0, anchor: '' };
 /** Maximum messages per call. Each entry of `unacked` costs several commands, so fewer of those are read. */
-const LIST_BATCH = 500;
-const SET_BATCH = 100;
+const LIST_CHUNK = 500;
+const SET_CHUNK = 100;
 /** A sample consists of this many runs of consecutive messages, evenly spaced. */
 const SAMPLE_RUNS = 100;
 const RUN_LENGTH = 5;
@@ -92,7 +92,7 @@ export class Browser {
     this.#locator = new Locator(redis, settings.keys);
   }
 
-  /** Yields the messages batch by batch. @throws InputError if the cursor is invalid. */
+  /** Yields the messages chunk by chunk. @throws InputError if the cursor is invalid. */
   async *read({
     queues,
     otherQueues = false,
@@ -101,7 +101,7 @@ export class Browser {
     containing = [],
     includesUndecodable = false,
     cursor,
-  }: BrowseOptions): AsyncGenerator<BrowsedBatch> {
+  }: BrowseOptions): AsyncGenerator<BrowsedChunk> {
     const start = cursor === undefined ? null : parseCursor(cursor);
     const sources = (await (waitLists ? this.#waitLists(waitLists) : this.#sources(queues, places))).filter(
       ({ order }) => start === null || compare(order, start.order) >= 0,
@@ -109,7 +109,7 @@ export class Browser {
     const lowered = containing.map((text) => text.toLowerCase());
     for (const [i, source] of sources.entries()) {
       const next = sources[i + 1];
-      const maxCount = source.place === 'queued' ? LIST_BATCH : SET_BATCH;
+      const maxCount = source.place === 'queued' ? LIST_CHUNK : SET_CHUNK;
       let from: Position | null = start !== null && compare(source.order, start.order) === 0 ? start.position : START;
       while (from !== null) {
         const { hits, scanned, end } = await this.#page(

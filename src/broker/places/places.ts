@@ -39,8 +39,8 @@ export interface FindResult {
   readonly gaveUp: readonly SearchProgress[];
 }
 
-/** A batch of one queue's messages that wait for an ETA or a limit, small enough for one script call. */
-interface Batch<T> extends Origin {
+/** A chunk of one queue's messages that wait for an ETA or a limit, small enough for one script call. */
+interface Chunk<T> extends Origin {
   readonly messages: T[];
 }
 
@@ -56,7 +56,7 @@ export interface PurgeWatch {
 type Watching = Omit<PurgeWatch, 'firstBytes'> & { firstBytes: number };
 
 const NO_WATCH: PurgeWatch = { containing: [], firstBytes: 0, onPurged: () => Promise.resolve() };
-const BATCH = 500;
+const CHUNK = 500;
 
 export class Places {
   readonly #redis: RedisPort;
@@ -161,8 +161,8 @@ export class Places {
    */
   hold<T extends DeferredMessage>(instance: string, messages: readonly T[]): Promise<T[]> {
     const { keys } = this.#settings;
-    return moveAll(messages, (batch) =>
-      HOLD_DEFERRED.run(this.#redis, repeatable(keys), keys, batch, instance, fieldsOf(batch)),
+    return moveAll(messages, (chunk) =>
+      HOLD_DEFERRED.run(this.#redis, repeatable(keys), keys, chunk, instance, fieldsOf(chunk)),
     );
   }
 
@@ -200,12 +200,12 @@ export class Places {
   async #purgeLimited(queue: string, watch: Watching): Promise<number> {
     const { keys } = this.#settings;
     const watched = await this.#watchedLimited(queue, watch);
-    const removed = await moveAll(watched, (batch) => REMOVE_DEFERRED.run(this.#redis, keys, batch, fieldsOf(batch)));
+    const removed = await moveAll(watched, (chunk) => REMOVE_DEFERRED.run(this.#redis, keys, chunk, fieldsOf(chunk)));
     let purged = removed.length;
     for (let hasMore = true; hasMore;) {
-      const fields = (await this.#redis.command('ZRANGE', keys.waiting(queue), 0, BATCH - 1)) as string[];
+      const fields = (await this.#redis.command('ZRANGE', keys.waiting(queue), 0, CHUNK - 1)) as string[];
       purged += (await REMOVE_DEFERRED.run(this.#redis, keys, { place: 'limited', queue }, fields)).length;
-      hasMore = fields.length === BATCH;
+      hasMore = fields.length === CHUNK;
     }
     for (const message of removed) await watch.onPurged(message);
     return purged;
@@ -227,7 +227,7 @@ export class Places {
   async #purgeDetached(list: string, watch: Watching): Promise<void> {
     for (let cursor = ''; watch.firstBytes > 0 || watch.containing.length > 0;) {
       const texts = watch.firstBytes > 0 ? [] : watch.containing;
-      const page = await SEARCH_LIST.run(this.#redis, { keys: [list], cursor, maxCount: BATCH, texts });
+      const page = await SEARCH_LIST.run(this.#redis, { keys: [list], cursor, maxCount: CHUNK, texts });
       for (const { raw } of page.hits) watch.firstBytes -= raw.length;
       for (const message of page.hits.flatMap(({ raw }) => readMessage(raw) ?? [])) await watch.onPurged(message);
       cursor = page.cursor;
@@ -243,30 +243,30 @@ export class Places {
   }
 }
 
-/** Splits messages into batches and calls `move` for each. Returns the messages at the indexes that `move` returned. */
+/** Splits messages into chunks and calls `move` for each. Returns the messages at the indexes that `move` returned. */
 async function moveAll<T extends DeferredMessage>(
   messages: readonly T[],
-  move: (batch: Batch<T>) => Promise<number[]>,
+  move: (chunk: Chunk<T>) => Promise<number[]>,
 ): Promise<T[]> {
   const moved: T[] = [];
-  for (const batch of inBatches(messages)) moved.push(...(await move(batch)).map((at) => batch.messages[at] as T));
+  for (const chunk of inChunks(messages)) moved.push(...(await move(chunk)).map((at) => chunk.messages[at] as T));
   return moved;
 }
 
-function fieldsOf({ messages }: Batch<DeferredMessage>): string[] {
+function fieldsOf({ messages }: Chunk<DeferredMessage>): string[] {
   return messages.map(({ field }) => field);
 }
 
-/** Groups messages into batches by place and queue, preserving their order within each group. */
-function inBatches<T extends DeferredMessage>(messages: readonly T[]): Batch<T>[] {
-  const batches: Batch<T>[] = [];
+/** Groups messages into chunks by place and queue, preserving their order within each group. */
+function inChunks<T extends DeferredMessage>(messages: readonly T[]): Chunk<T>[] {
+  const chunks: Chunk<T>[] = [];
   for (const message of messages) {
     const { place, queue } = message;
-    const open = batches.findLast((batch) => batch.place === place && batch.queue === queue);
-    if (open !== undefined && open.messages.length < BATCH) open.messages.push(message);
-    else batches.push({ place, queue, messages: [message] });
+    const open = chunks.findLast((chunk) => chunk.place === place && chunk.queue === queue);
+    if (open !== undefined && open.messages.length < CHUNK) open.messages.push(message);
+    else chunks.push({ place, queue, messages: [message] });
   }
-  return batches;
+  return chunks;
 }
 
 /**

@@ -1,4 +1,4 @@
-/** Writes a batch of encoded messages to lists and channels, in order. Each push is applied once (send-marks.ts). */
+/** Writes a chunk of encoded messages to lists and channels, in order. Each push is applied once (send-marks.ts). */
 import { replyError } from '../../redis/base/errors.ts';
 import type { RedisArgument, RedisPort } from '../../redis/base/port.ts';
 import * as reply from '../../redis/scripting/reply.ts';

@@ -1,6 +1,6 @@
 /**
  * Publishes envelopes to the queues bound to an exchange, or over pub/sub for a fanout exchange. Messages published in
- * the same event loop iteration are sent as one batch. Counterpart: kombu 5.6, transport/redis.py Channel._put and
+ * the same event loop iteration are sent as one chunk. Counterpart: kombu 5.6, transport/redis.py Channel._put and
  * _put_fanout.
  *
  * If the connection is lost before the reply arrives, the command is resent. A queue still gets the message once
@@ -8,7 +8,7 @@
  */
 import { encodeEnvelope, type Envelope } from '../../protocol/envelope.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
-import { Batcher } from '../../util/async/batcher.ts';
+import { Chunker } from '../../util/async/chunker.ts';
 import type { Bindings } from './bindings.ts';
 import type { FanoutChannels } from '../base/fanout.ts';
 import type { BrokerKeys } from '../base/keys.ts';
@@ -38,12 +38,12 @@ export type Push = (
 
 export class Producer {
   readonly #options: ProducerOptions;
-  readonly #pushes: Batcher<MessageWrite, unknown>;
+  readonly #pushes: Chunker<MessageWrite, unknown>;
 
   constructor(options: ProducerOptions) {
     this.#options = options;
     const writer = new MessageWriter(options.redis, options.marks);
-    this.#pushes = new Batcher({
+    this.#pushes = new Chunker({
       maxItems: 1000,
       maxBytes: 4_194_304,
       weigh: ({ text }) => text.length,

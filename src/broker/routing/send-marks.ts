@@ -154,7 +154,7 @@ function isScriptForbidden(error: unknown): boolean {
 }
 
 /**
- * Splits a batch into consecutive parts, sends them in order, and returns a reply or an Error for each item, or rejects
+ * Splits a chunk into consecutive parts, sends them in order, and returns a reply or an Error for each item, or rejects
  * for all. An item with a mark of its own is sent alone, because it is repeated alone.
  *
  * @param continues - returns false if an item must not share a call with the part before it

@@ -4,7 +4,7 @@
  * Counterpart: chord_error_from_stack of celery/backends/base.py, 5.6.3.
  *
  * Differs from Celery:
- * - Everything that depends on the body fails too, where Celery hangs: the rest of its chain, the steps of a body that
+ * - Everything that depends on the body fails too, where Celery hangs: the rest of its chain, the members of a body that
  *   is a chain, and an enclosing chord. As in Celery, the errbacks of the enclosing chord are not called.
  * - If the body is a group, its tasks are not revoked. They were never sent, and Celery's revoke may overwrite the
  *   stored failure.

@@ -21,7 +21,7 @@ const PROGRESS_INTERVAL_MS = 1000;
 const CHUNK_BYTES = 65_536;
 const LINE_PREFIX = '{"job_id":';
 /** Number of lines that are imported into Redis concurrently. */
-const IMPORT_BATCH_SIZE = 20;
+const IMPORT_CHUNK_SIZE = 20;
 
 export function exportCommand(): Command {
   return new Command('export')
@@ -70,17 +70,17 @@ export function importCommand(): Command {
       const reportProgress = progress(command);
       await withJobs(command, async (manager) => {
         const archive = await manager.archive();
-        let [batch, number]: [Promise<void>[], number] = [[], 0];
+        let [chunk, number]: [Promise<void>[], number] = [[], 0];
         for await (const line of textLines(input, path ?? 'the input')) {
           number += 1;
           if (line?.trim() === '') continue;
-          batch.push(addLine(archive, line, number, counts));
-          if (batch.length < IMPORT_BATCH_SIZE) continue;
-          await Promise.all(batch);
-          batch = [];
+          chunk.push(addLine(archive, line, number, counts));
+          if (chunk.length < IMPORT_CHUNK_SIZE) continue;
+          await Promise.all(chunk);
+          chunk = [];
           reportProgress(`${counts.new} jobs imported, ${counts.known} already existed`);
         }
-        await Promise.all(batch);
+        await Promise.all(chunk);
       });
       print(`${pluralize(counts.new, 'job')} imported, ${counts.known} already existed`);
       if (counts.bad > 0) throw new CommandError(EX_FAILURE, `Error: ${counts.bad} lines could not be read`);

@@ -99,7 +99,7 @@ export class Mailbox {
   #reader: RedisPort | undefined;
   #queue: ReplyQueue | undefined;
   /** Promise chain that serializes opening and closing the reply queue. */
-  #lastStep: Promise<unknown> = Promise.resolve();
+  #lastOperation: Promise<unknown> = Promise.resolve();
   /** The reply queue that a `#read` loop serves. After `close`, an old loop may still be ending. */
   #reading: ReplyQueue | undefined;
   /** The error of the last blocking pop on the reply queue, or null if that pop succeeded. */
@@ -133,7 +133,7 @@ export class Mailbox {
    */
   async close(): Promise<void> {
     for (const call of [...this.#calls.values()]) call.settle();
-    await this.#lastStep;
+    await this.#lastOperation;
     this.#reader?.destroy();
     this.#reader = undefined;
     this.#queue = undefined;
@@ -194,9 +194,9 @@ export class Mailbox {
     call.timer = setTimeout(() => call.settle(this.#readError ?? undefined), ms);
   }
 
-  #serialize<T>(step: () => Promise<T>): Promise<T> {
-    const result = this.#lastStep.then(step);
-    this.#lastStep = result.catch(() => undefined);
+  #serialize<T>(operation: () => Promise<T>): Promise<T> {
+    const result = this.#lastOperation.then(operation);
+    this.#lastOperation = result.catch(() => undefined);
     return result;
   }
 
@@ -222,7 +222,7 @@ export class Mailbox {
   }
 
   async #closeQueue(): Promise<void> {
-    // This step may have waited for earlier ones, so check again that no broadcast needs the reply queue. A blocking
+    // This operation may have waited for earlier ones, so check again that no broadcast needs the reply queue. A blocking
     // pop in progress is not interrupted; if a new broadcast starts before it returns, the same `#read` loop continues.
     if (this.#calls.size === 0) await this.#queue?.close();
   }

@@ -94,8 +94,8 @@ function outsideRuns(handler: BatchHandler): BatchHandler {
   const base = new AsyncResource('CeleriacBatchTask');
   return (items, batch) => {
     const call = (): ReturnType<BatchHandler> => handler(items, batch);
-    const scope = base.runInAsyncScope(() => new AsyncResource('CeleriacBatch'));
-    return scope.runInAsyncScope(isWorkerCode() ? () => runAsWorker(call) : call);
+    const asyncContext = base.runInAsyncScope(() => new AsyncResource('CeleriacBatch'));
+    return asyncContext.runInAsyncScope(isWorkerCode() ? () => runAsWorker(call) : call);
   };
 }
 

@@ -1,6 +1,6 @@
 /** Finds out how far back each part of the history reaches, and which limit ends it there. */
 import type { RedisPort } from '../../redis/base/port.ts';
-import type { Gap } from './batch.ts';
+import type { Gap } from './chunk.ts';
 import type { Failures } from './failures.ts';
 import type { HistoryKeys } from './keys.ts';
 import type { RecordedTasks } from './recorded-tasks.ts';

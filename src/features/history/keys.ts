@@ -11,9 +11,9 @@ export class HistoryKeys {
   readonly failed: string;
   /** Sorted set of the task ids in `failed`, scored by the time of the failure in Unix milliseconds. */
   readonly failedIndex: string;
-  /** Redis stream of task events, in batches. It also notes the periods during which nothing was recorded. */
+  /** Redis stream of task events, in chunks. It also notes the periods during which nothing was recorded. */
   readonly events: string;
-  /** Redis stream with a copy of each failed task in `events`, in batches. */
+  /** Redis stream with a copy of each failed task in `events`, in chunks. */
   readonly recordedFailures: string;
   /** The time that the statistics cover, as JSON. */
   readonly span: string;
@@ -22,7 +22,7 @@ export class HistoryKeys {
    * are recorded, and the size of each stream.
    */
   readonly recorder: string;
-  /** Redis stream of the task states that no event has reported, in batches. */
+  /** Redis stream of the task states that no event has reported, in chunks. */
   readonly findings: string;
   /** Hash of the worker processes that run or have recently left, by process. */
   readonly workers: string;
@@ -69,9 +69,9 @@ export class HistoryKeys {
     return `${this.#own}rerun-unsent:${taskId}`;
   }
 
-  /** Exists if the task has this mark. */
-  mark(mark: string, taskId: string): string {
-    return `${this.#own}history:mark:${mark}:${taskId}`;
+  /** Exists if the task has this flag. */
+  flag(flag: string, taskId: string): string {
+    return `${this.#own}history:mark:${flag}:${taskId}`;
   }
 
   /** Exists if the client with this lock token has sent its rerun. */

@@ -7,12 +7,12 @@ import { RECORD_PURGE } from './scripts.ts';
 export const MAX_PURGED_IDS = 10_000;
 const MAX_AGE_SECONDS = 7 * 86_400;
 /** Number of ids per script call, which keeps it to about a millisecond. */
-const BATCH = 500;
+const CHUNK = 500;
 
 export async function recordPurged(redis: RedisPort, keys: HistoryKeys, taskIds: readonly string[]): Promise<void> {
   const ids = taskIds.filter((id) => id.length <= MAX_NAME_LENGTH);
-  for (let from = 0; from < ids.length; from += BATCH)
-    await RECORD_PURGE.run(redis, keys, ids.slice(from, from + BATCH), MAX_PURGED_IDS, MAX_AGE_SECONDS);
+  for (let from = 0; from < ids.length; from += CHUNK)
+    await RECORD_PURGE.run(redis, keys, ids.slice(from, from + CHUNK), MAX_PURGED_IDS, MAX_AGE_SECONDS);
 }
 
 /** Returns when each of the tasks was purged, if that is remembered, in Unix milliseconds on the clock of Redis. */

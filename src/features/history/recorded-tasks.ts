@@ -3,8 +3,8 @@
  * The stream of failures has a copy of each failed task, and its own limits, so that successes cannot displace them.
  */
 import type { RedisPort } from '../../redis/base/port.ts';
-import { BatchReader } from './batch-reader.ts';
-import type { Batch, Gap } from './batch.ts';
+import { ChunkReader } from './chunk-reader.ts';
+import type { Chunk, Gap } from './chunk.ts';
 import type { HistoryKeys } from './keys.ts';
 import { maskFacts } from './masking.ts';
 import { applyChange, type TaskRecord } from './record.ts';
@@ -14,8 +14,8 @@ import type { SecretNames } from './secret-names.ts';
 type Tasks = Map<string, { readonly record: TaskRecord; readonly entryMs: number }>;
 
 export class RecordedTasks {
-  readonly #events: BatchReader;
-  readonly #failures: BatchReader;
+  readonly #events: ChunkReader;
+  readonly #failures: ChunkReader;
   readonly #secretNames: SecretNames;
   readonly #tasks: Tasks = new Map();
   readonly #failed: Tasks = new Map();
@@ -25,8 +25,8 @@ export class RecordedTasks {
 
   /** @param aboutId - if given, the view has only the events that name this id */
   constructor(redis: RedisPort, keys: HistoryKeys, secretNames: SecretNames, aboutId?: string) {
-    this.#events = new BatchReader(redis, keys.events, aboutId);
-    this.#failures = new BatchReader(redis, keys.recordedFailures, aboutId);
+    this.#events = new ChunkReader(redis, keys.events, aboutId);
+    this.#failures = new ChunkReader(redis, keys.recordedFailures, aboutId);
     this.#secretNames = secretNames;
   }
 
@@ -87,14 +87,14 @@ export class RecordedTasks {
     // Drop the gaps (periods without recording) that ended before the oldest remaining stream entry. Allow 10 s of
     // slack: a gap is written shortly after it ends, so it is slightly older than the entry that contains it.
     this.#gaps = this.#gaps.filter(({ toMs }) => sinceMs !== null && toMs >= sinceMs - 10_000);
-    if (sinceMs !== null) await this.#events.readNew((batch, entryMs) => this.#addEvents(batch, entryMs));
-    if (failuresSinceMs !== null) await this.#failures.readNew((batch, entryMs) => this.#addFailures(batch, entryMs));
+    if (sinceMs !== null) await this.#events.readNew((chunk, entryMs) => this.#addEvents(chunk, entryMs));
+    if (failuresSinceMs !== null) await this.#failures.readNew((chunk, entryMs) => this.#addFailures(chunk, entryMs));
   }
 
-  #addEvents(batch: Batch, entryMs: number): void {
+  #addEvents(chunk: Chunk, entryMs: number): void {
     this.#revision += 1;
-    const isMasked = this.#isMasked(batch);
-    for (const change of batch.changes) {
+    const isMasked = this.#isMasked(chunk);
+    for (const change of chunk.changes) {
       const [id, , , , facts] = change;
       if (!isMasked && facts !== undefined) maskFacts(facts, this.#secretNames);
       const known = this.#tasks.get(id);
@@ -103,10 +103,10 @@ export class RecordedTasks {
       this.#tasks.delete(id);
       this.#tasks.set(id, { record, entryMs });
     }
-    if (batch.gaps.length > 0) this.#gaps = [...this.#gaps, ...batch.gaps];
+    if (chunk.gaps.length > 0) this.#gaps = [...this.#gaps, ...chunk.gaps];
   }
 
-  #addFailures({ failed = [], resolved = [] }: Batch, entryMs: number): void {
+  #addFailures({ failed = [], resolved = [] }: Chunk, entryMs: number): void {
     this.#revision += 1;
     for (const id of resolved) this.#failed.delete(id);
     for (const record of failed) {
@@ -117,8 +117,8 @@ export class RecordedTasks {
     }
   }
 
-  /** False if the batch was recorded by an earlier release, or before a name was added to `celeriac_secret_names`. */
-  #isMasked({ secretNames }: Batch): boolean {
+  /** False if the chunk was recorded by an earlier release, or before a name was added to `celeriac_secret_names`. */
+  #isMasked({ secretNames }: Chunk): boolean {
     return secretNames !== undefined && this.#secretNames.every((name) => secretNames.includes(name));
   }
 }

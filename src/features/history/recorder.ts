@@ -12,11 +12,11 @@ import type { RedisPort } from '../../redis/base/port.ts';
 import { infoFields, infoText } from '../../redis/connection/server-info.ts';
 import { sleep } from '../../util/async/sleep.ts';
 import { AnnouncedSends } from './announced-sends.ts';
-import { encodeBatch, type Gap } from './batch.ts';
+import { encodeChunk, type Gap } from './chunk.ts';
 import { changeOf } from './changes.ts';
 import { incrementsOf } from './counters.ts';
 import type { HistoryKeys } from './keys.ts';
-import { Marks } from './marks.ts';
+import { Flags } from './flags.ts';
 import type { Change, TaskRecord } from './record.ts';
 import type { RecordedTasks } from './recorded-tasks.ts';
 import { BEGIN_RECORDING, RECORD, type Appending, type Bounds, type Recording } from './scripts.ts';
@@ -57,14 +57,14 @@ interface Term {
 const WRITE_EVERY_MS = 250;
 const SAMPLE_EVERY_MS = 5000;
 /** Maximum number of failures in one write, of those that an earlier release has recorded. */
-const BATCH_FAILURES = 500;
+const CHUNK_FAILURES = 500;
 const LEASE_MS = 10_000;
 /**
  * Interval at which an idle recorder renews its lease (the lock that allows it to record), and at which other processes
  * try to acquire the lease.
  */
 const IDLE_MS = 3000;
-const BATCH_CHANGES = 3000;
+const CHUNK_CHANGES = 3000;
 /** Maximum number of buffered events. If Redis does not accept writes fast enough, further events are dropped. */
 const MAX_PENDING = 100_000;
 /** Maximum fraction of Redis' `maxmemory` that the events may use. The failures and statistics may each use half as much. */
@@ -163,13 +163,13 @@ export class Recorder {
       }
       void this.#sample(term.collector, AbortSignal.any([ended.signal, this.#stopping.signal]));
       for (let writtenAt = -Infinity; ;) {
-        if (this.#pending.length < BATCH_CHANGES) await sleep(WRITE_EVERY_MS, this.#stopping.signal);
+        if (this.#pending.length < CHUNK_CHANGES) await sleep(WRITE_EVERY_MS, this.#stopping.signal);
         listenedUntil = Math.max(listenedUntil, lastEventAt);
-        const isLast = this.#isStopping() && this.#pending.length <= BATCH_CHANGES;
+        const isLast = this.#isStopping() && this.#pending.length <= CHUNK_CHANGES;
         const isIdle = this.#pending.length + this.#gaps.length === 0 && !term.collector.isDue;
         if (isIdle && !isLast && performance.now() - writtenAt < IDLE_MS) continue;
-        const batch = await this.#nextBatch(term, isLast);
-        const recording = { token, number: number++, leaseMs: isLast ? 0 : LEASE_MS, ...batch };
+        const chunk = await this.#nextChunk(term, isLast);
+        const recording = { token, number: number++, leaseMs: isLast ? 0 : LEASE_MS, ...chunk };
         if (!(await RECORD.run(redis, keys, recording)) || isLast) return;
         writtenAt = performance.now();
       }
@@ -211,21 +211,21 @@ export class Recorder {
   async #correctRevokes(changes: readonly Change[]): Promise<void> {
     const expired = changes.filter(([, , , , facts]) => facts?.revokeReason === 'expired');
     const ids = expired.map(([id]) => id);
-    const revoked = await new Marks(this.#ports.redis, this.#ports.keys).read('revoked', ids);
+    const revoked = await new Flags(this.#ports.redis, this.#ports.keys).read('revoked', ids);
     for (const [id, , , , facts] of expired) if (revoked.has(id)) delete facts?.revokeReason;
   }
 
-  async #nextBatch(term: Term, isLast: boolean): Promise<Omit<Recording, 'token' | 'number' | 'leaseMs'>> {
+  async #nextChunk(term: Term, isLast: boolean): Promise<Omit<Recording, 'token' | 'number' | 'leaseMs'>> {
     if (this.#droppingSince !== null)
       this.#gaps.push({ fromMs: this.#droppingSince, toMs: Date.now(), reason: 'fell-behind' });
     this.#droppingSince = null;
-    const changes = this.#pending.splice(0, BATCH_CHANGES);
+    const changes = this.#pending.splice(0, CHUNK_CHANGES);
     const gaps = this.#gaps.splice(0);
     const untilMs = Math.min(Date.now(), this.#pending[0]?.[2] ?? Infinity);
     // The changes have left `#pending`, so an error here must not lose them.
     await this.#correctRevokes(changes).catch(() => undefined);
     const { secretNames } = this.#ports;
-    const batch = changes.length + gaps.length === 0 ? null : encodeBatch({ changes, gaps, secretNames });
+    const chunk = changes.length + gaps.length === 0 ? null : encodeChunk({ changes, gaps, secretNames });
     const finished = changes.filter(([, state]) => state === 'SUCCESS' || state === 'FAILURE' || state === 'REVOKED');
     const { occurrences, failed, resolved } = term.tracker.observe(changes, Date.now());
     term.collector.count(occurrences, gaps);
@@ -233,7 +233,7 @@ export class Recorder {
     const copies = failed.map(({ recordedAtMs: _, ...record }) => record);
     return {
       untilMs,
-      events: { batch, tasks: finished.length, bounds: term.bounds },
+      events: { chunk, tasks: finished.length, bounds: term.bounds },
       failures: failuresOf(term, copies, resolved),
       increments: incrementsOf(occurrences),
       replacements: await term.collector.flush(untilMs, isLast),
@@ -257,8 +257,8 @@ export class Recorder {
 }
 
 function failuresOf({ failureBounds }: Term, failed: readonly TaskRecord[], resolved: readonly string[]): Appending {
-  const batch = failed.length + resolved.length === 0 ? null : encodeBatch({ failed, resolved });
-  return { batch, tasks: failed.length, bounds: failureBounds };
+  const chunk = failed.length + resolved.length === 0 ? null : encodeChunk({ failed, resolved });
+  return { chunk, tasks: failed.length, bounds: failureBounds };
 }
 
 /** Yields the writes that copy the failures which a manager of an earlier release has recorded only as events. */
@@ -270,8 +270,8 @@ function* catchUp(
   const failed = all.slice(-term.failureBounds.tasks);
   while (failed.length + resolved.length > 0) {
     yield {
-      events: { batch: null, tasks: 0, bounds: term.bounds },
-      failures: failuresOf(term, failed.splice(0, BATCH_FAILURES), resolved.splice(0)),
+      events: { chunk: null, tasks: 0, bounds: term.bounds },
+      failures: failuresOf(term, failed.splice(0, CHUNK_FAILURES), resolved.splice(0)),
       increments: [],
       replacements: [],
     };

@@ -22,17 +22,17 @@ export interface Replacement {
   readonly ttlMs: number;
 }
 
-/** A batch to append to a stream, and the limits to which the stream is then trimmed. */
+/** A chunk to append to a stream, and the limits to which the stream is then trimmed. */
 export interface Appending {
-  readonly batch: Buffer | null;
-  /** How much the batch counts toward `bounds.tasks`. */
+  readonly chunk: Buffer | null;
+  /** How much the chunk counts toward `bounds.tasks`. */
   readonly tasks: number;
   readonly bounds: Bounds;
 }
 
 export interface Recording {
   readonly token: string;
-  /** Sequence number of the batch, which lets Redis ignore a batch that is sent twice. Starts at 1 for each token. */
+  /** Sequence number of the chunk, which lets Redis ignore a chunk that is sent twice. Starts at 1 for each token. */
   readonly number: number;
   /** How long this process keeps the lock that makes it the only event recorder. 0 releases the lock. */
   readonly leaseMs: number;
@@ -136,7 +136,7 @@ export const RECORD = defineScript({
     ],
     args: [
       ...[token, number, leaseMs, untilMs, COUNTERS_MS, increments.length],
-      ...[events, failures].flatMap(({ batch, tasks, bounds }) => [batch ?? '', tasks, ...boundsOf(bounds)]),
+      ...[events, failures].flatMap(({ chunk, tasks, bounds }) => [chunk ?? '', tasks, ...boundsOf(bounds)]),
       ...increments.flatMap(({ field, by }) => [field, by]),
       ...replacements.flatMap(({ value, ttlMs }) => [value, ttlMs]),
     ],

@@ -2,7 +2,7 @@
  * Puts the steps of a task in causal order without comparing timestamps, because the clocks of senders differ.
  *
  * The events of one sender arrive in order. Those of different senders can overtake each other, because each sends in
- * batches. Steps are therefore grouped into attempts, each with up to four phases: sent, received, started and an
+ * chunks. Steps are therefore grouped into attempts, each with up to four phases: sent, received, started and an
  * outcome. A new step is appended, unless it belongs to an earlier attempt that lacks its phase.
  */
 

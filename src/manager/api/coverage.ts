@@ -1,7 +1,7 @@
 /** Describes what a response about past tasks covers, what it lacks, and which setting provides that. */
 import type { z } from 'zod';
 import type { Celeriac } from '../../app/app.ts';
-import type { Gap } from '../../features/history/batch.ts';
+import type { Gap } from '../../features/history/chunk.ts';
 import type { Coverage } from '../../features/history/coverage.ts';
 import { parseStates, type TaskFilter } from '../../features/history/query.ts';
 import type * as documents from './documents.ts';

@@ -11,7 +11,7 @@ import { readCoverage, type Coverage } from '../../features/history/coverage.ts'
 import { groupFailures, type FailureGroup } from '../../features/history/error-groups.ts';
 import { Failures } from '../../features/history/failures.ts';
 import { HistoryKeys } from '../../features/history/keys.ts';
-import { Marks } from '../../features/history/marks.ts';
+import { Flags } from '../../features/history/flags.ts';
 import {
   groupByError,
   matcherOf,
@@ -396,7 +396,7 @@ export class TaskHistory {
    */
   failedLostParts(taskIds: readonly string[]): Promise<Map<string, string>> {
     const { redis, keys } = this.#sources();
-    return new Marks(redis, keys).read('lost-part', taskIds);
+    return new Flags(redis, keys).read('lost-part', taskIds);
   }
 
   async #rerun(taskId: string, options: RerunOptions, sourceQueues: SourceQueues): Promise<Rerun> {

@@ -10,7 +10,7 @@ import type { Backend } from '../../backend/backend.ts';
 import { ChordError } from '../../canvas/follow-ups/chord-error.ts';
 import { TaskRevokedError } from '../../errors.ts';
 import { HistoryKeys } from '../../features/history/keys.ts';
-import { Marks } from '../../features/history/marks.ts';
+import { Flags } from '../../features/history/flags.ts';
 import { exceptionRepr, toWireException, type WireException } from '../../protocol/exceptions.ts';
 import { FAILURE, REVOKED, SUCCESS } from '../../protocol/states.ts';
 import { withTimeout } from '../../util/async/with-timeout.ts';
@@ -64,7 +64,7 @@ export async function failLostPart(
     if (bodyId !== undefined) await backend.store({ taskId: bodyId, state: FAILURE, result: failure });
     await backend.chords.end(groupId, token, 'failed');
   }
-  await new Marks(ports.redis, new HistoryKeys(ports.settings.keys)).set('lost-part', id, groupId);
+  await new Flags(ports.redis, new HistoryKeys(ports.settings.keys)).set('lost-part', id, groupId);
 }
 
 /** Call this before a revoke, because Celery 5.6 then overwrites the stored states. Never rejects. */

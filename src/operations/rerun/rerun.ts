@@ -6,8 +6,8 @@
  *   1 take the rerun lock, and plan the rerun     the lock expires
  *   2 fail the chord of a lost part               the same
  *   3 mark a rerun from a result as unsent        the same
- *   4 reset the results to PENDING                the kept message, or the mark, shows that it can still be rerun
- *   5 push, and delete the kept message or mark   it is sent; this step is one script
+ *   4 reset the results to PENDING                the kept message, or the flag, shows that it can still be rerun
+ *   5 push, and delete the kept message or flag   it is sent; this step is one script
  */
 import { FailedResults } from '../../backend/failed-results.ts';
 import { RedisReplyError } from '../../errors.ts';

@@ -49,7 +49,7 @@ export function advice(facts: Facts): string | null {
     return 'Check that worker. It is too busy to reply, has lost its connection, or has died';
   if (deadLetter !== null) return `Remove the cause, then: celeriac dead-letter requeue ${deadLetter.id}`;
   if (resumedAs !== null) return whyAdvice(resumedAs);
-  // A rerun of a kept message leaves no mark, so the result may also have been ignored, or have expired.
+  // A rerun of a kept message leaves no flag, so the result may also have been ignored, or have expired.
   if (place === 'ended' && taskState === FAILURE && state === PENDING)
     return `See the error: celeriac tasks show ${taskId}. If a rerun was interrupted, repeat it: celeriac tasks rerun ${taskId}`;
   if (place === 'ended' && taskState === FAILURE)

@@ -5,7 +5,7 @@
 import { DecodeError } from '../../errors.ts';
 import { MAX_TEXT_LENGTH } from '../../features/history/changes.ts';
 import { HistoryKeys } from '../../features/history/keys.ts';
-import { Marks } from '../../features/history/marks.ts';
+import { Flags } from '../../features/history/flags.ts';
 import { maskedText } from '../../features/history/masking.ts';
 import type { HistoryState } from '../../features/history/record.ts';
 import { isRevokeReason, type StateReason } from '../../features/history/verdict.ts';
@@ -90,7 +90,7 @@ export async function storedStates(ports: Ports, ids: readonly string[]): Promis
     }
   }
   const expired = ids.filter((id) => states.get(id)?.revokeReason === 'expired');
-  const revoked = await new Marks(ports.redis, new HistoryKeys(ports.settings.keys)).read('revoked', expired);
+  const revoked = await new Flags(ports.redis, new HistoryKeys(ports.settings.keys)).read('revoked', expired);
   for (const id of revoked.keys()) states.set(id, { ...(states.get(id) as StoredState), revokeReason: null });
   return states;
 }

@@ -3,7 +3,7 @@ import { BROWSED_PLACES, Browser, type Browsed } from '../../broker/places/brows
 import { literalPartOf } from '../../broker/places/places.ts';
 import { expire } from '../../broker/places/reschedule.ts';
 import { HistoryKeys } from '../../features/history/keys.ts';
-import { Marks } from '../../features/history/marks.ts';
+import { Flags } from '../../features/history/flags.ts';
 import { Fleet } from '../base/fleet.ts';
 import type { OperationsPorts } from '../base/ports.ts';
 import { REPLY_TIMEOUT } from './waiting-list.ts';
@@ -66,13 +66,13 @@ export async function expireWaiting(
   onProgress?: (seconds: number) => Promise<void>,
 ): Promise<string[]> {
   const missing = new Set(ids);
-  const marks = new Marks(ports.redis, new HistoryKeys(ports.settings.keys));
+  const flags = new Flags(ports.redis, new HistoryKeys(ports.settings.keys));
   let startedAt: number | undefined;
   for await (const hits of search(ports, ids, queue, BROWSED_PLACES)) {
     for (const { message } of hits) missing.delete(message.taskId as string);
     // A message of protocol 1 has its expiry time in the body.
     const editable = hits.filter(({ message }) => message.taskName !== null);
-    await Promise.all(editable.map(({ message }) => marks.set('revoked', message.taskId as string)));
+    await Promise.all(editable.map(({ message }) => flags.set('revoked', message.taskId as string)));
     await Promise.all(editable.map((hit) => expire(ports.redis, ports.settings, hit)));
     const seconds = (performance.now() - (startedAt ??= performance.now())) / 1000;
     if (missing.size === 0 || seconds >= timeout) break;
@@ -89,13 +89,13 @@ export async function* search(
   places: readonly Browsed['message']['place'][],
 ): AsyncGenerator<Browsed[]> {
   const wanted = new Set<string | null>(ids);
-  const batches = new Browser(ports.redis, ports.settings).read({
+  const chunks = new Browser(ports.redis, ports.settings).read({
     queues: queue === undefined ? await (await Fleet.open(ports, REPLY_TIMEOUT)).allQueues() : [queue],
     otherQueues: queue === undefined,
     places,
     containing: ids.length === 1 ? ids.map(literalPartOf) : [],
   });
-  for await (const { hits } of batches) yield hits.filter(({ message }) => wanted.has(message.taskId));
+  for await (const { hits } of chunks) yield hits.filter(({ message }) => wanted.has(message.taskId));
 }
 
 /** Returns the outcome of `revokeWaiting` as sentences for the user. */

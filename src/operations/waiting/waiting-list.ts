@@ -99,7 +99,7 @@ export async function listWaiting(ports: ListPorts, query: WaitingQuery = {}): P
     throw new InputError('the key of a limit needs the name of that limit');
   const fleet = await Fleet.open(ports, REPLY_TIMEOUT);
   const queues = queue === undefined ? await fleet.allQueues() : [queue];
-  const batches = new Browser(redis, settings).read({
+  const chunks = new Browser(redis, settings).read({
     queues,
     waitLists:
       limitName === undefined
@@ -122,8 +122,8 @@ export async function listWaiting(ports: ListPorts, query: WaitingQuery = {}): P
   // One task more than the limit is collected, to know whether there is another page.
   const found: (Browsed & { task: WaitingTask })[] = [];
   let [holders, scanned, nextCursor] = [undefined as Holders | undefined, 0, null as string | null];
-  for await (const batch of batches) {
-    for (const hit of batch.hits) {
+  for await (const chunk of chunks) {
+    for (const hit of chunk.hits) {
       const { message } = hit;
       const task = describeWaiting(message, config, mask);
       if (!matches(task, message.taskName)) continue;
@@ -132,7 +132,7 @@ export async function listWaiting(ports: ListPorts, query: WaitingQuery = {}): P
       if (located && (problem !== 'abandoned' || isAbandoned(located, message, settings)))
         found.push({ ...hit, task: located });
     }
-    [scanned, nextCursor] = [scanned + batch.scanned, batch.cursor];
+    [scanned, nextCursor] = [scanned + chunk.scanned, chunk.cursor];
     if (found.length > limit || performance.now() >= deadline) break;
   }
   const page = found.slice(0, limit);

@@ -1,6 +1,6 @@
 /** Implements `app.history.workflow()`: the tasks of a workflow with their states, and what blocks it. */
 import { HistoryKeys } from '../../features/history/keys.ts';
-import { Marks } from '../../features/history/marks.ts';
+import { Flags } from '../../features/history/flags.ts';
 import { pluralize } from '../../util/values/pluralize.ts';
 import { chordProgress, counted, joined, say, type CountedText, type Text } from '../base/counted-text.ts';
 import { Fleet } from '../base/fleet.ts';
@@ -34,12 +34,12 @@ export async function workflow(ports: OperationsPorts, id: string): Promise<Work
   const { surveyed } = await survey(ports, fleet, ids, { queues });
   const chords = chordsOf(graph);
   const partIds = nodes.flatMap((node) => (node.groupId === null ? [] : node.id));
-  const marks = await new Marks(ports.redis, new HistoryKeys(ports.settings.keys)).read('lost-part', partIds);
+  const flags = await new Flags(ports.redis, new HistoryKeys(ports.settings.keys)).read('lost-part', partIds);
   // The ids of a part and of its chord can be used again.
   const hasFailedChord = (partId: string, groupId: string): boolean =>
     graph.nodes.get(partId)?.groupId === groupId &&
     ![...graph.group(groupId).bodyIds].some((bodyId) => surveyed.get(bodyId)?.verdict?.state === 'SUCCESS');
-  const lost = new Set([...marks].flatMap(([partId, groupId]) => (hasFailedChord(partId, groupId) ? partId : [])));
+  const lost = new Set([...flags].flatMap(([partId, groupId]) => (hasFailedChord(partId, groupId) ? partId : [])));
   const tasks = inOrder(nodes.map((node) => taskOf(node, surveyed, graph, chords, lost)));
   const unknowns = unknownsOf(tasks, chords, surveyed.get(id), fleet);
   if (!search.isComplete) {

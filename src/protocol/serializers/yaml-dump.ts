@@ -127,9 +127,9 @@ function isSimpleKey(key: unknown): boolean {
 }
 
 /** Returns the lines of a node, prefixed with a two-character indicator such as `- ` or `: `. */
-function withIndicator(mark: string, { head, lines }: RenderedNode): string[] {
-  if (head !== '') return [mark + head, ...indented(lines)];
-  return [mark + (lines[0] ?? ''), ...indented(lines.slice(1))];
+function withIndicator(indicator: string, { head, lines }: RenderedNode): string[] {
+  if (head !== '') return [indicator + head, ...indented(lines)];
+  return [indicator + (lines[0] ?? ''), ...indented(lines.slice(1))];
 }
 
 const indented = (lines: readonly string[]): string[] => lines.map((line) => `  ${line}`);

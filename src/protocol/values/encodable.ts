@@ -85,7 +85,7 @@ export function describe(value: unknown): string {
 }
 
 /**
- * Returns the path of the value that failed, such as `value.args[0].callback`. A step is shown as `?` if `toJSON()` or
+ * Returns the path of the value that failed, such as `value.args[0].callback`. A segment is shown as `?` if `toJSON()` or
  * a getter makes it impossible to determine.
  */
 function describePath(ancestors: readonly object[], error: unknown): string {
@@ -94,15 +94,15 @@ function describePath(ancestors: readonly object[], error: unknown): string {
   let path = 'value';
   for (let depth = 0; depth + 1 < trail.length && path.length < 200; depth += 1) {
     try {
-      path += stepTo(trail[depth] as object, trail[depth + 1]);
+      path += segmentTo(trail[depth] as object, trail[depth + 1]);
     } catch {
-      path += '.?'; // a getter threw, so the name of this step is unknown
+      path += '.?'; // a getter threw, so the name of this segment is unknown
     }
   }
   return path;
 }
 
-function stepTo(parent: object, child: unknown): string {
+function segmentTo(parent: object, child: unknown): string {
   if (Array.isArray(parent)) return `[${parent.indexOf(child)}]`;
   const entries: Iterable<[unknown, unknown]> = types.isMap(parent) ? parent : Object.entries(parent);
   for (const [key, item] of entries) {

@@ -260,14 +260,14 @@ export class Uuid {
  * serialized as plain strings and lose their type.
  */
 export function shareType(type: abstract new (...args: never[]) => object, name: string): void {
-  const mark = Symbol.for(`celeriac.value.${name}`);
-  Object.defineProperty(type.prototype, mark, { value: true });
+  const brand = Symbol.for(`celeriac.value.${name}`);
+  Object.defineProperty(type.prototype, brand, { value: true });
   Object.defineProperty(type, Symbol.hasInstance, {
     value(this: unknown, value: unknown): boolean {
       // A user's subclass inherits this method, and `this` is then the subclass. Use the standard prototype check for
       // it. Otherwise every instance of the base type would count as an instance of the subclass.
       if (this !== type) return Function.prototype[Symbol.hasInstance].call(this, value);
-      return typeof value === 'object' && value !== null && mark in value;
+      return typeof value === 'object' && value !== null && brand in value;
     },
   });
 }

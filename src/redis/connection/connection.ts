@@ -158,7 +158,7 @@ class RedisConnection implements RedisPort {
     // Send the name in uppercase to get the reply exactly as Redis sent it. ioredis converts the replies of some
     // commands (`hgetall` to an object, for example), but looks those conversions up by lowercase name.
     const command = new Command(name.toUpperCase(), args as RedisArgument[], reply === 'text' ? TEXT : BYTES);
-    // The Command would keep its arguments, such as a batch of events, until a full collection (see `#call`).
+    // The Command would keep its arguments, such as a chunk of events, until a full collection (see `#call`).
     const release = (): void => void (command.args.length = 0);
     command.promise.then(release, () => undefined);
     return this.#dispatch(command);

@@ -4,7 +4,7 @@
  * commands: acknowledgments, and the renewals that show that a worker is alive.
  */
 import { RedisReplyError } from '../../errors.ts';
-import { Batcher } from '../../util/async/batcher.ts';
+import { Chunker } from '../../util/async/chunker.ts';
 import { type RedisPort } from '../base/port.ts';
 import { reportBackgroundError } from '../base/background-errors.ts';
 import { wrapPort } from '../base/wrap-port.ts';
@@ -38,7 +38,7 @@ export function waitingForReplicas(
   if (replicas === 0) return redis;
   let losses = 0;
   redis.on('lost', () => (losses += 1));
-  const waits = new Batcher<null, number>({
+  const waits = new Chunker<null, number>({
     maxItems: Infinity,
     maxInFlight: 1,
     run: async (callers) => {

@@ -143,14 +143,14 @@ function fromParamsOption(
   // names in `params` then describe the wrapped function, so do not match them with the wrapper's own source.
   const isWrapper = source?.length === 1 && source[0]?.isRest === true;
   const parameters = names.map((text, index): Parameter => {
-    const [, stars = '', name = '', mark = ''] = /^(\*{0,2})([^*?].*?|)(\??)$/su.exec(text) ?? [];
+    const [, stars = '', name = '', suffix = ''] = /^(\*{0,2})([^*?].*?|)(\??)$/su.exec(text) ?? [];
     if (name === '') throw new ConfigError(`task "${taskName}": params has an entry without a name: "${text}"`);
     const inSource = isWrapper ? undefined : source?.[index];
     if (stars === '**') return { name, kind: 'keywords', required: false };
     if (inSource?.isRest === true) return { name, kind: 'rest', required: false };
     if (stars === '*') return { name, kind: source === null || isWrapper ? 'rest' : 'varargs', required: false };
     const hasDefault = inSource === undefined ? source === null && index >= requiredCount : inSource.hasDefault;
-    return { name, kind: 'positional', required: mark === '' && !hasDefault, literal: inSource?.literal };
+    return { name, kind: 'positional', required: suffix === '' && !hasDefault, literal: inSource?.literal };
   });
   let variadic: Parameter | null = null;
   for (const parameter of parameters) {

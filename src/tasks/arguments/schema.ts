@@ -114,7 +114,7 @@ const MAX_LISTED_ISSUES = 50;
 
 function validationError(functionName: string, issues: readonly SchemaIssue[]): ValidationError {
   const all = issues.map(({ message, path = [] }) => ({
-    path: path.map((step) => String(typeof step === 'object' ? step.key : step)).join('.'),
+    path: path.map((segment) => String(typeof segment === 'object' ? segment.key : segment)).join('.'),
     message,
   }));
   const lines = all

@@ -117,9 +117,9 @@ export class RunResources<Task> {
     }
   }
 
-  async #attempt(what: string, { name = 'a resource' }: Resource<unknown>, step: () => unknown): Promise<void> {
+  async #attempt(what: string, { name = 'a resource' }: Resource<unknown>, work: () => unknown): Promise<void> {
     try {
-      await step();
+      await work();
     } catch (error) {
       this.#report(`could not ${what} ${name}`, error);
     }

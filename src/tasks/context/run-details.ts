@@ -9,7 +9,7 @@ const thrownIn = new WeakMap<TaskContext, unknown>();
  * For each run, the async context (AsyncLocalStorage values) that middleware or tracing set up around the handler. The
  * hooks that follow the run are called in it.
  */
-const scopes = new WeakMap<TaskContext, AsyncResource>();
+const asyncContexts = new WeakMap<TaskContext, AsyncResource>();
 
 export function recordThrown(context: TaskContext, thrown: unknown): void {
   thrownIn.set(context, thrown);
@@ -20,14 +20,14 @@ export function lastThrown(context: TaskContext): unknown {
 }
 
 /** Calls `work` and saves the current async context for the hooks that follow the run. */
-export function saveScope<Result>(context: TaskContext, work: () => Result): Result {
-  const scope = new AsyncResource('CeleriacRun');
-  scopes.set(context, scope);
-  return scope.runInAsyncScope(work);
+export function saveAsyncContext<Result>(context: TaskContext, work: () => Result): Result {
+  const asyncContext = new AsyncResource('CeleriacRun');
+  asyncContexts.set(context, asyncContext);
+  return asyncContext.runInAsyncScope(work);
 }
 
 /** Calls `work` in the async context that was last saved for this run, if there is one. */
-export function inSavedScope<Result>(context: TaskContext, work: () => Result): Result {
-  const scope = scopes.get(context);
-  return scope === undefined ? work() : scope.runInAsyncScope(work);
+export function inSavedAsyncContext<Result>(context: TaskContext, work: () => Result): Result {
+  const asyncContext = asyncContexts.get(context);
+  return asyncContext === undefined ? work() : asyncContext.runInAsyncScope(work);
 }

@@ -4,7 +4,7 @@
  */
 import { customHeaders, joinedHeaders } from '../../protocol/task-message.ts';
 import type { TaskContext } from '../context/context.ts';
-import { saveScope, lastThrown } from '../context/run-details.ts';
+import { saveAsyncContext, lastThrown } from '../context/run-details.ts';
 import type { RunOutcome } from '../outcome/outcome.ts';
 import {
   registeredInstruments,
@@ -35,7 +35,7 @@ export async function instrumentRun(task: TaskContext, run: () => Promise<RunOut
       // In the worker's own event loop, a handler cannot be killed at the hard time limit, so `running` may never
       // resolve. Resolve when the worker gives up on the run, so that the tracers still close their spans.
       task.onEnd((error) => resolve({ outcome: { kind: 'timeout' }, error }));
-      running = saveScope(task, run);
+      running = saveAsyncContext(task, run);
       void running.then((outcome) => resolve({ outcome, error: lastThrown(task) }));
     });
   };

@@ -13,9 +13,9 @@ export class CleanupStack {
     const undo = this.#undo.reverse();
     this.#undo = [];
     const errors: unknown[] = [];
-    for (const step of undo) {
+    for (const cleanup of undo) {
       try {
-        await step();
+        await cleanup();
       } catch (error) {
         errors.push(error);
       }

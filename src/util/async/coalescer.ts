@@ -1,6 +1,6 @@
 /**
- * Passes items to a callback in batches: first the items from one event loop iteration, then those that arrived during
- * the previous call. Unlike Batcher, it creates no promise per item, which is a measurable cost at thousands of items
+ * Passes items to a callback in chunks: first the items from one event loop iteration, then those that arrived during
+ * the previous call. Unlike Chunker, it creates no promise per item, which is a measurable cost at thousands of items
  * per second.
  */
 export class Coalescer<Item> {
@@ -9,7 +9,7 @@ export class Coalescer<Item> {
   #items: Item[] = [];
   #done: Promise<void> | undefined;
 
-  /** @param run - processes a batch. Calls are sequential and in order. Must not reject. */
+  /** @param run - processes a chunk. Calls are sequential and in order. Must not reject. */
   constructor(maxItems: number, run: (items: readonly Item[]) => Promise<void>) {
     this.#maxItems = maxItems;
     this.#run = run;

@@ -48,7 +48,7 @@ const POLL_MS = 20;
 
 export class DecodeGuard {
   readonly #ports: DecodeGuardPorts;
-  /** Set while batches wait here. Later ones wait behind them, to keep the order. */
+  /** Set while chunks wait here. Later ones wait behind them, to keep the order. */
   #last: Promise<void> | undefined;
 
   constructor(ports: DecodeGuardPorts) {

@@ -6,7 +6,7 @@
  *   held                  the worker
  *   half of the budget    stops prefetching, also for `rate_limit`
  *   the budget            stops fetching, even for free slots
- *   1.5 times the budget  requeues the rest of a batch without decoding it
+ *   1.5 times the budget  requeues the rest of a chunk without decoding it
  *
  * The last step is needed because only decoding shows the size of a body. A worker that holds nothing takes a message
  * of any size.
@@ -22,7 +22,7 @@ import type { Request } from '../request/request.ts';
 import type { WorkerFeature } from '../settling/features.ts';
 
 const MIB = 2 ** 20;
-/** The rest of the heap is for handlers, for garbage, and for the batch that exceeds the budget. */
+/** The rest of the heap is for handlers, for garbage, and for the chunk that exceeds the budget. */
 const SHARE_OF_HEAP = 1 / 4;
 /** This is half of the heap's share, because a heap grows to twice its live data. */
 const SHARE_OF_MEMORY = 1 / 8;

@@ -63,7 +63,7 @@ export class Receiver {
     this.#options = options;
   }
 
-  /** Processes a batch of deliveries. Never throws, so one invalid message does not affect the others. */
+  /** Processes a chunk of deliveries. Never throws, so one invalid message does not affect the others. */
   receive(deliveries: readonly Delivery[]): void {
     for (const delivery of deliveries) {
       const pending = this.receiveOne(delivery);

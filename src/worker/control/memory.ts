@@ -55,6 +55,6 @@ function humanBytes(bytes: number): string {
 
 function sampleEvenly(items: readonly string[], count: number): string[] {
   if (items.length <= count) return [...items];
-  const step = Math.floor(items.length / count);
-  return Array.from({ length: count }, (_item, i) => items[i * step] as string);
+  const stride = Math.floor(items.length / count);
+  return Array.from({ length: count }, (_item, i) => items[i * stride] as string);
 }

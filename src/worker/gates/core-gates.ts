@@ -114,14 +114,14 @@ export class CoreGates {
   }
 
   /**
-   * Finishes `step` in the background, then calls the hook `left`. The request no longer needs a slot, so the worker
+   * Finishes `work` in the background, then calls the hook `left`. The request no longer needs a slot, so the worker
    * can fetch other messages meanwhile.
    */
-  #finishInBackground(request: Request, what: string, step: Promise<void>): typeof LATER {
+  #finishInBackground(request: Request, what: string, work: Promise<void>): typeof LATER {
     const { background, features } = this.#ports;
     background.run(
       what,
-      step.finally(() => features.left(request)),
+      work.finally(() => features.left(request)),
     );
     return LATER;
   }

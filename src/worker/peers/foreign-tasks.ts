@@ -26,7 +26,7 @@ import { ANY_PYTHON_TASK } from '../../broker/holding/needs.ts';
 import { ANY_BROADCAST_QUEUE, type PeerRegistry } from '../../broker/control/neighbour-memory.ts';
 import type { Logger } from '../../log.ts';
 import type { AdoptedTasks } from '../../tasks/adopted-tasks.ts';
-import { Batcher } from '../../util/async/batcher.ts';
+import { Chunker } from '../../util/async/chunker.ts';
 import { OutageLog } from '../../util/async/outage-log.ts';
 import { Wakeup } from '../../util/async/wakeup.ts';
 import { errorMessage } from '../../util/values/error-message.ts';
@@ -75,7 +75,7 @@ export class ForeignTasks {
   readonly #options: ForeignTasksOptions;
   readonly #outageLog: OutageLog;
   readonly #wakeup = new Wakeup();
-  readonly #requeueBatcher: Batcher<readonly [Delivery, task: string], boolean>;
+  readonly #requeueChunker: Chunker<readonly [Delivery, task: string], boolean>;
   /**
    * Cache of the tasks that no worker has registered, keyed by queue and task name. The value is the expiry time in
    * Unix milliseconds.
@@ -100,7 +100,7 @@ export class ForeignTasks {
   constructor(options: ForeignTasksOptions) {
     this.#options = options;
     this.#outageLog = new OutageLog(options.logger);
-    this.#requeueBatcher = new Batcher({
+    this.#requeueChunker = new Chunker({
       maxItems: 10_000,
       maxInFlight: 1,
       run: async (needed) => {
@@ -138,7 +138,7 @@ export class ForeignTasks {
     const isServed = (delivery.decode().headers['task'] ?? task) !== task;
     if (isServed && adopted?.has(task) === true) this.#served.add(idOf(queue, task));
     this.#skip(queue, task);
-    return this.#requeueBatcher.add([delivery, task]);
+    return this.#requeueChunker.add([delivery, task]);
   }
 
   /**

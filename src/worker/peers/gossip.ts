@@ -155,7 +155,7 @@ export class Gossip {
 
   #handleEvent(envelope: Envelope, body: unknown): void {
     const { nodename, clock } = this.#options;
-    // Gossip needs only worker events, which are single objects. An array is a batch of task events: with the transport
+    // Gossip needs only worker events, which are single objects. An array is a chunk of task events: with the transport
     // option `fanout_patterns` disabled, all events share one pub/sub channel, so those arrive here too.
     if (typeof body !== 'object' || body === null || Array.isArray(body)) return;
     const event = body as Readonly<Record<string, unknown>>;

@@ -132,9 +132,9 @@ export class Revokes {
     });
   }
 
-  async #try(what: 'read' | 'kept', step: () => Promise<unknown>): Promise<void> {
+  async #try(what: 'read' | 'kept', work: () => Promise<unknown>): Promise<void> {
     try {
-      await step();
+      await work();
     } catch (error) {
       this.#options.logger.error(`Revoked ids could not be ${what} in Redis: ${String(error)}`);
     }

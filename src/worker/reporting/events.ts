@@ -37,6 +37,6 @@ export function openEvents({ app, redis, broker, options }: EventPorts): EventDi
     clock: app.clock,
     isEnabled: workerSendTaskEvents || !withoutGossip || !withoutHeartbeat,
     groups: workerSendTaskEvents ? null : ['worker'],
-    batched: ['task'],
+    buffered: ['task'],
   });
 }

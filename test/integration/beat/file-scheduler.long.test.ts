@@ -2,7 +2,7 @@
 import { beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Clocks } from '../../../src/beat/clock-steps.ts';
+import type { Clocks } from '../../../src/beat/clock-jumps.ts';
 import { FileScheduler } from '../../../src/beat/file-scheduler.ts';
 import type { Schedule } from '../../../src/beat/schedules/schedule.ts';
 import { Beat } from '../../../src/beat/service.ts';

@@ -35,11 +35,11 @@ const theirs = (count: number, bytes = 0): string[] => Array.from({ length: coun
 async function takeOnce(free: number, queues = ['celery']): Promise<string[]> {
   const lists = new Sources(keys, [0], 'priority', queues).withInboxes([]);
   const request = { free, room: 0, ahead: 0, maxBytes: 1e8, maxMessageBytes: 1e8, served: 1 };
-  const marks = skipped.marks.request(queues, now > 0, now);
-  const filters = { skipped: skipped.text, marks, limited: '', numbering: '' };
+  const anchors = skipped.anchors.request(queues, now > 0, now);
+  const filters = { skipped: skipped.text, anchors, limited: '', numbering: '' };
   const { taken, scans, removalDepth } = await TAKE.run(redis, keys, 'w', lists, request, filters);
   for (const [i, queue] of queues.entries())
-    skipped.marks.record(queue, queue, scans.find(({ list }) => list === i)?.report, now);
+    skipped.anchors.record(queue, queue, scans.find(({ list }) => list === i)?.report, now);
   cost.read += scans.flatMap(({ report }) => report.trail ?? []).filter((step) => typeof step === 'string').length;
   cost.passed += removalDepth;
   return taken.map((row) => String(row.message));
@@ -49,7 +49,7 @@ async function takeAll(queues?: string[]): Promise<string[]> {
   const taken: string[] = [];
   for (let call = 0; call < 300; call += 1) {
     taken.push(...(await takeOnce(100, queues)));
-    if (!skipped.marks.isUnfinished) return taken;
+    if (!skipped.anchors.isUnfinished) return taken;
   }
   throw new Error('the scan does not end');
 }

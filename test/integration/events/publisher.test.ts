@@ -51,7 +51,7 @@ function dispatcher(through: RedisPort, serializer = 'json'): EventDispatcher {
     hostname: 'w@h',
     logger: keepingLogger(log),
   });
-  return new EventDispatcher({ sink, hostname: 'w@h', clock: new LamportClock(), batched: ['task'] });
+  return new EventDispatcher({ sink, hostname: 'w@h', clock: new LamportClock(), buffered: ['task'] });
 }
 
 test('task events arrive in order, with Unicode and control characters intact', async () => {

@@ -1,7 +1,7 @@
 /** `why` distinguishes the outcomes that Celery calls REVOKED, using the stored result or the event. No worker runs. */
 import { beforeEach, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
-import { encodeBatch } from '../../../src/features/history/batch.ts';
+import { encodeChunk } from '../../../src/features/history/chunk.ts';
 import { changeOf } from '../../../src/features/history/changes.ts';
 import { HistoryKeys } from '../../../src/features/history/keys.ts';
 import { Celeriac } from '../../../src/index.ts';
@@ -25,7 +25,7 @@ function record(type: string, fields = {}): Promise<unknown> {
   const now = Date.now() / 1000;
   const event = { type, uuid: 't', hostname: 'w', timestamp: now, local_received: now, ...fields };
   const change = changeOf({ ...event, clock: 1, utcoffset: 0, pid: 1 }, false, []);
-  const batch = encodeBatch({ changes: change === null ? [] : [change] });
+  const batch = encodeChunk({ changes: change === null ? [] : [change] });
   return app.broker.command('XADD', new HistoryKeys(new BrokerKeys()).events, '*', 'tasks', 0, 'batch', batch);
 }
 

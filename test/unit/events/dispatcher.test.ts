@@ -5,7 +5,7 @@ import { dumps } from '../../../src/protocol/serializers/json.ts';
 import { LamportClock } from '../../../src/util/values/lamport-clock.ts';
 import { until } from '../../support/until.ts';
 
-function dispatcher(options: { groups?: readonly string[] | null; batched?: readonly string[]; isEnabled?: boolean }) {
+function dispatcher(options: { groups?: readonly string[] | null; buffered?: readonly string[]; isEnabled?: boolean }) {
   const sent: { routingKey: string; payload: Event | readonly Event[] | JsonEvents }[] = [];
   const clock = new LamportClock();
   const events = new EventDispatcher({
@@ -34,7 +34,7 @@ test("an event has the common fields in Python's order, plus its own fields", ()
 });
 
 test('task events are batched briefly, and each has its own clock value', async () => {
-  const { events, sent } = dispatcher({ batched: ['task'] });
+  const { events, sent } = dispatcher({ buffered: ['task'] });
   events.send('task-received', { uuid: 'a' });
   events.send('worker-heartbeat');
   events.send('task-started', { uuid: 'a' });
@@ -51,7 +51,7 @@ test('task events are batched briefly, and each has its own clock value', async 
 });
 
 test('a batch has at most 200 events', async () => {
-  const { events, sent } = dispatcher({ batched: ['task'] });
+  const { events, sent } = dispatcher({ buffered: ['task'] });
   for (let i = 0; i < 250; i += 1) events.send('task-started', { uuid: String(i) });
   await until('both batches', () => sent.length === 2);
   expect(sent.map(({ payload }) => (payload as Event[]).length)).toEqual([200, 50]);
@@ -83,7 +83,7 @@ test('a disabled dispatcher sends only custom events from task code', () => {
 
 test('pre-serialized JSON event batches match normally encoded batches byte for byte', async () => {
   const sent: (Event | readonly Event[] | JsonEvents)[] = [];
-  const options = { hostname: 'wörker@h', batched: ['task'] };
+  const options = { hostname: 'wörker@h', buffered: ['task'] };
   const publish = (payload: Event | readonly Event[] | JsonEvents): void => void sent.push(payload);
   const sink = { publish, idle: () => Promise.resolve() };
   const plain = new EventDispatcher({ ...options, sink, clock: new LamportClock() });

@@ -1,4 +1,4 @@
--- Counts a batch of finished chord header tasks ("parts"). The caller that completes a chord gets its completion lock.
+-- Counts a chunk of finished chord header tasks ("parts"). The caller that completes a chord gets its completion lock.
 -- Counterpart: CHORD_PART_RETURN_LUA of celery/backends/redis.py, 5.7.0, which uses the same keys but one part per
 -- call.
 --
@@ -45,8 +45,8 @@ local function add(i)
     owner = size and other_owner(c, legacy, token)
   end
 
-  local mark, has_index = id .. ':' .. score, ordered and score ~= '+inf'
-  local counted = redis.call('SISMEMBER', d, mark) == 1 or (score == '+inf' and redis.call('SISMEMBER', ids, id) == 1)
+  local member, has_index = id .. ':' .. score, ordered and score ~= '+inf'
+  local counted = redis.call('SISMEMBER', d, member) == 1 or (score == '+inf' and redis.call('SISMEMBER', ids, id) == 1)
   if has_index then
     for _, known in ipairs(redis.call('ZRANGEBYSCORE', j, score, score)) do
       if starts_with(known, prefix) then
@@ -61,7 +61,7 @@ local function add(i)
   if not counted then
     if ordered then redis.call('ZADD', j, score, member) else redis.call('RPUSH', j, member) end
   end
-  redis.call('SADD', d, mark)
+  redis.call('SADD', d, member)
   if not has_index then
     redis.call('SADD', ids, id)
     redis.call('EXPIRE', ids, ttl > 0 and ttl or 86400)
@@ -85,7 +85,7 @@ for i = 1, #KEYS / 8 do
   if not ok then
     local reason = type(reply) == 'table' and reply.err or tostring(reply)
     -- These errors mean that Redis currently accepts no writes at all, not that this chord is broken. Fail the whole
-    -- script, so that the worker retries the batch later instead of marking the chord as failed.
+    -- script, so that the worker retries the chunk later instead of marking the chord as failed.
     for _, word in ipairs({ 'READONLY', 'OOM', 'DB capacity quota exceeded', 'MISCONF', 'LOADING', 'NOREPLICAS' }) do
       if string.find(reason, word, 1, true) then return redis.error_reply(reason) end
     end

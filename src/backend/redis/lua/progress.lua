@@ -12,7 +12,7 @@
 --          extend   4 minimum TTL
 --          clear, disown   nothing
 -- Reply  for read { checkpoint or nil, { field, value, ... } }, otherwise { nil, {} }
---- @include "redis/lua/batches.lua"
+--- @include "redis/lua/chunks.lua"
 
 local key, hash, call, action = KEYS[1], KEYS[2], ARGV[1], ARGV[3]
 local OWNER, OTHERS = 'celeriac:call', 'celeriac:of:'
@@ -112,14 +112,14 @@ if action == 'write' then
     set[#set + 1] = prefix .. ARGV[i]
     set[#set + 1] = ARGV[i + 1]
   end
-  call_in_batches('HSET', hash, set)
-  call_in_batches('HDEL', hash, dropped)
+  call_in_chunks('HSET', hash, set)
+  call_in_chunks('HDEL', hash, dropped)
   keep_for(ARGV[4])
   return nothing
 end
 
 if action == 'clear' then
-  call_in_batches('HDEL', hash, fields_under(prefix))
+  call_in_chunks('HDEL', hash, fields_under(prefix))
   if prefix == FRONT then redis.call('DEL', key) end
 end
 if prefix == FRONT then redis.call('HDEL', hash, OWNER) end

@@ -8,9 +8,9 @@
 local t = redis.call('TIME')
 local now = tonumber(t[1]) * 1000000 + tonumber(t[2])
 local span = tonumber(ARGV[2]) * 1000000
-local step = span / tonumber(ARGV[1])
+local interval = span / tonumber(ARGV[1])
 local due = math.max(tonumber(redis.call('GET', KEYS[1]) or '0'), now)
-local wait = due + step - span - now
+local wait = due + interval - span - now
 if wait > 0 then return math.ceil(wait / 1000) end
-redis.call('SET', KEYS[1], string.format('%.0f', due + step), 'PX', math.ceil((due + step - now) / 1000) + 1)
+redis.call('SET', KEYS[1], string.format('%.0f', due + interval), 'PX', math.ceil((due + interval - now) / 1000) + 1)
 return 0

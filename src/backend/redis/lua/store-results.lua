@@ -1,4 +1,4 @@
--- Stores a batch of result metas with their TTLs and publishes them. A stored SUCCESS is never overwritten. A revoke
+-- Stores a chunk of result metas with their TTLs and publishes them. A stored SUCCESS is never overwritten. A revoke
 -- overwrites only the states of a task that is waiting (`WAITING_STATES`).
 -- Celery does this in two round trips per record (backends/base.py `_store_result`, redis.py `_set`, 5.6.3) and accepts
 -- the race between them. Here the check and the write are atomic.

@@ -28,19 +28,19 @@ return once(function()
   allow_when_full(held_key)
 
   local part = redis.call('LRANGE', list_key, -last, -math.max(last - tonumber(ARGV[5]) + 1, 1))
-  local taken, left, mark = {}, #part, ARGV[6]
+  local taken, left, tombstone = {}, #part, ARGV[6]
   for i = 6, #ARGV, 3 do
     local field, message, restorable = ARGV[i], ARGV[i + 1], ARGV[i + 2]
     local at = left
     while at > 0 and part[at] ~= message do at = at - 1 end
     if at > 0 then
       left = at - 1
-      redis.call('LSET', list_key, left - last, mark)
+      redis.call('LSET', list_key, left - last, tombstone)
       hold(restorable == '' and message or restorable, field, ARGV[3])
       taken[#taken + 1] = i / 3 - 1
     end
   end
   write_scores()
-  if #taken > 0 then redis.call('LREM', list_key, -#taken, mark) end
+  if #taken > 0 then redis.call('LREM', list_key, -#taken, tombstone) end
   return taken
 end)

@@ -5,7 +5,7 @@
 -- ARGV  1 lock TTL in milliseconds, 2... search strings
 -- Returns the strings to search for (empty if there is nothing to do), or nil if the lock is taken.
 
---- @include "redis/lua/batches.lua"
+--- @include "redis/lua/chunks.lua"
 --- @include "redis/lua/full-memory.lua"
 
 local next_key, current_key, lock_key = KEYS[1], KEYS[2], KEYS[3]
@@ -16,7 +16,7 @@ local keep_seconds = 3600
 allow_when_full(next_key)
 local texts = {}
 for i = 2, #ARGV do texts[i - 1] = ARGV[i] end
-call_in_batches('SADD', next_key, texts)
+call_in_chunks('SADD', next_key, texts)
 redis.call('EXPIRE', next_key, keep_seconds)
 if redis.call('EXISTS', lock_key) == 1 then return false end
 

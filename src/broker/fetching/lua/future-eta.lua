@@ -1,7 +1,7 @@
 --- @include "redis/lua/clock.lua"
 --- @include "broker/fetching/lua/hints.lua"
 
--- Returns a message's ETA in Unix microseconds if it is in the future, otherwise nil. The result only affects the batch
+-- Returns a message's ETA in Unix microseconds if it is in the future, otherwise nil. The result only affects the chunk
 -- size and the message's position: the worker checks the ETA again before it delays a message. It is therefore enough to
 -- parse the ISO 8601 format that Python writes, and to compare with the Redis clock.
 local function future_eta(message)

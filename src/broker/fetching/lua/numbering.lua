@@ -1,7 +1,7 @@
 -- Gives positions to the messages that a script takes, and records those of `keepOrder` tasks as unsorted (see
 -- fetching/numbering.ts).
 
---- @include "redis/lua/batches.lua"
+--- @include "redis/lua/chunks.lua"
 --- @include "redis/lua/clock.lua"
 --- @include "broker/lua/unsorted.lua"
 --- @include "broker/fetching/lua/treatment.lua"
@@ -79,8 +79,8 @@ end
 
 local function end_numbering(numbering)
   for _, queue in pairs(numbering.queues) do
-    call_in_batches('ZADD', queue.unsortedKey, queue.records or {})
-    call_in_batches('ZADD', queue.stepsKey, queue.labels or {})
+    call_in_chunks('ZADD', queue.unsortedKey, queue.records or {})
+    call_in_chunks('ZADD', queue.stepsKey, queue.labels or {})
   end
   if numbering.last then redis.call('SET', numbering.counterKey, position_text(numbering.last), 'EX', COUNTER_SECONDS) end
 end

@@ -1,5 +1,5 @@
 -- Takes messages from a list, but leaves the messages of skipped tasks where they are (see skipped-tasks.ts).
--- "Skipping" in broker/README.md explains runs, marks and audits. marks.ts keeps them between calls.
+-- "Skipping" in broker/README.md explains runs, anchors and audits. anchors.ts keeps them between calls.
 
 --- @include "redis/lua/full-memory.lua"
 --- @include "broker/lua/needs.lua"
@@ -55,7 +55,7 @@ local function count_bytes(cursor, message)
   cursor.budget.bytes, cursor.largest = cursor.budget.bytes - #message, math.max(cursor.largest, #message)
 end
 
--- Creates the scan state for one script call. `known` comes from `Marks.request`. The caller fills `lengths`, by key.
+-- Creates the scan state for one script call. `known` comes from `Anchors.request`. The caller fills `lengths`, by key.
 local function new_scan(known, held_key)
   return { known = known, held_key = held_key, lengths = {}, cursors = {}, budget = new_budget() }
 end
@@ -68,8 +68,8 @@ local function open_cursor(scan, key, names)
   for _, run in ipairs(known.runs) do
     -- The offsets by digest. The two tables differ only for identical messages.
     run.first, run.last = {}, {}
-    for i = 1, #run.marks, 2 do
-      local digest, offset = run.marks[i], run.marks[i + 1]
+    for i = 1, #run.anchors, 2 do
+      local digest, offset = run.anchors[i], run.anchors[i + 1]
       run.first[digest], run.last[digest], run.last_offset = run.first[digest] or offset, offset, offset
     end
   end
@@ -79,10 +79,10 @@ local function open_cursor(scan, key, names)
   }
 end
 
--- Finds the last mark before `offset` that is still at its old distance from the cursor. Returns like `find_run_end`.
-local function find_unmoved_mark(cursor, run, from, offset)
-  for i = #run.marks - 1, 1, -2 do
-    local digest, to = run.marks[i], run.marks[i + 1]
+-- Finds the last anchor before `offset` that is still at its old distance from the cursor. Returns like `find_run_end`.
+local function find_unmoved_anchor(cursor, run, from, offset)
+  for i = #run.anchors - 1, 1, -2 do
+    local digest, to = run.anchors[i], run.anchors[i + 1]
     if to <= from or not may_read(cursor) then break end
     if to < offset then
       local message = redis.call('LINDEX', cursor.list.key, index_at(cursor.list, cursor.depth + to - from))
@@ -94,8 +94,8 @@ local function find_unmoved_mark(cursor, run, from, offset)
   return false
 end
 
--- Finds the last remaining mark of a run, whose mark with the offset `from` is at the cursor. A run rarely grows, so
--- the search starts where the run ended and moves toward the cursor. Returns the mark's offset, its distance from the
+-- Finds the last remaining anchor of a run, whose anchor with the offset `from` is at the cursor. A run rarely grows, so
+-- the search starts where the run ended and moves toward the cursor. Returns the anchor's offset, its distance from the
 -- cursor and its digest, false if the message at the cursor does not lead into the run, or nil if the budget is spent.
 local function find_run_end(cursor, run, from)
   if run.last_offset == 0 then return 0, 0 end
@@ -105,10 +105,10 @@ local function find_run_end(cursor, run, from)
     local digest = digest_of(message)
     local to = run.last[digest]
     count_bytes(cursor, message)
-    -- Two marks have moved apart: messages were put back between them, or the first one was popped and requeued.
+    -- Two anchors have moved apart: messages were put back between them, or the first one was popped and requeued.
     if to and to - from < distance then
       run.searched = 0
-      return find_unmoved_mark(cursor, run, from, to)
+      return find_unmoved_anchor(cursor, run, from, to)
     end
     if to and is_skipped(message, cursor.names) then return to, distance, digest end
     run.searched = expected - distance + 1
@@ -119,7 +119,7 @@ local function find_run_end(cursor, run, from)
   return false
 end
 
--- Moves the cursor past a skipped message, and past the rest of its run if the message is a mark.
+-- Moves the cursor past a skipped message, and past the rest of its run if the message is an anchor.
 local function pass_skipped(cursor, message)
   local digest = digest_of(message)
   count_bytes(cursor, message)
@@ -175,7 +175,7 @@ local function audit(cursor, first, count)
   return 0
 end
 
--- Returns a ScanReport (marks.ts). Empty arrays are left out, because cjson would write them as objects.
+-- Returns a ScanReport (anchors.ts). Empty arrays are left out, because cjson would write them as objects.
 local function report_of(cursor)
   local searched = {}
   for number, run in ipairs(cursor.runs) do searched[number] = not run.is_passed and run.searched end

@@ -1,9 +1,9 @@
--- Atomically pops a batch of messages and stores them in `unacked`, so that a crash cannot lose any. The messages are
+-- Atomically pops a chunk of messages and stores them in `unacked`, so that a crash cannot lose any. The messages are
 -- not parsed, so their holds are hidden until the worker has validated them (fetching/intake.ts).
 --
 -- KEYS  1 unacked, 2 unacked_index, 3 held, 4 member, 5... the lists, in rows of `width`. Rows are drained in order,
 --       and the lists within a row round-robin.
--- ARGV  1 the request as JSON (TakeRequest in fetching/scripts.ts), 2 tasks to skip, 3 the marks of earlier
+-- ARGV  1 the request as JSON (TakeRequest in fetching/scripts.ts), 2 tasks to skip, 3 the anchors of earlier
 --       scans, 4 tasks that usually wait for a limit, 5 messages that need a position (2 to 5 are JSON or ''),
 --       6... the queue name of each list, as JSON
 -- Returns { the column served last, { position of a key that is not a list, ... },

@@ -1,4 +1,4 @@
--- Acknowledges a batch of messages by deleting them from `unacked`.
+-- Acknowledges a chunk of messages by deleting them from `unacked`.
 --
 -- KEYS  1 answers, 2 unacked, 3 unacked_index, 4 held    ARGV  1 and 2 for `once`, 3... fields
 -- Returns the 1-based positions of the fields that the caller no longer owns. Their entries are left unchanged.

@@ -1,4 +1,4 @@
--- Parks a batch of messages until their ETA. The entries stay in `unacked` with the ETA as their score, so a visibility
+-- Parks a chunk of messages until their ETA. The entries stay in `unacked` with the ETA as their score, so a visibility
 -- timeout sweep restores them no earlier than the ETA plus that timeout.
 --
 -- KEYS  1 answers, 2 unacked_index, 3 held, 4... parked sets

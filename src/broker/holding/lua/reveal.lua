@@ -5,7 +5,7 @@
 -- ARGV  1 and 2 for `once`, 3 number of fields, 4... the fields, then for each entry that must be replaced: the 1-based
 --       position of its field, the new entry
 
---- @include "redis/lua/batches.lua"
+--- @include "redis/lua/chunks.lua"
 --- @include "redis/lua/full-memory.lua"
 --- @include "broker/lua/fence.lua"
 --- @include "broker/lua/once.lua"
@@ -27,7 +27,7 @@ return once(function()
     local n = #scored
     if owned[i] then scored[n + 1], scored[n + 2] = next_score(), field end
   end
-  call_in_batches('ZADD', index_key, scored)
-  call_in_batches('ZADD', held_key, scored)
+  call_in_chunks('ZADD', index_key, scored)
+  call_in_chunks('ZADD', held_key, scored)
   return {}
 end)

@@ -1,11 +1,11 @@
--- Deletes a batch of keys whose deletion time in the `expiry` set has passed (lua/expire-later.lua).
+-- Deletes a chunk of keys whose deletion time in the `expiry` set has passed (lua/expire-later.lua).
 --
--- KEYS  1 expiry, 2... the batch that the previous call returned
--- Returns the next batch, which is empty if this call has made no progress with its own.
+-- KEYS  1 expiry, 2... the chunk that the previous call returned
+-- Returns the next chunk, which is empty if this call has made no progress with its own.
 
 --- @include "redis/lua/clock.lua"
 
-local expiry_key, batch = KEYS[1], 500
+local expiry_key, chunk = KEYS[1], 500
 
 local is_stuck = #KEYS > 1
 for i = 2, #KEYS do
@@ -19,4 +19,4 @@ for i = 2, #KEYS do
     is_stuck = false
   end
 end
-return is_stuck and {} or redis.call('ZRANGEBYSCORE', expiry_key, '-inf', now_seconds, 'LIMIT', 0, batch)
+return is_stuck and {} or redis.call('ZRANGEBYSCORE', expiry_key, '-inf', now_seconds, 'LIMIT', 0, chunk)

@@ -45,11 +45,11 @@ interface PendingRelease {
   readonly done: (() => void) | undefined;
 }
 
-const MAX_BATCH = 200;
+const MAX_CHUNK = 200;
 
 export class Permits implements OwnedResources {
   readonly #options: PermitsOptions;
-  readonly #releases = new Coalescer<PendingRelease>(MAX_BATCH, (batch) => this.#releaseBatch(batch));
+  readonly #releases = new Coalescer<PendingRelease>(MAX_CHUNK, (chunk) => this.#releaseChunk(chunk));
   /** IDs of the permits (shares of a limit) that tasks in this worker currently use. */
   readonly #inUse = new Set<string>();
 
@@ -141,9 +141,9 @@ export class Permits implements OwnedResources {
     this.#options.lost(new Set(permits));
   }
 
-  async #releaseBatch(batch: readonly PendingRelease[]): Promise<void> {
+  async #releaseChunk(chunk: readonly PendingRelease[]): Promise<void> {
     const byInstance = new Map<string, PermitRelease[]>();
-    for (const { permit, use } of batch) {
+    for (const { permit, use } of chunk) {
       const [instance = '', name = ''] = permit.split('/');
       const releases = byInstance.get(instance) ?? [];
       byInstance.set(instance, releases);
@@ -155,7 +155,7 @@ export class Permits implements OwnedResources {
       // The release failed, so Redis still counts these tasks against their limits. The error can be ignored: the
       // reconciler releases leftover permits or, if this worker has exited, another worker's `maintain` does.
     }
-    for (const { done } of batch) done?.();
+    for (const { done } of chunk) done?.();
   }
 
   async #releaseAll(instance: string, mustBeDead: boolean): Promise<void> {

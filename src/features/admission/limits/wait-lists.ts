@@ -74,7 +74,7 @@ export interface Admission extends AdmissionRequest {
   readonly onResult: (starts: boolean) => void;
 }
 
-const MAX_BATCH = 200;
+const MAX_CHUNK = 200;
 /**
  * After a message had to wait for a limit, further messages of the same task are expected to wait too, for this long.
  */
@@ -96,7 +96,7 @@ export class WaitLists implements WaitListSource {
   readonly #options: WaitListsOptions;
   readonly #calls: IdempotentCalls;
   readonly #closed = new AbortController();
-  readonly #admissions = new Coalescer<Admission>(MAX_BATCH, (batch) => this.#admitAll(batch));
+  readonly #admissions = new Coalescer<Admission>(MAX_CHUNK, (chunk) => this.#admitAll(chunk));
   /** Maps the name of each task that recently hit a limit to the time until which its messages are expected to wait. */
   readonly #limitedUntil = new Map<string, number>();
   /**
@@ -296,17 +296,17 @@ export class WaitLists implements WaitListSource {
     ]);
   }
 
-  async #admitAll(batch: readonly Admission[]): Promise<void> {
+  async #admitAll(chunk: readonly Admission[]): Promise<void> {
     const instance = this.#options.channel.instance;
     const { tokens } = this.#options;
-    const borrowed = tokens.borrow(new Set(batch.map(({ task }) => task)));
-    const verdicts = await this.#requestAdmission(batch, instance, borrowed);
-    const started = batch
+    const borrowed = tokens.borrow(new Set(chunk.map(({ task }) => task)));
+    const verdicts = await this.#requestAdmission(chunk, instance, borrowed);
+    const started = chunk
       .filter(({ formerPermit }, i) => typeof verdicts[i] === 'object' && formerPermit === undefined)
       .map(({ task }) => task);
     refundUnused(tokens, borrowed, started);
     let isWaiting = false;
-    for (const [i, { delivery, task, onResult }] of batch.entries()) {
+    for (const [i, { delivery, task, onResult }] of chunk.entries()) {
       const verdict = verdicts[i] ?? 'closed';
       delivery.isCheckingLimit = false;
       // The script has deleted the message's record as unsorted. If this worker had lost the message, the record must
@@ -328,16 +328,16 @@ export class WaitLists implements WaitListSource {
   }
 
   async #requestAdmission(
-    batch: readonly Admission[],
+    chunk: readonly Admission[],
     instance: string,
     tokens: ReadonlyMap<string, number>,
   ): Promise<readonly AdmissionResult[]> {
     const { redis, settings, logger, free, ahead, shownQueues } = this.#options;
     const exchanges: Record<string, string> = {};
-    for (const { delivery, formerPermit } of batch)
+    for (const { delivery, formerPermit } of chunk)
       if (formerPermit !== undefined) exchanges[delivery.field] = permitName(formerPermit);
     const worker = { instance, free: free(), ahead: ahead(), shownQueues, tokens, exchanges };
-    const messages = batch.map((admission) => {
+    const messages = chunk.map((admission) => {
       const { field, queue, position } = admission.delivery;
       const step = priorityStep(admission.delivery.decode().properties['priority'], settings.prioritySteps);
       return { ...admission, field, queue, position, step, permit: String((this.#permitNumber += 1)) };
@@ -349,10 +349,10 @@ export class WaitLists implements WaitListSource {
       // its messages. Otherwise the messages stay assigned to this worker and no other would ever run them, so run them
       // here without their limits.
       if (this.#closed.signal.aborted) return [];
-      const tasks = [...new Set(batch.map(({ task }) => task))].join(', ');
+      const tasks = [...new Set(chunk.map(({ task }) => task))].join(', ');
       logger.error(`Cannot check limits in Redis, so these tasks run without their limits: ${tasks}`, { error });
-      for (const { delivery } of batch) delivery.markSorted();
-      return batch.map(() => ({ permit: '' }));
+      for (const { delivery } of chunk) delivery.markSorted();
+      return chunk.map(() => ({ permit: '' }));
     }
   }
 

@@ -44,8 +44,8 @@ export interface EnteringCall extends UniqueCall {
   /** @defaultValue 'call' */
   readonly origin?: Origin;
   /** True if the message says that it belongs to the replacement of a task with the same key. */
-  readonly isMarkedStep?: boolean;
-  /** True for such a step if its outcome is not that of the whole replacement. No call joins it. */
+  readonly isMarkedPart?: boolean;
+  /** True for such a part if its outcome is not that of the whole replacement. No call joins it. */
   readonly isIntermediate?: boolean;
   /** Id of the task that sent the message. */
   readonly parentId?: string | null;
@@ -137,8 +137,8 @@ export interface Released {
 
 type Search = { readonly kind: 'search' } & UnseenHolder;
 
-/** A script that processes a batch of calls, and returns a value or an error for each call. */
-export type BatchScript<Call, Result> = TypedScript<[BrokerKeys, readonly Call[]], (Result | Error)[]>;
+/** A script that processes a chunk of calls, and returns a value or an error for each call. */
+export type ChunkScript<Call, Result> = TypedScript<[BrokerKeys, readonly Call[]], (Result | Error)[]>;
 
 function withRecords(keys: BrokerKeys, ...args: RedisArgument[]): ScriptCall {
   return { keys: [keys.unacked, keys.unackedIndex, keys.members], args: [keys.own, ...args] };
@@ -148,11 +148,11 @@ function withRecords(keys: BrokerKeys, ...args: RedisArgument[]): ScriptCall {
 type LuaFields = Readonly<Record<string, string | number | boolean | null | undefined>>;
 
 /**
- * Defines a script that uses lua/batch.lua.
+ * Defines a script that uses lua/chunk.lua.
  *
  * @param fieldsOf - must return the same names in the same order for every call.
  */
-function defineBatch<Call, Result>(file: string, fieldsOf: (call: Call) => LuaFields): BatchScript<Call, Result> {
+function defineChunk<Call, Result>(file: string, fieldsOf: (call: Call) => LuaFields): ChunkScript<Call, Result> {
   return defineScript({
     file,
     call: (keys: BrokerKeys, calls: readonly Call[]) => {
@@ -175,13 +175,13 @@ function callFields({ key, id, tag, instance, onDuplicate, isUntilStarted }: Uni
 
 const inSeconds = (ms: number | null | undefined): number | null => (ms == null ? null : ms / 1000);
 
-export const ENTER_UNIQUE = defineBatch<EnteringCall, EnterResult | Search>(
+export const ENTER_UNIQUE = defineChunk<EnteringCall, EnterResult | Search>(
   'features/admission/unique/lua/unique-enter.lua',
   (call) => ({
     ...callFields(call),
     queue: call.queue,
     origin: call.origin,
-    is_marked_step: call.isMarkedStep,
+    is_marked_part: call.isMarkedPart,
     is_intermediate: call.isIntermediate,
     predecessor: call.predecessor,
     parent: call.parentId,
@@ -203,12 +203,12 @@ export const ENTER_UNIQUE = defineBatch<EnteringCall, EnterResult | Search>(
  * Runs after messages were stored in Redis to wait for a unique key. `isWoken` is true for a message that is already due
  * to be checked again, for example because the key was released while it was being stored.
  */
-export const PARKED_UNIQUE = defineBatch<UniqueMessage, { readonly isWoken: boolean }>(
+export const PARKED_UNIQUE = defineChunk<UniqueMessage, { readonly isWoken: boolean }>(
   'features/admission/unique/lua/unique-parked.lua',
   ({ key, id, tag }) => ({ key, id, tag }),
 );
 
-export const BEGIN_UNIQUE = defineBatch<BeginningCall, Released & { readonly mayStart: boolean }>(
+export const BEGIN_UNIQUE = defineChunk<BeginningCall, Released & { readonly mayStart: boolean }>(
   'features/admission/unique/lua/unique-begin.lua',
   (call) => ({
     ...callFields(call),
@@ -218,7 +218,7 @@ export const BEGIN_UNIQUE = defineBatch<BeginningCall, Released & { readonly may
   }),
 );
 
-export const RELEASE_UNIQUE = defineBatch<ReleasingCall, Released>(
+export const RELEASE_UNIQUE = defineChunk<ReleasingCall, Released>(
   'features/admission/unique/lua/unique-release.lua',
   (call) => ({
     ...callFields(call),
@@ -227,7 +227,7 @@ export const RELEASE_UNIQUE = defineBatch<ReleasingCall, Released>(
   }),
 );
 
-export const SEND_UNIQUE = defineBatch<OutgoingMessage, unknown>(
+export const SEND_UNIQUE = defineChunk<OutgoingMessage, unknown>(
   'features/admission/unique/lua/unique-send.lua',
   ({ key, id, tag, queue, list, isIntermediate, expiresAtMs, text: [head, tail] }) => ({
     key,
@@ -275,7 +275,7 @@ export interface Correction extends Pick<UniqueCall, 'tag' | 'instance'> {
   readonly running?: Pick<EnteringCall, 'id' | 'queue' | 'isIntermediate'> & { readonly sentAt: string | null };
 }
 
-export const CORRECT_UNIQUE = defineBatch<Correction, { readonly isRestored?: true }>(
+export const CORRECT_UNIQUE = defineChunk<Correction, { readonly isRestored?: true }>(
   'features/admission/unique/lua/unique-correct.lua',
   ({ name, tag, instance, running }) => ({
     name,

@@ -8,7 +8,7 @@ import { SEND_UNIQUE, type OutgoingMessage } from './scripts.ts';
 import { encodeEnvelope, type Envelope } from '../../../protocol/envelope.ts';
 import { parseIso8601 } from '../../../protocol/values/iso8601.ts';
 import { isLaterAttempt, SAME_KEY_HEADER } from '../../../protocol/origin.ts';
-import { isIntermediateStep } from '../../../protocol/replaced-keys.ts';
+import { isIntermediatePart } from '../../../protocol/replaced-keys.ts';
 import { SENT_AT } from '../../../protocol/sent-at.ts';
 import { readTaskBody } from '../../../protocol/task-message.ts';
 import type { TaskMessage } from '../../../protocol/task-publish.ts';
@@ -18,14 +18,14 @@ import { findCurrentTask } from '../../../tasks/context/context.ts';
 import type { TaskDefinition } from '../../../tasks/task.ts';
 import { uniqueReader } from './key.ts';
 import type { FeatureApp, SendingParts } from '../../../client/feature.ts';
-import { Batcher } from '../../../util/async/batcher.ts';
+import { Chunker } from '../../../util/async/chunker.ts';
 import type { BrokerKeys } from '../../../broker/base/keys.ts';
 import { markOf, sendInParts, type SendMark, type SendMarks } from '../../../broker/routing/send-marks.ts';
 import type { Config } from '../../../config/config.ts';
 
 type Headers = TaskMessage['headers'];
 
-export type UniqueSends = Batcher<OutgoingMessage & { readonly mark?: SendMark | undefined }, unknown>;
+export type UniqueSends = Chunker<OutgoingMessage & { readonly mark?: SendMark | undefined }, unknown>;
 
 export interface UniqueSending {
   readonly push: Push;
@@ -57,7 +57,7 @@ const MAX_STRING_BYTES = 512 * 1024 * 1024;
  * whether it is a duplicate.
  */
 export function uniqueSends(marks: SendMarks, keys: BrokerKeys): UniqueSends {
-  return new Batcher({
+  return new Chunker({
     maxItems: 200,
     maxBytes: 4_194_304,
     weigh: ({ text: [head, tail = ''] }) => head.length + tail.length,
@@ -94,7 +94,7 @@ export function uniqueSending(
         id,
         tag,
         mark: markOf(headers),
-        isIntermediate: isIntermediateStep(headers, id, key),
+        isIntermediate: isIntermediatePart(headers, id, key),
         ...place,
         text: textOf(envelope),
         expiresAtMs: epochMsOf(headers['expires']),

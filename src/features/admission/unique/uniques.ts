@@ -12,12 +12,12 @@ import { debounceNameOf } from '../debounce/debounced.ts';
 import type { Found, Place, PlaceSettings } from '../../../broker/places/place.ts';
 import { Places } from '../../../broker/places/places.ts';
 import type { RedisPort } from '../../../redis/base/port.ts';
-import { Batcher } from '../../../util/async/batcher.ts';
+import { Chunker } from '../../../util/async/chunker.ts';
 import { BEGIN_UNIQUE, ENTER_UNIQUE, PARKED_UNIQUE, RELEASE_UNIQUE } from './scripts.ts';
 import { SWEEP_UNIQUE, UNIQUE_BLOCKER, UNIQUE_HOLDERS, WAKE_UNIQUE } from './scripts.ts';
-import type { BatchScript, EnteringCall, EnterResult, UnseenHolder } from './scripts.ts';
+import type { ChunkScript, EnteringCall, EnterResult, UnseenHolder } from './scripts.ts';
 
-const MAX_BATCH = 100;
+const MAX_CHUNK = 100;
 /** Approximate maximum number of keys that `inspect limits` shows. */
 const MAX_SHOWN = 200;
 const LIVE_PLACES: readonly Place[] = ['queued', 'arriving', 'held', 'parked', 'limited'];
@@ -40,7 +40,7 @@ export class Uniques {
    * Checks whether the message of the call that holds a key still exists. Concurrent checks share one search of the
    * queues.
    */
-  readonly #search: Batcher<UnseenHolder, boolean>;
+  readonly #search: Chunker<UnseenHolder, boolean>;
   readonly #redis: RedisPort;
   readonly #keys: BrokerKeys;
   readonly #places: Places;
@@ -49,21 +49,21 @@ export class Uniques {
   /** @param onQueued - called with the message of a key's holder, if another call finds that it is still queued */
   constructor(redis: RedisPort, settings: PlaceSettings, onQueued?: OnQueued) {
     const { keys } = settings;
-    const batched = <Call, Result>(script: BatchScript<Call, Result>): ((call: Call) => Promise<Result>) => {
-      const batcher = new Batcher<Call, Result>({
-        maxItems: MAX_BATCH,
+    const chunked = <Call, Result>(script: ChunkScript<Call, Result>): ((call: Call) => Promise<Result>) => {
+      const chunker = new Chunker<Call, Result>({
+        maxItems: MAX_CHUNK,
         run: (calls) => script.run(redis, keys, calls),
       });
-      return (call) => batcher.add(call);
+      return (call) => chunker.add(call);
     };
     this.#redis = redis;
     this.#keys = keys;
     this.#places = new Places(redis, settings);
-    this.#enter = batched(ENTER_UNIQUE);
-    this.begin = batched(BEGIN_UNIQUE);
-    this.release = batched(RELEASE_UNIQUE);
-    this.parked = batched(PARKED_UNIQUE);
-    this.#search = new Batcher({ maxItems: 1000, maxInFlight: 1, run: (holders) => this.#exist(holders, onQueued) });
+    this.#enter = chunked(ENTER_UNIQUE);
+    this.begin = chunked(BEGIN_UNIQUE);
+    this.release = chunked(RELEASE_UNIQUE);
+    this.parked = chunked(PARKED_UNIQUE);
+    this.#search = new Chunker({ maxItems: 1000, maxInFlight: 1, run: (holders) => this.#exist(holders, onQueued) });
   }
 
   /** Decides whether a received message runs, waits for its key, or is a duplicate. */

@@ -1,7 +1,7 @@
 /** Attaches admission to a worker. Most workers need neither limits nor unique keys, so those gates are loaded on demand. */
 import type { NumberingRules } from '../../../broker/fetching/numbering.ts';
 import type { Treatment } from '../../../broker/fetching/scripts.ts';
-import { MAP_TASKS } from '../../../tasks/map-steps.ts';
+import { MAP_TASKS } from '../../../tasks/map-slices.ts';
 import { isObjectNotArray } from '../../../util/values/objects.ts';
 import type { Parts } from '../../../worker/parts.ts';
 import type { RequestOutcome } from '../../../worker/request/end.ts';

@@ -5,7 +5,7 @@
  *   event                 continues  next message's id           what it inherits
  *   retry, snooze         yes        the same                    position and unique key, if its key is the same
  *   replace, by one task  yes        the same                    the same, and the permit
- *   replace, by a canvas  yes        the same, in the last step  the callers that wait for the outcome. A step with the
+ *   replace, by a canvas  yes        the same, in the last part  the callers that wait for the outcome. A part with the
  *                                                                same unique key is next in line for that key
  *   pause and resume      yes        a new one                   position. The unique key is free during the pause
  *   rerun                 no         the same                    nothing

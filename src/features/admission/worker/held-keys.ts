@@ -2,15 +2,15 @@
 import type { BrokerKeys } from '../../../broker/base/keys.ts';
 import type { Channel } from '../../../broker/channel.ts';
 import type { OwnedResources } from '../../../broker/leases/reconciler.ts';
-import { isIntermediateStep } from '../../../protocol/replaced-keys.ts';
+import { isIntermediatePart } from '../../../protocol/replaced-keys.ts';
 import { SENT_AT } from '../../../protocol/sent-at.ts';
-import { Batcher } from '../../../util/async/batcher.ts';
+import { Chunker } from '../../../util/async/chunker.ts';
 import { textOrNull } from '../../../util/values/text-or-null.ts';
 import { TransientMap } from '../../../util/values/transient.ts';
 import type { Request } from '../../../worker/request/request.ts';
 import { CORRECT_UNIQUE, RECORDED_UNIQUE, type Correction, type UniqueCall } from '../unique/scripts.ts';
 
-const MAX_BATCH = 500;
+const MAX_CHUNK = 500;
 
 const idOf = (name: string, tag: string): string => JSON.stringify([name, tag]);
 const recordOf = (id: string): [name: string, tag: string] => JSON.parse(id) as [string, string];
@@ -20,8 +20,8 @@ export class HeldKeys implements OwnedResources {
   readonly #keys: BrokerKeys;
   /** `reconnects` is the channel's count when the key was acquired. */
   readonly #held = new TransientMap<Request, { call: UniqueCall; readonly reconnects: number }>();
-  readonly #corrections = new Batcher<Correction, { readonly isRestored?: true }>({
-    maxItems: MAX_BATCH,
+  readonly #corrections = new Chunker<Correction, { readonly isRestored?: true }>({
+    maxItems: MAX_CHUNK,
     run: (calls: Correction[]) => CORRECT_UNIQUE.run(this.#channel.redis, this.#keys, calls),
   });
   #hasHeldAny = false;
@@ -64,7 +64,7 @@ export class HeldKeys implements OwnedResources {
     const ids: string[] = [];
     let cursor: string | null = scansAll ? '0' : this.#cursor;
     while (cursor !== null || names.length > 0) {
-      const page = await RECORDED_UNIQUE.run(redis, this.#keys, instance, cursor, names.splice(0, MAX_BATCH));
+      const page = await RECORDED_UNIQUE.run(redis, this.#keys, instance, cursor, names.splice(0, MAX_CHUNK));
       for (const { name, tag } of page.records) ids.push(idOf(name, tag));
       if (cursor !== null) this.#cursor = page.cursor;
       cursor = scansAll && this.#cursor !== '0' ? this.#cursor : null;
@@ -85,7 +85,7 @@ export class HeldKeys implements OwnedResources {
       const isLost = held.reconnects !== this.#channel.reconnects && missing.has(idOf(name, tag));
       if (!isLost || !request.isRunning || isUntilStarted) return;
       const { custom } = request.headers;
-      const isIntermediate = isIntermediateStep(custom, id, name);
+      const isIntermediate = isIntermediatePart(custom, id, name);
       const running = { id, queue: request.delivery.queue, sentAt: textOrNull(custom[SENT_AT]), isIntermediate };
       const { isRestored } = await this.#corrections.add({ name, tag, instance, running });
       // The worker has another id if Redis has lost its membership too.

@@ -10,7 +10,7 @@
 import type { WaitLists } from '../limits/wait-lists.ts';
 import { PythonError } from '../../../protocol/exceptions.ts';
 import { BadKey, keyReader, type KeyNames, type KeyReader } from '../../../tasks/arguments/argument-key.ts';
-import { readMapCall } from '../../../tasks/map-steps.ts';
+import { readMapCall } from '../../../tasks/map-slices.ts';
 import type { LimitOptions } from '../../../tasks/options/feature-types.ts';
 import { limitName, type QueueLimitOptions } from '../limits/options.ts';
 import type { NextCall } from '../../../tasks/outcome/predicates.ts';

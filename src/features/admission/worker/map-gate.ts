@@ -1,6 +1,6 @@
-/** Decides how many items of a `map` or `starmap` may run under the permit that its message has (tasks/map-steps.ts). */
+/** Decides how many items of a `map` or `starmap` may run under the permit that its message has (tasks/map-slices.ts). */
 import { keyReader, type KeyReader } from '../../../tasks/arguments/argument-key.ts';
-import { readMapCall, withProgress, type MapCall } from '../../../tasks/map-steps.ts';
+import { readMapCall, withProgress, type MapCall } from '../../../tasks/map-slices.ts';
 import type { TaskDefinition } from '../../../tasks/task.ts';
 import type { GateResult } from '../../../worker/request/gate-result.ts';
 import type { Request } from '../../../worker/request/request.ts';
@@ -9,13 +9,13 @@ import { pythonConsumers } from '../../../broker/places/python-consumers.ts';
 
 /** The `keepOrder` tasks for which a map with several keys has been logged. */
 const warned = new WeakSet<TaskDefinition>();
-/** The tasks for which a map of too many steps has been logged. */
+/** The tasks for which a map of too many slices has been logged. */
 const warnedOfLength = new WeakSet<TaskDefinition>();
-/** Each step's message has all items, so a map's traffic grows with the square of its steps. */
-const MAX_QUIET_STEPS = 500;
+/** Each slice's message has all items, so a map's traffic grows with the square of its slices. */
+const MAX_QUIET_SLICES = 500;
 
-/** Always lets the request pass, after it has set the end of its step. */
-export function planMapStep(request: Request, { types, channel, broker, config, logger }: Parts): GateResult {
+/** Always lets the request pass, after it has set the end of its slice. */
+export function planMapSlice(request: Request, { types, channel, broker, config, logger }: Parts): GateResult {
   const map = readMapCall(request.headers.task, request.kwargs);
   const definition = map === null ? undefined : types.get(map.task)?.definition;
   if (map === null || definition === undefined) return true;
@@ -35,10 +35,10 @@ export function planMapStep(request: Request, { types, channel, broker, config, 
   const { args, kwargs, delivery } = request;
   // A Python worker would run the finished items again. It ignores limits anyway, so the map stays in one piece.
   return pythonConsumers(channel.redis, broker.keys, delivery.queue, config.celeriacNeighbourMemory).then((python) => {
-    if (python.length === 0 && map.count > MAX_QUIET_STEPS * (end - first) && !warnedOfLength.has(definition)) {
+    if (python.length === 0 && map.count > MAX_QUIET_SLICES * (end - first) && !warnedOfLength.has(definition)) {
       warnedOfLength.add(definition);
       logger.warn(
-        `Task ${request.name}[${request.id}] calls ${definition.name}, which has limits, with ${map.count} items. The whole map is sent through Redis again for each permit. Use chunks of at most ${MAX_QUIET_STEPS} items instead. Further occurrences are not logged`,
+        `Task ${request.name}[${request.id}] calls ${definition.name}, which has limits, with ${map.count} items. The whole map is sent through Redis again for each permit. Use chunks of at most ${MAX_QUIET_SLICES} items instead. Further occurrences are not logged`,
       );
     }
     const task = withProgress(kwargs['task'], map.done, python.length > 0 ? null : { end, queue: delivery.queue });

@@ -7,7 +7,7 @@ import { declareLimits, limitNames, reopenWaitLists, type LimitConfig } from '..
 import { WaitLists } from '../limits/wait-lists.ts';
 import { withUnlimitedRetries } from '../../../redis/base/options.ts';
 import { openSubscriber } from '../../../redis/connection/subscriber.ts';
-import { MAP_TASKS } from '../../../tasks/map-steps.ts';
+import { MAP_TASKS } from '../../../tasks/map-slices.ts';
 import { parseLimitConfig, limitName, readQueueLimits, type QueueLimitOptions } from '../limits/options.ts';
 import { nearestName } from '../../../util/values/nearest.ts';
 import type { TaskType } from '../../../worker/request/task-type.ts';

@@ -19,7 +19,7 @@ import type { EnteringCall, EnterResult, ParkDelay, ReleasingCall, UniqueCall } 
 import { Uniques } from '../unique/uniques.ts';
 import { PythonError } from '../../../protocol/exceptions.ts';
 import { SAME_KEY_HEADER, type Origin } from '../../../protocol/origin.ts';
-import { isIntermediateStep, replacesKey } from '../../../protocol/replaced-keys.ts';
+import { isIntermediatePart, replacesKey } from '../../../protocol/replaced-keys.ts';
 import { SENT_AT } from '../../../protocol/sent-at.ts';
 import { READY_STATES } from '../../../protocol/states.ts';
 import type { BadKey, KeyReader } from '../../../tasks/arguments/argument-key.ts';
@@ -359,8 +359,8 @@ function enteringCallOf(request: Request, call: UniqueCall): EnteringCall {
     ...call,
     queue: delivery.queue,
     origin: originForKey(request, call),
-    isMarkedStep: replacesKey(headers.custom, call.key),
-    isIntermediate: isIntermediateStep(headers.custom, call.id, call.key),
+    isMarkedPart: replacesKey(headers.custom, call.key),
+    isIntermediate: isIntermediatePart(headers.custom, call.id, call.key),
     predecessor: continues?.[0],
     parentId: headers.parentId,
     isRedelivered: deliveryInfo.redelivered,

@@ -1,10 +1,10 @@
--- Appends a batch to the stream of task events and one to the stream of failures, trims both to their limits, updates
+-- Appends a chunk to the stream of task events and one to the stream of failures, trims both to their limits, updates
 -- the counters and statistics, and renews the caller's recording lock (the lease).
 -- A call that is resent after a lost reply has no effect.
 -- KEYS: recorder, events, failures, then the hash of each counter, then each string to replace
--- ARGV: token, batch number, lease in milliseconds, recorded-until time, TTL of the counters in milliseconds,
+-- ARGV: token, chunk number, lease in milliseconds, recorded-until time, TTL of the counters in milliseconds,
 --   number of counters,
---   then for each stream: batch or '', tasks in the batch, maximum age in milliseconds, maximum tasks, maximum bytes,
+--   then for each stream: chunk or '', tasks in the chunk, maximum age in milliseconds, maximum tasks, maximum bytes,
 --   then the field and the increment of each counter, then the value and the TTL in milliseconds of each string
 -- Reply: 1, or 0 if another manager is now the recorder
 
@@ -22,10 +22,10 @@ if tonumber(state[2]) >= tonumber(ARGV[2]) then
 end
 redis.call('HSET', recorder, 'batch', ARGV[2], 'lease', now_ms + tonumber(ARGV[3]), 'until', ARGV[4])
 
--- Appends the batch at ARGV[at] to a stream, and trims it. The fields of the stream in the recorder hash begin with
+-- Appends the chunk at ARGV[at] to a stream, and trims it. The fields of the stream in the recorder hash begin with
 -- `prefix`. Returns the maximum age.
 local function append(stream, prefix, at)
-  local batch, tasks = ARGV[at], tonumber(ARGV[at + 1])
+  local chunk, tasks = ARGV[at], tonumber(ARGV[at + 1])
   local max_age_ms, max_tasks, max_bytes = tonumber(ARGV[at + 2]), tonumber(ARGV[at + 3]), tonumber(ARGV[at + 4])
 
   -- The recorder hash keeps running totals of the bytes and tasks in the stream, for trimming it below. If Redis has
@@ -36,9 +36,9 @@ local function append(stream, prefix, at)
     redis.call('UNLINK', stream)
     total_bytes, total_tasks = 0, 0
   end
-  if batch ~= '' then
-    redis.call('XADD', stream, '*', 'tasks', tasks, 'batch', batch)
-    total_bytes, total_tasks = total_bytes + #batch, total_tasks + tasks
+  if chunk ~= '' then
+    redis.call('XADD', stream, '*', 'tasks', tasks, 'batch', chunk)
+    total_bytes, total_tasks = total_bytes + #chunk, total_tasks + tasks
   end
 
   -- Delete the oldest entries while a limit is exceeded, and note which one. Stop after 100 and leave the rest to later

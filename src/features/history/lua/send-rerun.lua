@@ -1,7 +1,7 @@
 -- Pushes the message of a rerun and deletes what it was made from, so that the task is either sent or can still be
 -- rerun. Releases the rerun lock. Safe to repeat after a lost reply.
 --
--- KEYS   1 rerun lock, 2 receipt, 3 unsent mark, 4 failed, 5 failed index, 6 dead letter stream, 7... the lists
+-- KEYS   1 rerun lock, 2 receipt, 3 unsent flag, 4 failed, 5 failed index, 6 dead letter stream, 7... the lists
 -- ARGV   1 task id, 2 the caller's token, 3 TTL of the receipt in seconds, 4 message,
 --        5 the source: 'failure', 'dead-letter' or 'result', 6 the failure time that the caller has read (or ''),
 --        7 the dead letter's id (or '')

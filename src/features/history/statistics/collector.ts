@@ -1,7 +1,7 @@
 /** Collects the statistics while one manager records, and returns what that manager has to store. */
 import type { PlaceSettings } from '../../../broker/places/place.ts';
 import type { RedisPort } from '../../../redis/base/port.ts';
-import type { Gap } from '../batch.ts';
+import type { Gap } from '../chunk.ts';
 import type { HistoryKeys } from '../keys.ts';
 import type { Replacement } from '../scripts.ts';
 import type { Occurrence } from '../tracker.ts';

@@ -3,7 +3,7 @@
  * events, and which do not show when a manager of an earlier release recorded events but no statistics.
  */
 import type { RedisPort } from '../../../redis/base/port.ts';
-import type { Gap } from '../batch.ts';
+import type { Gap } from '../chunk.ts';
 import type { HistoryKeys } from '../keys.ts';
 import type { Replacement } from '../scripts.ts';
 

@@ -57,7 +57,7 @@ export class DoneItems<Item> {
   }
 
   /** Returns the key for the lists inside an item. Another item at the same index must not inherit their progress. */
-  scopeAt(index: number): string {
+  pathAt(index: number): string {
     return this.#isByIndex(index) ? this.#hashAt(index).toString(16) : this.keyAt(index);
   }
 

@@ -82,7 +82,7 @@ export class Journal {
     this.#results.set(name, result);
   }
 
-  /** Reserves a step's name for the scope at `path`, unless it is already reserved. */
+  /** Reserves a step's name for the block at `path`, unless it is already reserved. */
   async reserveName(name: string, path: string): Promise<void> {
     await this.load();
     if (this.#owners.has(name)) return;

@@ -116,7 +116,7 @@ export async function processItems<Item, State>(
       const item = all[index] as Item;
       const inner = await loop.attempt(
         item,
-        done.scopeAt(index),
+        done.pathAt(index),
         () => each(item, index, state?.value as State),
         (result) => {
           if (results !== null)

@@ -4,7 +4,7 @@ import { indexEntry } from './ending.ts';
 import { readStatus, type JobStatus } from './status.ts';
 import { parseTimestamp, type JobStore, type StoredJob } from './store.ts';
 
-/** Number of jobs to read per batch. */
+/** Number of jobs to read per chunk. */
 const PAGE = 200;
 
 export interface OldJobs {

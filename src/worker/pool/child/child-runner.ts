@@ -34,7 +34,7 @@ import { taskRequestOf } from '../../request/task-request.ts';
 import { FRAME, type Frame } from '../wire/frames.ts';
 import type { AbortReason, Adopted, RunHead, WireEnding } from '../wire/messages.ts';
 import { encodeOutcome, type EncodedOutcome } from '../wire/outcome-codec.ts';
-import { RunScopes } from '../base/run-scopes.ts';
+import { AsyncContexts } from '../base/async-contexts.ts';
 import { Credit } from '../../../redis/memory/credit.ts';
 import { TransientMap } from '../../../util/values/transient.ts';
 
@@ -43,7 +43,7 @@ interface ChildRun {
   readonly context: TaskContext;
   readonly controller: AbortController;
   /** The async context in which the task and its hooks run. */
-  readonly scope: AsyncResource;
+  readonly asyncContext: AsyncResource;
   readonly hasHooks: boolean;
   readonly startedAt: number;
   /** The handler's return value, saved for the hooks that run afterwards. */
@@ -67,7 +67,7 @@ export class ChildRunner {
   readonly #readOptions: { readonly accept: ReadonlySet<string>; readonly maxBytes: number };
   readonly #definitions = new Map<string, TaskDefinition>();
   readonly #runs = new TransientMap<number, ChildRun>();
-  readonly #scopes = new RunScopes();
+  readonly #asyncContexts = new AsyncContexts();
   readonly #stopping = new AbortController();
   /** Lets the handlers' sends pass a full Redis, or wait for memory (src/redis/memory/README.md). */
   readonly #credit: Credit;
@@ -121,7 +121,7 @@ export class ChildRunner {
 
   /** Runs the task in a `run` frame and sends its outcome. Never rejects. */
   async #run({ seq, head, body: raw }: Frame): Promise<void> {
-    const scope = this.#scopes.open();
+    const asyncContext = this.#asyncContexts.open();
     // The other half is for the result, which the worker stores.
     this.#credit.earn(raw.length / 2);
     const { queue, soft, hooks, adopted } = loads(head) as RunHead;
@@ -135,10 +135,10 @@ export class ChildRunner {
       const own = read instanceof Promise ? await read : read;
       const message = adopted === undefined ? own : adoptedBy(own, adopted);
       const { args, kwargs } = message.body;
-      run = this.#open(seq, { ...message, raw }, queue, hooks === true, scope);
+      run = this.#open(seq, { ...message, raw }, queue, hooks === true, asyncContext);
       if (soft !== undefined) watchSoftLimit(run, soft);
       await this.#options.flushed();
-      outcome = await scope.runInAsyncScope(runTask, null, run.definition, run.context, args, kwargs);
+      outcome = await asyncContext.runInAsyncScope(runTask, null, run.definition, run.context, args, kwargs);
       outcome = withArguments(outcome, run.context.request, run.definition);
     } catch (error) {
       // The handler never ran: the message could not be decoded, or its task is not registered in this child.
@@ -158,7 +158,7 @@ export class ChildRunner {
     message: Message & { readonly raw: string },
     queue: string,
     hasHooks: boolean,
-    scope: AsyncResource,
+    asyncContext: AsyncResource,
   ): ChildRun {
     const definition = this.#definitions.get(message.headers.task);
     if (definition === undefined) throw new NotRegisteredError(message.headers.task);
@@ -166,7 +166,7 @@ export class ChildRunner {
     const request = taskRequestOf(message, this.#options.nodename, queue);
     const context = new TaskContext(definition, request, this.#runtime, controller, message.raw);
     const startedAt = performance.now();
-    const run: ChildRun = { definition, context, controller, scope, hasHooks, startedAt, value: undefined };
+    const run: ChildRun = { definition, context, controller, asyncContext, hasHooks, startedAt, value: undefined };
     this.#runs.set(seq, run);
     return run;
   }
@@ -211,7 +211,7 @@ export class ChildRunner {
     const failure =
       run === undefined
         ? null
-        : await run.scope.runInAsyncScope(runEndHooks, null, run.definition, run.context, endingOf(wire, run));
+        : await run.asyncContext.runInAsyncScope(runEndHooks, null, run.definition, run.context, endingOf(wire, run));
     this.#options.send({ kind: FRAME.finished, seq, head: '', body: dumps(failure) });
   }
 

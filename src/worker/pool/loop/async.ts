@@ -22,7 +22,7 @@ import { requireDescriptors } from '../base/descriptors.ts';
 import { LoopYield } from './loop-yield.ts';
 import { LoopWatch } from './loop-watch.ts';
 import type { Pool, PoolInfo, TimeLimits } from '../base/pool.ts';
-import { RunScopes } from '../base/run-scopes.ts';
+import { AsyncContexts } from '../base/async-contexts.ts';
 import { LimitTimers, elapsedMsOf, timeLimitsOf, type LimitHandlers } from '../base/time-limits.ts';
 
 export interface AsyncPoolOptions {
@@ -50,9 +50,9 @@ export class AsyncPool implements Pool {
   readonly #loopYield: LoopYield;
 
   /** The context of each run whose task has post-run hooks, kept until `finish` calls them. */
-  readonly #hooked = new WeakMap<Request, { readonly context: TaskContext; readonly scope: AsyncResource }>();
+  readonly #hooked = new WeakMap<Request, { readonly context: TaskContext; readonly asyncContext: AsyncResource }>();
 
-  #scopes = new RunScopes();
+  #asyncContexts = new AsyncContexts();
 
   constructor(options: AsyncPoolOptions) {
     const { name, concurrency, runtime, logger, clock = systemClock, running = () => [] } = options;
@@ -84,7 +84,7 @@ export class AsyncPool implements Pool {
   async start(changed: () => void): Promise<void> {
     this.#changed = changed;
     requireDescriptors(this.name, 0);
-    this.#scopes = new RunScopes();
+    this.#asyncContexts = new AsyncContexts();
     this.#watch.start();
     // Celery sends `worker_process_init` in each process that runs tasks. In this pool, that is the worker's own
     // process.
@@ -109,16 +109,16 @@ export class AsyncPool implements Pool {
       controller,
       request.delivery.raw,
     );
-    const scope = this.#scopes.open();
-    if (needsEndCallbacks(definition)) this.#hooked.set(request, { context, scope });
+    const asyncContext = this.#asyncContexts.open();
+    if (needsEndCallbacks(definition)) this.#hooked.set(request, { context, asyncContext });
     const limits = timeLimitsOf(request);
     const since = this.#clock.now();
     // Start the handler. It runs synchronously until its first await, so the `stepped` calls below can measure how long
     // it blocked the event loop.
     const ended =
       limits.hard === null && limits.soft === null
-        ? scope.runInAsyncScope(runTask, null, definition, context, args, kwargs)
-        : scope.runInAsyncScope(() => this.#runLimited(request, context, limits));
+        ? asyncContext.runInAsyncScope(runTask, null, definition, context, args, kwargs)
+        : asyncContext.runInAsyncScope(() => this.#runLimited(request, context, limits));
     request.handlerEnded ??= ended;
     this.#watch.stepped(request, since);
     this.#loopYield.stepped();
@@ -128,7 +128,7 @@ export class AsyncPool implements Pool {
   async finish(request: Request, ending: Ending): Promise<HookFailure | null> {
     const run = this.#hooked.get(request);
     if (run === undefined) return null;
-    return run.scope.runInAsyncScope(runEndHooks, null, request.type.definition, run.context, ending);
+    return run.asyncContext.runInAsyncScope(runEndHooks, null, request.type.definition, run.context, ending);
   }
 
   abort(request: Request, reason: Error): boolean {

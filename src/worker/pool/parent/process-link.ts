@@ -118,7 +118,7 @@ function connect(child: ChildProcess, handlers: LinkHandlers, lostWaitSeconds: n
     pid: child.pid,
     send: (frame: Frame) => {
       if (toChild.destroyed) return;
-      // Cork the socket, so that all frames sent in the same tick are batched into one write.
+      // Cork the socket, so that all frames sent in the same tick are combined into one write.
       if (toChild.writableCorked === 0) {
         toChild.cork();
         process.nextTick(() => toChild.uncork());

@@ -42,7 +42,7 @@ const unsorted = async (): Promise<unknown> => redis.command('ZRANGE', keys.unso
 async function take(...messages: string[]) {
   if (messages.length > 0) await redis.command('LPUSH', 'celery', ...messages);
   const request = { free: 10_000, room: 0, ahead: 0, maxBytes: 1e8, maxMessageBytes: 1000, served: 1 };
-  const filters = { skipped: '', marks: '', limited: '', numbering: numbering.requestFor('w') };
+  const filters = { skipped: '', anchors: '', limited: '', numbering: numbering.requestFor('w') };
   const { taken } = await TAKE.run(redis, keys, 'w', sources.withInboxes([]), request, filters);
   return taken.map(({ field, message }) => ({ field, stored: message as Buffer, ...splitPosition(message as Buffer) }));
 }

@@ -1,7 +1,7 @@
 /** `why` reads an excerpt of the history, so that a program that calls it keeps no copy of all tasks. */
 import { beforeEach, expect, jest, test } from '@jest/globals';
 import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
-import { encodeBatch, type Batch } from '../../../../src/features/history/batch.ts';
+import { encodeChunk, type Chunk } from '../../../../src/features/history/chunk.ts';
 import { storeFailure } from '../../../../src/features/history/failures.ts';
 import { HistoryKeys } from '../../../../src/features/history/keys.ts';
 import { Celeriac } from '../../../../src/index.ts';
@@ -12,8 +12,8 @@ const now = Date.now();
 const server = useRedis();
 let app: Celeriac;
 
-const record = (batch: Partial<Batch>): Promise<unknown> =>
-  app.broker.command('XADD', keys.events, '*', 'tasks', 0, 'batch', encodeBatch(batch));
+const record = (chunk: Partial<Chunk>): Promise<unknown> =>
+  app.broker.command('XADD', keys.events, '*', 'tasks', 0, 'chunk', encodeChunk(chunk));
 
 beforeEach(async () => {
   app = autoClose(new Celeriac('shop', { brokerUrl: server.freshDb() }));

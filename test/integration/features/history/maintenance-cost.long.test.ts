@@ -5,7 +5,7 @@ import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
 import { TaskStates } from '../../../../src/operations/history/task-states.ts';
 import { EventReceiver } from '../../../../src/events/receiver.ts';
-import { encodeBatch } from '../../../../src/features/history/batch.ts';
+import { encodeChunk } from '../../../../src/features/history/chunk.ts';
 import { Failures, storeFailure } from '../../../../src/features/history/failures.ts';
 import { HistoryKeys } from '../../../../src/features/history/keys.ts';
 import type { HistoryState } from '../../../../src/features/history/record.ts';
@@ -38,7 +38,7 @@ afterEach(() => {
 });
 
 function record(id: string, state: HistoryState, entryId = '*'): Promise<unknown> {
-  const batch = encodeBatch({ changes: [[id, state, Date.now() - 60_000, 'w@h', { name: 'mail' }]], gaps: [] });
+  const batch = encodeChunk({ changes: [[id, state, Date.now() - 60_000, 'w@h', { name: 'mail' }]], gaps: [] });
   return app.broker.command('XADD', keys.events, entryId, 'tasks', 1, 'batch', batch);
 }
 

@@ -212,10 +212,10 @@ for number, message in ipairs(messages) do
   end
 end
 
--- The whole batch counts as sorted at once, so its messages must be decided in the order of their positions.
+-- The whole chunk counts as sorted at once, so its messages must be decided in the order of their positions.
 for queue, records in pairs(sorted) do
-  call_in_batches('ZREM', key_unsorted(ledger.prefix, queue), records.members)
-  call_in_batches('ZREM', key_unsorted_steps(ledger.prefix, queue), records.labels)
+  call_in_chunks('ZREM', key_unsorted(ledger.prefix, queue), records.members)
+  call_in_chunks('ZREM', key_unsorted_steps(ledger.prefix, queue), records.labels)
 end
 if next(sorted) then
   table.sort(undecided, function(a, b)
@@ -228,9 +228,9 @@ for _, message in ipairs(undecided) do replies[message.number] = decide(message)
 for queue, scored in pairs(waiting) do
   local waiting_key, released = key_waiting(ledger.prefix, queue), {}
   for i = 2, #scored, 2 do released[i / 2] = scored[i] end
-  call_in_batches('ZADD', index_key, scored)
-  call_in_batches('ZADD', waiting_key, scored)
-  call_in_batches('ZREM', held_key, released)
+  call_in_chunks('ZADD', index_key, scored)
+  call_in_chunks('ZADD', waiting_key, scored)
+  call_in_chunks('ZREM', held_key, released)
   if worker.backlogs[queue] then sync_backlog(worker.backlogs[queue], waiting_key, true) end
 end
 commit(ledger)

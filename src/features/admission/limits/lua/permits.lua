@@ -5,7 +5,7 @@
 
 --- @include "features/admission/limits/lua/retained-permits.lua"
 --- @include "features/admission/limits/lua/wait-lists.lua"
---- @include "redis/lua/batches.lua"
+--- @include "redis/lua/chunks.lua"
 
 -- Releases the permit that is retained under the task id `id`, so that `item` can acquire it right away. Returns the
 -- permit if it was one of the item's `keepOrder` key.
@@ -47,5 +47,5 @@ local function acquire_permit(ledger, queue, item, permit_name)
 end
 
 local function write_permits(ledger, permits_key)
-  call_in_batches('HSET', permits_key, ledger.new_permits)
+  call_in_chunks('HSET', permits_key, ledger.new_permits)
 end

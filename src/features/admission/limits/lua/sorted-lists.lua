@@ -2,7 +2,7 @@
 -- `max_ahead`: an item with more items than that ahead of it is appended, to bound the time that Redis is blocked.
 
 --- @include "features/admission/limits/lua/records.lua"
---- @include "redis/lua/batches.lua"
+--- @include "redis/lua/chunks.lua"
 
 -- LINSERT searches from the front, which takes about 0.5 ms for MAX_AHEAD items. Moving an item takes SHIFT_COST times
 -- as long as passing it, so an item that belongs among the last MAX_SHIFTED may be inserted from the back instead.
@@ -23,7 +23,7 @@ local BY_PRIORITY_AND_POSITION = {
 }
 
 -- Inserts an item behind all items that do not belong after it. Returns the new length of the list. The ledger remembers
--- the item that was appended last, so that a batch in order need not read the list.
+-- the item that was appended last, so that a chunk in order need not read the list.
 local function insert_sorted(ledger, list_key, item, order)
   local packed, last = encode_item(item), ledger.last_items[list_key]
   local function is_later(index)
@@ -46,7 +46,7 @@ local function insert_sorted(ledger, list_key, item, order)
   if length - low <= math.min(MAX_SHIFTED, low / SHIFT_COST) then
     local later = redis.call('LRANGE', list_key, low, -1)
     redis.call('LTRIM', list_key, 0, low - 1)
-    call_in_batches('RPUSH', list_key, { packed, unpack(later) })
+    call_in_chunks('RPUSH', list_key, { packed, unpack(later) })
     return length + 1
   end
   if low > (order.max_ahead or math.huge) then return append() end

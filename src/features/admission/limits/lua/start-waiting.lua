@@ -34,10 +34,10 @@ local page
 local function new_page() return { left = {}, has_left = {}, held = {}, scheduled = {} } end
 
 local function write_page(queue)
-  call_in_batches('ZREM', key_waiting(ledger.prefix, queue), page.left)
-  call_in_batches('ZADD', held_key, page.held)
-  call_in_batches('ZADD', index_key, page.held)
-  call_in_batches('ZADD', key_wait_lists(ledger.prefix, queue), page.scheduled)
+  call_in_chunks('ZREM', key_waiting(ledger.prefix, queue), page.left)
+  call_in_chunks('ZADD', held_key, page.held)
+  call_in_chunks('ZADD', index_key, page.held)
+  call_in_chunks('ZADD', key_wait_lists(ledger.prefix, queue), page.scheduled)
 end
 
 local function leave_waiting(field) page.left[#page.left + 1], page.has_left[field] = field, true end
@@ -136,7 +136,7 @@ local function serve(number, queue, limit_key, share)
       end
     end
   end
-  call_in_batches('LPUSH', list_key, skipped)
+  call_in_chunks('LPUSH', list_key, skipped)
   if held and served == 0 then
     add_scheduled(ledger, page.scheduled, limit_key, recheck_at(ledger, queue, held))
     if stalled[#stalled] ~= number and is_stalled(ledger, queue, held) then stalled[#stalled + 1] = number end

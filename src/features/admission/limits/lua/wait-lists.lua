@@ -159,7 +159,7 @@ local function reopen(ledger, queue, limit_keys)
       add_scheduled(ledger, scored, limit_key, opens_at(ledger, limit_key))
     end
   end
-  call_in_batches('ZADD', wait_lists_key, scored)
+  call_in_chunks('ZADD', wait_lists_key, scored)
   return #scored > 0
 end
 

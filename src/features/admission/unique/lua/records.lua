@@ -30,7 +30,7 @@ end
 -- The name cannot collide with a unique key: those begin with a task name, which never starts with a colon.
 local function run_name(id, key) return ':' .. id .. ':' .. key end
 
--- Returns the record of the call that gets the key after `holder`, or nil. A waiting step goes before `next`, because
+-- Returns the record of the call that gets the key after `holder`, or nil. A waiting part goes before `next`, because
 -- it continues an older call, and steady calls would otherwise keep it waiting forever.
 local function successor_of(holder)
   if not holder.step then return holder.next end

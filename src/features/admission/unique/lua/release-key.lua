@@ -19,7 +19,7 @@ local function hand_over(name, holder)
   if successor then save_holder(name, successor) else redis.call('HDEL', holders_key, name) end
 end
 
--- Returns false for a holder whose run leaves no record. With 'join', an intermediate step has no duplicates, because
+-- Returns false for a holder whose run leaves no record. With 'join', an intermediate part has no duplicates, because
 -- its outcome is not what another call has asked for.
 local function is_remembered(call, holder) return call.mode ~= 'join' or not holder.intermediate end
 

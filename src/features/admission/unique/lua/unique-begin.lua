@@ -1,10 +1,10 @@
 -- Called when the task that holds a unique key starts to run. With `until: 'started'`, the key is released. Otherwise,
 -- if the message is about to be acknowledged, the key stays held for as long as the worker is alive.
 --
--- KEYS, ARGV  as in records.lua and batch.lua. BEGIN_UNIQUE in ../scripts.ts names the fields of a call.
+-- KEYS, ARGV  as in records.lua and chunk.lua. BEGIN_UNIQUE in ../scripts.ts names the fields of a call.
 -- Reply       for each call, { mayStart, isAwaited: true if other calls wait for the key that it has released }
 --- @include "redis/lua/full-memory.lua"
---- @include "features/admission/unique/lua/batch.lua"
+--- @include "features/admission/unique/lua/chunk.lua"
 --- @include "features/admission/unique/lua/release-key.lua"
 
 local function remember_start(call, name, holder)

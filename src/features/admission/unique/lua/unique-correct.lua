@@ -4,10 +4,10 @@
 -- message may be back: like any other, it now lasts while that message exists. A call that is still running gets its key
 -- again, unless another call has taken it.
 --
--- KEYS, ARGV  as in records.lua and batch.lua. CORRECT_UNIQUE in ../scripts.ts names the fields of a call.
+-- KEYS, ARGV  as in records.lua and chunk.lua. CORRECT_UNIQUE in ../scripts.ts names the fields of a call.
 -- Reply       for each call, { isRestored: true if it has got its key again }
 --- @include "redis/lua/full-memory.lua"
---- @include "features/admission/unique/lua/batch.lua"
+--- @include "features/admission/unique/lua/chunk.lua"
 --- @include "features/admission/unique/lua/records.lua"
 
 local function correct(call)

@@ -1,10 +1,10 @@
 -- Decides for each received message of a unique task whether it acquires its key, waits, or is a duplicate. It follows
 -- the tables in ../README.md: `role_of` classifies the call, and `enter` applies the row for that role.
 --
--- KEYS, ARGV  as in records.lua and batch.lua. ENTER_UNIQUE in ../scripts.ts names the fields of a call.
+-- KEYS, ARGV  as in records.lua and chunk.lua. ENTER_UNIQUE in ../scripts.ts names the fields of a call.
 -- Reply       for each call, an EnterResult or a Search (../scripts.ts)
 --- @include "redis/lua/full-memory.lua"
---- @include "features/admission/unique/lua/batch.lua"
+--- @include "features/admission/unique/lua/chunk.lua"
 --- @include "features/admission/unique/lua/waiters.lua"
 --- @include "features/admission/unique/lua/call-order.lua"
 --- @include "features/admission/unique/lua/holder-liveness.lua"
@@ -28,7 +28,7 @@ local function add_waiter(call, seconds)
   local waiting_key = key_waiting_unique(prefix, call.key)
   save_waiter(call.key, call.field, {
     since = call.since, arrival = call.arrival, queue = call.queue, tag = call.tag, of = call.of,
-    continues = call.is_step or nil,
+    continues = call.is_part or nil,
   })
   redis.call('EXPIRE', waiting_key, DAY)
   redis.call('SET', key_awaited_unique(prefix, call.tag), call.key, 'EX', DAY)
@@ -52,7 +52,7 @@ end
 local function successor_from(call)
   return {
     id = call.id, tag = call.tag, queue = call.queue, since = call.since, arrival = call.arrival, expires = call.expires,
-    yields = call.is_step or nil, intermediate = call.is_intermediate and true,
+    yields = call.is_part or nil, intermediate = call.is_intermediate and true,
   }
 end
 
@@ -126,7 +126,7 @@ end
 -- Mode 'after'
 
 -- Ends the wait of `former`, the call that was to run next, because `call` is newer. `unparked` maps delivery tags to
--- the 'wait' replies of this batch. Such a reply is changed to a rejection before the worker sees it; any other call is
+-- the 'wait' replies of this chunk. Such a reply is changed to a rejection before the worker sees it; any other call is
 -- woken, and rejected when it enters again. Returns true if a call was woken.
 local function displace(former, call, holder, unparked)
   local reply = unparked[former.tag]
@@ -157,22 +157,22 @@ local function wait_as_next(call, holder, liveness, unparked)
   return reply
 end
 
--- Steps of a replacement
+-- Parts of a replacement
 
 -- Returns true if the message belongs to the replacement of a task that has or had the key. It does that task's work,
 -- so it is neither a duplicate nor a newer call.
-local function is_step(call, holder, last, waiter)
+local function is_part(call, holder, last, waiter)
   if call.origin == 'rerun' then return false end
-  if call.is_marked_step then return true end
-  -- Earlier releases do not mark the steps. The ids still identify a first or last one.
+  if call.is_marked_part then return true end
+  -- Earlier releases do not mark the parts. The ids still identify a first or last one.
   if call.origin ~= 'replacement' then return false end
   if waiter and waiter.continues then return true end
   if holder and holder.tag ~= call.tag and (holder.id == call.id or holder.id == call.parent) then return true end
   return last and (last.id == call.id or (last.id == call.parent and call.since <= last.ended))
 end
 
--- Lets a step wait for the key. One step at a time is recorded as the holder's successor.
-local function wait_as_step(call, holder)
+-- Lets a part wait for the key. One part at a time is recorded as the holder's successor.
+local function wait_as_part(call, holder)
   if not holder.step then
     holder.step = successor_from(call)
     save_holder(call.key, holder)
@@ -184,7 +184,7 @@ end
 
 local function role_of(call, holder, last, waiter)
   if holder and holder.tag == call.tag then return 'holder' end
-  local continues = call.is_step or call.origin == 'retry' or call.origin == 'resume'
+  local continues = call.is_part or call.origin == 'retry' or call.origin == 'resume'
   if call.until_started and not waiter and (continues or call.is_redelivered) then return 'keyless' end
   if call.origin == 'rerun' then return 'rerun' end
   if continues then return 'continuing' end
@@ -201,8 +201,8 @@ local function reply_for_past_holder(call, holder, last)
   if is_duplicate and (call.mode ~= 'join' or last.id == call.id) then return reject(call, last.id, holder) end
   if call.mode ~= 'join' then return nil end
   if holder and holder.id == call.of then
-    -- The last step of a replacement has the id of the replaced task. A call that joined before the replacement keeps
-    -- looking for the outcome, wherever that step runs. Any other waits for the holder.
+    -- The last part of a replacement has the id of the replaced task. A call that joined before the replacement keeps
+    -- looking for the outcome, wherever that part runs. Any other waits for the holder.
     local ended = load_last(run_name(call.of, call.key))
     return ended and ended.replaced and call.since <= ended.ended and join(call, call.of, last) or nil
   end
@@ -213,7 +213,7 @@ end
 local function reply_for_holder(call, holder, unparked)
   local liveness, reply = check_holder(call, call.key, holder)
   if liveness == nil or liveness == 'gone' then return reply end
-  if call.is_step and not call.until_started then return wait_as_step(call, holder) end
+  if call.is_part and not call.until_started then return wait_as_part(call, holder) end
   if call.role ~= 'new' then return wait(call) end
   if call.mode == 'after' then return wait_as_next(call, holder, liveness, unparked) end
   if liveness == 'ending' then return wait(call) end
@@ -226,7 +226,7 @@ end
 local function holder_from(call, former)
   local first = former or call
   -- Such a call does older work than its send time says. A record that it inherits already has the right age.
-  local is_older_work = call.is_step or call.origin == 'rerun' or call.origin == 'resume'
+  local is_older_work = call.is_part or call.origin == 'rerun' or call.origin == 'resume'
   local is_inherited = former and not former.list
   return {
     id = call.id, tag = call.tag, queue = call.queue, by = call.instance, expires = call.expires, ahead = call.ahead,
@@ -257,7 +257,7 @@ local function enter(call, unparked)
   local holder, last = load_holder(call.key), load_last(call.key)
   local waiter, field = load_waiter(call)
   recall(call, holder and holder.tag == call.tag and holder, waiter, last)
-  call.field, call.is_step = field, is_step(call, holder, last, waiter)
+  call.field, call.is_part = field, is_part(call, holder, last, waiter)
   call.role = role_of(call, holder, last, waiter)
 
   if call.role == 'keyless' then

@@ -1,10 +1,10 @@
 -- Called after a worker has parked a message (stored it in Redis until a recheck time) to wait for a unique key. If the
 -- call was woken before that, for example because the key was released, makes the message due immediately.
 --
--- KEYS, ARGV  as in records.lua and batch.lua. A call has the fields `key`, `id` and `tag`.
+-- KEYS, ARGV  as in records.lua and chunk.lua. A call has the fields `key`, `id` and `tag`.
 -- Reply       for each call, { isWoken }
 --- @include "redis/lua/full-memory.lua"
---- @include "features/admission/unique/lua/batch.lua"
+--- @include "features/admission/unique/lua/chunk.lua"
 --- @include "features/admission/unique/lua/waiters.lua"
 
 allow_when_full(holders_key)

@@ -1,11 +1,11 @@
 -- Called when a worker is done with a message of a unique task. Releases the call's key or, if the call was waiting for
 -- the key, removes it from the waiting calls.
 --
--- KEYS, ARGV  as in records.lua and batch.lua. RELEASE_UNIQUE in ../scripts.ts names the fields of a call.
+-- KEYS, ARGV  as in records.lua and chunk.lua. RELEASE_UNIQUE in ../scripts.ts names the fields of a call.
 -- Reply       for each call, { isAwaited: true if the calls that wait for the key should be woken }
 --- @include "broker/lua/membership.lua"
 --- @include "redis/lua/full-memory.lua"
---- @include "features/admission/unique/lua/batch.lua"
+--- @include "features/admission/unique/lua/chunk.lua"
 --- @include "features/admission/unique/lua/waiters.lua"
 --- @include "features/admission/unique/lua/release-key.lua"
 
@@ -15,7 +15,7 @@ local function remember_run(call, name, holder)
   if call.mode ~= 'join' then return save_last(name, last, seconds) end
   local run = run_name(call.id, call.key)
   if call.run ~= 'replaced' then
-    -- If this is the last step of a replacement, tell the joined calls that it has ended.
+    -- If this is the last part of a replacement, tell the joined calls that it has ended.
     local remaining = name ~= run and redis.call('TTL', key_unique(prefix, run)) or 0
     if remaining > 0 then save_last(run, last, math.max(remaining, seconds)) end
     return save_last(name, last, seconds)

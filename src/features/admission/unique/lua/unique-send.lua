@@ -1,10 +1,10 @@
 -- Pushes messages of unique tasks to their queue lists. A new call is stamped with the send time, and acquires its key
 -- if the key is free. A message that continues a task (it has no `tail`) inherits the key if that task holds it.
 --
--- KEYS, ARGV  as in records.lua and batch.lua. SEND_UNIQUE in ../scripts.ts names the fields of a message.
+-- KEYS, ARGV  as in records.lua and chunk.lua. SEND_UNIQUE in ../scripts.ts names the fields of a message.
 -- Reply       for each message, an empty object
 --- @include "broker/lua/send-once.lua"
---- @include "features/admission/unique/lua/batch.lua"
+--- @include "features/admission/unique/lua/chunk.lua"
 --- @include "features/admission/unique/lua/records.lua"
 
 -- While a task waits for its retry, it keeps its unique key. Workers of earlier releases do not check whether the

@@ -6,11 +6,11 @@ import type { HistoryKeys } from './keys.ts';
  * - `revoked`: its message was made to expire, so a worker reports the revoked task as expired
  * - `lost-part`: it was lost, and its chord has counted it as failed. The value is the group's id.
  */
-export type Mark = 'revoked' | 'lost-part';
+export type Flag = 'revoked' | 'lost-part';
 
-const MARK_SECONDS = 7 * 86_400;
+const FLAG_SECONDS = 7 * 86_400;
 
-export class Marks {
+export class Flags {
   readonly #redis: RedisPort;
   readonly #keys: HistoryKeys;
 
@@ -19,14 +19,14 @@ export class Marks {
     this.#keys = keys;
   }
 
-  async set(mark: Mark, taskId: string, value = ''): Promise<void> {
-    await this.#redis.command('SET', this.#keys.mark(mark, taskId), value, 'EX', MARK_SECONDS);
+  async set(flag: Flag, taskId: string, value = ''): Promise<void> {
+    await this.#redis.command('SET', this.#keys.flag(flag, taskId), value, 'EX', FLAG_SECONDS);
   }
 
-  /** Returns the mark's value for each of the tasks that has it. */
-  async read(mark: Mark, taskIds: readonly string[]): Promise<Map<string, string>> {
+  /** Returns the flag's value for each of the tasks that has it. */
+  async read(flag: Flag, taskIds: readonly string[]): Promise<Map<string, string>> {
     if (taskIds.length === 0) return new Map();
-    const values = await this.#redis.pipeline(taskIds.map((id) => ['GET', this.#keys.mark(mark, id)]));
+    const values = await this.#redis.pipeline(taskIds.map((id) => ['GET', this.#keys.flag(flag, id)]));
     return new Map(taskIds.flatMap((id, at) => (typeof values[at] === 'string' ? [[id, values[at]]] : [])));
   }
 }

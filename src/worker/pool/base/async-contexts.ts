@@ -5,16 +5,16 @@
  */
 import { AsyncResource } from 'node:async_hooks';
 
-export class RunScopes {
+export class AsyncContexts {
   /** The base context for all runs. Task code never runs in it directly, so it is never modified. */
   readonly #start = new AsyncResource('CeleriacPool');
 
   /** Creates the async context for one run. This takes about 0.1 microseconds. */
   open(): AsyncResource {
-    return this.#start.runInAsyncScope(newScope);
+    return this.#start.runInAsyncScope(newAsyncContext);
   }
 }
 
-function newScope(): AsyncResource {
+function newAsyncContext(): AsyncResource {
   return new AsyncResource('CeleriacRun');
 }

@@ -1,11 +1,11 @@
 /**
  * Remembers which parts of each list hold only skipped messages, so that the TAKE script can jump over them
- * (lua/skip-tasks.lua). "Skipping" in ../README.md explains runs, marks and audits.
+ * (lua/skip-tasks.lua). "Skipping" in ../README.md explains runs, anchors and audits.
  */
-import type { ListMark } from '../holding/delivery.ts';
+import type { Anchor } from '../holding/delivery.ts';
 
-/** A run keeps about this many marks, and more near its ends, where it changes most. */
-const MARKS_PER_RUN = 512;
+/** A run keeps about this many anchors, and more near its ends, where it changes most. */
+const ANCHORS_PER_RUN = 512;
 /** A list has several runs only while the scan works through messages that were requeued in front of a run. */
 const MAX_RUNS = 4;
 const MAX_CHECKPOINTS = 20;
@@ -15,16 +15,16 @@ const BYTES_PER_REST_MS = 200;
 const MAX_REST_MS = 5000;
 
 /** The digest of a message, and its distance from the first message of its run. */
-type Mark = readonly [digest: string, offset: number];
+type RunAnchor = readonly [digest: string, offset: number];
 
-/** Consecutive messages that are all skipped. The first and the last one always have a mark. */
+/** Consecutive messages that are all skipped. The first and the last one always have an anchor. */
 interface Run {
-  readonly marks: readonly Mark[];
+  readonly anchors: readonly RunAnchor[];
   /** How many places an unfinished search for the run's last message has ruled out. */
   readonly searched: number;
 }
 
-/** A jump between the marks with the offsets `from` and `to`, which were `distance` apart. `run` is 1-based. */
+/** A jump between the anchors with the offsets `from` and `to`, which were `distance` apart. `run` is 1-based. */
 interface Jump {
   readonly run: number;
   readonly from: number;
@@ -38,7 +38,7 @@ export interface ScanReport {
   /** The way from the front: the digest of each skipped message that was read, and the jumps. */
   readonly trail?: readonly (string | Jump)[];
   /** For each message that was taken: the last skipped message before it, or false if there is none. */
-  readonly behind?: readonly (ListMark | false)[];
+  readonly behind?: readonly (Anchor | false)[];
   /** The new `searched` of each run, or false if the scan has passed the run. */
   readonly searched?: readonly (number | false)[];
   /** True if the scan has reached the back of the list. */
@@ -63,7 +63,7 @@ interface ListState {
   auditDepth: number;
 }
 
-export class Marks {
+export class Anchors {
   readonly #lists = new Map<string, ListState>();
   /** The queues whose filter has shrunk since the last request. Its reply says nothing about the new filter. */
   readonly #outdated = new Set<string>();
@@ -103,7 +103,10 @@ export class Marks {
     const entries = known.map(({ list, state, rests }) => [
       list,
       {
-        runs: state.runs.map(({ marks, searched }) => ({ marks: thin(marks, (toEnd) => toEnd).flat(), searched })),
+        runs: state.runs.map(({ anchors, searched }) => ({
+          anchors: thin(anchors, (toEnd) => toEnd).flat(),
+          searched,
+        })),
         hasTurn: state === turn || state === audit,
         restsAt: rests ? state.completeLength : undefined,
         auditDepth: state === audit ? state.auditDepth : undefined,
@@ -175,45 +178,45 @@ function unscanned(queue: string): ListState {
 
 /** Returns the run that the scan has left behind it, followed by the runs that may still lie ahead. */
 function runsAfter(runs: readonly Run[], { trail = [], searched = [], isComplete }: ScanReport): Run[] {
-  const ahead = runs.flatMap(({ marks }, i) => {
+  const ahead = runs.flatMap(({ anchors }, i) => {
     const count = searched[i] ?? false;
-    return count === false || isComplete === true ? [] : [{ marks, searched: count }];
+    return count === false || isComplete === true ? [] : [{ anchors, searched: count }];
   });
-  const marks = marksAlong(trail, runs);
-  if (marks.length === 0) return ahead;
-  const maxGap = lastOffset(marks) / MARKS_PER_RUN;
-  const longest = ahead.toSorted((a, b) => lastOffset(b.marks) - lastOffset(a.marks)).slice(0, MAX_RUNS - 1);
-  return [{ marks: thin(marks, (toEnd) => Math.min(toEnd / 4, maxGap)), searched: 0 }, ...longest];
+  const anchors = anchorsAlong(trail, runs);
+  if (anchors.length === 0) return ahead;
+  const maxGap = lastOffset(anchors) / ANCHORS_PER_RUN;
+  const longest = ahead.toSorted((a, b) => lastOffset(b.anchors) - lastOffset(a.anchors)).slice(0, MAX_RUNS - 1);
+  return [{ anchors: thin(anchors, (toEnd) => Math.min(toEnd / 4, maxGap)), searched: 0 }, ...longest];
 }
 
-function marksAlong(trail: readonly (string | Jump)[], runs: readonly Run[]): Mark[] {
-  const marks: Mark[] = [];
+function anchorsAlong(trail: readonly (string | Jump)[], runs: readonly Run[]): RunAnchor[] {
+  const anchors: RunAnchor[] = [];
   for (const step of trail) {
-    const start = lastOffset(marks) + 1;
+    const start = lastOffset(anchors) + 1;
     if (typeof step === 'string') {
-      marks.push([step, start]);
+      anchors.push([step, start]);
       continue;
     }
     // If the run has lost messages, it is unknown where. Counting from its end never understates how far that end is.
     const { run, from, to, distance } = step;
-    for (const [digest, offset] of runs[run - 1]?.marks ?? []) {
-      if (offset === from) marks.push([digest, start]);
-      else if (offset > to - distance && offset <= to) marks.push([digest, start + distance - (to - offset)]);
+    for (const [digest, offset] of runs[run - 1]?.anchors ?? []) {
+      if (offset === from) anchors.push([digest, start]);
+      else if (offset > to - distance && offset <= to) anchors.push([digest, start + distance - (to - offset)]);
     }
   }
-  return marks;
+  return anchors;
 }
 
-function lastOffset(marks: readonly Mark[]): number {
-  return marks.at(-1)?.[1] ?? -1;
+function lastOffset(anchors: readonly RunAnchor[]): number {
+  return anchors.at(-1)?.[1] ?? -1;
 }
 
-/** Drops the marks that leave no larger gap than `maxGap` allows at that distance from the nearer end of the run. */
-function thin(marks: readonly Mark[], maxGap: (toEnd: number) => number): Mark[] {
-  const last = lastOffset(marks);
+/** Drops the anchors that leave no larger gap than `maxGap` allows at that distance from the nearer end of the run. */
+function thin(anchors: readonly RunAnchor[], maxGap: (toEnd: number) => number): RunAnchor[] {
+  const last = lastOffset(anchors);
   let previous = 0;
-  return marks.filter(([, offset], i) => {
-    const next = marks[i + 1]?.[1];
+  return anchors.filter(([, offset], i) => {
+    const next = anchors[i + 1]?.[1];
     const isKept = i === 0 || next === undefined || next - previous > maxGap(Math.min(previous, last - next));
     if (isKept) previous = offset;
     return isKept;

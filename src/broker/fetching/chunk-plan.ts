@@ -1,38 +1,38 @@
 /**
- * Splits one fetch into batches, so that Redis can take the next while the worker decodes this one. Together they take
+ * Splits one fetch into chunks, so that Redis can take the next while the worker decodes this one. Together they take
  * no more than a single call would, so the bounds on prefetch, bytes and the share of peers hold.
  */
-import { MAX_BATCH, MAX_BATCH_BYTES, type Demand } from './demand.ts';
+import { MAX_CHUNK, MAX_CHUNK_BYTES, type Demand } from './demand.ts';
 
 /**
- * Smaller batches gain nothing. Much larger ones arrive faster than 100 slots start them, and then live
+ * Smaller chunks gain nothing. Much larger ones arrive faster than 100 slots start them, and then live
  * long enough in the prefetch buffer to reach V8's old generation.
  */
-const BATCH = 64;
+const CHUNK = 64;
 /** Bounds the round trips of a large fetch, which matters if Redis is far away. */
-const MAX_BATCHES = 8;
+const MAX_CHUNKS = 8;
 
-export interface BatchRequest extends Omit<Demand, 'max'> {
+export interface ChunkRequest extends Omit<Demand, 'max'> {
   readonly maxBytes: number;
 }
 
-export class BatchPlan {
+export class ChunkPlan {
   readonly #size: number;
-  #rest: BatchRequest;
+  #rest: ChunkRequest;
 
   constructor({ free, room, ahead }: Demand, maySplit: boolean) {
-    this.#rest = { free: Math.min(free, MAX_BATCH), room: Math.min(room, MAX_BATCH), ahead, maxBytes: MAX_BATCH_BYTES };
+    this.#rest = { free: Math.min(free, MAX_CHUNK), room: Math.min(room, MAX_CHUNK), ahead, maxBytes: MAX_CHUNK_BYTES };
     const total = this.#rest.free + this.#rest.room;
-    const batches = maySplit ? Math.min(Math.ceil(total / BATCH), MAX_BATCHES) : 1;
-    this.#size = Math.ceil(total / Math.max(batches, 1));
+    const chunks = maySplit ? Math.min(Math.ceil(total / CHUNK), MAX_CHUNKS) : 1;
+    this.#size = Math.ceil(total / Math.max(chunks, 1));
   }
 
-  get next(): BatchRequest {
+  get next(): ChunkRequest {
     const free = Math.min(this.#rest.free, this.#size);
     return { ...this.#rest, free, room: Math.min(this.#rest.room, this.#size - free) };
   }
 
-  /** Records the reply to `next`. Returns true if another batch is wanted, and the lists may have it. */
+  /** Records the reply to `next`. Returns true if another chunk is wanted, and the lists may have it. */
   advance(count: number, bytes: number): boolean {
     const { free, room, ahead, maxBytes } = this.#rest;
     const prefetched = Math.max(0, count - free);

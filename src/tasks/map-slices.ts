@@ -10,15 +10,15 @@ import { isPlainObject } from '../util/values/objects.ts';
 
 /** The results of the items that earlier messages have run. */
 const DONE = 'celeriac_done';
-/** The end of the present step. A worker sets it for the handler, and it is never sent. */
-const STEP = 'celeriac_step';
+/** The end of the present slice. A worker sets it for the handler, and it is never sent. */
+const SLICE = 'celeriac_step';
 
 /** The built-in tasks that call another task for each item. */
 export const MAP_TASKS: ReadonlySet<string> = new Set(['celery.map', 'celery.starmap']);
 
 type Kwargs = Readonly<Record<string, unknown>>;
 
-export interface MapStep {
+export interface MapSlice {
   /** The index of the first item that must wait for another permit. */
   readonly end: number;
   /** The queue for the next message. */
@@ -47,17 +47,17 @@ export function readMapCall(name: string, kwargs: Kwargs): MapCall | null {
   return { task: signature['task'], count: items.length, done: progressOf(signature).done, argsAt };
 }
 
-export function progressOf(signature: unknown): { readonly done: readonly unknown[]; readonly step: MapStep | null } {
-  const { [DONE]: done, [STEP]: step } = optionsOf(signature);
-  return { done: Array.isArray(done) ? done : [], step: isPlainObject(step) ? readStep(step) : null };
+export function progressOf(signature: unknown): { readonly done: readonly unknown[]; readonly slice: MapSlice | null } {
+  const { [DONE]: done, [SLICE]: slice } = optionsOf(signature);
+  return { done: Array.isArray(done) ? done : [], slice: isPlainObject(slice) ? readSlice(slice) : null };
 }
 
 /** Returns a copy of the mapped signature with this progress. */
-export function withProgress(signature: unknown, done: readonly unknown[], step: MapStep | null): Kwargs {
-  return { ...(signature as Kwargs), options: { ...optionsOf(signature), [DONE]: done, [STEP]: step } };
+export function withProgress(signature: unknown, done: readonly unknown[], slice: MapSlice | null): Kwargs {
+  return { ...(signature as Kwargs), options: { ...optionsOf(signature), [DONE]: done, [SLICE]: slice } };
 }
 
-function readStep({ end, queue }: Kwargs): MapStep | null {
+function readSlice({ end, queue }: Kwargs): MapSlice | null {
   return typeof end === 'number' && typeof queue === 'string' ? { end, queue } : null;
 }
 

@@ -1,4 +1,4 @@
--- Runs a script's function for each call of a batch (`defineBatch` in ../scripts.ts).
+-- Runs a script's function for each call of a chunk (`defineChunk` in ../scripts.ts).
 --
 -- ARGV   2 the names of a call's fields, separated by spaces, 3... the values of each call ('' for nil)
 --- @include "redis/lua/clock.lua"

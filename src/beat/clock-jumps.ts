@@ -15,9 +15,9 @@ export interface Clocks {
 export const SYSTEM_CLOCKS: Clocks = { wall: Date.now, steady: () => performance.now() };
 
 /** Smallest difference that counts as a clock jump. Smaller differences are normal drift of a synchronized clock. */
-const MIN_STEP_MS = 1000;
+const MIN_JUMP_MS = 1000;
 
-export class ClockSteps {
+export class ClockJumps {
   readonly #clocks: Clocks;
   /** Difference between the wall clock and the monotonic clock, in milliseconds. */
   #offset: number;
@@ -33,10 +33,10 @@ export class ClockSteps {
    */
   next(): number {
     const offset = this.#clocks.wall() - this.#clocks.steady();
-    const step = offset - this.#offset;
-    if (Math.abs(step) < MIN_STEP_MS) return 0;
+    const jump = offset - this.#offset;
+    if (Math.abs(jump) < MIN_JUMP_MS) return 0;
     this.#offset = offset;
-    return step;
+    return jump;
   }
 }
 

@@ -1,5 +1,5 @@
 /**
- * Encodes and decodes the entries of the Redis streams that store the task history. Each entry is a batch of task
+ * Encodes and decodes the entries of the Redis streams that store the task history. Each entry is a chunk of task
  * events or of failed tasks, as compressed JSON.
  */
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
@@ -18,10 +18,10 @@ export interface Gap {
   readonly reason: 'no-recorder' | 'disconnected' | 'fell-behind';
 }
 
-export interface Batch {
+export interface Chunk {
   readonly changes: readonly Change[];
   readonly gaps: readonly Gap[];
-  /** The setting with which `changes` were masked. Absent in the batches of earlier releases. */
+  /** The setting with which `changes` were masked. Absent in the chunks of earlier releases. */
   readonly secretNames?: SecretNames;
   /** In the stream of failures: whole tasks, which replace earlier copies. */
   readonly failed?: readonly TaskRecord[];
@@ -29,28 +29,28 @@ export interface Batch {
   readonly resolved?: readonly string[];
 }
 
-export function encodeBatch(batch: Partial<Batch>): Buffer {
-  return deflateRawSync(JSON.stringify(batch), { level: 3 });
+export function encodeChunk(chunk: Partial<Chunk>): Buffer {
+  return deflateRawSync(JSON.stringify(chunk), { level: 3 });
 }
 
-const EMPTY: Batch = { changes: [], gaps: [] };
+const EMPTY: Chunk = { changes: [], gaps: [] };
 
 /**
- * Decodes a stream entry. A corrupt entry is read as an empty batch, so that the rest of the history stays readable.
+ * Decodes a stream entry. A corrupt entry is read as an empty chunk, so that the rest of the history stays readable.
  * @param aboutId - if given, only the gaps are returned, and the changes and failures that name this id
  */
-export function decodeBatch(bytes: Buffer, aboutId?: string): Batch {
+export function decodeChunk(bytes: Buffer, aboutId?: string): Chunk {
   try {
     const json = inflateRawSync(bytes);
     if (aboutId !== undefined && !json.includes(JSON.stringify(aboutId)) && !json.includes('"gaps":[{')) return EMPTY;
-    const batch = { ...EMPTY, ...(JSON.parse(json.toString()) as Partial<Batch>) };
-    return aboutId === undefined ? batch : excerptOf(batch, aboutId);
+    const chunk = { ...EMPTY, ...(JSON.parse(json.toString()) as Partial<Chunk>) };
+    return aboutId === undefined ? chunk : excerptOf(chunk, aboutId);
   } catch {
     return EMPTY;
   }
 }
 
-function excerptOf({ changes, failed = [], ...rest }: Batch, aboutId: string): Batch {
+function excerptOf({ changes, failed = [], ...rest }: Chunk, aboutId: string): Chunk {
   const namesIt = (id: string, { rootId, groupId, bodyId }: TaskFacts = {}): boolean =>
     [id, rootId, groupId, bodyId].includes(aboutId);
   return {

@@ -1,19 +1,19 @@
-/** Reads a stream of batches, each entry once. */
+/** Reads a stream of chunks, each entry once. */
 import type { RedisPort } from '../../redis/base/port.ts';
-import { decodeBatch, type Batch } from './batch.ts';
+import { decodeChunk, type Chunk } from './chunk.ts';
 
 const PAGE = 50;
 
 /** Returns the timestamp of a stream entry id, in Unix milliseconds. */
 const timeOf = (entryId: string): number => Number.parseInt(entryId, 10);
 
-export class BatchReader {
+export class ChunkReader {
   readonly #redis: RedisPort;
   readonly #key: string;
   readonly #aboutId: string | undefined;
   #lastEntry: string | null = null;
 
-  /** @param aboutId - as for `decodeBatch` */
+  /** @param aboutId - as for `decodeChunk` */
   constructor(redis: RedisPort, key: string, aboutId?: string) {
     this.#redis = redis;
     this.#key = key;
@@ -26,12 +26,12 @@ export class BatchReader {
     return oldest === undefined ? null : timeOf(oldest.id);
   }
 
-  /** Passes each new batch to `add`, with the time of its entry. Must not be called concurrently. */
-  async readNew(add: (batch: Batch, entryMs: number) => void): Promise<void> {
+  /** Passes each new chunk to `add`, with the time of its entry. Must not be called concurrently. */
+  async readNew(add: (chunk: Chunk, entryMs: number) => void): Promise<void> {
     for (let isMore = true; isMore;) {
       const entries = await this.#read(this.#lastEntry === null ? '-' : `(${this.#lastEntry}`, PAGE);
       for (const { id, bytes } of entries) {
-        add(decodeBatch(bytes, this.#aboutId), timeOf(id));
+        add(decodeChunk(bytes, this.#aboutId), timeOf(id));
         this.#lastEntry = id;
       }
       isMore = entries.length === PAGE;

@@ -1,17 +1,17 @@
 /**
  * Collects the items that are added during one event loop iteration and processes them in one call, with a limit on
- * concurrent calls. New items accumulate while calls are in flight, so batches grow with the load, and an idle system
+ * concurrent calls. New items accumulate while calls are in flight, so chunks grow with the load, and an idle system
  * has no added delay.
  */
 
-export interface BatcherOptions<Item, Result> {
+export interface ChunkerOptions<Item, Result> {
   readonly maxItems: number;
-  /** Maximum number of concurrent calls. Use 1 to preserve the order of batches. @defaultValue 2 */
+  /** Maximum number of concurrent calls. Use 1 to preserve the order of chunks. @defaultValue 2 */
   readonly maxInFlight?: number;
-  /** Returns the size of an item. A batch is closed before its total size would exceed `maxBytes`. */
+  /** Returns the size of an item. A chunk is closed before its total size would exceed `maxBytes`. */
   readonly weigh?: (item: Item) => number;
   readonly maxBytes?: number;
-  /** Processes a batch. Resolves to one result per item, in order. An Error as a result rejects only that item. */
+  /** Processes a chunk. Resolves to one result per item, in order. An Error as a result rejects only that item. */
   readonly run: (items: Item[]) => Promise<(Result | Error)[]>;
 }
 
@@ -21,14 +21,14 @@ interface Waiting<Item, Result> {
   readonly reject: (error: Error) => void;
 }
 
-export class Batcher<Item, Result> {
-  readonly #options: BatcherOptions<Item, Result>;
+export class Chunker<Item, Result> {
+  readonly #options: ChunkerOptions<Item, Result>;
   #waiting: Waiting<Item, Result>[] = [];
   #inFlight = 0;
   #scheduled = false;
   #idleListeners: (() => void)[] = [];
 
-  constructor(options: BatcherOptions<Item, Result>) {
+  constructor(options: ChunkerOptions<Item, Result>) {
     this.#options = options;
   }
 
@@ -53,7 +53,7 @@ export class Batcher<Item, Result> {
     if (this.#scheduled || this.#inFlight >= (this.#options.maxInFlight ?? 2)) return;
     this.#scheduled = true;
     // Flush with setImmediate, which runs after all I/O callbacks of this event loop iteration, so that the items they
-    // add share one batch. A microtask would run after the first callback, and produce many small batches.
+    // add share one chunk. A microtask would run after the first callback, and produce many small chunks.
     setImmediate(() => {
       this.#scheduled = false;
       this.#flush();
@@ -62,11 +62,11 @@ export class Batcher<Item, Result> {
 
   #flush(): void {
     while (this.#waiting.length > 0 && this.#inFlight < (this.#options.maxInFlight ?? 2)) {
-      void this.#runBatch(this.#nextBatch());
+      void this.#runChunk(this.#nextChunk());
     }
   }
 
-  #nextBatch(): Waiting<Item, Result>[] {
+  #nextChunk(): Waiting<Item, Result>[] {
     const { maxItems, maxBytes, weigh } = this.#options;
     let count = Math.min(maxItems, this.#waiting.length);
     if (maxBytes !== undefined && weigh !== undefined) {
@@ -84,18 +84,18 @@ export class Batcher<Item, Result> {
     return this.#waiting.splice(0, count);
   }
 
-  async #runBatch(batch: Waiting<Item, Result>[]): Promise<void> {
+  async #runChunk(chunk: Waiting<Item, Result>[]): Promise<void> {
     this.#inFlight += 1;
     try {
-      const results = await this.#options.run(batch.map((waiting) => waiting.item));
-      batch.forEach((waiting, i) => {
+      const results = await this.#options.run(chunk.map((waiting) => waiting.item));
+      chunk.forEach((waiting, i) => {
         const result = results[i];
         if (result instanceof Error) waiting.reject(result);
         else waiting.resolve(result as Result);
       });
     } catch (error) {
       const reason = error instanceof Error ? error : new Error(String(error));
-      for (const waiting of batch) waiting.reject(reason);
+      for (const waiting of chunk) waiting.reject(reason);
     } finally {
       this.#inFlight -= 1;
       if (this.#waiting.length > 0) this.#schedule();
