@@ -114,7 +114,7 @@ test.each(['its hard time limit', 'terminate'])(
   },
 );
 
-test('a worker aborts a task that has lost its slot in a concurrency limit, and the acksLate task runs again', async () => {
+test('a worker aborts a task whose lost permit another task has taken, and the acksLate task runs again', async () => {
   await start((app) => {
     for (const [name, options] of [
       ['limited', { limits: { concurrency: 1 } }],
@@ -124,6 +124,8 @@ test('a worker aborts a task that has lost its slot in a concurrency limit, and 
         ran.push(name);
         if (task.request.redelivered) return 'again';
         await Promise.race([once(task.signal, 'abort'), release.promise]);
+        // The other task ends.
+        if (task.signal.aborted) await redis.command('DEL', 'celeriac:running:limited');
         task.signal.throwIfAborted();
         return 'undisturbed';
       });
@@ -131,11 +133,8 @@ test('a worker aborts a task that has lost its slot in a concurrency limit, and 
   });
   const [limited, free] = [await client.sendTask('limited'), await client.sendTask('free')];
   await until('both to run', () => ran.length === 2);
-  await redis.command(
-    'DEL',
-    'celeriac:running:limited',
-    ...((await redis.command('KEYS', 'celeriac:slots:*')) as string[]),
-  );
+  // The permit is gone, but the limit still counts one running task.
+  await redis.command('DEL', ...((await redis.command('KEYS', 'celeriac:slots:*')) as string[]));
   expect(await limited.get({ timeout: 60 })).toBe('again');
   release.resolve(undefined);
   expect(await free.get({ timeout: 60 })).toBe('undisturbed');
