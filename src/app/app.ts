@@ -21,7 +21,6 @@ import type { DefineTask } from '../tasks/options/typing.ts';
 import { defineTask } from '../tasks/task.ts';
 import './context.ts';
 import { Control } from './control.ts';
-import { ReleasedKeys } from '../operations/base/released-keys.ts';
 import { checkScope, passedHeadersOf, sendingWith } from '../tasks/context/passed-headers.ts';
 import { defineBatch } from '../features/batches/define.ts';
 import type { DefineBatch } from '../features/batches/typing.ts';
@@ -164,7 +163,7 @@ export function operationsPortsOf(app: Celeriac): OperationsPorts {
   return {
     config: app.config,
     redis,
-    settings: { ...settings, keys: new ReleasedKeys(settings.keys) },
+    settings,
     tasks: app.registry,
     queueNames: app.queues.select({ nodename: '' }).map(({ name }) => name),
     logger: app.logger,

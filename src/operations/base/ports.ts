@@ -8,17 +8,12 @@ import type { RedisPort } from '../../redis/base/port.ts';
 import type { TaskDefinition } from '../../tasks/task.ts';
 import type { BroadcastOptions, NodeReply } from '../../client/control/mailbox.ts';
 import type { Past } from './past.ts';
-import type { ReleasedKeys } from './released-keys.ts';
-
-interface OperationsSettings extends BrokerSettings {
-  readonly keys: ReleasedKeys;
-}
 
 export interface OperationsPorts {
   readonly config: Config;
   readonly logger: Logger;
   readonly redis: RedisPort;
-  readonly settings: OperationsSettings;
+  readonly settings: BrokerSettings;
   /** Names of the queues in the app's settings. */
   readonly queueNames: readonly string[];
   readonly tasks: Iterable<TaskDefinition>;
