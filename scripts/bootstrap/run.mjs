@@ -4,6 +4,7 @@
  */
 import { spawn } from 'node:child_process';
 import { accessSync, constants, statSync } from 'node:fs';
+import { constants as osConstants, setPriority } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { log as defaultLog } from './log.mjs';
 import { killGroup, own } from './processes.mjs';
@@ -30,7 +31,7 @@ const lastLine = (text) => text.trim().split('\n').at(-1)?.trim() ?? '';
  * @param {string} command
  * @param {readonly string[]} args
  * @param {{
- *   cwd?: string, env?: NodeJS.ProcessEnv, limitMs?: number, show?: boolean,
+ *   cwd?: string, env?: NodeJS.ProcessEnv, limitMs?: number, show?: boolean, lowPriority?: boolean,
  *   stillDoing?: { topic: string, text: string, log?: import('./log.mjs').Log },
  * }} [options] `show` passes the output through instead of capturing it; `stillDoing` logs progress every 15 s
  * @returns {Promise<{ stdout: string, stderr: string }>}
@@ -47,6 +48,8 @@ export function run(command, args, options = {}) {
       stdio: show ? ['ignore', 'inherit', 'inherit'] : ['ignore', 'pipe', 'pipe'],
     });
     own(child);
+    if (options.lowPriority && child.pid !== undefined)
+      setPriority(child.pid, osConstants.priority.PRIORITY_BELOW_NORMAL);
     let stdout = '';
     let stderr = '';
     let isLate = false;

@@ -17,7 +17,8 @@ import { ensurePython } from '../bootstrap/python.mjs';
 import { putOnPath } from '../bootstrap/redis/redis-path.mjs';
 import { VALKEY } from '../bootstrap/redis/redis.mjs';
 import { runWithPostgresql } from '../conformance/with-postgresql.mjs';
-import { FILES_AT_ONCE, runJest } from '../test/jest-run.mjs';
+import { runJest } from '../test/jest-run.mjs';
+import { FILES_AT_ONCE } from '../test/pacing.mjs';
 import { describeUnsteady, tallyOfUnsteady } from '../test/second-try.mjs';
 import { closingLine, isGood, sum } from '../test/tally.mjs';
 

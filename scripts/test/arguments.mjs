@@ -7,8 +7,13 @@ export const SUITES = /** @type {const} */ ([
 ]);
 
 /** @typedef {typeof SUITES[number]} Suite */
-/** @typedef {'quick' | 'long'} Speed a file named `*.long.test.ts` is long, and so is Celery's own suite */
-/** @typedef {{ suites: Suite[], paths: string[], flags: string[], speeds: Speed[], install: boolean, help: boolean }} TestRequest */
+/** @typedef {'quick' | 'long'} Speed files.mjs says which files are quick. Celery's own suite is long */
+/**
+ * @typedef {{
+ *   suites: Suite[], paths: string[], flags: string[], speeds: Speed[],
+ *   changed: boolean, watch: boolean, install: boolean, help: boolean,
+ * }} TestRequest
+ */
 
 /** Jest's flags that take the next word as their value. */
 const WITH_VALUE = new Set(['-t', '--testNamePattern', '--seed', '--testTimeout']);
@@ -25,7 +30,7 @@ export function suiteOf(path) {
 /**
  * Selects all suites, unless a suite or a path is given. A path below test/ selects the suite of its folder. Any other
  * word is a file pattern for all Jest suites. Without `--long` or `--all`, only quick tests run, unless a path or a
- * name selects tests.
+ * name selects tests. `--watch` implies `--changed`, unless a path or a name selects tests.
  * @param {readonly string[]} words
  * @returns {TestRequest}
  */
@@ -33,12 +38,23 @@ export function readArguments(words) {
   /** @type {Set<Suite>} */
   const suites = new Set();
   /** @type {TestRequest} */
-  const request = { suites: [], paths: [], flags: [], speeds: [], install: false, help: false };
+  const request = {
+    suites: [],
+    paths: [],
+    flags: [],
+    speeds: [],
+    changed: false,
+    watch: false,
+    install: false,
+    help: false,
+  };
   for (let at = 0; at < words.length; at += 1) {
     const word = /** @type {string} */ (words[at]);
     const suite = SUITES.find((name) => name === word);
     if (word === '--help' || word === '-h') request.help = true;
     else if (word === '--install-redis') request.install = true;
+    else if (word === '--changed') request.changed = true;
+    else if (word === '--watch') request.watch = true;
     else if (word === '--long') request.speeds = ['long'];
     else if (word === '--all') request.speeds = ['quick', 'long'];
     else if (suite) suites.add(suite);
@@ -50,10 +66,12 @@ export function readArguments(words) {
       if (ofFolder) suites.add(ofFolder);
     }
   }
-  // Lint and Celery's suite have no test files or names to choose from.
-  const isNarrowed =
+  const isNamed =
     request.paths.length > 0 || request.flags.some((flag) => flag === '-t' || flag === '--testNamePattern');
-  if (request.speeds.length === 0) request.speeds = isNarrowed ? ['quick', 'long'] : ['quick'];
+  if (request.watch && !isNamed) request.changed = true;
+  if (request.speeds.length === 0) request.speeds = isNamed && !request.changed ? ['quick', 'long'] : ['quick'];
+  // Lint and Celery's suite have no test files or names to choose from.
+  const isNarrowed = isNamed || request.changed;
   request.suites = SUITES.filter((name) => {
     if (suites.size > 0) return suites.has(name);
     if (name === 'static') return !isNarrowed && request.speeds.includes('quick');

@@ -3,19 +3,12 @@
  * process runs the remaining files. Jest's own report goes to the terminal.
  */
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { availableParallelism } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { BootstrapError } from '../bootstrap/log.mjs';
 import { hasEnded, startProgram, killGroup } from '../bootstrap/processes.mjs';
 import { inCache, inRoot } from '../bootstrap/paths.mjs';
 import { run } from '../bootstrap/run.mjs';
 import { clock, JOURNAL, readJournal } from './journal.mjs';
-
-/**
- * More than the number of cores, because tests often wait for leases to expire or for Python to start. Capped, because
- * each file has its own Redis and workers.
- */
-export const FILES_AT_ONCE = Math.min(Math.ceil(availableParallelism() * 1.5), 12);
 
 /** How long Jest may take to exit after its last test. A socket that a test left open keeps it alive. */
 const LINGER_MS = 20_000;
@@ -28,7 +21,9 @@ const FILE_LIMIT_MS = 20 * 60_000;
  * @typedef {{
  *   projects: readonly string[], paths?: readonly string[], files?: readonly string[], flags?: readonly string[],
  *   workers: number, env: NodeJS.ProcessEnv, config?: string, fileLimitMs?: number, lingerMs?: number, quiet?: boolean,
- * }} JestRequest `paths`: patterns; `files`: exactly these; `quiet`: without jest's report
+ *   paced?: boolean, onProgress?: (results: ReadonlyMap<string, FileResult>) => void,
+ * }} JestRequest `paths`: patterns; `files`: exactly these; `quiet`: without jest's report; `paced`: uses all workers
+ *   only while the machine is idle (pacing.mjs); `onProgress`: is called several times a second
  */
 
 /**
@@ -40,7 +35,11 @@ export async function runJest(request) {
   /** @type {Map<string, FileResult>} */
   const results = new Map();
   for (let { files } = request; ;) {
-    const { journal, problem, suspects } = await runOnce({ ...request, ...(files && { files }) });
+    const { journal, problem, suspects } = await runOnce({
+      ...request,
+      ...(files && { files }),
+      onProgress: (ended) => request.onProgress?.(new Map([...results, ...ended])),
+    });
     for (const [file, result] of journal.ended) results.set(file, result);
     if (problem === undefined) return results;
     if (suspects.length === 0) throw new BootstrapError(`jest for ${request.projects.join(' and ')}: ${problem}`);
@@ -84,7 +83,9 @@ async function runOnce(request) {
   mkdirSync(inCache('test'), { recursive: true });
   writeFileSync(path, '');
   const [program, ...args] = argumentsOf(request);
-  const reporters = ['default', inRoot('scripts', 'test', 'journal-reporter.mjs')];
+  // Reporters are called in order, so the journal records a file's start after the pacing has allowed it.
+  const pacing = request.paced ? [inRoot('scripts', 'test', 'pacing.mjs')] : [];
+  const reporters = [...pacing, 'default', inRoot('scripts', 'test', 'journal-reporter.mjs')];
   // prettier-ignore
   const words = [
     /** @type {string} */ (program), ...reporters.flatMap((reporter) => ['--reporters', reporter]),
@@ -97,7 +98,7 @@ async function runOnce(request) {
     stdio: ['ignore', 'ignore', quiet ? 'ignore' : 'inherit'],
   });
   try {
-    const killed = await waitForEnd(child, path, { fileLimitMs, lingerMs });
+    const killed = await waitForEnd(child, path, { ...request, fileLimitMs, lingerMs });
     const journal = readJournal(readFileSync(path, 'utf8'));
     if (killed !== undefined) return { journal, ...killed };
     if (!journal.isComplete) {
@@ -125,10 +126,10 @@ const endOf = ({ signalCode, exitCode }) => signalCode ?? `code ${exitCode}`;
 /**
  * @param {import('node:child_process').ChildProcess} child
  * @param {string} path
- * @param {{ fileLimitMs: number, lingerMs: number }} limits
+ * @param {JestRequest & { fileLimitMs: number, lingerMs: number }} request
  * @returns {Promise<{ problem: string, suspects: string[] } | undefined>} the reason, if Jest had to be killed
  */
-async function waitForEnd(child, path, { fileLimitMs, lingerMs }) {
+async function waitForEnd(child, path, { fileLimitMs, lingerMs, onProgress }) {
   let text = '';
   let toldAt = clock();
   while (!hasEnded(child)) {
@@ -136,6 +137,7 @@ async function waitForEnd(child, path, { fileLimitMs, lingerMs }) {
     const news = readFileSync(path, 'utf8');
     if (news !== text) [text, toldAt] = [news, now];
     const { ended, running, isComplete } = readJournal(text);
+    onProgress?.(ended);
     const hung = [...running].filter(([, since]) => now - since > fileLimitMs).map(([file]) => file);
     const isStuck = running.size === 0 && now - toldAt > (isComplete ? lingerMs : fileLimitMs);
     if (hung.length > 0 || isStuck) {

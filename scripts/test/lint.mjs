@@ -2,5 +2,5 @@
 import { log } from '../bootstrap/log.mjs';
 import { LINT, runStaticChecks } from './static-checks.mjs';
 
-const { failed } = await runStaticChecks(log, LINT);
+const { failed } = await runStaticChecks(log, { checks: LINT });
 process.exitCode = failed === 0 ? 0 : 1;

@@ -1,12 +1,8 @@
 /*
- * The test runner: installs what is missing, builds, finds a Redis, runs the tests, and stops what it started. Only
- * long files are retried (second-try.mjs). The last line is always `N passed, N failed, N skipped`. The exit code is 0
- * only if tests ran and none failed.
+ * The test runner: installs what is missing, builds, finds a Redis, runs the tests, and stops what it started. The last
+ * line is always `N passed, N failed, N skipped`. The exit code is 0 only if tests ran and none failed, or if
+ * `--changed` has found nothing to test.
  *
- * Usage: npm test -- [SUITE ...] [PATH ...] [-t NAME] [--long | --all] [--install-redis]
- *   SUITE   static, unit, golden, integration, compat, interop, conformance (default: all)
- *   PATH    a test file or folder, or a part of its path; other flags go to jest
- *   --long  the long tests instead of the quick ones, as `npm run test:long`; --all: both
  * With CI=true, a missing Python fails the run instead of skipping the interop suite.
  * Variables: CELERIAC_TEST_REDIS_URL (a server whose databases are empty), CELERIAC_PYTHON, CELERIAC_CACHE_DIR,
  * CELERIAC_BOOTSTRAP_SKIP (scripts/bootstrap/skip.mjs).
@@ -24,97 +20,116 @@ import { ensureOlderCelery, ensurePython } from '../bootstrap/python.mjs';
 import { putOnPath } from '../bootstrap/redis/redis-path.mjs';
 import { startRedis } from '../bootstrap/redis/redis.mjs';
 import { readArguments, suiteOf } from './arguments.mjs';
+import { changedFiles } from './changed.mjs';
 import { writeDurations } from './durations.mjs';
-import { describeSlowest, testFilesOf } from './files.mjs';
-import { FILES_AT_ONCE, runJest } from './jest-run.mjs';
+import { describeSlowest, needsServers } from './files.mjs';
+import { celeriesOf } from './imports.mjs';
+import { runJest } from './jest-run.mjs';
+import { FILES_AT_ONCE, MAX_FILES_AT_ONCE } from './pacing.mjs';
 import { describeUnsteady, tallyOfUnsteady, tryAgain } from './second-try.mjs';
+import { selectFiles } from './select.mjs';
 import { runStaticChecks } from './static-checks.mjs';
-import { closingLine, isGood, NOTHING, sum } from './tally.mjs';
+import { closingLine, isGood, NOTHING, progressLine, sum } from './tally.mjs';
 import { inPythonZone, NODE_ZONE } from './time-zones.mjs';
+import { watch } from './watch.mjs';
+
+const USAGE = `Usage: npm test -- [SUITE ...] [PATH ...] [-t NAME] [--changed] [--watch] [--long | --all] [--install-redis]
+  SUITE      static, unit, golden, integration, compat, interop or conformance
+  PATH       a test file or folder, or a part of its path
+  -t NAME    the tests whose names match. Other flags go to Jest too
+  --changed  the tests of the files that differ from main
+  --watch    repeats --changed, or the given tests, after each change
+  --long     the tests that npm test leaves out; --all: both
+`;
+
+const PROGRESS_MS = 10_000;
 
 const startedAt = performance.now();
 const lifetime = openLifetime();
-const request = readArguments(process.argv.slice(2));
+const words = process.argv.slice(2);
+const request = readArguments(words);
+const isCI = process.env.CI === 'true';
+const mayInstall = isCI || request.install;
+
+const wants = (/** @type {import('./arguments.mjs').Suite} */ suite) => request.suites.includes(suite);
+const suiteOfFile = (/** @type {string} */ file) => suiteOf(relative(inRoot(), file)) ?? '';
 
 if (request.help) {
-  process.stdout.write(
-    'Usage: npm test -- [static|unit|golden|integration|compat|interop|conformance ...] [PATH ...] [-t NAME] [--long | --all]\n',
-  );
+  process.stdout.write(USAGE);
+} else if (request.watch) {
+  const once = [...words.filter((word) => word !== '--watch'), ...(request.changed ? ['--changed'] : [])];
+  await watch([import.meta.filename, ...once], { checkout: inRoot(), log, lifetime }).catch(reportFailure);
 } else {
-  const tally = await runSuites().catch((/** @type {unknown} */ error) => {
-    if (!lifetime.isStopping()) log.step('test', `FAILED  ${explain(error)}`);
-    return { ...NOTHING, failed: 1 };
-  });
+  const tally = await runSuites().catch(reportFailure);
   await lifetime.close();
   log.step('test', `done in ${secondsSince(startedAt)}`);
   process.stdout.write(`${closingLine(tally)}\n`);
-  process.exitCode = isGood(tally) ? 0 : 1;
+  process.exitCode = isGood(tally) || (request.changed && tally.failed === 0) ? 0 : 1;
+}
+
+/** @param {unknown} error */
+function reportFailure(error) {
+  if (!lifetime.isStopping()) log.step('test', `FAILED  ${explain(error)}`);
+  process.exitCode = 1;
+  return { ...NOTHING, failed: 1 };
 }
 
 async function runSuites() {
-  const wants = (/** @type {import('./arguments.mjs').Suite} */ suite) => request.suites.includes(suite);
+  const selected = selectFiles(request, request.changed ? await changedFiles() : undefined, log);
+  const others = request.suites.filter((suite) => suite === 'static' || suite === 'conformance');
+  log.step('test', [`${selected.length} test ${selected.length === 1 ? 'file' : 'files'}`, ...others].join(', '));
+  if (selected.length === 0 && others.length === 0) return NOTHING;
+
   /** @type {import('./tally.mjs').Tally[]} */
   const tallies = [];
-  const needsServer = wants('integration') || wants('compat') || wants('interop') || wants('conformance');
+  const needsRedis = selected.some(needsServers) || wants('conformance');
   const env = { ...withoutCelerySettings(process.env), TZ: NODE_ZONE };
 
-  // A first run mostly waits for downloads, so Python's packages are installed concurrently with npm's and with the
-  // tests that need no server.
+  // A first run mostly waits for downloads, so Python's packages are installed concurrently with npm's.
   const installed = ensureNodeModules({ log });
-  const serving = needsServer ? prepareServers(env, installed) : Promise.resolve({ missing: 'no suite wants it' });
-  // Prevents an unhandled rejection. The error is reported where `serving` is awaited.
-  const served = serving.catch(() => undefined);
-  try {
-    await installed;
-    // The examples import the package by its name, so their types are those of the build.
-    if (needsServer || wants('static')) await build({ log });
-  } catch (error) {
-    await served;
-    throw error;
-  }
+  // The examples import the package by its name, so their types are those of the build.
+  const built = installed.then(() => (needsRedis || wants('static') ? build({ log }) : undefined));
+  const python = preparePython(env, selected);
+  // Both Python and Redis may fall back to apt, which cannot run twice at once.
+  const redis = Promise.all([installed, python]).then(() => (needsRedis ? prepareRedis(env) : undefined));
+  const prepared = [built, python, redis];
+  // The checks use the time in which the tests wait.
+  const checking = built.then(
+    () => (wants('static') ? runStaticChecks(log, { lowPriority: selected.length > 0 }) : NOTHING),
+    () => NOTHING,
+  );
+  // Waits for all steps before it reports a failure, so that none starts a server after the cleanup.
+  await Promise.allSettled(prepared);
+  await Promise.all(prepared);
 
-  const checking = wants('static') ? runStaticChecks(log) : Promise.resolve(NOTHING);
-
-  const { flags } = request;
-  /** @type {Map<string, import('./journal.mjs').FileResult>} */
-  const results = new Map();
-  const jest = async (/** @type {import('./arguments.mjs').Suite[]} */ ...suites) => {
-    const projects = suites.filter(wants);
-    const files = projects.flatMap((suite) => testFilesOf(suite, request));
-    if (files.length === 0) return;
-    const startedAt = performance.now();
-    try {
-      for (const [file, result] of await runJest({ projects, files, flags, workers: FILES_AT_ONCE, env }))
-        results.set(file, result);
-      log.step('test', `${projects.join(', ')} took ${secondsSince(startedAt)}`);
-    } catch (error) {
-      log.step('test', `FAILED  ${explain(error)}`);
-      tallies.push({ ...NOTHING, failed: 1 });
-    }
-  };
-
-  await jest('unit', 'golden');
-  const celery = await serving;
-  const hasCelery = !('missing' in celery);
-  if (wants('interop') && 'missing' in celery) {
-    const skipped = testFilesOf('interop', request).length;
+  const celery = await python;
+  const files = selected.filter((file) => suiteOfFile(file) !== 'interop' || !('missing' in celery));
+  if ('missing' in celery && files.length < selected.length) {
+    const skipped = selected.length - files.length;
     log.step('test', `interop is skipped (${skipped} test files): ${celery.missing}`);
     tallies.push({ ...NOTHING, skipped });
   }
-  const withServers = hasCelery ? jest('integration', 'compat', 'interop') : jest('integration', 'compat');
+
+  const { flags } = request;
+  const running = runFiles(files, env).catch((/** @type {unknown} */ error) => {
+    tallies.push(reportFailure(error));
+    return new Map();
+  });
   // Celery's own suite runs concurrently, because it spends 90% of its time waiting.
-  const conformance = wants('conformance')
-    ? runConformanceInTests(celery, withServers)
-    : Promise.resolve({ tally: NOTHING, unsteady: [] });
-  await withServers;
-  const celerys = await conformance;
+  const celerys = wants('conformance')
+    ? await runConformanceInTests(
+        celery,
+        running.then(() => undefined),
+      )
+    : { tally: NOTHING, unsteady: [] };
+  const results = await running;
 
   tallies.push(await checking);
   const { tally, unsteady } = await tryAgain(results, async (file) => {
     const name = relative(inRoot(), file);
     log.step('test', `again, alone: ${name}`);
     try {
-      const alone = { projects: [suiteOf(name) ?? ''], files: [file], flags, workers: 1, env };
+      const alone = { projects: [suiteOfFile(file)], files: [file], flags, workers: 1, env };
       return (await runJest(alone)).get(file);
     } catch (error) {
       log.step('test', explain(error));
@@ -130,29 +145,66 @@ async function runSuites() {
 }
 
 /**
- * Finds or installs Celery and Redis, and adds their locations to `env`.
+ * Runs the files of all suites in one Jest process, so that those which compute fill the waits of the others.
+ *
+ * @param {readonly string[]} files
+ * @param {NodeJS.ProcessEnv} env
+ * @returns {Promise<Map<string, import('./journal.mjs').FileResult>>}
+ */
+async function runFiles(files, env) {
+  if (files.length === 0) return new Map();
+  const jestStartedAt = performance.now();
+  let reportedAt = jestStartedAt;
+  // The quick tests keep the cores busy anyway.
+  const paced = request.speeds.includes('long');
+  const results = await runJest({
+    projects: [...new Set(files.map(suiteOfFile))],
+    files,
+    flags: request.flags,
+    workers: paced ? MAX_FILES_AT_ONCE : FILES_AT_ONCE,
+    paced,
+    env,
+    onProgress: (ended) => {
+      if (performance.now() - reportedAt < PROGRESS_MS) return;
+      reportedAt = performance.now();
+      log.step('test', `${progressLine(ended, files.length)} (${secondsSince(startedAt)})`);
+    },
+  });
+  log.step('test', `the test files took ${secondsSince(jestStartedAt)}`);
+  return results;
+}
+
+/**
+ * Finds or installs the versions of Celery that the tests need, and adds their locations to `env`.
  *
  * @param {NodeJS.ProcessEnv} env
- * @param {Promise<void>} installed - the packages from npm, which some sources of Redis need
+ * @param {readonly string[]} files
  * @returns {Promise<import('../bootstrap/python.mjs').RealCelery | { missing: string }>}
  */
-async function prepareServers(env, installed) {
-  const isCI = process.env.CI === 'true';
-  const install = isCI || request.install;
+async function preparePython(env, files) {
   delete env.CELERIAC_TEST_PYTHON;
   delete env.CELERIAC_TEST_PYTHON_5_6;
-  const celery = await ensurePython({ log, install, forTests: true });
+  const needed = celeriesOf(files);
+  if (!needed.current && !wants('conformance')) return { missing: 'no test needs it' };
+  const celery = await ensurePython({ log, install: mayInstall, forTests: true });
   if ('missing' in celery) {
     if (isCI) throw new BootstrapError(`with CI=true the interop suite must run: ${celery.missing}`);
-  } else {
-    env.CELERIAC_TEST_PYTHON = inPythonZone(celery.python, 'today');
-    const older = await ensureOlderCelery({ log });
-    if ('missing' in older) log.step('python', `${older.missing}: what looks at both versions is skipped`);
-    else env.CELERIAC_TEST_PYTHON_5_6 = inPythonZone(older.python, '5.6');
+    return celery;
   }
+  env.CELERIAC_TEST_PYTHON = inPythonZone(celery.python, 'today');
+  if (!needed.older) return celery;
+  const older = await ensureOlderCelery({ log });
+  if ('missing' in older) log.step('python', `${older.missing}: what looks at both versions is skipped`);
+  else env.CELERIAC_TEST_PYTHON_5_6 = inPythonZone(older.python, '5.6');
+  return celery;
+}
 
-  await installed;
-  const redis = await startRedis({ log, install, urlFrom: 'CELERIAC_TEST_REDIS_URL', wholeServer: true });
+/**
+ * Finds or installs Redis, and adds its location to `env`. Some sources of Redis need the packages from npm.
+ * @param {NodeJS.ProcessEnv} env
+ */
+async function prepareRedis(env) {
+  const redis = await startRedis({ log, install: mayInstall, urlFrom: 'CELERIAC_TEST_REDIS_URL', wholeServer: true });
   lifetime.defer(redis.stop);
   if (redis.binary === undefined) {
     env.CELERIAC_TEST_REDIS_URL = redis.url;
@@ -161,5 +213,4 @@ async function prepareServers(env, installed) {
     await redis.stop();
     env.PATH = `${putOnPath(redis.binary, redis.libraryPath)}${delimiter}${process.env.PATH ?? ''}`;
   }
-  return celery;
 }

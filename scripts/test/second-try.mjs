@@ -1,6 +1,6 @@
 /*
- * Retries failed long test files. A flaky failure is indistinguishable from a real race, so quick files are never
- * retried. A long file runs many processes alongside other files and can be starved of CPU, so if it fails, it runs
+ * Retries failed long test files. A flaky failure is indistinguishable from a real race, so only files named
+ * `*.long.test.ts` are retried. Such a file runs many processes alongside other files and can be starved of CPU, so if it fails, it runs
  * again alone. At most MAX_UNSTEADY files may pass that way, and each is listed with its first failure.
  */
 import { relative } from 'node:path';

@@ -35,17 +35,18 @@ export const LINT = CHECKS.filter(({ name }) => !name.startsWith('types'));
 
 /**
  * @param {import('../bootstrap/log.mjs').Log} log
- * @param {typeof CHECKS} checks
+ * @param {{ checks?: typeof CHECKS, lowPriority?: boolean }} options - `lowPriority`: tests that run beside the checks
+ *   get the cores first
  * @returns {Promise<import('./tally.mjs').Tally>}
  */
-export async function runStaticChecks(log, checks = CHECKS) {
+export async function runStaticChecks(log, { checks = CHECKS, lowPriority = false }) {
   const waiting = [...checks];
   let [passed, skipped] = [0, 0];
   const next = async () => {
     for (let check; (check = waiting.shift());) {
       const startedAt = performance.now();
       try {
-        await run(process.execPath, check.args, { cwd: inRoot(), limitMs: 900_000 });
+        await run(process.execPath, check.args, { cwd: inRoot(), limitMs: 3_600_000, lowPriority });
         passed += 1;
         log.step('static', `ok      ${check.name} (${secondsSince(startedAt)})`);
       } catch (error) {

@@ -25,6 +25,14 @@ export const sum = (tallies) =>
 export const closingLine = ({ passed, failed, skipped }) => `${passed} passed, ${failed} failed, ${skipped} skipped`;
 
 /**
+ * Describes how far a run has come.
+ * @param {ReadonlyMap<string, { tally: Tally }>} results - of the files that have ended
+ * @param {number} fileCount
+ */
+export const progressLine = (results, fileCount) =>
+  `${results.size} of ${fileCount} files: ${closingLine(sum([...results.values()].map(({ tally }) => tally)))}`;
+
+/**
  * Returns true if no test failed and at least one passed.
  * @param {Tally} tally
  */

@@ -107,10 +107,32 @@ interface Modules {
       paths: string[];
       flags: string[];
       speeds: string[];
+      changed: boolean;
+      watch: boolean;
       install: boolean;
     };
   };
+  'test/changed': { changedFiles: (checkout: string) => Promise<string[]> };
+  'test/select': {
+    selectFiles: (
+      request: { suites: string[]; speeds: string[]; paths: string[] },
+      changed: readonly string[] | undefined,
+      log: Log,
+    ) => string[];
+  };
+  'test/imports': { celeriesOf: (files: readonly string[]) => { current: boolean; older: boolean } };
+  'test/pacing': {
+    Pacer: new (usual: number, measure: () => Promise<number>) => { enter(): Promise<void>; leave(): void };
+  };
+  'test/watch': {
+    watch: (
+      args: readonly string[],
+      options: { checkout: string; log: Log; lifetime: { defer(action: () => unknown): void; isStopping(): boolean } },
+    ) => Promise<void>;
+  };
   'test/files': {
+    QUICK_WITH_SERVERS: string[];
+    isQuick: (file: string) => boolean;
     testFilesOf: (suite: string, request: { speeds: string[]; paths: string[] }) => string[];
     describeSlowest: (results: ReadonlyMap<string, { seconds: number }>, count: number) => string[];
   };
@@ -122,6 +144,7 @@ interface Modules {
   'test/tally': {
     sum: (tallies: readonly Tally[]) => Tally;
     closingLine: (tally: Tally) => string;
+    progressLine: (results: ReadonlyMap<string, FileResult>, fileCount: number) => string;
     isGood: (tally: Tally) => boolean;
     tallyOfFile: (result: object) => Tally;
   };
@@ -142,6 +165,8 @@ interface Modules {
       fileLimitMs?: number;
       lingerMs?: number;
       quiet?: boolean;
+      paced?: boolean;
+      onProgress?: (results: ReadonlyMap<string, FileResult>) => void;
     }) => Promise<Map<string, FileResult>>;
   };
   'test/second-try': {

@@ -89,3 +89,18 @@ test('the test runner throws if the jest configuration is missing', async () => 
     /jest/,
   );
 });
+
+test('a paced run gives every file a result, also after one that cannot load, and reports its progress', async () => {
+  const names = Array.from({ length: 7 }, (_, index) => `file${index}`);
+  const code = (index: number) => (index % 2 === 0 ? `test('holds', () => undefined);` : `throw new Error('no');`);
+  const counts: number[] = [];
+  const results = await runJest({
+    ...project(Object.fromEntries(names.map((name, index) => [name, code(index)]))),
+    workers: 4,
+    paced: true,
+    onProgress: ({ size }) => counts.push(size),
+  });
+  expect(Object.keys(byName(results)).sort()).toEqual(names);
+  expect(counts[0]).toBe(0);
+  expect(counts).toEqual(counts.toSorted((a, b) => a - b));
+});

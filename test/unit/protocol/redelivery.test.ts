@@ -15,30 +15,42 @@ const withHeaders = (headers: string): string => ENVELOPE.replace('{"task": "t"}
 const withProperties = (properties: string): string =>
   ENVELOPE.replace(/"properties": .*\}/, `"properties": ${properties}}`);
 
+const members = fc.dictionary(fc.string(), fc.jsonValue());
+
 /** Any JSON text of an envelope: values, white space, escapes and repeated keys as others may write them. */
-const anyEnvelope = fc
-  .record({
-    headers: fc.option(fc.dictionary(fc.string(), fc.jsonValue()), { nil: undefined }),
-    hadFlag: fc.constantFrom(undefined, true, false, null, 'yes', [{ redelivered: 1 }]),
-    properties: fc.dictionary(fc.string(), fc.jsonValue()),
-    deliveryInfo: fc.option(fc.dictionary(fc.string(), fc.jsonValue()), { nil: undefined }),
-    rest: fc.dictionary(fc.string(), fc.jsonValue()),
-    indent: fc.constantFrom('', '  ', '\t'),
-    escapesKeys: fc.boolean(),
-  })
-  .map(({ headers, hadFlag, properties, deliveryInfo, rest, indent, escapesKeys }) => {
-    const flags = hadFlag === undefined ? {} : { redelivered: hadFlag };
-    const info = deliveryInfo && { delivery_info: { ...flags, ...deliveryInfo } };
-    const envelope = {
-      ...rest,
-      ...(headers && { headers: { ...headers, ...flags } }),
-      properties: { ...properties, ...info, delivery_tag: 'x' },
-    };
-    if (info === undefined) delete (envelope.properties as Record<string, unknown>)['delivery_info'];
-    if (headers === undefined) delete (envelope as Record<string, unknown>)['headers'];
-    const text = JSON.stringify(envelope, null, indent);
-    return escapesKeys ? text.replaceAll('"redelivered":', '"re\\u0064elivered":') : text;
-  });
+const envelopes = (optionalMembers: fc.Arbitrary<Record<string, unknown> | undefined>, oldFlags: readonly unknown[]) =>
+  fc
+    .record({
+      headers: optionalMembers,
+      hadFlag: fc.constantFrom(...oldFlags),
+      properties: members,
+      deliveryInfo: optionalMembers,
+      rest: members,
+      indent: fc.constantFrom('', '  ', '\t'),
+      escapesKeys: fc.boolean(),
+    })
+    .map(({ headers, hadFlag, properties, deliveryInfo, rest, indent, escapesKeys }) => {
+      const flags = hadFlag === undefined ? {} : { redelivered: hadFlag };
+      const info = deliveryInfo && { delivery_info: { ...flags, ...deliveryInfo } };
+      const envelope = {
+        ...rest,
+        ...(headers && { headers: { ...headers, ...flags } }),
+        properties: { ...properties, ...info, delivery_tag: 'x' },
+      };
+      if (info === undefined) delete (envelope.properties as Record<string, unknown>)['delivery_info'];
+      if (headers === undefined) delete (envelope as Record<string, unknown>)['headers'];
+      const text = JSON.stringify(envelope, null, indent);
+      return escapesKeys ? text.replaceAll('"redelivered":', '"re\\u0064elivered":') : text;
+    });
+
+const anyEnvelope = envelopes(fc.option(members, { nil: undefined }), [
+  undefined,
+  true,
+  false,
+  null,
+  'yes',
+  [{ redelivered: 1 }],
+]);
 
 describe('markRedelivered', () => {
   test('sets both redelivered flags in any envelope', () => {
@@ -59,7 +71,7 @@ describe('markRedelivered', () => {
   test('changes the message text in at most two spots, and leaves the rest identical', () => {
     const flag = /(, )?"redelivered": true/g;
     fc.assert(
-      fc.property(anyEnvelope, (raw) => {
+      fc.property(envelopes(members, [undefined]), (raw) => {
         // The edit can be reversed only if both objects exist and have no flag yet.
         fc.pre(raw.includes('"headers"') && raw.includes('"delivery_info"') && !raw.includes('elivered":'));
         const marked = markRedelivered(raw);

@@ -3,8 +3,8 @@ import { join } from 'node:path';
 import { script } from '../../support/scripts.ts';
 
 const { readArguments } = await script('test/arguments');
-const { closingLine, isGood, sum, tallyOfFile } = await script('test/tally');
-const { describeSlowest, testFilesOf } = await script('test/files');
+const { closingLine, isGood, progressLine, sum, tallyOfFile } = await script('test/tally');
+const { describeSlowest, isQuick, testFilesOf } = await script('test/files');
 const { readJournal } = await script('test/journal');
 const { describeUnsteady, tallyOfUnsteady, tryAgain } = await script('test/second-try');
 const { default: SlowestFirst, estimateWallTime, readDurations } = await script('test/durations');
@@ -53,13 +53,11 @@ test('the slowest files are listed, the slowest first', () => {
 describe('the recorded durations of test files', () => {
   const durations = Object.entries(readDurations());
   /** On the two cores where they were recorded, three files run at once. */
-  const minutes = (pattern: RegExp): number =>
-    estimateWallTime(
-      durations.filter(([file]) => pattern.test(file)).map(([, seconds]) => seconds),
-      3,
-    ) / 60;
-  const quick =
-    minutes(/^test\/(unit|golden)\/.*(?<!long)\.test\.ts$/) + minutes(/^test\/(?!unit|golden).*(?<!long)\.test\.ts$/);
+  const secondsOf = (quick: boolean): number[] =>
+    durations.filter(([file]) => isQuick(join(process.cwd(), file)) === quick).map(([, seconds]) => seconds);
+  /** The static checks compute for about 80 s, which two cores share. */
+  const STATIC_SECONDS = 40;
+  const quick = (STATIC_SECONDS + estimateWallTime(secondsOf(true), 3)) / 60;
   /** A fresh clone installs and builds first. */
   const INSTALL_MINUTES = 2;
 
@@ -68,11 +66,11 @@ describe('the recorded durations of test files', () => {
     const recorded = files.filter((file) => durations.some(([name]) => file.endsWith(name)));
     expect(recorded.length / files.length).toBeGreaterThan(0.9);
   });
-  test('keep npm test within 10 minutes', () => {
-    expect(INSTALL_MINUTES + quick).toBeLessThan(10);
+  test('keep npm test within 4 minutes', () => {
+    expect(quick).toBeLessThan(4);
   });
   test('keep .ci/run within 60 minutes', () => {
-    expect(INSTALL_MINUTES + quick + minutes(/\.long\.test\.ts$/)).toBeLessThan(60);
+    expect(INSTALL_MINUTES + quick + estimateWallTime(secondsOf(false), 3) / 60).toBeLessThan(60);
   });
   test('make the runner start files without a recorded duration first, and then the slowest', () => {
     const known = durations.toSorted(([, a], [, b]) => a - b).map(([file]) => ({ path: join(process.cwd(), file) }));
@@ -98,6 +96,13 @@ describe('the test tally', () => {
       { passed: 3, failed: 0, skipped: 0 },
     ]);
     expect(closingLine(total)).toBe('4 passed, 0 failed, 2 skipped');
+  });
+  test('the progress line counts the files that have ended, and their tests', () => {
+    const ended = new Map([
+      ['a', { tally: tally(3, 1) }],
+      ['b', { tally: tally(2, 0, 1) }],
+    ]);
+    expect(progressLine(ended, 9)).toBe('2 of 9 files: 5 passed, 1 failed, 1 skipped');
   });
   test('a run succeeds only if some test passed and none failed', () => {
     expect(isGood({ passed: 1, failed: 0, skipped: 0 })).toBe(true);
