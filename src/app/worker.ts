@@ -5,6 +5,7 @@ import { planMapSlice } from '../features/admission/worker/map-gate.ts';
 import { FailureHistory } from '../features/history/worker/failure-history.ts';
 import { Jobs } from '../features/jobs/worker/jobs.ts';
 import type { Composition, Parts } from '../worker/parts.ts';
+import { FreedMemory } from '../worker/settling/freed-memory.ts';
 import { CoreWorker } from '../worker/worker.ts';
 import type { WorkerOptions } from '../worker/options.ts';
 import { FEATURES, type Celeriac } from './app.ts';
@@ -23,14 +24,16 @@ export class Worker extends CoreWorker {
 }
 
 export function composeWorker(parts: Parts): Composition {
-  const core = parts.coreGates;
+  const { coreGates: core, revoked, memory, queueSlots } = parts;
   const jobs = new Jobs(parts);
   const admission = new Admission(parts, jobs);
+  const [freed, history, batches] = [new FreedMemory(parts), new FailureHistory(parts), batchWarnings(parts)];
   return {
-    features: [admission, jobs, new FailureHistory(parts), batchWarnings(parts)],
+    // Their hooks are called in this order.
+    features: [revoked, freed, admission, jobs, history, batches, memory, ...(queueSlots ? [queueSlots] : [])],
     commands: sharedLimitCommands(parts),
     onArrival: [
-      (request) => parts.queueSlots?.enter(request) ?? true,
+      (request) => queueSlots?.enter(request) ?? true,
       (request) => jobs.received(request),
       (request) => admission.debounce.received(request),
       (request) => core.checkOnArrival(request),

@@ -1,16 +1,12 @@
 /**
- * Creates and connects a worker's components. worker.ts starts and stops them.
- *
- * The components depend on each other cyclically. Many receive this object itself, and may read a component that is
- * created later only when they are called.
+ * Creates and connects a worker's components, once its tasks are loaded and its result backend is open. worker.ts starts
+ * and stops them. A component receives those before it, and reaches a later one through a function.
  */
 import type { Backend } from '../backend/backend.ts';
-import { brokerSettings, type BrokerSettings } from '../broker/base/settings.ts';
+import type { BrokerSettings } from '../broker/base/settings.ts';
 import { Channel } from '../broker/channel.ts';
 import type { CoreApp } from '../client/app.ts';
-import type { Feature } from '../client/feature.ts';
 import type { Config } from '../config/config.ts';
-import { IllegalStateError } from '../errors.ts';
 import type { EventDispatcher } from '../events/dispatcher.ts';
 import type { Logger } from '../log.ts';
 import { acceptSet } from '../protocol/serializers/serializers.ts';
@@ -44,27 +40,37 @@ import { HEARTBEAT_SECONDS, PeerServices } from './peer-services.ts';
 import { Autoscaler } from './pool/base/autoscale.ts';
 import { HookLimit } from './pool/base/hook-limit.ts';
 import type { Pool } from './pool/base/pool.ts';
-import { workerRuntime } from './pool/base/runtime.ts';
 import { Terminator } from './pool/base/terminate.ts';
-import { createPool } from './pool/create.ts';
 import { QueuePauses } from './queue-pauses.ts';
 import { openEvents } from './reporting/events.ts';
 import { TaskEvents } from './reporting/task-events.ts';
-import type { TaskObserver } from './reporting/task-observer.ts';
 import { emitInternalError } from './reporting/worker-signals.ts';
-import { WorkerState } from './request/state.ts';
+import type { Request } from './request/request.ts';
+import type { WorkerState } from './request/state.ts';
 import { compileTaskTypes, type TaskType } from './request/task-type.ts';
 import { Features, type WorkerFeature } from './settling/features.ts';
 import { sendRetry } from './settling/retry-message.ts';
 import { Settlement } from './settling/settle.ts';
 import { UnfinishedTasks } from './unfinished-tasks.ts';
-import { Credit } from '../redis/memory/credit.ts';
-import { FreedMemory } from './settling/freed-memory.ts';
+import type { Credit } from '../redis/memory/credit.ts';
 
 /** The features of a worker, their remote control commands, and the order of all gates. */
 export interface Composition extends GateOrder {
   readonly features: readonly WorkerFeature[];
   readonly commands: CommandTable;
+}
+
+/** What a worker has from its creation on. */
+export interface Setup {
+  readonly app: CoreApp;
+  readonly options: WorkerOptions;
+  readonly state: WorkerState;
+  readonly broker: BrokerSettings;
+  readonly credit: Credit;
+  readonly runtime: TaskRuntime<CoreApp>;
+  readonly pool: Pool;
+  /** Undefined if no queue has its own concurrency. */
+  readonly queueRoom: Map<string, number> | undefined;
 }
 
 /** The worker's start and stop, as its components see them. */
@@ -80,18 +86,14 @@ interface Lifecycle {
   readonly gaveUp: (error: Error) => void;
 }
 
+/** A feature declares which of these it uses, with `Pick`. */
 export class Parts {
   readonly app: CoreApp;
   readonly config: Config;
   readonly logger: Logger;
   readonly nodename: string;
-  readonly observer: TaskObserver | undefined;
   /** Aborted when the worker stops. */
   readonly signal: AbortSignal;
-  readonly isStopping: () => boolean;
-  /** The accepted content types, of both task messages and remote control messages. */
-  readonly accept: ReadonlySet<string>;
-  readonly maxBodyBytes: number;
   readonly state: WorkerState;
   readonly broker: BrokerSettings;
   readonly credit: Credit;
@@ -99,6 +101,11 @@ export class Parts {
     this.logger.critical(`Unexpected failure of ${what}`, { error }),
   );
   readonly pool: Pool;
+  readonly backend: Backend;
+  /** The registered tasks, by name. */
+  readonly types: ReadonlyMap<string, TaskType>;
+  readonly followUps: FollowUps;
+  readonly features = new Features(() => this.#composition.features);
   readonly memory: MemoryBudget;
   readonly rateLimits: RateLimits;
   /** Undefined if no queue has its own concurrency. */
@@ -108,96 +115,64 @@ export class Parts {
   readonly taskEvents: TaskEvents;
   /** Undefined if the pool's size is fixed. */
   readonly autoscaler: Autoscaler | undefined;
-  readonly crashIsolation: CrashIsolation;
+  readonly settlement: Settlement;
+  readonly gates: Gates;
+  readonly park: Transit['park'];
   readonly dispatcher: Dispatcher;
   readonly coreGates: CoreGates;
+  readonly unfinished: UnfinishedTasks;
+  readonly pauses: QueuePauses;
   readonly revoked: RevokedMessages;
-  readonly acceptance: Acceptance = new Acceptance(this);
-  readonly unfinished: UnfinishedTasks = new UnfinishedTasks(this);
-  readonly transit: Transit = new Transit(this);
-  readonly park = this.transit.park;
-  readonly pauses: QueuePauses = new QueuePauses(this);
-
-  // `open` sets the following fields. No message arrives before that, but the worker can be stopped.
-
-  /** The registered tasks, by name. */
-  types: ReadonlyMap<string, TaskType> = new Map();
-  features = new Features([]);
-  gates: Gates = new Gates(this, { onArrival: [], withSlot: [] });
-  followUps!: FollowUps;
-  settlement!: Settlement;
-  receiver!: Receiver;
-  /** Stays undefined in an isolated worker. */
-  peers: PeerServices | undefined;
-  #backend: Backend | undefined;
-
-  readonly #decodeGuard: DecodeGuard = new DecodeGuard(this);
-  readonly #options: WorkerOptions;
+  readonly receiver: Receiver;
+  /** Undefined in an isolated worker. It has the features' commands, so a feature cannot use it while it is created. */
+  readonly peers: PeerServices | undefined;
+  readonly #setup: Setup;
   readonly #lifecycle: Lifecycle;
-  readonly #runtime: TaskRuntime<CoreApp>;
+  /** Applies to both task messages and remote control messages. */
+  readonly #decoding: { readonly accept: ReadonlySet<string>; readonly maxBodyBytes: number };
   readonly #fallbackResponder: FallbackResponder | undefined;
+  readonly #decodeGuard: DecodeGuard;
+  readonly #composition: Composition;
 
-  constructor(app: CoreApp, options: WorkerOptions, features: readonly Feature[], lifecycle: Lifecycle) {
+  constructor(setup: Setup, lifecycle: Lifecycle, backend: Backend, compose: (parts: Parts) => Composition) {
+    const { app, options, state, broker, credit, runtime, pool, queueRoom } = (this.#setup = setup);
+    const { signal, isStopping } = (this.#lifecycle = lifecycle);
     const { config, logger } = app;
-    this.#options = options;
-    this.#lifecycle = lifecycle;
-    this.app = app;
-    this.config = config;
-    this.logger = logger;
-    this.nodename = options.nodename;
-    this.observer = options.observer;
-    this.signal = lifecycle.signal;
-    this.isStopping = lifecycle.isStopping;
-    this.accept = acceptSet(config.acceptContent);
-    this.maxBodyBytes = config.celeriacMaxMessageBytes;
-    const { queueConcurrency, queues } = options;
-    this.queueSlots = queueConcurrency === undefined ? undefined : new QueueSlots(this, queueConcurrency, queues);
-    this.state = new WorkerState(config);
-    this.broker = brokerSettings(config, 'read');
-    this.credit = Credit.of(config);
-    const runtime = workerRuntime({ app, features, backend: () => this.backend, events: () => this.events });
-    this.#runtime = { ...runtime, stopping: this.signal };
-    this.pool = createPool({
-      ...options,
-      name: options.pool,
-      config,
-      logger,
-      runtime: this.#runtime,
-      running: () => this.state.active,
-    });
-    this.memory = this.#createMemoryBudget();
-    this.rateLimits = this.#createRateLimits();
+    const { nodename, observer } = options;
+    const { background, features } = this;
+    [this.app, this.config, this.logger, this.nodename, this.signal] = [app, config, logger, nodename, signal];
+    [this.state, this.broker, this.credit, this.pool, this.backend] = [state, broker, credit, pool, backend];
+    this.#decoding = { accept: acceptSet(config.acceptContent), maxBodyBytes: config.celeriacMaxMessageBytes };
+    const types = (this.types = compileTaskTypes(app.registry, config, logger));
+    this.followUps = followUps({ app, backend, runtime, logger });
+    const memory = (this.memory = this.#createMemoryBudget());
+    const rateLimits = (this.rateLimits = this.#createRateLimits());
     this.#fallbackResponder = this.#createFallbackResponder();
-    this.channel = this.#createChannel();
-    this.events = openEvents({ app, redis: this.channel.redis, broker: this.broker, options });
-    this.taskEvents = new TaskEvents(this.events);
+    const channel = (this.channel = this.#createChannel());
+    for (const [name, { rateLimit }] of types) rateLimits.set(name, rateLimit);
+    this.events = openEvents({ app, redis: channel.redis, broker, options });
+    const taskEvents = (this.taskEvents = new TaskEvents(this.events));
     this.autoscaler = this.#createAutoscaler();
-    this.crashIsolation = this.#createCrashIsolation();
-    this.dispatcher = this.#createDispatcher();
-    this.coreGates = new CoreGates(this);
-    this.revoked = new RevokedMessages(this);
-  }
-
-  get backend(): Backend {
-    if (this.#backend === undefined) throw new IllegalStateError('the worker is not started');
-    return this.#backend;
-  }
-
-  /** Creates the components that need the app's tasks or the result backend. */
-  open(backend: Backend, compose: (parts: Parts) => Composition): void {
-    const { app, config, logger } = this;
-    this.#backend = backend;
-    this.types = compileTaskTypes(app.registry, config, logger);
-    for (const [name, { rateLimit }] of this.types) this.rateLimits.set(name, rateLimit);
-    this.followUps = followUps({ app, backend, runtime: this.#runtime, logger });
-    app.watchFollowUps();
-    const composition = compose(this);
-    const features = [this.revoked, new FreedMemory(this), ...composition.features, this.memory, this.queueSlots];
-    this.features = new Features(features.filter((feature) => feature !== undefined));
-    this.gates = new Gates(this, composition);
-    this.settlement = this.#createSettlement();
-    this.receiver = createReceiver(this);
-    if (this.#options.isIsolated !== true) this.peers = this.#createPeers(composition.commands);
+    const settlement = (this.settlement = this.#createSettlement());
+    const gates = (this.gates = this.#createGates());
+    const transit = new Transit({ channel, gates });
+    const park = (this.park = transit.park);
+    const crashIsolation = this.#createCrashIsolation();
+    const acceptance = new Acceptance({ gates, state, pool, settlement, background });
+    const dispatcher = (this.dispatcher = this.#createDispatcher(acceptance, crashIsolation));
+    const requests = { logger, state, channel, settlement, features, taskEvents, rateLimits };
+    const coreGates = (this.coreGates = new CoreGates({ ...requests, config, observer, background, park }));
+    const unfinished = (this.unfinished = new UnfinishedTasks({ ...requests, dispatcher, gates, pool }));
+    this.queueSlots = queueRoom && new QueueSlots({ background, channel, coreGates, unfinished }, queueRoom);
+    this.pauses = new QueuePauses({ channel, broker, state, unfinished, isStopping, logger });
+    this.revoked = new RevokedMessages({ state, rateLimits, coreGates, channel, pool, broker, logger, signal });
+    const messages = { ...this.#decoding, config, logger, nodename, background, channel, types };
+    const otherTasks = () => this.peers?.otherTasks;
+    const receiver = (this.receiver = createReceiver({ ...messages, gates, memory, settlement, otherTasks }));
+    const suspects = { signal, receiver, coreGates, crashIsolation, features, dispatcher };
+    this.#decodeGuard = new DecodeGuard({ ...messages, ...suspects });
+    this.#composition = compose(this);
+    this.peers = options.isIsolated === true ? undefined : this.#createPeers(transit);
   }
 
   #createMemoryBudget(): MemoryBudget {
@@ -226,11 +201,11 @@ export class Parts {
 
   /** Returns undefined for the pools whose tasks cannot block the worker's event loop. */
   #createFallbackResponder(): FallbackResponder | undefined {
-    const { config, broker, nodename, accept } = this;
-    const { pool, withoutHeartbeat = false, heartbeatIntervalSeconds = HEARTBEAT_SECONDS } = this.#options;
+    const { config, broker, nodename } = this;
+    const { pool, withoutHeartbeat = false, heartbeatIntervalSeconds = HEARTBEAT_SECONDS } = this.#setup.options;
     if (pool === 'prefork' || pool === 'threads') return undefined;
     const intervalSeconds = withoutHeartbeat ? null : heartbeatIntervalSeconds;
-    return new FallbackResponder({ config, broker, nodename, accept, intervalSeconds });
+    return new FallbackResponder({ config, broker, nodename, accept: this.#decoding.accept, intervalSeconds });
   }
 
   #createChannel(): Channel {
@@ -240,7 +215,7 @@ export class Parts {
       logger,
       nodename,
       bindings: config.workerEnableRemoteControl ? [mailboxBinding(broker, config.controlExchange, nodename)] : [],
-      queues: this.#options.queues,
+      queues: this.#setup.options.queues,
       exchangeTypes: this.app.queues.exchangeTypes,
       leaseSeconds: config.celeriacLeaseSeconds,
       recoveryIntervalSeconds: config.celeriacRecoveryInterval,
@@ -250,16 +225,16 @@ export class Parts {
       maxParsableBytes: maxParsableBytes(),
       quarantineMaxLength: config.celeriacQuarantineMaxLength,
       recordsCrashes: config.celeriacMaxCrashes > 0,
-      withoutMaintenance: this.#options.isIsolated === true,
+      withoutMaintenance: this.#setup.options.isIsolated === true,
       prepare: this.#lifecycle.prepare,
       demand: () => this.dispatcher.demand(),
-      queueRoom: this.queueSlots?.room,
+      queueRoom: this.#setup.queueRoom,
       deliver: (deliveries) => this.#decodeGuard.receive(deliveries),
       ...(config.workerCancelLongRunningTasksOnConnectionLoss
         ? { onTakenOver: (isLost) => this.unfinished.terminateTakenOver(isLost) }
         : {}),
       onWaiting: async () => {
-        for (const feature of this.features.all) if (!this.isStopping()) await feature.foundWaitLists?.();
+        for (const feature of this.features.all) if (!this.#lifecycle.isStopping()) await feature.foundWaitLists?.();
       },
       readPauses: () => this.pauses.read(),
       onRejoined: () => {
@@ -275,7 +250,7 @@ export class Parts {
 
   #createAutoscaler(): Autoscaler | undefined {
     const { state, pool, logger } = this;
-    const { autoscale } = this.#options;
+    const { autoscale } = this.#setup.options;
     if (autoscale === undefined) return undefined;
     const quantity = (): number => state.reserved.length + state.starting.size + state.active.size;
     return new Autoscaler({
@@ -288,16 +263,24 @@ export class Parts {
     });
   }
 
-  #createDispatcher(): Dispatcher {
-    const { state, pool, channel, autoscaler, observer, logger } = this;
+  #createGates(): Gates {
+    const { features, background, autoscaler } = this;
+    const reserve = (request: Request): void => this.dispatcher.reserve(request);
+    const dispatcher = { reserve, poolChanged: () => this.dispatcher.poolChanged() };
+    return new Gates({ features, background, autoscaler, dispatcher }, () => this.#composition);
+  }
+
+  #createDispatcher(acceptance: Acceptance, crashIsolation: CrashIsolation): Dispatcher {
+    const { state, pool, channel, autoscaler, logger, gates, settlement, features } = this;
+    const { observer, prefetchMultiplier } = this.#setup.options;
     return new Dispatcher({
       state,
       pool,
       channel,
       observer,
-      stages: this,
-      crashIsolation: this.crashIsolation,
-      prefetchMultiplier: this.#options.prefetchMultiplier,
+      stages: { gates, acceptance, settlement, features },
+      crashIsolation,
+      prefetchMultiplier,
       prefetchBytes: prefetchBytes(),
       memory: this.memory,
       ...(autoscaler && { maxSlots: () => (autoscaler.max * pool.concurrency) / pool.size }),
@@ -334,14 +317,14 @@ export class Parts {
   }
 
   #createSettlement(): Settlement {
-    const { app, config, backend, logger, features, observer } = this;
-    const runtime = this.#runtime;
+    const { app, config, backend, logger, features } = this;
+    const { runtime, options } = this.#setup;
     const hooks = new HookLimit(this.pool, clock);
     return new Settlement({
       backend,
       logger,
       features,
-      observer,
+      observer: options.observer,
       followUps: this.followUps,
       events: this.taskEvents,
       hostname: this.nodename,
@@ -357,25 +340,15 @@ export class Parts {
     });
   }
 
-  #createPeers(featureCommands: CommandTable): PeerServices {
+  #createPeers(transit: Transit): PeerServices {
     const { app, nodename, broker, channel, backend, state, pool, dispatcher, rateLimits, types, events } = this;
+    const inspected = { app, nodename, broker, channel, backend, state, pool, dispatcher, rateLimits, types, events };
     return new PeerServices({
-      app,
-      nodename,
-      broker,
-      channel,
-      backend,
-      state,
-      pool,
-      dispatcher,
-      rateLimits,
-      types,
-      events,
-      featureCommands,
+      ...inspected,
+      featureCommands: this.#composition.commands,
       autoscaler: this.autoscaler,
-      accept: this.accept,
-      maxBodyBytes: this.maxBodyBytes,
-      flags: this.#options,
+      ...this.#decoding,
+      flags: this.#setup.options,
       terminator: new Terminator({
         pool,
         clock,
@@ -388,7 +361,7 @@ export class Parts {
       onRevoked: async (ids) => {
         for (const feature of this.features.all) await feature.revoked?.(ids);
       },
-      transit: this.transit,
+      transit,
       readPauses: () => this.pauses.readSoon(),
       shutdown: this.#lifecycle.shutdownRequested,
       beforeHeartbeat: () => {

@@ -17,29 +17,32 @@
 import type { Backend } from '../backend/backend.ts';
 import { openBackend } from '../backend/open.ts';
 import { explainError } from '../broker/base/error-hints.ts';
+import { brokerSettings } from '../broker/base/settings.ts';
 import type { CoreApp } from '../client/app.ts';
 import type { Feature } from '../client/feature.ts';
 import type { Config } from '../config/config.ts';
-import { WorkerShutdownError } from '../errors.ts';
+import { IllegalStateError, WorkerShutdownError } from '../errors.ts';
 import type { Logger } from '../log.ts';
 import { deferred } from '../util/async/deferred.ts';
 import { CleanupStack } from '../util/async/cleanup-stack.ts';
 import { onBackgroundError } from '../redis/base/background-errors.ts';
+import { Credit } from '../redis/memory/credit.ts';
 import { sleep } from '../util/async/sleep.ts';
 import { ShutdownGuard } from './shutdown-guard.ts';
-import { type Autoscaler } from './pool/base/autoscale.ts';
+import { workerRuntime } from './pool/base/runtime.ts';
+import { createPool } from './pool/create.ts';
 import { logCannotConnect } from './broker-loss.ts';
-import type { PeerServices } from './peer-services.ts';
 import { emitHeartbeat, emitLifecycle, emitSetup, emitShuttingDown } from './reporting/worker-signals.ts';
 import { ExitReport } from './reporting/exit-report.ts';
+import { parseQueueRoom } from './gates/queue-slots.ts';
 import { type RateLimits } from './gates/rate-limits.ts';
 import { workerSnapshot, type WorkerSnapshot } from './metrics/snapshot.ts';
 import { EvictionWatch } from './metrics/eviction-watch.ts';
 import { QueueWatch, type QueueStats } from './metrics/queue-watch.ts';
-import { type WorkerState } from './request/state.ts';
+import { WorkerState } from './request/state.ts';
 import { timeZoneWarning } from './settings-warnings.ts';
 import type { WorkerOptions } from './options.ts';
-import { loopBlockLimitSeconds, Parts, type Composition } from './parts.ts';
+import { loopBlockLimitSeconds, Parts, type Composition, type Setup } from './parts.ts';
 
 /** How long a shutdown waits for an unreachable Redis. Only the wait for storing task results is unlimited. */
 const SHUTDOWN_REDIS_TIMEOUT_MS = 5000;
@@ -55,15 +58,12 @@ export type StopMode = 'warm' | 'soft' | 'cold';
 export abstract class CoreWorker {
   readonly nodename: string;
   readonly state: WorkerState;
-  /** The per-task `rate_limit` state, which remote control can change at run time. */
-  readonly rateLimits: RateLimits;
-  /** Undefined if the pool has a fixed size. */
-  readonly autoscaler: Autoscaler | undefined;
   readonly #app: CoreApp;
-  readonly #options: WorkerOptions;
   readonly #config: Config;
   readonly #logger: Logger;
-  readonly #parts: Parts;
+  readonly #setup: Setup;
+  /** Undefined until the tasks are loaded and the result backend is open. */
+  #parts: Parts | undefined;
   readonly #exitReport: ExitReport;
   readonly #releasers = new CleanupStack();
   readonly #stopController = new AbortController();
@@ -73,6 +73,7 @@ export abstract class CoreWorker {
   #joining: Promise<void> | undefined;
   #stopping: Promise<void> | undefined;
   #hasStarted = false;
+  #isAbandoned = false;
   #queueWatch: QueueWatch | undefined;
   readonly #evictionWatch = new EvictionWatch();
   readonly #failure = deferred<Error>();
@@ -81,24 +82,31 @@ export abstract class CoreWorker {
 
   constructor(app: CoreApp, options: WorkerOptions, features: readonly Feature[]) {
     this.#app = app;
-    this.#options = options;
-    this.#config = app.config;
-    this.#logger = app.logger;
-    this.nodename = options.nodename;
-    this.#parts = new Parts(app, options, features, {
-      signal: this.#stopController.signal,
-      isStopping: () => this.isStopping,
-      prepare: () => this.#prepare(),
-      beforeHeartbeat: () => emitHeartbeat(this, this.#logger),
-      shutdownRequested: (reason) => this.#shutdownRequested(reason),
-      gaveUp: (error) => this.#failure.resolve(error),
-    });
-    ({ state: this.state, rateLimits: this.rateLimits, autoscaler: this.autoscaler } = this.#parts);
+    const { nodename, queueConcurrency, queues } = options;
+    const [config, logger] = [(this.#config = app.config), (this.#logger = app.logger)];
+    this.nodename = nodename;
+    const queueRoom = queueConcurrency === undefined ? undefined : parseQueueRoom(queueConcurrency, queues);
+    const state = (this.state = new WorkerState(config));
+    const broker = brokerSettings(config, 'read');
+    const ports = { app, features, backend: () => this.#started.backend, events: () => this.#started.events };
+    const runtime = { ...workerRuntime(ports), stopping: this.#stopController.signal };
+    const pool = createPool({ ...options, name: options.pool, config, logger, runtime, running: () => state.active });
+    this.#setup = { app, options, state, broker, credit: Credit.of(config), runtime, pool, queueRoom };
     this.#exitReport = new ExitReport(this.state.active, this.#logger);
   }
 
   /** Creates the features and lists the gates. Called once, when the tasks are loaded and the result backend is open. */
   protected abstract compose(parts: Parts): Composition;
+
+  get #started(): Parts {
+    if (this.#parts === undefined) throw new IllegalStateError('the worker is not started');
+    return this.#parts;
+  }
+
+  /** The per-task `rate_limit` state, which remote control can change at run time. */
+  get rateLimits(): RateLimits {
+    return this.#started.rateLimits;
+  }
 
   /** Resolves with the error if the worker gives up reconnecting to the broker. The process should then exit. */
   get failure(): Promise<Error> {
@@ -111,50 +119,46 @@ export abstract class CoreWorker {
 
   /** True if the worker is fetching messages: it has started, is not stopping, and is connected to the broker. */
   get isConsuming(): boolean {
-    return this.#hasStarted && !this.isStopping && this.#parts.channel.isConsuming;
+    return this.#hasStarted && !this.isStopping && this.#started.channel.isConsuming;
   }
 
   /** A warning if the broker's eviction policy can lose messages. Available after startup. */
   get brokerWarning(): string | undefined {
-    return this.#parts.channel.warning;
+    return this.#parts?.channel.warning;
   }
 
   /** The worker kills itself if its event loop is blocked for longer than this. */
   get loopBlockLimitSeconds(): number {
-    return loopBlockLimitSeconds(this.#parts);
+    return loopBlockLimitSeconds({ config: this.#config, broker: this.#setup.broker });
   }
 
   /** Returns the worker's current statistics, for metrics and probes. */
   stats(): WorkerSnapshot {
-    return workerSnapshot({
-      isConsuming: this.isConsuming,
-      queues: this.#parts.channel.queues,
-      state: this.state,
-      dispatcher: this.#parts.dispatcher,
-      rateLimits: this.rateLimits,
-      pool: this.#parts.pool,
-      reconnects: this.#parts.channel.reconnects,
-      leaseLosses: this.#parts.channel.leaseLosses,
-      mayEvict: this.#evictionWatch.mayEvict ?? this.brokerWarning !== undefined,
-    });
+    const mayEvict = this.#evictionWatch.mayEvict ?? this.brokerWarning !== undefined;
+    return workerSnapshot(this.#setup, this.#parts, { isConsuming: this.isConsuming, mayEvict });
   }
 
   /** Updates `stats().mayEvict` from the broker and the result server. Does not wait for the end of an outage. */
   async refreshEviction(): Promise<void> {
     if (!this.isConsuming) return;
-    const servers = [this.#parts.channel.redis, this.#parts.backend.redis].filter((redis) => redis !== null);
+    const servers = [this.#started.channel.redis, this.#started.backend.redis].filter((redis) => redis !== null);
     await Promise.race([this.#evictionWatch.refresh(servers), sleep(QUEUE_STATS_TIMEOUT_MS)]);
   }
 
   /** Returns the lengths of the consumed queues, or undefined while Redis is unreachable. */
   async queueStats(): Promise<ReadonlyMap<string, QueueStats> | undefined> {
-    const { redis, queues } = this.#parts.channel;
-    if (!redis.isReady) return undefined;
-    const { keys, prioritySteps } = this.#parts.broker;
-    this.#queueWatch ??= new QueueWatch({ redis, keys, prioritySteps, instance: () => this.#parts.channel.instance });
+    const channel = this.#parts?.channel;
+    if (channel?.redis.isReady !== true) return undefined;
+    const { keys, prioritySteps } = this.#setup.broker;
+    this.#queueWatch ??= new QueueWatch({
+      redis: channel.redis,
+      keys,
+      prioritySteps,
+      instance: () => channel.instance,
+    });
     // If the connection drops now, the query does not fail but waits until Redis is back. Give up after a timeout, so
     // that the other metrics are still served.
-    const stats = this.#queueWatch.collect(queues).catch(() => undefined);
+    const stats = this.#queueWatch.collect(channel.queues).catch(() => undefined);
     return Promise.race([stats, sleep(QUEUE_STATS_TIMEOUT_MS).then(() => undefined)]);
   }
 
@@ -168,7 +172,7 @@ export abstract class CoreWorker {
     } catch (error) {
       if (this.#stopping !== undefined) return this.#stopping;
       this.#abandon();
-      await this.#parts.pool.stop();
+      await this.#setup.pool.stop();
       await this.#releasers.release();
       this.#app.outliveWorker();
       throw error;
@@ -200,14 +204,26 @@ export abstract class CoreWorker {
     this.#releasers.add(this.#exitReport.watch());
     this.#releasers.add(onBackgroundError((text) => this.#logger.warn(text)));
     await this.#unlessStopped(emitLifecycle('workerInit', this, this.#logger));
-    const backend = await this.#openOwnBackend();
-    this.#parts.open(backend, (parts) => this.compose(parts));
-    await this.#unlessStopped(this.#parts.pool.start(() => this.#parts.dispatcher.poolChanged()));
+    const parts = (this.#parts = this.#createParts(await this.#openOwnBackend()));
+    this.#app.watchFollowUps();
+    await this.#unlessStopped(parts.pool.start(() => parts.dispatcher.poolChanged()));
     await this.#unlessStopped(emitSetup(this, this.#config, this.#logger));
-    this.#joining = this.#join(this.#parts.peers);
+    this.#joining = this.#join(parts);
     await this.#unlessStopped(this.#joining);
-    this.autoscaler?.start();
+    parts.autoscaler?.start();
     await this.#unlessStopped(emitLifecycle('workerReady', this, this.#logger));
+  }
+
+  #createParts(backend: Backend): Parts {
+    const lifecycle = {
+      signal: this.#stopController.signal,
+      isStopping: () => this.isStopping,
+      prepare: () => this.#prepare(this.#started),
+      beforeHeartbeat: () => emitHeartbeat(this, this.#logger),
+      shutdownRequested: (reason: string) => this.#shutdownRequested(reason),
+      gaveUp: (error: Error) => this.#failure.resolve(error),
+    };
+    return new Parts(this.#setup, lifecycle, backend, (parts) => this.compose(parts));
   }
 
   /**
@@ -224,7 +240,7 @@ export abstract class CoreWorker {
   }
 
   async #openOwnBackend(): Promise<Backend> {
-    const { credit } = this.#parts;
+    const { credit } = this.#setup;
     const opening = openBackend(this.#config, this.#logger, {
       retryForever: true,
       credit,
@@ -242,13 +258,22 @@ export abstract class CoreWorker {
   }
 
   async #stop(mode: StopMode, sig: NodeJS.Signals | null): Promise<void> {
-    const { background, broker, channel, dispatcher, pool, unfinished } = this.#parts;
     // Record in Redis that this worker is shutting down. If it is killed before it finishes, other workers then do not
     // count that as a crash caused by its running tasks. This is not awaited, because Redis may be unreachable.
-    channel.membership.recordStop().catch(() => undefined);
+    this.#parts?.channel.membership.recordStop().catch(() => undefined);
     await emitShuttingDown(this, mode === 'warm' ? 'warm' : 'cold', sig, this.#logger);
     this.#stopController.abort();
     this.#stopRequested.resolve(undefined);
+    await (this.#parts === undefined ? this.#setup.pool.stop() : this.#stopParts(this.#parts, mode, sig));
+    await emitLifecycle('workerShutdown', this, this.#logger);
+    await this.#releasers.release();
+    // Closing the app waits for its sends, so they must stop waiting for memory in Redis.
+    this.#setup.credit.close();
+    await this.#app.close();
+  }
+
+  async #stopParts(parts: Parts, mode: StopMode, sig: NodeJS.Signals | null): Promise<void> {
+    const { autoscaler, background, broker, channel, dispatcher, features, pool, unfinished } = parts;
     const guard = new ShutdownGuard(
       () => channel.redis.isReady,
       SHUTDOWN_REDIS_TIMEOUT_MS,
@@ -259,9 +284,9 @@ export abstract class CoreWorker {
         );
       },
     );
-    await this.#waitForJoin(guard);
+    await this.#waitForJoin(parts, guard);
     await guard.run(channel.stopTaking());
-    this.autoscaler?.stop();
+    autoscaler?.stop();
     const finished = dispatcher.stop().then(() => background.idle());
     await guard.run(unfinished.requeueOnShutdown());
     if (mode !== 'cold') await Promise.race([finished, this.#forceStop.promise]);
@@ -271,9 +296,10 @@ export abstract class CoreWorker {
     // joined them since.
     await guard.run(unfinished.requeueOnShutdown());
     await pool.stop(sig ?? undefined);
-    await guard.run(this.#parts.peers?.stopListening());
-    for (const feature of this.#parts.features.all) await guard.run(feature.close?.());
-    await guard.run(this.#parts.peers?.leave());
+    const peers = this.#isAbandoned ? undefined : parts.peers;
+    await guard.run(peers?.stopListening());
+    for (const feature of features.all) await guard.run(feature.close?.());
+    await guard.run(peers?.leave());
     await guard.run(channel.leave());
     const end = guard.end();
     if (end === 'away')
@@ -281,28 +307,31 @@ export abstract class CoreWorker {
         "Redis is unreachable: this worker's messages will be recovered by other workers, or by the next one that starts",
       );
     if (end !== 'done') this.#abandon();
-    await emitLifecycle('workerShutdown', this, this.#logger);
-    await this.#releasers.release();
-    // Closing the app waits for its sends, so they must stop waiting for memory in Redis.
-    this.#parts.credit.close();
-    await this.#app.close();
   }
 
-  async #join(peers: PeerServices | undefined): Promise<void> {
-    await this.#startChannel();
+  async #join({ broker, channel, peers }: Parts): Promise<void> {
+    const zoneWarning = timeZoneWarning(this.#config);
+    if (zoneWarning !== undefined) this.#logger.warn(zoneWarning);
+    for (const warning of broker.target.warnings) this.#logger.warn(warning);
+    try {
+      await channel.start();
+    } catch (error) {
+      if (!this.isStopping) logCannotConnect(error, broker.connection, this.#config, this.#logger);
+      throw error;
+    }
     this.#hasStarted = true;
     if (!this.isStopping) await peers?.start();
   }
 
   /** Waits for any startup phase in progress, so that the shutdown can remove what that phase writes to Redis. */
-  async #waitForJoin(guard: ShutdownGuard): Promise<void> {
+  async #waitForJoin({ channel }: Parts, guard: ShutdownGuard): Promise<void> {
     if (!this.#hasStarted) {
       // Startup may be retrying a failed Redis call indefinitely. `stopTaking` cancels those retries, so that the wait
       // below can end.
-      void this.#parts.channel.stopTaking();
+      void channel.stopTaking();
       // Startup has not finished and Redis is not connected, so nothing has been written that needs cleaning up. Close
       // the connections instead of waiting for Redis.
-      if (!this.#parts.channel.redis.isReady) this.#abandon();
+      if (!channel.redis.isReady) this.#abandon();
     }
     // Wait for the startup phases, but only for a limited time. `guard` gives up only if the main Redis connection is
     // down, whereas startup may be stuck on a second connection that Redis keeps refusing.
@@ -313,38 +342,26 @@ export abstract class CoreWorker {
    * Closes the broker connections immediately, without cleanup. Other workers recover anything that is left in Redis.
    */
   #abandon(): void {
+    if (this.#parts === undefined) return;
     this.#parts.channel.destroy();
     for (const feature of this.#parts.features.all) feature.destroy?.();
-    this.#parts.peers?.destroy();
-    this.#parts.peers = undefined;
-  }
-
-  async #startChannel(): Promise<void> {
-    const zoneWarning = timeZoneWarning(this.#config);
-    if (zoneWarning !== undefined) this.#logger.warn(zoneWarning);
-    for (const warning of this.#parts.broker.target.warnings) this.#logger.warn(warning);
-    try {
-      await this.#parts.channel.start();
-    } catch (error) {
-      if (!this.isStopping) logCannotConnect(error, this.#parts.broker.connection, this.#config, this.#logger);
-      throw error;
-    }
+    if (!this.#isAbandoned) this.#parts.peers?.destroy();
+    this.#isAbandoned = true;
   }
 
   /** Runs before the first message is fetched. Throws if the worker is stopping, so that it fetches nothing. */
-  async #prepare(): Promise<void> {
+  async #prepare({ peers, features, channel, pauses }: Parts): Promise<void> {
     // Open the app's own broker connection, which sends retries and follow-up tasks, now instead of on first use. By
     // then Redis may be refusing new connections, and a finished task could not send them.
     if (!this.isStopping) this.#app.broker.connect().catch(() => undefined);
-    if (!this.isStopping) await this.#parts.peers?.prepare();
-    for (const feature of this.#parts.features.all) if (!this.isStopping) await feature.start?.();
-    if (!this.isStopping)
-      await this.#parts.channel.runWithRetry('Reading the paused queues', () => this.#parts.pauses.read());
+    if (!this.isStopping) await peers?.prepare();
+    for (const feature of features.all) if (!this.isStopping) await feature.start?.();
+    if (!this.isStopping) await channel.runWithRetry('Reading the paused queues', () => pauses.read());
     if (this.isStopping) throw new WorkerShutdownError();
   }
 
   #shutdownRequested(reason: string): void {
-    const { onShutdownRequest } = this.#options;
+    const { onShutdownRequest } = this.#setup.options;
     this.#logger.warn(reason);
     if (onShutdownRequest !== undefined) onShutdownRequest();
     // Start the shutdown without awaiting it. This runs inside the handler of the `shutdown` control command, and the

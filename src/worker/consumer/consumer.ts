@@ -24,7 +24,7 @@ interface ConsumerPorts extends Pick<ReceiverOptions, 'logger' | 'background' | 
   readonly gates: Gates;
   readonly memory: StrategyPorts['memory'];
   readonly settlement: Settlement;
-  readonly peers: { readonly otherTasks: Pick<StrategyPorts, 'leave'> } | undefined;
+  readonly otherTasks: () => Pick<StrategyPorts, 'leave'> | undefined;
 }
 
 export function createReceiver(ports: ConsumerPorts): Receiver {
@@ -32,7 +32,7 @@ export function createReceiver(ports: ConsumerPorts): Receiver {
   const leave = async (delivery: Delivery, task: string, onlyToPython = false): Promise<boolean> => {
     // A message that has just arrived through a blocking pop cannot be moved until it is in `unacked`.
     if (delivery.isArriving) await delivery.whenHeld();
-    const isLeft = (await ports.peers?.otherTasks.leave(delivery, task, onlyToPython)) ?? false;
+    const isLeft = (await ports.otherTasks()?.leave(delivery, task, onlyToPython)) ?? false;
     // A wait list hands a message to any worker that has the task in its header.
     if (isLeft) await channel.waiting?.giveUpPermit(delivery);
     return isLeft;

@@ -42,7 +42,7 @@ export interface DispatcherOptions {
   readonly channel: Pick<Channel, 'waiting' | 'demandChanged'>;
   /** Keeps other tasks from starting alongside a task that is suspected of crashing a worker. */
   readonly crashIsolation: CrashIsolation;
-  /** The stages before and after a run. They are replaced when the worker opens its result backend. */
+  /** The stages before and after a run. */
   readonly stages: {
     readonly gates: Pick<Gates, 'pending'>;
     readonly acceptance: Pick<Acceptance, 'accept'>;

@@ -26,10 +26,10 @@ export interface GatesPorts {
 
 export class Gates {
   readonly #ports: GatesPorts;
-  readonly #order: GateOrder;
+  readonly #order: () => GateOrder;
   readonly #pending = new Set<Promise<void>>();
 
-  constructor(ports: GatesPorts, order: GateOrder) {
+  constructor(ports: GatesPorts, order: () => GateOrder) {
     this.#ports = ports;
     this.#order = order;
   }
@@ -44,7 +44,7 @@ export class Gates {
    * if a check is asynchronous.
    */
   admit(request: Request): Promise<void> | undefined {
-    for (let gate; (gate = this.#order.onArrival[request.gatesPassed]) !== undefined;) {
+    for (let gate; (gate = this.#order().onArrival[request.gatesPassed]) !== undefined;) {
       request.gatesPassed += 1;
       const gateResult = this.#check(gate, request);
       if (gateResult === true) continue;
@@ -72,7 +72,7 @@ export class Gates {
 
   /** Runs the remaining checks for a request that has been assigned a slot. Returns true if the task may start. */
   mayStart(request: Request, from = 0): GateResult {
-    for (let at = from, gate; (gate = this.#order.withSlot[at]) !== undefined; at += 1) {
+    for (let at = from, gate; (gate = this.#order().withSlot[at]) !== undefined; at += 1) {
       const gateResult = gate(request);
       if (gateResult === false) return false;
       if (gateResult !== true) return gateResult.then((passes) => passes && this.mayStart(request, at + 1));

@@ -25,11 +25,9 @@ export class QueueSlots implements WorkerFeature {
   readonly #counted = new WeakSet<Request>();
   readonly #surplus: Request[] = [];
 
-  /** @throws ConfigError */
-  constructor(ports: QueueSlotsPorts, concurrency: unknown, queues: readonly QueueDeclaration[]) {
+  constructor(ports: QueueSlotsPorts, room: Map<string, number>) {
     this.#ports = ports;
-    if (!isPlainObject(concurrency)) throw new ConfigError('queueConcurrency must be an object, such as { bulk: 8 }');
-    this.room = new Map(Object.entries(concurrency).map(([name, slots]) => [name, checkSlots(name, slots, queues)]));
+    this.room = room;
   }
 
   /** The gate. A surplus arrives only if a fetch was repeated after a lost reply, and returns to its list. */
@@ -58,6 +56,12 @@ export class QueueSlots implements WorkerFeature {
     this.room.set(queue, room + 1);
     if (room === 0) this.#ports.channel.queueOpened();
   }
+}
+
+/** @throws ConfigError */
+export function parseQueueRoom(concurrency: unknown, queues: readonly QueueDeclaration[]): Map<string, number> {
+  if (!isPlainObject(concurrency)) throw new ConfigError('queueConcurrency must be an object, such as { bulk: 8 }');
+  return new Map(Object.entries(concurrency).map(([name, slots]) => [name, checkSlots(name, slots, queues)]));
 }
 
 function checkSlots(name: string, slots: unknown, queues: readonly QueueDeclaration[]): number {

@@ -1,4 +1,5 @@
 /** A snapshot of the worker's current state, for metrics and health probes. */
+import type { Channel } from '../../broker/channel.ts';
 import type { RateLimits } from '../gates/rate-limits.ts';
 import type { Dispatcher } from '../consumer/dispatcher.ts';
 import type { Pool } from '../pool/base/pool.ts';
@@ -23,23 +24,22 @@ export interface WorkerSnapshot {
   readonly mayEvict: boolean;
 }
 
-export interface SnapshotPorts {
-  readonly isConsuming: boolean;
-  /** The queues that the worker consumes. */
-  readonly queues: readonly string[];
-  readonly state: WorkerState;
+/** The components that a worker lacks until its tasks are loaded. */
+interface Consuming {
+  readonly channel: Pick<Channel, 'queues' | 'reconnects' | 'leaseLosses'>;
   readonly dispatcher: Dispatcher;
   readonly rateLimits: RateLimits;
-  readonly pool: Pool;
-  readonly reconnects: number;
-  readonly leaseLosses: number;
-  readonly mayEvict: boolean;
 }
 
-export function workerSnapshot(ports: SnapshotPorts): WorkerSnapshot {
-  const { isConsuming, queues, state, dispatcher, rateLimits, pool, reconnects, leaseLosses, mayEvict } = ports;
+export function workerSnapshot(
+  { state, pool }: { readonly state: WorkerState; readonly pool: Pool },
+  consuming: Consuming | undefined,
+  { isConsuming, mayEvict }: Pick<WorkerSnapshot, 'isConsuming' | 'mayEvict'>,
+): WorkerSnapshot {
+  const { queues = [], reconnects = 0, leaseLosses = 0 } = consuming?.channel ?? {};
+  const limited = consuming?.rateLimits.size ?? 0;
   const active = new Map(queues.map((queue) => [queue, 0]));
-  let held = state.reserved.length + rateLimits.size + state.starting.size;
+  let held = state.reserved.length + limited + state.starting.size;
   for (const { delivery, isAcknowledged } of state.active) {
     active.set(delivery.queue, (active.get(delivery.queue) ?? 0) + 1);
     if (!isAcknowledged) held += 1;
@@ -49,9 +49,9 @@ export function workerSnapshot(ports: SnapshotPorts): WorkerSnapshot {
     isConsuming,
     active,
     reserved: state.reserved.length,
-    limited: rateLimits.size,
+    limited,
     held,
-    prefetchCount: dispatcher.prefetchCount,
+    prefetchCount: consuming?.dispatcher.prefetchCount ?? 0,
     pool: { size, concurrency, capacity },
     reconnects,
     leaseLosses,

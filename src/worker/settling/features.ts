@@ -65,10 +65,15 @@ export const MAX_OVERRUN_MS = 600_000;
 
 /** A worker's features. Hooks whose results need not be combined are called by a loop over `all`. */
 export class Features {
-  readonly all: readonly WorkerFeature[];
+  readonly #list: () => readonly WorkerFeature[];
 
-  constructor(all: readonly WorkerFeature[]) {
-    this.all = all;
+  /** @param list - is not called yet, because the features are created after the components that call their hooks */
+  constructor(list: () => readonly WorkerFeature[]) {
+    this.#list = list;
+  }
+
+  get all(): readonly WorkerFeature[] {
+    return this.#list();
   }
 
   mayEnd(request: Request): GateResult {

@@ -9,10 +9,13 @@ import type { GateResult } from '../../../worker/request/gate-result.ts';
 import type { Request } from '../../../worker/request/request.ts';
 import { both, type WorkerFeature } from '../../../worker/settling/features.ts';
 import type { Jobs } from '../../jobs/worker/jobs.ts';
-import { DebounceGate, type Resources } from './debounce-gate.ts';
+import { DebounceGate, type DebouncePorts, type Resources } from './debounce-gate.ts';
 import type { LimitGate } from './limit-gate.ts';
 import { PythonLocks } from './python-locks.ts';
-import type { UniqueGate } from './unique-gate.ts';
+import type { SetupPorts } from './setup-limits.ts';
+import type { UniqueGate, UniquePorts } from './unique-gate.ts';
+
+type Ports = Pick<Parts, 'app'> & DebouncePorts & SetupPorts & UniquePorts;
 
 export class Admission implements WorkerFeature, Resources {
   readonly debounce: DebounceGate;
@@ -21,11 +24,11 @@ export class Admission implements WorkerFeature, Resources {
   limits: LimitGate | undefined;
   /** Undefined if no task has the option `unique`. */
   unique: UniqueGate | undefined;
-  readonly #parts: Parts;
+  readonly #parts: Ports;
   readonly #jobs: Jobs;
   #limitsOpening: Promise<LimitGate> | undefined;
 
-  constructor(parts: Parts, jobs: Jobs) {
+  constructor(parts: Ports, jobs: Jobs) {
     this.#parts = parts;
     this.#jobs = jobs;
     this.debounce = new DebounceGate(parts, this);
@@ -124,7 +127,7 @@ export class Admission implements WorkerFeature, Resources {
 }
 
 /** Selects the messages that need a position: those of `keepOrder` for their order, and of `unique` for their age. */
-function numberingRules({ types, config }: Parts): NumberingRules {
+function numberingRules({ types, config }: Ports): NumberingRules {
   const tasks = new Map<string, Treatment>();
   for (const [name, { definition }] of types) {
     if (definition.options.limits?.keepOrder === true) tasks.set(name, 'ordered');

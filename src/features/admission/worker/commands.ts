@@ -7,7 +7,9 @@ import { parseLimitConfig, limitName } from '../limits/options.ts';
 import { command, nok, ok, ANY_KWARGS, valueError, type CommandTable } from '../../../worker/control/command.ts';
 import type { Parts } from '../../../worker/parts.ts';
 
-export function sharedLimitCommands({ channel, broker, logger, app, types }: Parts): CommandTable {
+type Ports = Pick<Parts, 'channel' | 'broker' | 'logger' | 'app' | 'types'>;
+
+export function sharedLimitCommands({ channel, broker, logger, app, types }: Ports): CommandTable {
   const { keys } = broker;
   return {
     limits: command('limits', [ANY_KWARGS], async () => {

@@ -15,6 +15,11 @@ import type { Parts } from '../../../worker/parts.ts';
 import { replaceMessage } from '../../../worker/consumer/strategy.ts';
 import { unwrapEntry } from '../../../protocol/redelivery.ts';
 
+export type DebouncePorts = Pick<
+  Parts,
+  'broker' | 'channel' | 'features' | 'logger' | 'park' | 'receiver' | 'signal' | 'state' | 'taskEvents' | 'unfinished'
+>;
+
 /** The permit and the unique key of a request, which depend on its arguments. */
 export interface Resources {
   isLimited(request: Request): boolean;
@@ -31,13 +36,13 @@ type Closed = Awaited<ReturnType<typeof CLOSE_DEBOUNCED.run>>;
 const CHECK_MS = 500;
 
 export class DebounceGate {
-  readonly #parts: Parts;
+  readonly #parts: DebouncePorts;
   readonly #resources: Resources;
   /** The debounced calls in this worker that can still be replaced. */
   readonly #open = new Set<Request>();
   #isWatching = false;
 
-  constructor(parts: Parts, resources: Resources) {
+  constructor(parts: DebouncePorts, resources: Resources) {
     this.#resources = resources;
     this.#parts = parts;
   }

@@ -22,6 +22,11 @@ import type { Parts } from '../../../worker/parts.ts';
 import { WorkerShutdownError } from '../../../errors.ts';
 import { withPassedHeaders } from '../../../tasks/context/passed-headers.ts';
 
+export type LimitPorts = Pick<
+  Parts,
+  'channel' | 'config' | 'gates' | 'logger' | 'pool' | 'settlement' | 'state' | 'types' | 'unfinished'
+>;
+
 /** A limit or a `fairBy` rule, as it applies to one task type in one queue. */
 interface Rule {
   readonly name: string;
@@ -40,13 +45,13 @@ type LimitedCall = Pick<Request, 'args' | 'kwargs'> & { readonly definition: Tas
 
 export class LimitGate {
   readonly waitLists: WaitLists;
-  readonly #parts: Parts;
+  readonly #parts: LimitPorts;
   readonly #queueLimits: ReadonlyMap<string, QueueLimitOptions>;
   readonly #rules = new Map<TaskDefinition, Map<string, readonly Rule[]>>();
   /** Names of the tasks for which a missing or invalid `by` argument has already been logged. */
   readonly #warned = new Set<string>();
 
-  constructor(parts: Parts, waitLists: WaitLists, queueLimits: ReadonlyMap<string, QueueLimitOptions>) {
+  constructor(parts: LimitPorts, waitLists: WaitLists, queueLimits: ReadonlyMap<string, QueueLimitOptions>) {
     this.#parts = parts;
     this.waitLists = waitLists;
     this.#queueLimits = queueLimits;

@@ -7,6 +7,8 @@ import type { Request } from '../../../worker/request/request.ts';
 import type { Parts } from '../../../worker/parts.ts';
 import { pythonConsumers } from '../../../broker/places/python-consumers.ts';
 
+type Ports = Pick<Parts, 'types' | 'channel' | 'broker' | 'config' | 'logger'>;
+
 /** The `keepOrder` tasks for which a map with several keys has been logged. */
 const warned = new WeakSet<TaskDefinition>();
 /** The tasks for which a map of too many slices has been logged. */
@@ -15,7 +17,7 @@ const warnedOfLength = new WeakSet<TaskDefinition>();
 const MAX_QUIET_SLICES = 500;
 
 /** Always lets the request pass, after it has set the end of its slice. */
-export function planMapSlice(request: Request, { types, channel, broker, config, logger }: Parts): GateResult {
+export function planMapSlice(request: Request, { types, channel, broker, config, logger }: Ports): GateResult {
   const map = readMapCall(request.headers.task, request.kwargs);
   const definition = map === null ? undefined : types.get(map.task)?.definition;
   if (map === null || definition === undefined) return true;

@@ -12,12 +12,15 @@ import { parseLimitConfig, limitName, readQueueLimits, type QueueLimitOptions } 
 import { nearestName } from '../../../util/values/nearest.ts';
 import type { TaskType } from '../../../worker/request/task-type.ts';
 import { isStaleLimit } from './stale-limits.ts';
-import { LimitGate, queueLimitName } from './limit-gate.ts';
+import { LimitGate, queueLimitName, type LimitPorts } from './limit-gate.ts';
 import type { Parts } from '../../../worker/parts.ts';
 import type { Jobs } from '../../jobs/worker/jobs.ts';
 
+export type SetupPorts = Pick<Parts, 'background' | 'broker' | 'dispatcher' | 'peers' | 'queueSlots' | 'rateLimits'> &
+  LimitPorts;
+
 /** @throws ConfigError if two tasks share a limit but configure it differently. */
-export async function setupLimits(parts: Parts, jobs: Jobs): Promise<LimitGate> {
+export async function setupLimits(parts: SetupPorts, jobs: Jobs): Promise<LimitGate> {
   const { config, channel, broker, types, logger, rateLimits, dispatcher, background } = parts;
   const queueLimits = readQueueLimits(config.celeriacQueueLimits);
   const fairQueues = [...queueLimits].filter(([, { fairBy }]) => fairBy !== undefined).map(([queue]) => queue);

@@ -33,6 +33,11 @@ import type { GateResult } from '../../../worker/request/gate-result.ts';
 import type { Request } from '../../../worker/request/request.ts';
 import type { Parts } from '../../../worker/parts.ts';
 
+export type UniquePorts = Pick<
+  Parts,
+  'backend' | 'background' | 'broker' | 'channel' | 'config' | 'logger' | 'park' | 'settlement'
+>;
+
 const SWEEP_SECONDS = 5;
 /**
  * Outcomes after which the task may be retried or redelivered. That is decided only later, so its unique key must not
@@ -41,7 +46,7 @@ const SWEEP_SECONDS = 5;
 const REPEATABLE_OUTCOMES: ReadonlySet<RequestOutcome['kind']> = new Set(['retry', 'rejected', 'timeout', 'lost']);
 
 export class UniqueGate {
-  readonly #parts: Parts;
+  readonly #parts: UniquePorts;
   readonly #uniques: Uniques;
   readonly #calls: IdempotentCalls;
   readonly #closed = new AbortController();
@@ -53,7 +58,7 @@ export class UniqueGate {
   /** Names of the tasks for which a missing key has already been logged. */
   readonly #warned = new Set<string>();
 
-  constructor(parts: Parts) {
+  constructor(parts: UniquePorts) {
     this.#parts = parts;
     const { channel, broker, logger } = parts;
     const { signal } = this.#closed;

@@ -3,11 +3,13 @@ import type { Parts } from '../../../worker/parts.ts';
 import type { WorkerFeature } from '../../../worker/settling/features.ts';
 import { batchTaskOf } from '../define.ts';
 
-export function batchWarnings(parts: Parts): WorkerFeature {
+type Ports = Pick<Parts, 'types' | 'pool' | 'autoscaler' | 'config' | 'logger' | 'queueSlots'>;
+
+export function batchWarnings(parts: Ports): WorkerFeature {
   return { start: async () => warn(parts) };
 }
 
-function warn({ types, pool, autoscaler, config, logger, queueSlots }: Parts): void {
+function warn({ types, pool, autoscaler, config, logger, queueSlots }: Ports): void {
   const hasChildren = pool.name === 'prefork' || pool.name === 'threads';
   const slots = hasChildren ? config.celeriacChildConcurrency : (autoscaler?.max ?? pool.concurrency);
   for (const { definition } of types.values()) {

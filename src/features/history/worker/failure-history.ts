@@ -20,19 +20,21 @@ import { maskedText } from '../masking.ts';
 import { RerunLock } from '../rerun-lock.ts';
 import { scopeField } from '../../../protocol/scope.ts';
 
+type Ports = Pick<Parts, 'broker' | 'channel' | 'config' | 'logger'>;
+
 /** An outage of the broker must not keep a failure out of the result backend. No rerun can be sent then anyway. */
 const MAX_LOCK_WAIT_MS = 2000;
 const WARN_EVERY_MS = 60_000;
 
 export class FailureHistory implements WorkerFeature {
-  readonly #parts: Parts;
+  readonly #parts: Ports;
   readonly #keys: HistoryKeys;
   /** Null if the settings disable the history of failures. */
   readonly #bounds: ReturnType<typeof failureBounds>;
   readonly #settling = new WeakMap<Delivery, { readonly lock: RerunLock; write?: Promise<void> }>();
   #warnedAt = -Infinity;
 
-  constructor(parts: Parts) {
+  constructor(parts: Ports) {
     this.#parts = parts;
     this.#keys = new HistoryKeys(parts.broker.keys);
     this.#bounds = failureBounds(parts.config);

@@ -24,6 +24,9 @@ import { clearProgress, dueTimeOf, keepProgress } from './kept-progress.ts';
 import { forgetRetryMark, isNotRetried } from './retry-marks.ts';
 import { isOutage } from '../../../redis/base/classify-error.ts';
 
+type Ports = Pick<Parts, 'app' | 'backend' | 'background' | 'channel' | 'config' | 'credit' | 'followUps' | 'logger'> &
+  Pick<Parts, 'nodename' | 'park' | 'revoked' | 'settlement' | 'signal' | 'state' | 'unfinished'>;
+
 export function isJob({ type, headers, kwargs }: Request): boolean {
   return type.definition.options.job === true || isJobMessage(headers.custom, kwargs);
 }
@@ -31,11 +34,11 @@ export function isJob({ type, headers, kwargs }: Request): boolean {
 export class Jobs implements WorkerFeature {
   /** Undefined unless the result backend is Redis, where the state of jobs is stored. */
   readonly gate: JobGate | undefined;
-  readonly #parts: Parts;
+  readonly #parts: Ports;
   /** The calls whose progress is obsolete once their request is acknowledged. */
   readonly #clearsAfterAck = new WeakMap<Request, string>();
 
-  constructor(parts: Parts, gate = openJobGate(parts)) {
+  constructor(parts: Ports, gate = openJobGate(parts)) {
     this.#parts = parts;
     this.gate = gate;
   }
@@ -149,7 +152,7 @@ export class Jobs implements WorkerFeature {
   }
 }
 
-function openJobGate(parts: Parts): JobGate | undefined {
+function openJobGate(parts: Ports): JobGate | undefined {
   const { app, config, logger, backend, followUps, nodename, signal, park } = parts;
   if (backend.redis === null) return undefined;
   const store = new JobStore(backend.redis, jobKeys(config, backend.redis.clusterPrefix ?? ''), (ids) =>

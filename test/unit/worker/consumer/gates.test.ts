@@ -10,7 +10,7 @@ import { Features } from '../../../../src/worker/settling/features.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
 import { makeRequest } from '../requests.ts';
 import { composeWorker } from '../../../../src/app/worker.ts';
-import { CoreGates } from '../../../../src/worker/gates/core-gates.ts';
+import { CoreGates, type CoreGatesPorts } from '../../../../src/worker/gates/core-gates.ts';
 import type { Parts } from '../../../../src/worker/parts.ts';
 import { Admission } from '../../../../src/features/admission/worker/admission.ts';
 import { brokerSettings } from '../../../../src/broker/base/settings.ts';
@@ -36,22 +36,23 @@ function rig(given: Given = {}, steps: string[] = []) {
     backend: { redis: null },
     logger: keepingLogger(lines),
     state,
+    credit: { open: () => undefined },
     background,
     settlement: {
       settle: async (_request: Request, end: NonNullable<Request['end']>) =>
         void steps.push('reason' in end ? String(end.reason) : end.kind),
     },
-    features: new Features([{ left: passes('left') }]),
+    features: new Features(() => [{ left: passes('left') }]),
     taskEvents: { received: () => undefined },
     rateLimits: { admit: passes('rate limit'), requeueIfFull: () => undefined },
     channel: { membership: { falselyDeclaredDead: given.outlived } },
     park: async () => void steps.push('parked'),
     dispatcher: { reserve: passes('slot'), poolChanged: () => undefined },
-  } as unknown as Parts;
+  } as unknown as Parts & CoreGatesPorts;
   const composition = composeWorker(Object.assign(parts, { coreGates: new CoreGates(parts) }));
   const limits = { appliesTo: () => false, admit: given.admit ?? passes('limits') };
   for (const feature of composition.features) if (feature instanceof Admission) feature.limits = limits as never;
-  const gates = new Gates(parts, composition);
+  const gates = new Gates(parts, () => composition);
   const admit = async (request: Request): Promise<string[]> => {
     await gates.admit(request);
     await background.idle();

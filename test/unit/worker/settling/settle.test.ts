@@ -101,7 +101,7 @@ async function settle(
     maxCrashes: 3,
     stopSignal: new AbortController().signal,
     successful,
-    features: new Features(features),
+    features: new Features(() => features),
     followUps: followUps({
       app: new Celeriac('test'),
       backend,
