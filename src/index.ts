@@ -98,15 +98,10 @@ export type { GetOptions, ResultBase, RevokeOptions } from './results/result-bas
 export { ResultSet } from './results/result-set.ts';
 export type { ConnectOptions, Receiver, Signal, SignalPayload } from './signals/signal.ts';
 export { signals, type WorkerInstance } from './signals/signals.ts';
-export {
-  currentTask,
-  findCurrentTask,
-  TaskContext,
-  type RetryOptions,
-  type TaskLogger,
-} from './tasks/context/context.ts';
+export { currentTask, findCurrentTask, type RetryOptions, type TaskLogger } from './tasks/context/context.ts';
 export type { BatchContext, BatchOptions } from './features/batches/typing.ts';
 export { Checkpoint } from './features/jobs/run/checkpoint.ts';
+export { TaskContext } from './app/context.ts';
 export { TaskHandler } from './app/task-handler.ts';
 export type { Middleware } from './tasks/context/middleware.ts';
 export type { TaskHooks, TaskOptions } from './tasks/options/options.ts';

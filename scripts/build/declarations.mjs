@@ -13,6 +13,11 @@ export const DECLARATIONS = inCache('declarations');
 
 const NOTE = '@deprecated An inner part of celeriac, not meant for programs.';
 
+/** The source has an alias here, to keep the layers. Editors and error messages should show the class itself. */
+const REPLACED = new Map([
+  ['tasks/context/composed.d.ts', "export type { TaskContext as PublicContext } from '../../app/context.ts';\n"],
+]);
+
 /** Whether a file of dist declares a module that src still has. @param {string} fileName */
 export const isCurrentDeclaration = (fileName) =>
   fileName.endsWith('.d.ts') && existsSync(inRoot('src', fileName.replace(/\.d\.ts$/u, '.ts')));
@@ -40,7 +45,7 @@ export function reachableDeclarations(folder, entries) {
   // The loop also visits the names that it adds to the set.
   const fileNames = new Set(entries);
   for (const fileName of fileNames) {
-    const code = readFileSync(join(folder, fileName), 'utf8');
+    const code = REPLACED.get(fileName) ?? readFileSync(join(folder, fileName), 'utf8');
     outputs.push({ fileName, code: code.replaceAll('@internal', NOTE) });
     for (const [, path] of code.matchAll(RELATIVE_IMPORT)) {
       const imported = posix.join(posix.dirname(fileName), `${path}.d.ts`);

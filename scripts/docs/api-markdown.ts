@@ -11,7 +11,7 @@ const NOISE: readonly RegExp[] = [
   /^(?:\*\*\*\n\n)?#+ Type Literal\n\n.+\n\n/gmu,
   /^#+ (?:Get|Set|Call) Signature\n\n/gmu,
   // A base type that has no entry to link to. Its members are listed with the type's own.
-  /^#+ (?:Extends|Implements)\n\n- `(?!Error`|Omit`)\w+`\n\n/gmu,
+  /^#+ (?:Extends|Implements)\n\n- `(?!Error`|Omit`)\w+`(?:\\<`App`\\>)?\n\n/gmu,
   // The type of a variable or union that is too long to read. A table or a guide describes its members.
   /^> (?:`const` \*\*\w+\*\*:|\*\*\w+\*\* =) .{600,}\n\n/gmu,
 ];
@@ -20,6 +20,8 @@ const NOISE: readonly RegExp[] = [
 export function tidy(page: string): string {
   const text = NOISE.reduce((rest, noise) => rest.replaceAll(noise, ''), page)
     .replaceAll('__namedParameters', 'options')
+    // The core names this class by an alias, which TypeDoc does not link.
+    .replaceAll('`PublicContext`', '[`TaskContext`](celeriac.md#api-taskcontext)')
     .replaceAll(/(?<![`/])\bdocs\/([\w/-]+\.md)/gu, '[$&](../../$1)');
   return withContents(text);
 }

@@ -14,12 +14,11 @@ import { jobs } from '../features/jobs/feature.ts';
 import { TaskHistory } from '../operations/history/history.ts';
 import type { OperationsPorts } from '../operations/base/ports.ts';
 import type { Whereabouts, WhyOptions } from '../operations/state/task-location.ts';
-import type { TaskContext } from '../tasks/context/context.ts';
 import type { Middleware } from '../tasks/context/middleware.ts';
 import { optionTable } from '../tasks/options/table.ts';
 import type { DefineTask } from '../tasks/options/typing.ts';
 import { defineTask } from '../tasks/task.ts';
-import './context.ts';
+import { TaskContext } from './context.ts';
 import { Control } from './control.ts';
 import { checkScope, passedHeadersOf, sendingWith } from '../tasks/context/passed-headers.ts';
 import { defineBatch } from '../features/batches/define.ts';
@@ -29,7 +28,7 @@ import type { DefineBatch } from '../features/batches/typing.ts';
  * The features that take part in sending and in the runs of tasks. A worker uses this list and not its app's, because
  * the app may come from another installed copy of the package.
  */
-export const FEATURES: readonly Feature[] = [jobs, admission];
+export const FEATURES: readonly Feature[] = [jobs, admission, { runtime: () => ({ Context: TaskContext }) }];
 
 /** The task options of the core and of all features, for code that has no app. */
 export const TASK_OPTIONS = optionTable(FEATURES);

@@ -1,11 +1,219 @@
-/** Composes the task's context: the core's class gets the members of the features. */
-import { JOB_MEMBERS } from '../features/jobs/run/context.ts';
-import { TaskContext } from '../tasks/context/context.ts';
-import { OPEN_BATCHES, openBatches } from '../features/batches/open-batches.ts';
+/** The public context of a task: the core's, with the members of the features. */
+import type { AnySignature, Signature } from '../canvas/signature.ts';
+import { OPEN_BATCHES, openBatchesOf } from '../features/batches/open-batches.ts';
+import type { Checkpoint } from '../features/jobs/run/checkpoint.ts';
+import type { JobRun } from '../features/jobs/run/job-run.ts';
+import {
+  processCursor,
+  type CursorOptions,
+  type CursorResult,
+  type CursorSource,
+} from '../features/jobs/run/process-cursor.ts';
+import {
+  processItems,
+  type CollectedResult,
+  type CollectingOptions,
+  type Each,
+  type ProcessOptions,
+  type ProcessResult,
+  type StatefulEach,
+  type StatefulOptions,
+  type StatefulResult,
+} from '../features/jobs/run/process-items.ts';
+import { ResumableRun } from '../features/jobs/run/resumable-run.ts';
+import type { JobKeys } from '../features/jobs/store/keys.ts';
+import { isJobMessage } from '../protocol/job-message.ts';
+import { CoreContext, partsOf, type RetryOptions, type TaskLogger } from '../tasks/context/context.ts';
+import { isRetry, type Retry, type SnoozeOptions } from '../tasks/outcome/predicates.ts';
+import { RUN_HOOKS, type RunHooks } from '../tasks/trace.ts';
 
-// Brings the types of those members into the declarations of every entry that imports this file.
-export type { JOB_MEMBERS };
+declare module '../tasks/context/composed.ts' {
+  interface Composed<App> {
+    context: TaskContext<App>;
+  }
+}
 
-for (const [name, member] of Object.entries(Object.getOwnPropertyDescriptors(JOB_MEMBERS)))
-  Object.defineProperty(TaskContext.prototype, name, { ...member, enumerable: false });
-Object.defineProperty(TaskContext.prototype, OPEN_BATCHES, { get: openBatches, configurable: true });
+declare module '../tasks/context/context.ts' {
+  interface TaskRuntime {
+    /** The Redis key names and TTLs for job data. @defaultValue the same as in the Python job managers */
+    readonly jobKeys?: JobKeys;
+  }
+}
+
+/**
+ * The running task: its request, its logger, and methods to retry, replace or report progress. A handler receives it as
+ * its first argument with `bind: true`.
+ * @example
+ * ```ts
+ * import { app } from './tasks.js';
+ *
+ * app.task('pages.fetch', { bind: true, maxRetries: 3 }, async (task, url: string) => {
+ *   const response = await fetch(url, { signal: task.signal });
+ *   if (response.status === 429) throw task.retry({ countdown: 60 });
+ *   task.logger.info('fetched', { attempt: task.request.retries + 1 });
+ *   return response.status;
+ * });
+ * ```
+ */
+export class TaskContext<App = unknown> extends CoreContext<App> {
+  /** Any task may use steps and checkpoints, but only the runs that do get this. */
+  #resumable: ResumableRun | undefined;
+
+  get #run(): ResumableRun {
+    return (this.#resumable ??= new ResumableRun(this, (...progress) => super.progress(...progress)));
+  }
+
+  /** @internal */
+  get [RUN_HOOKS](): RunHooks | undefined {
+    return this.#resumable;
+  }
+
+  /** @internal */
+  get [OPEN_BATCHES](): unknown {
+    return openBatchesOf(this);
+  }
+
+  /** Data that the task saves for its next run, or for the job that resumes it. */
+  get checkpoint(): Checkpoint {
+    return this.#run.checkpoint;
+  }
+
+  /** This run's access to pausing, progress checkpoints and the job log. Created on first access. @internal */
+  get job(): JobRun {
+    return this.#run.job;
+  }
+
+  /** Like {@link job}, but returns undefined instead of creating it, if the run has used no job feature. @internal */
+  get jobRun(): JobRun | undefined {
+    return this.#resumable?.jobRun;
+  }
+
+  /**
+   * The job's log, available at `GET /jobs/{id}/logs`. Its lines also go to the worker's log. In tasks that are not
+   * jobs, use `logger`.
+   */
+  get log(): TaskLogger {
+    return this.job.log;
+  }
+
+  /**
+   * Stops the run and frees its worker slot if a pause was requested for the job, and returns normally otherwise. A
+   * resumed job continues from its checkpoint.
+   *
+   * @param data - saved as the checkpoint before the run stops. If omitted, the last saved checkpoint is kept.
+   * @throws Pause, which you must not catch, or `signal.reason` if the run was aborted.
+   */
+  pausePoint(data?: unknown): Promise<void> {
+    return this.job.pausePoint(data);
+  }
+
+  /**
+   * Runs `work` and stores its result. After a retry, pause or crash, a finished step returns that result without
+   * running, and an unfinished one runs again. A job can pause at the start of a step.
+   *
+   * @param name - identifies the step in later runs. A run can use each name once, but may start a step again that threw.
+   * @returns the result as it is read back from JSON, in the first run too.
+   * @throws EncodeError if the result cannot be serialized or exceeds 8 MiB, IllegalStateError if the name is used twice.
+   */
+  step<Result>(name: string, work: () => Result | PromiseLike<Result>): Promise<Result>;
+  /**
+   * Runs one task on any worker, Python's included, and returns its result. The call is sent once, also across retries,
+   * pauses and crashes. If it takes over a second, the run is snoozed until it has finished.
+   *
+   * @throws the task's error, TimeoutError if it has no outcome within `result_expires`, or TypeError for a canvas.
+   */
+  // oxlint-disable-next-line typescript/unified-signatures -- each form has its own description
+  step<Result>(name: string, signature: Signature<never, Result>): Promise<Result>;
+  /** For a task without types, such as Python's, you can name the type of its result: `task.step<Order>(...)`. */
+  // oxlint-disable-next-line typescript/unified-signatures -- a union would keep the result from being inferred
+  step<Result>(name: string, signature: AnySignature): Promise<Result>;
+  step<Result>(name: string, work: (() => unknown) | AnySignature): Promise<Result> {
+    return this.#run.steps.step<Result>(name, work);
+  }
+
+  /**
+   * Calls `each` for every item of a source that need not fit into memory, and saves the cursor up to which all items
+   * are finished. A later run reads on from there. The run can be paused or aborted between items.
+   */
+  processWithCursor<Item, Cursor, State = undefined>(
+    source: CursorSource<Item, Cursor>,
+    each: StatefulEach<Item, unknown, State>,
+    options?: CursorOptions<Item, State>,
+  ): Promise<CursorResult<State>> {
+    return this.#run.loop('cursor', (ports) => processCursor(ports, source, each, options));
+  }
+
+  /**
+   * Calls `each` for every item and saves checkpoints, skipping the items that an earlier run finished. The run can be
+   * paused or aborted between items. After a crash, only the items since the last checkpoint are repeated.
+   */
+  processWithCheckpoints<Item>(
+    items: Iterable<Item>,
+    each: Each<Item>,
+    options?: ProcessOptions<Item>,
+  ): Promise<ProcessResult>;
+  /** With the option `collect`, also returns the results of all items. */
+  processWithCheckpoints<Item, Result, State = unknown>(
+    items: Iterable<Item>,
+    each: StatefulEach<Item, Result, State>,
+    options: CollectingOptions<Item, State>,
+  ): Promise<CollectedResult<Result, State>>;
+  /** With the option `state`, also passes a value from item to item that survives pauses and retries. */
+  processWithCheckpoints<Item, State>(
+    items: Iterable<Item>,
+    each: StatefulEach<Item, unknown, State>,
+    options: StatefulOptions<Item, State>,
+  ): Promise<StatefulResult<State>>;
+  processWithCheckpoints<Item, Result, State>(
+    items: Iterable<Item>,
+    each: StatefulEach<Item, Result, State>,
+    options?: StatefulOptions<Item, State>,
+  ): Promise<ProcessResult> {
+    return this.#run.loop('list', (ports) => processItems(ports, items, each, options));
+  }
+
+  override retry(options?: RetryOptions): Retry;
+  override retry(...given: [RetryOptions?]): Retry {
+    return this.#recordRetry(() => super.retry(...given));
+  }
+
+  override snooze(seconds: number, options?: SnoozeOptions): Retry {
+    return this.#recordRetry(() => super.snooze(seconds, options));
+  }
+
+  /** Records the Retry that `request` throws, in case the handler catches it. */
+  #recordRetry(request: () => Retry): Retry {
+    try {
+      return request();
+    } catch (thrown) {
+      if (isRetry(thrown)) this.#run.steps.interrupt(thrown);
+      throw thrown;
+    }
+  }
+
+  override replace(signature: object): Promise<never> {
+    return this.#run.replace(() => super.replace(signature));
+  }
+
+  /**
+   * Stores the PROGRESS state. In a job, the progress is also saved as the checkpoint every 10 steps or 5%, unless the
+   * handler saves its own checkpoints. With the `pauseOnProgress` option, the job can pause here.
+   *
+   * @param current - the number of completed steps out of `total`. The percentage is 0 if `total` is 0.
+   * @param extra - additional fields for the stored object.
+   */
+  override async progress(
+    current: number,
+    total: number,
+    message = '',
+    extra: Readonly<Record<string, unknown>> = {},
+  ): Promise<void> {
+    await super.progress(current, total, message, extra);
+    const { headers, kwargs } = this.request;
+    const { options } = partsOf(this).task;
+    // Avoids `this.job`, which would allocate a JobRun for ordinary tasks too.
+    if (!(this.jobRun?.isJob ?? (options.job === true || isJobMessage(headers, kwargs)))) return;
+    if (options.pauseOnProgress === true) await this.job.pauseAtProgress(current, total, extra);
+    await this.job.keepProgress(current, total, extra);
+  }
+}

@@ -1,6 +1,7 @@
 /** The base class of class-based handlers. Counterpart: celery/app/task.py Task with `base=`, 5.6.3. */
 import { type Checkpoint } from '../features/jobs/run/checkpoint.ts';
-import { currentTask, type RetryOptions, type TaskContext, type TaskLogger } from '../tasks/context/context.ts';
+import { currentTask, type RetryOptions, type TaskLogger } from '../tasks/context/context.ts';
+import type { TaskContext } from './context.ts';
 import { type Retry } from '../tasks/outcome/predicates.ts';
 import { type TaskRequest } from '../tasks/outcome/request.ts';
 import { type Resource } from '../tasks/context/resources.ts';

@@ -10,7 +10,7 @@ import { Chunks } from '../canvas/maps.ts';
 import { asSignature, type SignatureLike } from '../canvas/signature.ts';
 import { PythonError } from '../protocol/exceptions.ts';
 import { forwarded } from '../protocol/forwarding.ts';
-import { TaskContext, type TaskRuntime } from '../tasks/context/context.ts';
+import { createContext, type TaskContext, type TaskRuntime } from '../tasks/context/context.ts';
 import { progressOf, withProgress } from '../tasks/map-slices.ts';
 import { createRequest } from '../tasks/outcome/request.ts';
 import { defineTask } from '../tasks/task.ts';
@@ -138,9 +138,7 @@ async function callEach(
   const results = [...done];
   for (const args of calls.slice(done.length, slice === null ? undefined : Math.max(slice.end, done.length + 1))) {
     const request = createRequest({ id: randomUUID(), task: definition.name, args, headers, calledDirectly: true });
-    results.push(
-      (await callDirectly(definition, new TaskContext(definition, request, runtime), args, {}, true)) ?? null,
-    );
+    results.push((await callDirectly(definition, createContext(definition, request, runtime), args, {}, true)) ?? null);
   }
   if (slice === null || results.length >= calls.length) return results;
   const { deliveryInfo, ignoreResult } = map.request;

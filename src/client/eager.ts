@@ -18,7 +18,13 @@ import { EncodeError } from '../errors.ts';
 import { toWireException } from '../protocol/exceptions.ts';
 import { acceptSet, decodePayload, encodePayload } from '../protocol/serializers/serializers.ts';
 import { plainForm } from '../protocol/serializers/verbatim.ts';
-import { findCurrentTask, runAsCurrent, TaskContext, type TaskRuntime } from '../tasks/context/context.ts';
+import {
+  findCurrentTask,
+  runAsCurrent,
+  createContext,
+  type TaskContext,
+  type TaskRuntime,
+} from '../tasks/context/context.ts';
 import { describeError, tracebackOf } from '../tasks/outcome/failure.ts';
 import { needsEndCallbacks, lastThrown, runEndHooks, type Ending } from '../tasks/hooks.ts';
 import type { RunOutcome } from '../tasks/outcome/outcome.ts';
@@ -75,7 +81,7 @@ class EagerRun {
     this.#request = request;
     this.#runtime = runtime;
     this.#throws = throws;
-    this.#context = new TaskContext(definition, request, runtime);
+    this.#context = createContext(definition, request, runtime);
   }
 
   /** Runs the attempt. Returns the result, or the request for the next attempt if the task asked for a retry. */

@@ -14,7 +14,7 @@ import type { Config } from '../config/config.ts';
 import { omitDefaults } from '../tasks/arguments/defaults.ts';
 import { createRequest } from '../tasks/outcome/request.ts';
 import { rejectUnknownOptions } from '../tasks/options/send-options.ts';
-import { TaskContext, type TaskRuntime } from '../tasks/context/context.ts';
+import { createContext, type TaskRuntime } from '../tasks/context/context.ts';
 import type { TaskDefinition } from '../tasks/task.ts';
 import { callDirectly } from '../tasks/trace.ts';
 import type { Accepts, AnyKwargs, KindArgs, KindKwargs, PartialArgs, TaskKind } from '../tasks/options/typing.ts';
@@ -216,7 +216,7 @@ export class Task<
       headers,
       calledDirectly: true,
     });
-    const context = new TaskContext(definition, request, this.#ports.runtime);
+    const context = createContext(definition, request, this.#ports.runtime);
     return withCallHints(definition, { args }, (list) =>
       callDirectly(definition, context, [...list]),
     ) as Promise<Result>;

@@ -26,19 +26,19 @@ import { type TaskDefinition } from './task.ts';
 import { instrumentRun, isInstrumented } from './tracing/instruments.ts';
 import { closeWrites } from './context/write-guard.ts';
 
-/** Hooks that a feature can set on a run's context. */
+/** The key under which a context has its `RunHooks`, once the run has used a feature that needs them. */
+export const RUN_HOOKS = Symbol('runHooks');
+
 export interface RunHooks {
   /** Awaited after the handler has returned. Rejects if the run has not succeeded after all. */
-  afterReturn?(): Promise<void>;
+  afterReturn(): Promise<void>;
   /**
    * Awaited after the handler has thrown, while the run can still write and use its resources. Resolves to the error
    * that ends the run, and never rejects.
    */
-  afterThrow?(thrown: unknown): Promise<unknown>;
+  afterThrow(thrown: unknown): Promise<unknown>;
   /** Awaited after the handler has ended. Its result is added to the outcome of a success or a retry. */
-  readonly beforeOutcome?:
-    | ((isSuccess: boolean) => Promise<Pick<SuccessOutcome, 'call' | 'clearsCheckpoint'>>)
-    | undefined;
+  beforeOutcome(isSuccess: boolean): Promise<Pick<SuccessOutcome, 'call' | 'clearsCheckpoint'>>;
 }
 
 /** Binds the arguments, calls the handler as the current task, and turns its result or error into an outcome. */
@@ -65,7 +65,7 @@ function emitPrerunAndRun(
 
 async function run(
   definition: TaskDefinition,
-  context: TaskContext & RunHooks,
+  context: TaskContext & { readonly [RUN_HOOKS]?: RunHooks | undefined },
   args: Args,
   kwargs: Kwargs,
 ): Promise<RunOutcome> {
@@ -74,21 +74,21 @@ async function run(
     const returned = withMiddlewareStack(definition, context, () => bindAndRun(definition, context, args, kwargs));
     // Await only promises, so that a synchronous task avoids a trip through the microtask queue.
     const value = isThenable(returned) ? await returned : returned;
-    if (context.afterReturn !== undefined) await context.afterReturn();
+    if (context[RUN_HOOKS] !== undefined) await context[RUN_HOOKS].afterReturn();
     if (context.resources !== undefined) await commit(context, value);
     const writing = closeWrites(context);
     if (writing !== undefined) await writing;
     const runtimeSeconds = secondsSince(startedAt);
     const outcome = { kind: 'success', value: value === undefined ? null : value, runtimeSeconds } as const;
-    const beforeOutcome = context.beforeOutcome;
-    return withTrail(context, beforeOutcome === undefined ? outcome : { ...outcome, ...(await beforeOutcome(true)) });
+    const hooks = context[RUN_HOOKS];
+    return withTrail(context, hooks === undefined ? outcome : { ...outcome, ...(await hooks.beforeOutcome(true)) });
   } catch (caught) {
-    const thrown = context.afterThrow === undefined ? caught : await context.afterThrow(caught);
+    const thrown = context[RUN_HOOKS] === undefined ? caught : await context[RUN_HOOKS].afterThrow(caught);
     if (context.resources !== undefined) await context.resources.rollback(thrown);
     await closeWrites(context);
     const finalError = finalErrorOf(definition, context, thrown);
     recordThrown(context, finalError);
-    const added = await context.beforeOutcome?.(false);
+    const added = await context[RUN_HOOKS]?.beforeOutcome(false);
     const outcome = outcomeOf(definition, context, finalError, secondsSince(startedAt));
     return withTrail(context, outcome.kind === 'retry' ? { ...outcome, ...added } : outcome);
   }

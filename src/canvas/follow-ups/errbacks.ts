@@ -10,7 +10,7 @@ import { asSignature, type Signature } from '../signature.ts';
 import { exceptionRepr, toWireException } from '../../protocol/exceptions.ts';
 import { forwarded } from '../../protocol/forwarding.ts';
 import { assertKnownTypes, plainForm } from '../../protocol/serializers/verbatim.ts';
-import { TaskContext } from '../../tasks/context/context.ts';
+import { createContext } from '../../tasks/context/context.ts';
 import { createRequest, type TaskRequest } from '../../tasks/outcome/request.ts';
 import type { TaskDefinition } from '../../tasks/task.ts';
 import { callDirectly } from '../../tasks/trace.ts';
@@ -96,7 +96,7 @@ async function callLocally(
   });
   try {
     assertKnownTypes([signature.args, signature.kwargs]);
-    await callDirectly(definition, new TaskContext(definition, request, runtime), args, kwargs, true);
+    await callDirectly(definition, createContext(definition, request, runtime), args, kwargs, true);
   } catch (thrown) {
     logger.error(
       `Errback ${definition.name} of task ${failedRequest.task}[${failedRequest.id}] raised ${exceptionRepr(toWireException(thrown))}`,

@@ -62,7 +62,7 @@ export class OpenBatches {
 }
 
 /**
- * The key under which a task's context has `openBatches` as a getter. A task cannot call that function itself, because
+ * The key under which a task's context has its `OpenBatches`. A task cannot call `openBatchesOf` itself, because
  * the worker may come from another installed copy of the package.
  */
 export const OPEN_BATCHES = Symbol.for('celeriac.openBatches');
@@ -70,9 +70,9 @@ export const OPEN_BATCHES = Symbol.for('celeriac.openBatches');
 const byWorker = new WeakMap<AbortSignal, OpenBatches>();
 
 /** Returns undefined for a run that no other could join: one without a worker, or an item of a `map`. */
-export function openBatches(this: TaskContext): OpenBatches | undefined {
-  const { stopping } = partsOf(this).runtime;
-  if (stopping === undefined || this.request.calledDirectly) return undefined;
+export function openBatchesOf(context: TaskContext): OpenBatches | undefined {
+  const { stopping } = partsOf(context).runtime;
+  if (stopping === undefined || context.request.calledDirectly) return undefined;
   if (!byWorker.has(stopping)) byWorker.set(stopping, new OpenBatches(stopping));
   return byWorker.get(stopping);
 }

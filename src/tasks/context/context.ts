@@ -6,7 +6,7 @@
  * One context is created per run on the hot path, so the constructor only assigns fields and everything else is created
  * lazily.
  *
- * app/context.ts adds the members for jobs, such as `checkpoint`. The core must not use them.
+ * The public class in app/context.ts extends this one with the members of the features. The core must not use those.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { type KeyValue } from '../../backend/key-value.ts';
@@ -16,17 +16,20 @@ import { readRetryOptions, requestRetry, snoozeError, type RetryOptions } from '
 import { type Ignore, type Retry, type SnoozeOptions } from '../outcome/predicates.ts';
 import { type TaskRequest } from '../outcome/request.ts';
 import { RunResources, type Resource } from './resources.ts';
+import type { PublicContext as TaskContext } from './composed.ts';
 import { revokedBy } from './abort-run.ts';
 import { taskLogFields, type TaskLogger } from '../outcome/task-logger.ts';
 import { waitForPermit, type ThrottleOptions } from './throttle.ts';
 import { globalSingleton } from '../../util/values/global-singleton.ts';
 import { closeWrites, guardWrite, isLate } from './write-guard.ts';
 
-export type { RetryOptions, TaskLogger };
+export type { RetryOptions, TaskContext, TaskLogger };
 
 /** The services that a worker provides to its tasks. All runs in a worker share one runtime. */
 export interface TaskRuntime<App = unknown> {
   readonly app: App;
+  /** The class of the runs' contexts. @defaultValue CoreContext */
+  readonly Context?: typeof CoreContext;
   /** Returns a logger that adds these fields to every line. */
   loggerWith(fields: Readonly<Record<string, unknown>>): TaskLogger;
   /**
@@ -80,28 +83,14 @@ export interface TaskIdentity {
 }
 
 /** Returns what a context was created from, for the members that features add to it. */
-export let partsOf: (context: TaskContext) => {
+export let partsOf: (context: CoreContext) => {
   readonly task: TaskIdentity;
   readonly runtime: TaskRuntime;
   readonly raw: string | undefined;
 };
 
-/**
- * The running task: its request, its logger, and methods to retry, replace or report progress. A handler receives it as
- * its first argument with `bind: true`.
- * @example
- * ```ts
- * import { app } from './tasks.js';
- *
- * app.task('pages.fetch', { bind: true, maxRetries: 3 }, async (task, url: string) => {
- *   const response = await fetch(url, { signal: task.signal });
- *   if (response.status === 429) throw task.retry({ countdown: 60 });
- *   task.logger.info('fetched', { attempt: task.request.retries + 1 });
- *   return response.status;
- * });
- * ```
- */
-export class TaskContext<App = unknown> {
+/** The members of `TaskContext` that need no feature. */
+export class CoreContext<App = unknown> {
   /** The id, arguments, retry count and headers of the call that is running. */
   readonly request: TaskRequest;
   /** The trace headers that identify this run's span, or undefined if tracing is off. @internal */
@@ -196,9 +185,7 @@ export class TaskContext<App = unknown> {
    */
   resource<Handle>(resource: Resource<Handle, TaskContext<App>>): Promise<Handle> {
     if (this.#endedBy !== undefined) return Promise.reject(this.#endedBy);
-    this.#resources ??= new RunResources<TaskContext<App>>(this, (message, error) =>
-      this.logger.error(message, { error }),
-    );
+    this.#resources ??= new RunResources(composed(this), (message, error) => this.logger.error(message, { error }));
     return this.#resources.get(resource);
   }
 
@@ -320,7 +307,7 @@ export class TaskContext<App = unknown> {
    */
   async replace(signature: object): Promise<never> {
     if (isLate(this)) throw new IllegalStateError(`task "${this.name}" cannot be replaced: its run has ended`);
-    throw await this.#canvas('replace').replace(this, signature);
+    throw await this.#canvas('replace').replace(composed(this), signature);
   }
 
   /**
@@ -331,7 +318,7 @@ export class TaskContext<App = unknown> {
    * @throws Python's ValueError if the current task is not in a chord.
    */
   async addToChord(signature: object, options: { readonly lazy?: boolean } = {}): Promise<unknown> {
-    return this.#canvas('addToChord').addToChord(this, signature, options.lazy ?? false);
+    return this.#canvas('addToChord').addToChord(composed(this), signature, options.lazy ?? false);
   }
 
   #canvas(what: string): TaskCanvas {
@@ -375,13 +362,7 @@ export class TaskContext<App = unknown> {
     await guardWrite(this, write);
   }
 
-  /**
-   * Stores the PROGRESS state. In a job, the progress is also saved as the checkpoint every 10 steps or 5%, unless the
-   * handler saves its own checkpoints. With the `pauseOnProgress` option, the job can pause here.
-   *
-   * @param current - the number of completed steps out of `total`. The percentage is 0 if `total` is 0.
-   * @param extra - additional fields for the stored object.
-   */
+  /** Stores the PROGRESS state. */
   async progress(
     current: number,
     total: number,
@@ -403,10 +384,24 @@ export class TaskContext<App = unknown> {
   }
 }
 
+// oxlint-disable-next-line typescript/no-unsafe-class-instance-assignment -- only tests of the core run without features
+const composed = <App>(context: CoreContext<App>): TaskContext<App> => context as TaskContext<App>;
+
+/** Creates the context of a run, with the members of the runtime's features. */
+export function createContext(
+  task: TaskIdentity,
+  request: TaskRequest,
+  runtime: TaskRuntime,
+  controller?: AbortController,
+  raw?: string,
+): TaskContext {
+  return composed(new (runtime.Context ?? CoreContext)(task, request, runtime, controller, raw));
+}
+
 /** The store is null in a worker's code that has no current task. */
 const running = globalSingleton('currentTask', () => new AsyncLocalStorage<TaskContext | null>());
 /** The eager and direct calls that no worker has made. */
-const callsOfProgram = new WeakSet<TaskContext>();
+const callsOfProgram = new WeakSet<CoreContext>();
 
 /** Returns true in code that a worker runs for a message, and false in the rest of the program that hosts the worker. */
 export function isWorkerCode(): boolean {

@@ -3,7 +3,7 @@
  * task as the current task and its trace continues.
  */
 import type { ResultTuple } from '../../protocol/result-meta.ts';
-import { runAsCurrent, TaskContext, type TaskRuntime } from '../../tasks/context/context.ts';
+import { runAsCurrent, createContext, type TaskContext, type TaskRuntime } from '../../tasks/context/context.ts';
 import { inTrace, isInstrumented } from '../../tasks/tracing/instruments.ts';
 import type { Request } from '../request/request.ts';
 
@@ -15,7 +15,7 @@ export async function runInTaskContext<T>(
   children?: readonly ResultTuple[],
 ): Promise<T> {
   const taskRequest = { ...request.toTaskRequest(), ...(children === undefined ? {} : { children: [...children] }) };
-  const context = new TaskContext(request.type.definition, taskRequest, runtime);
+  const context = createContext(request.type.definition, taskRequest, runtime);
   context.trace = request.trace;
   const run = (): Promise<T> => runAsCurrent(context, () => work(context));
   return isInstrumented() ? inTrace(context.trace, run) : run();

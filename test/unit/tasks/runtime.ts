@@ -1,11 +1,11 @@
 /** A fake runtime for testing task contexts. It records the task's calls. */
 import { MemoryKeyValue } from '../../../src/backend/key-value.ts';
 import { dumps } from '../../../src/protocol/serializers/json.ts';
-import { TaskContext, type TaskRuntime } from '../../../src/tasks/context/context.ts';
+import type { TaskRuntime } from '../../../src/tasks/context/context.ts';
 import { createRequest, type TaskRequest } from '../../../src/tasks/outcome/request.ts';
 import type { TaskDefinition } from '../../../src/tasks/task.ts';
 import { defineTask } from '../../support/define-task.ts';
-import '../../../src/app/context.ts';
+import { TaskContext } from '../../../src/app/context.ts';
 
 export interface Recorded {
   readonly states: unknown[];

@@ -1,4 +1,4 @@
-/** Connects the checkpoint, the journal and the steps of one run, and keeps them from overwriting each other. */
+/** Connects the checkpoint, the journal, the steps and the job of one run, and keeps them from overwriting each other. */
 import { MemoryKeyValue, type KeyValue } from '../../../backend/key-value.ts';
 import { checkpointFromKwargs } from '../../../protocol/job-message.ts';
 import { partsOf, type TaskContext } from '../../../tasks/context/context.ts';
@@ -6,20 +6,26 @@ import { headerConfigOf } from '../../../tasks/context/passed-headers.ts';
 import type { SuccessOutcome } from '../../../tasks/outcome/outcome.ts';
 import { guardWrite } from '../../../tasks/context/write-guard.ts';
 import { isIgnore } from '../../../tasks/outcome/predicates.ts';
+import type { RunHooks } from '../../../tasks/trace.ts';
 import { callOf, hashOf, inheritedCall, readCall, type Call, type CallConfig } from '../store/call.ts';
-import type { JobKeys } from '../store/keys.ts';
+import { STANDARD_KEYS, type JobKeys } from '../store/keys.ts';
 import { Progress } from '../store/progress.ts';
 import { Checkpoint } from './checkpoint.ts';
 import { isListCheckpoint } from './done-items.ts';
-import type { LoopStore } from './item-loop.ts';
+import type { LoopPorts, LoopStore } from './item-loop.ts';
+import { JobRun } from './job-run.ts';
 import { Journal } from './journal.ts';
 import { Steps } from './steps.ts';
 import { isLaterAttempt } from '../../../protocol/origin.ts';
 
-export class ResumableRun {
+export class ResumableRun implements RunHooks {
   readonly checkpoint: Checkpoint;
   readonly steps: Steps;
+  /** Undefined until the first access to `job`. */
+  jobRun: JobRun | undefined;
   readonly #task: TaskContext;
+  readonly #keys: JobKeys;
+  readonly #storeProgress: LoopPorts['progress'];
   readonly #progress: Progress;
   readonly #journal: Journal;
   readonly #firstList: LoopStore;
@@ -29,7 +35,9 @@ export class ResumableRun {
   #hasSavedProgress = false;
   #isReplaced = false;
 
-  constructor(task: TaskContext, keys: JobKeys) {
+  /** @param storeProgress - stores the PROGRESS state, without saving a checkpoint or pausing. */
+  constructor(task: TaskContext, storeProgress: LoopPorts['progress']) {
+    const keys = partsOf(task).runtime.jobKeys ?? STANDARD_KEYS;
     const { request, name } = task;
     const values = (): KeyValue | Promise<KeyValue> => task.values();
     const guard = async (write: () => Promise<void>): Promise<void> => {
@@ -51,6 +59,8 @@ export class ResumableRun {
       loadResults: () => checkpoint.loadResults(),
     };
     this.#task = task;
+    this.#keys = keys;
+    this.#storeProgress = storeProgress;
     this.#progress = progress;
     this.#journal = journal;
     this.checkpoint = checkpoint;
@@ -63,8 +73,41 @@ export class ResumableRun {
     });
   }
 
+  get job(): JobRun {
+    const task = this.#task;
+    return (this.jobRun ??= new JobRun({
+      request: task.request,
+      keys: this.#keys,
+      values: () => task.values(),
+      checkpoint: task.checkpoint,
+      logger: task.logger,
+      isJobTask: partsOf(task).task.options.job === true,
+      throwIfAborted: () => task.throwIfAborted(),
+      onPause: (pause) => this.steps.interrupt(pause),
+      saveProgress: (data) => this.#saveProgress(data),
+    }));
+  }
+
+  loop<Result>(kind: 'list' | 'cursor', run: (ports: LoopPorts) => Promise<Result>): Promise<Result> {
+    return this.steps.loop(kind, (place) => {
+      const task = this.#task;
+      const { job, signal } = task;
+      return run({ ...place, signal, task, progress: this.#storeProgress, isPauseAsked: () => job.isPauseAsked() });
+    });
+  }
+
+  afterReturn(): Promise<void> {
+    return this.steps.afterReturn();
+  }
+
+  afterThrow(thrown: unknown): Promise<unknown> {
+    return this.steps.afterThrow(thrown);
+  }
+
   /** Returns what the worker needs to clear the progress after a success, or to keep it for a retry. */
-  async outcomeFields(isSuccess: boolean): Promise<Pick<SuccessOutcome, 'call' | 'clearsCheckpoint'>> {
+  async beforeOutcome(isSuccess: boolean): Promise<Pick<SuccessOutcome, 'call' | 'clearsCheckpoint'>> {
+    // The job's log must be written before the outcome is reported.
+    await this.jobRun?.logWritten;
     if (!this.#progress.isUsed) return {};
     const call = await this.#callHash;
     if (!isSuccess) return { call };
@@ -72,7 +115,7 @@ export class ResumableRun {
   }
 
   /** Saves reported progress as the checkpoint, unless a list could mistake it for its own, or lose its own to it. */
-  async saveProgress(data: object): Promise<void> {
+  async #saveProgress(data: object): Promise<void> {
     // A list's checkpoint has no `current`. Progress has, and may have any other field.
     this.#hadList ??= this.checkpoint.load<object>().then(
       (saved) => isListCheckpoint(saved) && !Object.hasOwn(saved ?? {}, 'current'),

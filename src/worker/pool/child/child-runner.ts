@@ -22,7 +22,7 @@ import { isForwarder, loadsCall } from '../../../protocol/forwarding.ts';
 import { readTaskBody } from '../../../protocol/task-message.ts';
 import { annotated } from '../../../tasks/annotations.ts';
 import { abortRun } from '../../../tasks/context/abort-run.ts';
-import { TaskContext, type TaskRuntime } from '../../../tasks/context/context.ts';
+import { createContext, type TaskContext, type TaskRuntime } from '../../../tasks/context/context.ts';
 import { describeError, tracebackOf } from '../../../tasks/outcome/failure.ts';
 import { keepThrown, runEndHooks, type Ending } from '../../../tasks/hooks.ts';
 import type { RunOutcome } from '../../../tasks/outcome/outcome.ts';
@@ -164,7 +164,7 @@ export class ChildRunner {
     if (definition === undefined) throw new NotRegisteredError(message.headers.task);
     const controller = new AbortController();
     const request = taskRequestOf(message, this.#options.nodename, queue);
-    const context = new TaskContext(definition, request, this.#runtime, controller, message.raw);
+    const context = createContext(definition, request, this.#runtime, controller, message.raw);
     const startedAt = performance.now();
     const run: ChildRun = { definition, context, controller, asyncContext, hasHooks, startedAt, value: undefined };
     this.#runs.set(seq, run);

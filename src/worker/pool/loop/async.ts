@@ -12,7 +12,7 @@ import { IllegalStateError, SoftTimeLimitExceeded, TaskRevokedError, TimeLimitEx
 import { sentences, type Logger } from '../../../log.ts';
 import { signals } from '../../../signals/signals.ts';
 import { abortRun } from '../../../tasks/context/abort-run.ts';
-import { TaskContext, type TaskRuntime } from '../../../tasks/context/context.ts';
+import { createContext, type TaskContext, type TaskRuntime } from '../../../tasks/context/context.ts';
 import { needsEndCallbacks, runEndHooks, type Ending, type HookFailure } from '../../../tasks/hooks.ts';
 import type { Outcome, RunOutcome } from '../../../tasks/outcome/outcome.ts';
 import { runTask } from '../../../tasks/trace.ts';
@@ -102,13 +102,7 @@ export class AsyncPool implements Pool {
   run(request: Request): Promise<Outcome> {
     const { type, args, kwargs, controller } = request;
     const { definition } = type;
-    const context = new TaskContext(
-      definition,
-      request.toTaskRequest(),
-      this.#runtime,
-      controller,
-      request.delivery.raw,
-    );
+    const context = createContext(definition, request.toTaskRequest(), this.#runtime, controller, request.delivery.raw);
     const asyncContext = this.#asyncContexts.open();
     if (needsEndCallbacks(definition)) this.#hooked.set(request, { context, asyncContext });
     const limits = timeLimitsOf(request);

@@ -10,7 +10,7 @@ import {
   ResumableTask,
 } from '../../../../src/index.ts';
 import { MemoryKeyValue } from '../../../../src/backend/key-value.ts';
-import { TaskContext } from '../../../../src/tasks/context/context.ts';
+import { TaskContext } from '../../../../src/app/context.ts';
 import { createRequest } from '../../../../src/tasks/outcome/request.ts';
 import { defineTask } from '../../../support/define-task.ts';
 import { parseThrottleRate, waitForPermit } from '../../../../src/tasks/context/throttle.ts';

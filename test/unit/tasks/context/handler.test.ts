@@ -1,7 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
 import { ConfigError } from '../../../../src/errors.ts';
 import { TaskHandler } from '../../../../src/app/task-handler.ts';
-import { TaskContext } from '../../../../src/tasks/context/context.ts';
+import { TaskContext } from '../../../../src/app/context.ts';
 import { runEndHooks } from '../../../../src/tasks/hooks.ts';
 import { createRequest } from '../../../../src/tasks/outcome/request.ts';
 import { defineTask } from '../../../support/define-task.ts';

@@ -1,5 +1,5 @@
 /** Runs handlers one after another as the runs of one task id, without Redis. */
-import { TaskContext } from '../../../../../src/tasks/context/context.ts';
+import { TaskContext } from '../../../../../src/app/context.ts';
 import { lastThrown } from '../../../../../src/tasks/hooks.ts';
 import { createRequest, type TaskRequest } from '../../../../../src/tasks/outcome/request.ts';
 import { runTask } from '../../../../../src/tasks/trace.ts';
