@@ -45,8 +45,9 @@ local function add(i)
     owner = size and other_owner(c, legacy, token)
   end
 
-  local member, has_index = id .. ':' .. score, ordered and score ~= '+inf'
-  local counted = redis.call('SISMEMBER', d, member) == 1 or (score == '+inf' and redis.call('SISMEMBER', ids, id) == 1)
+  local part_key, has_index = id .. ':' .. score, ordered and score ~= '+inf'
+  local counted = redis.call('SISMEMBER', d, part_key) == 1
+    or (score == '+inf' and redis.call('SISMEMBER', ids, id) == 1)
   if has_index then
     for _, known in ipairs(redis.call('ZRANGEBYSCORE', j, score, score)) do
       if starts_with(known, prefix) then
@@ -61,7 +62,7 @@ local function add(i)
   if not counted then
     if ordered then redis.call('ZADD', j, score, member) else redis.call('RPUSH', j, member) end
   end
-  redis.call('SADD', d, member)
+  redis.call('SADD', d, part_key)
   if not has_index then
     redis.call('SADD', ids, id)
     redis.call('EXPIRE', ids, ttl > 0 and ttl or 86400)
