@@ -139,7 +139,7 @@ async function waitForEnd(child, path, { fileLimitMs, lingerMs, onProgress }) {
     const { ended, running, isComplete } = readJournal(text);
     onProgress?.(ended);
     const hung = [...running].filter(([, since]) => now - since > fileLimitMs).map(([file]) => file);
-    const isStuck = running.size === 0 && now - toldAt > (isComplete ? lingerMs : fileLimitMs);
+    const isStuck = running.size === 0 && now - toldAt > (isComplete ? lingerMs : FILE_LIMIT_MS);
     if (hung.length > 0 || isStuck) {
       killGroup(child, 'SIGKILL');
       while (!hasEnded(child)) await sleep(20);
