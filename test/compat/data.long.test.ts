@@ -16,3 +16,7 @@ test('failed tasks, recorded events and a paused queue of format 3 are read with
 test('task ordering records, revoked messages and statistics of format 4 are read without loss', async () => {
   expect(await runCheck('data/order.mjs')).toMatch(/^([1-9]\d*) of \1 items opened whole$/);
 });
+
+test('steps, cursors, scoped caches and crontabs with a time zone of format 5 are read without loss', async () => {
+  expect(await runCheck('data/steps.mjs')).toMatch(/^([1-9]\d*) of \1 items opened whole$/);
+});

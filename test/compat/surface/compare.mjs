@@ -1,11 +1,12 @@
 #!/usr/bin/env node
 /**
- * Compares a checkout with a saved list: node compare.mjs <checkout> [list] [--list-of-checkout <file>]
+ * Compares a checkout with each release, or with a saved list: node compare.mjs <checkout> [list]
  * Prints the facts that disappeared or became stricter, and exits with 1 if there are any. New facts are only counted.
  */
-import { readFileSync, readdirSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { surfaceOf } from './list.mjs';
+import { readReleases } from './released.mjs';
 
 const read = (lines) => {
   const facts = new Map();
@@ -193,20 +194,15 @@ if (process.argv[1] && fileURLToPath(import.meta.url).endsWith(process.argv[1].s
     process.exit(2);
   }
   const here = fileURLToPath(new URL('.', import.meta.url));
-  const lists =
-    saved === undefined
-      ? readdirSync(here)
-          .filter((name) => /^[\da-f]{7,}\.txt$/.test(name))
-          .map((name) => here + name)
-      : [saved];
   const linesOf = (file) => readFileSync(file, 'utf8').split('\n');
+  const lists = saved === undefined ? readReleases() : [[saved, linesOf(saved)]];
   const now = checkout.endsWith('.txt') ? linesOf(checkout) : await surfaceOf(checkout);
   let count = 0;
   let size = 0;
-  for (const list of lists) {
-    const { faults, added, compared } = compare(linesOf(list), now, linesOf(`${here}accepted.txt`));
+  for (const [name, facts] of lists) {
+    const { faults, added, compared } = compare(facts, now, linesOf(`${here}accepted.txt`));
     for (const fault of faults) console.log(fault);
-    console.log(`${list.split('/').at(-1)}: ${compared} facts compared, ${added} are new`);
+    console.log(`${name}: ${compared} facts compared, ${added} are new`);
     count += faults.length;
     size += compared;
   }
