@@ -91,6 +91,8 @@ export class MemoryKeyValue implements KeyValue {
 
   async progress(address: ProgressAddress, action: ProgressAction): Promise<StoredProgress> {
     const { key, hash, call } = address;
+    if (action.kind === 'write' && action.unless?.some((name) => this.#read(name) !== null) === true)
+      return { checkpoint: null, fields: {}, isPrevented: true };
     this.#moveToFront(address);
     const fields = this.#hashes.get(hash) ?? new Map<string, string>();
     if (action.kind === 'read') return { checkpoint: this.#read(key), fields: Object.fromEntries(fields) };

@@ -32,16 +32,20 @@ export type ProgressAction =
       readonly drop: readonly string[];
       /** The minimum TTL. A longer one stays. */
       readonly seconds: number;
+      /** Nothing is written if one of these keys exists. */
+      readonly unless?: readonly string[];
     }
   | { readonly kind: 'extend'; readonly seconds: number }
   | { readonly kind: 'clear' }
   /** Leaves the progress to the next call that writes under this id. */
   | { readonly kind: 'disown' };
 
-/** Only `read` fills it in. */
+/** Only `read` fills in the checkpoint and the fields. */
 export interface StoredProgress {
   readonly checkpoint: string | null;
   readonly fields: Readonly<Record<string, string>>;
+  /** True if `unless` has prevented a write. */
+  readonly isPrevented?: boolean;
 }
 
 export interface ProgressValues {

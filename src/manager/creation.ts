@@ -6,7 +6,7 @@ import { randomUUID } from 'node:crypto';
 import type { Celeriac } from '../app/app.ts';
 import type { SendOptions } from '../client/send.ts';
 import { InputError, JobConflictError } from '../errors.ts';
-import { indexEntry } from '../features/jobs/store/ending.ts';
+import { indexEntry } from '../features/jobs/store/job-index.ts';
 import { METADATA_HEADER } from '../protocol/job-message.ts';
 import { userOf, type JobMeta } from '../features/jobs/store/meta.ts';
 import { nowIso, type JobStore } from '../features/jobs/store/store.ts';
@@ -75,18 +75,16 @@ export async function createJob(
     job_type: jobType ?? null,
     user_id: userOf(userId ?? metadata['user_id']),
   };
-  if (!(await store.create(id, meta, messageOf(taskName, sendOptions), etaMs))) {
+  if (!(await store.transitions.create(id, meta, messageOf(taskName, sendOptions), etaMs))) {
     // The id is already in use. The error normally carries the status of the existing job, but there may be none to
     // read: a deleted job leaves a marker in Redis that still blocks its id. Report `unknown` then.
     throw new JobConflictError(`job ${id} already exists`, (await reader.one(id))?.status ?? 'unknown');
   }
-  const entry = indexEntry(id, meta, status);
-  await store.index.put([entry]);
   try {
     await sender.send(id, meta, (mark) => app.sendTask(taskName, withSendMark(sendOptions, mark)));
   } catch (error) {
     await store.delete(store.keys.meta(id), store.keys.record(id));
-    await store.index.dropEntry(entry);
+    await store.index.dropEntry(indexEntry(id, meta, status));
     throw error;
   }
   return id;

@@ -11,7 +11,6 @@ import type { Celeriac } from '../app/app.ts';
 import { DecodeError, JobConflictError } from '../errors.ts';
 import { callOf } from '../features/jobs/store/call.ts';
 import { withoutOrigin } from '../features/jobs/store/continuation.ts';
-import { indexEntry } from '../features/jobs/store/ending.ts';
 import { CHECKPOINT_KEYWORDS, METADATA_HEADER, ORIGINAL_KEYWORD, RESUMES_HEADER } from '../protocol/job-message.ts';
 import type { JobMeta } from '../features/jobs/store/meta.ts';
 import type { MessageRecord } from '../features/jobs/store/record.ts';
@@ -241,7 +240,7 @@ export class Resumption {
     if (successor === null || successor.isSent) return null;
     // The new job's id is not necessarily the UUID proposed above. If another manager has already stored an id on the
     // old job, because it is handling the same operation or crashed while doing so, that id is returned. Continuing is
-    // safe, because `store.create` below succeeds for only one of them.
+    // safe, because `create` below succeeds for only one of them.
     const { id, continues } = successor;
     const now = nowIso();
     const origin = isResume ? { resumed_from: oldId, resumed_at: now } : { restarted_from: oldId };
@@ -273,14 +272,13 @@ export class Resumption {
       original_job_id: oldId,
       ...origin,
     };
-    if (!(await store.create(id, meta, next, etaMs))) {
+    if (!(await store.transitions.create(id, meta, next, etaMs))) {
       // Another manager created the job first and will send it. `ensureSent` only sends it if that manager has crashed.
       await sender.ensureSent(id);
       const existingMeta = (await store.readOne(id)).meta;
       const isSameVerb = isResume ? existingMeta?.resumed_from === oldId : existingMeta?.['restarted_from'] === oldId;
       return isSameVerb ? id : null;
     }
-    await store.index.put([indexEntry(id, meta, status)]);
     // A restart runs the task from the beginning, so delete any checkpoint under the new job's id. One can exist if an
     // earlier resume reserved this id, copied the old job's checkpoint to it and crashed. This restart then got the
     // same id, because it was already stored on the old job.

@@ -2,6 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import { inHashSlotOf } from '../../redis/base/hash-tag.ts';
 import { clusterPrefixOf, type RedisPort } from '../../redis/base/port.ts';
+import { Outbox } from '../../redis/connection/outbox.ts';
 import type { FieldOptions, KeyValue } from '../key-value.ts';
 import { ANY_CALL, type ProgressAction, type ProgressAddress, type StoredProgress } from '../progress.ts';
 import { type RetryContext, withRetries } from './retrying-reads.ts';
@@ -9,10 +10,12 @@ import { APPEND_ONCE, PROGRESS, RESERVE_RATE } from './scripts.ts';
 
 export class RedisKeyValue implements KeyValue {
   readonly #redis: RedisPort;
+  readonly #outbox: Outbox;
   readonly #retryContext: RetryContext;
 
   constructor(redis: RedisPort, retryContext: RetryContext) {
     this.#redis = redis;
+    this.#outbox = new Outbox(redis);
     this.#retryContext = retryContext;
   }
 
@@ -42,9 +45,14 @@ export class RedisKeyValue implements KeyValue {
 
   progress(address: ProgressAddress, action: ProgressAction): Promise<StoredProgress> {
     const { key, hash } = address;
-    return this.#run(`${key} not ${action.kind === 'read' ? 'read' : 'written'}`, (fullKey) =>
-      PROGRESS.run(this.#redis, { ...address, key: fullKey(key), hash: fullKey(hash) }, action),
-    );
+    const unless = action.kind === 'write' ? action.unless : undefined;
+    return this.#run(`${key} not ${action.kind === 'read' ? 'read' : 'written'}`, (fullKey) => {
+      const fullAddress = { ...address, key: fullKey(key), hash: fullKey(hash) };
+      const applying = PROGRESS.run(this.#outbox, fullAddress, action, unless?.map(fullKey));
+      // A handler need not await its checkpoint, and may keep the tick from ending.
+      if (action.kind === 'write' && !action.keepsCheckpoint) this.#outbox.flush();
+      return applying;
+    });
   }
 
   async getFields(hash: string): Promise<Readonly<Record<string, string>>> {

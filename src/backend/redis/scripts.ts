@@ -71,16 +71,21 @@ export const APPEND_ONCE = defineScript({
   reply: reply.ignored,
 });
 
-const readProgress = reply.record({ checkpoint: reply.optional(reply.text), flat: reply.list(reply.text) });
+const readProgress = reply.record({
+  checkpoint: reply.optional(reply.text),
+  flat: reply.list(reply.text),
+  isPrevented: reply.optional(reply.flag),
+});
 
 export const PROGRESS = defineScript({
   file: 'backend/redis/lua/progress.lua',
-  call: ({ key, hash, call, takesFront }: ProgressAddress, action: ProgressAction) => ({
-    keys: [key, hash],
+  call: ({ key, hash, call, takesFront }: ProgressAddress, action: ProgressAction, unless: readonly string[] = []) => ({
+    keys: [key, hash, ...unless],
     args: [call, takesFront === true ? '1' : '', action.kind, ...progressArguments(action)],
   }),
   reply: (given): StoredProgress => {
-    const { checkpoint, flat } = readProgress(given);
+    const { checkpoint, flat, isPrevented } = readProgress(given);
+    if (isPrevented === true) return { checkpoint, fields: {}, isPrevented };
     const pairs = flat.flatMap((name, i) => (i % 2 === 0 ? [[name, flat[i + 1] as string] as const] : []));
     return { checkpoint, fields: Object.fromEntries(pairs) };
   },
@@ -90,7 +95,9 @@ function progressArguments(action: ProgressAction): RedisArgument[] {
   if (action.kind === 'read') return [action.withFields ? '1' : ''];
   if (action.kind !== 'write') return action.kind === 'extend' ? [action.seconds] : [];
   const { seconds, checkpoint, keepsCheckpoint, drop, fields } = action;
-  return [seconds, checkpoint, keepsCheckpoint ? '1' : '', drop.length, ...drop, ...Object.entries(fields).flat()];
+  const args = [seconds, checkpoint, keepsCheckpoint ? '1' : '', drop.length, ...drop];
+  for (const [name, text] of Object.entries(fields)) args.push(name, text);
+  return args;
 }
 
 export const BEGIN_CHORD = defineScript({

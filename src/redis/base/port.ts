@@ -68,6 +68,8 @@ export interface RedisPort {
   pipeline(commands: readonly RedisCommand[]): Promise<unknown[]>;
   /** Sends the commands in a MULTI/EXEC block, in one write. Rejects if any command fails. */
   transaction(commands: readonly RedisCommand[]): Promise<unknown[]>;
+  /** Calls `send`, and puts the commands that it sends synchronously into one write. @internal */
+  together?(send: () => void): void;
 
   on<E extends keyof RedisEvents>(event: E, listener: RedisEvents[E]): void;
   off<E extends keyof RedisEvents>(event: E, listener: RedisEvents[E]): void;

@@ -16,6 +16,7 @@ export function wrapPort(redis: RedisPort, calls: Calls): RedisPort {
       return redis.clusterPrefix;
     },
     commandBuffers: (...command) => redis.commandBuffers(...command),
+    together: (send) => (redis.together === undefined ? send() : redis.together(send)),
     connect: () => redis.connect(),
     on: (event, listener) => redis.on(event, listener),
     off: (event, listener) => redis.off(event, listener),

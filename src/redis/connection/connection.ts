@@ -138,6 +138,10 @@ class RedisConnection implements RedisPort {
     }
   }
 
+  together(send: () => void): void {
+    this.#corked(send);
+  }
+
   on<E extends keyof RedisEvents>(event: E, listener: RedisEvents[E]): void {
     this.#link.on(event, listener);
   }

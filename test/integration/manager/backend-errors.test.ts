@@ -12,6 +12,7 @@ import { startServer, type TestServer } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 import { testWorker } from '../../support/worker.ts';
 import { SHELVE } from '../../../src/features/jobs/store/scripts.ts';
+import { END } from '../../../src/features/jobs/store/transition-scripts.ts';
 
 const redis = useRedis();
 let results: TestServer;
@@ -41,27 +42,26 @@ test('a job waits while the result backend is out of memory, and runs afterwards
   expect(worker.output()).not.toContain('INTERNAL ERROR');
 });
 
-test.each<[string, (words: readonly string[]) => boolean]>([
-  ['meta', (words) => words.some((word) => /"status": ?"completed"/u.test(word))],
-  ['record', (words) => words[0] === 'HSET' && words.includes('completed')],
-  ['index', (words) => words.filter((word) => word === 'completed').length === 2],
-])('a job is recorded as completed although the result backend is full at the write to its %s', async (_, isWrite) => {
+test('a job is recorded as completed although the result backend is full at its end', async () => {
+  const isWrite: Matcher = (words) => words.some((word) => /"status": ?"completed"/u.test(word));
   const proxy = await Proxy.start(`${results.url}/0`);
   const own = autoClose(new Celeriac('own', { brokerUrl: redis.freshDb(), resultBackend: proxy.url }));
   own.configure({ logger: keepingLogger() });
   const job = own.task('work', { job: true }, () => 1);
+  await port.command('SCRIPT', 'LOAD', END.lua);
   await testWorker(own).start();
   const writing = proxy.hold('command', isWrite);
   const { id } = await job.delay();
   const held = await writing;
   await port.command('CONFIG', 'SET', 'maxmemory', '1');
-  const repeating = proxy.hold('command', (words) => words.some((word) => /"status": ?"completed"/u.test(word)));
+  const repeating = proxy.hold('command', isWrite);
   held.pass();
   const repeated = await repeating;
   await port.command('CONFIG', 'SET', 'maxmemory', '0');
   repeated.pass();
   await until('the index', async () => (await port.command('ZSCORE', 'celeriac:jobs:status:completed', id)) !== null);
   expect(await port.command('HVALS', `celeriac:job:${id}`)).toContain('completed');
+  expect(await port.command('GET', `job:meta:${id}`)).toContain('completed');
 });
 
 /** Starts a worker whose result backend refuses the first command that matches. */

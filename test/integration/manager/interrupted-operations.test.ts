@@ -94,7 +94,7 @@ test('two managers that both resume or both restart a paused job get the same ne
     await closeJob(store, id, end);
   }
   expect(await other.restartJob(restarted)).toBe(anew);
-  await store.changeMeta(anew, (meta) => ({ ...meta, created_at: '2026-01-01T00:00:00+00:00' }));
+  await store.transitions.changeMeta(anew, (meta) => ({ ...meta, created_at: '2026-01-01T00:00:00+00:00' }));
   const later = await manager.restartJob(restarted);
   expect([anew, restarted]).not.toContain(later);
   expect(await other.restartJob(restarted)).toBe(later);
@@ -190,7 +190,7 @@ test('the pause flag of a waiting job lasts as long as the job, even if another 
 
 test('forgetting a job while its worker records its completion leaves no keys behind', async () => {
   const id = await manager.createJob('t.add', { args: [1, 2] });
-  await store.start(id, { instance: 'worker', worker: 'w@here' });
+  await store.setRecord(id, { instance: 'worker', worker: 'w@here' });
   await backend.store({ taskId: id, state: 'SUCCESS', result: 3, traceback: null, children: [] });
   const { store: own } = await manager.parts();
   const read = own.readOne.bind(own);
@@ -209,7 +209,7 @@ test('forgetting a job while its worker records its completion leaves no keys be
 
 test("repeating an interrupted cancel revokes the job's task", async () => {
   const id = await manager.createJob('t.add', { args: [1, 2] });
-  await store.start(id, { instance: 'worker', worker: 'w@here' });
+  await store.setRecord(id, { instance: 'worker', worker: 'w@here' });
   await store.cancel(id);
   expect(await manager.cancelJob(id)).toMatchObject({ status: 'cancelled' });
   expect(await port.command('ZSCORE', new BrokerKeys().revoked, id)).not.toBeNull();

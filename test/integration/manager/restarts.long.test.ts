@@ -109,7 +109,7 @@ test('concurrent or repeated restarts of a finished job return the same new job'
   await backend.store({ taskId: resumed, state: 'SUCCESS', result: 3, traceback: null, children: [] });
   // The new job has finished before the request is repeated.
   expect(await manager.restartJob('asked-twice')).toBe(resumed);
-  await store.changeMeta(first, (meta) => ({ ...meta, created_at: '2026-01-01T00:00:00+00:00' }));
+  await store.transitions.changeMeta(first, (meta) => ({ ...meta, created_at: '2026-01-01T00:00:00+00:00' }));
   const later = await manager.restartJob('asked-twice');
   expect([first, resumed]).not.toContain(later);
   await manager.cancelJob(later);

@@ -303,7 +303,7 @@ test('a job that is cancelled while it is pausing stays cancelled, and fails its
   await until('it to see the pause', async () => (await length('sees-pause:cancelled')) === 2);
   // Cancel it like a Python manager whose revoke has not reached the worker yet.
   const { store } = await manager.parts();
-  await store.changeMeta(id, (meta) => ({ ...meta, status: 'cancelled' }));
+  await store.transitions.changeMeta(id, (meta) => ({ ...meta, status: 'cancelled' }));
   await port.command('RPUSH', 'sees-pause:cancelled', 'go');
   expect(String(await result.get({ timeout: 60, propagate: false }))).toContain('ChordError');
   expect(await manager.getJob(id)).toMatchObject({ status: 'cancelled' });

@@ -1,40 +1,20 @@
--- Reads or changes the progress of one call (backend/progress.ts). The hash has these fields of its own:
+-- Reads or changes the progress of one call (backend/progress.ts). progress-of-call.lua has the layout.
 --
---   celeriac:call               the call that is in front. Without it, that progress has no owner
---   celeriac:of:<call>:         the checkpoint of another call
---   celeriac:of:<call>:<field>  a field of another call
---
--- KEYS   1 checkpoint, 2 hash
+-- KEYS   1 checkpoint, 2 hash, 3... for write, keys that prevent it if one exists
 -- ARGV   1 the call ('' for the one in front), 2 '1' if it moves to the front, 3 the action, and then for
 --          read     4 '1' to read the fields too
 --          write    4 minimum TTL, 5 checkpoint, 6 '1' to keep an existing one, 7 number of fields to delete,
 --                   8... those fields, and then the fields and values to set
 --          extend   4 minimum TTL
 --          clear, disown   nothing
--- Reply  for read { checkpoint or nil, { field, value, ... } }, otherwise { nil, {} }
+-- Reply  for read { checkpoint or nil, { field, value, ... } }, otherwise { nil, {}, 1 if a write was prevented }
 --- @include "redis/lua/chunks.lua"
+--- @include "backend/redis/lua/progress-of-call.lua"
 
 local key, hash, call, action = KEYS[1], KEYS[2], ARGV[1], ARGV[3]
-local OWNER, OTHERS = 'celeriac:call', 'celeriac:of:'
-local FRONT = ''
-
-local function prefix_of(other) return OTHERS .. other .. ':' end
-
-local function is_under(prefix, field)
-  if prefix ~= FRONT then return field:sub(1, #prefix) == prefix end
-  return field ~= OWNER and field:sub(1, #OTHERS) ~= OTHERS
-end
-
-local function fields_under(prefix)
-  local fields = {}
-  for _, field in ipairs(redis.call('HKEYS', hash)) do
-    if is_under(prefix, field) then fields[#fields + 1] = field end
-  end
-  return fields
-end
 
 local function move_fields(from, to)
-  for _, field in ipairs(fields_under(from)) do
+  for _, field in ipairs(fields_under(hash, from)) do
     redis.call('HSET', hash, to .. field:sub(#from + 1), redis.call('HGET', hash, field))
     redis.call('HDEL', hash, field)
   end
@@ -59,32 +39,20 @@ local function move_to_front(owner)
   move_fields(own, FRONT)
 end
 
--- Returns the prefix of the call's fields.
-local function locate()
-  local owner = redis.call('HGET', hash, OWNER)
-  if call == '' or owner == call then return FRONT end
-  if not owner and redis.call('HEXISTS', hash, prefix_of(call)) == 0 then return FRONT end
-  if ARGV[2] ~= '1' then return prefix_of(call) end
-  move_to_front(owner)
-  return FRONT
-end
-
--- Another call may be waiting for its ETA, so a TTL never shrinks. Both keys expire together.
-local function keep_for(seconds)
-  seconds = math.max(tonumber(seconds), redis.call('TTL', hash))
-  redis.call('EXPIRE', key, seconds)
-  redis.call('EXPIRE', hash, seconds)
-end
-
 local nothing = { false, {} }
 
 if action == 'extend' then
-  -- The keys of a paused job have no TTL, and must not get one.
-  if redis.call('TTL', key) ~= -1 then keep_for(ARGV[4]) end
+  extend_progress(key, hash, ARGV[4])
   return nothing
 end
 
-local prefix = locate()
+if #KEYS > 2 and redis.call('EXISTS', unpack(KEYS, 3)) > 0 then return { false, {}, 1 } end
+
+local prefix, owner = locate_progress(hash, call)
+if prefix ~= FRONT and ARGV[2] == '1' then
+  move_to_front(owner)
+  prefix = FRONT
+end
 
 if action == 'read' then
   local found = {}
@@ -114,13 +82,10 @@ if action == 'write' then
   end
   call_in_chunks('HSET', hash, set)
   call_in_chunks('HDEL', hash, dropped)
-  keep_for(ARGV[4])
+  keep_progress(key, hash, ARGV[4])
   return nothing
 end
 
-if action == 'clear' then
-  call_in_chunks('HDEL', hash, fields_under(prefix))
-  if prefix == FRONT then redis.call('DEL', key) end
-end
-if prefix == FRONT then redis.call('HDEL', hash, OWNER) end
+if action == 'clear' then clear_progress(key, hash, prefix)
+elseif prefix == FRONT then redis.call('HDEL', hash, OWNER) end
 return nothing

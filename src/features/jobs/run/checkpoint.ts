@@ -104,7 +104,9 @@ export class Checkpoint {
 
   async #write(data: unknown, fields: Readonly<Record<string, string>> = {}): Promise<void> {
     const text = writeCheckpoint(this.#taskName, data);
-    await this.#guard(() => this.#progress.write(text, { fields }));
+    await this.#guard(async () => {
+      await this.#progress.write(text, { fields });
+    });
   }
 
   /**

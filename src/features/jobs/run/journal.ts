@@ -21,6 +21,8 @@ export interface JournalPorts {
   readonly guard: (write: () => Promise<void>) => Promise<void>;
 }
 
+type Fields = Readonly<Record<string, string>>;
+
 export class Journal {
   readonly #ports: JournalPorts;
   readonly #steps = new Map<string, { readonly field: string; readonly step: JobStep }>();
@@ -30,6 +32,7 @@ export class Journal {
   /** The fields of each list and cursor, by its path. */
   readonly #loops = new Map<string, Map<string, string>>();
   #stepCount = 0;
+  #mayBePaused = false;
   #loading: Promise<void> | undefined;
 
   constructor(ports: JournalPorts) {
@@ -94,6 +97,17 @@ export class Journal {
     return (this.#owners.get(name) ?? path) === path;
   }
 
+  /**
+   * Records the start of a step, unless `pausePoint` throws. The write itself checks for a pause, so `pausePoint` is only
+   * called, in an exchange of its own, once that check has found a sign of one.
+   */
+  async startStep(step: JobStep, pausePoint: () => Promise<void>): Promise<void> {
+    if (!this.#mayBePaused && (await this.#tryWrite(this.#setStep(step), [], true))) return;
+    this.#mayBePaused = true;
+    await pausePoint();
+    await this.saveStep(step);
+  }
+
   /** Records a step. Its result atomically replaces the progress of its lists and cursors, which `loops` names. */
   saveStep(step: JobStep, result?: string, loops: readonly string[] = []): Promise<void> {
     const results = result === undefined ? {} : { [RESULT_PREFIX + step.name]: result };
@@ -155,14 +169,26 @@ export class Journal {
     }
   }
 
-  #write(fields: Readonly<Record<string, string>>, droppedLoops: readonly string[]): Promise<void> {
+  async #write(fields: Fields, droppedLoops: readonly string[]): Promise<void> {
+    await this.#tryWrite(fields, droppedLoops, false);
+  }
+
+  /** Returns false if nothing was written. */
+  async #tryWrite(fields: Fields, droppedLoops: readonly string[], unlessPaused: boolean): Promise<boolean> {
     const { progress, taskName, guard } = this.#ports;
     const drop = droppedLoops.flatMap((path) => [...this.#fieldsOf(path).keys()]);
     for (const path of droppedLoops) this.#loops.delete(path);
-    // Python's job managers resume only a job that has a checkpoint, so store an empty one if there is none.
-    const counted = { ...fields, [STEP_COUNT]: String(this.#stepCount) };
-    return guard(() =>
-      progress.write(writeCheckpoint(taskName, null), { keepsCheckpoint: true, fields: counted, drop }),
-    );
+    const options = {
+      keepsCheckpoint: true,
+      fields: { ...fields, [STEP_COUNT]: String(this.#stepCount) },
+      drop,
+      unlessPaused,
+    };
+    let isWritten = false;
+    await guard(async () => {
+      // Python's job managers resume only a job that has a checkpoint, so store an empty one if there is none.
+      isWritten = await progress.write(writeCheckpoint(taskName, null), options);
+    });
+    return isWritten;
   }
 }

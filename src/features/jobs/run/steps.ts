@@ -186,13 +186,13 @@ export class Steps {
     const stored = journal.results.get(name);
     if (stored !== undefined) return onReplay(name).then(() => stored);
     if (interruption !== undefined) return rethrow(interruption);
-    await pausePoint();
+    task.throwIfAborted();
     const earlier = journal.stepOf(name);
     // A step that has sent a call counts its calls, and not the runs that wait for them.
     const isWaiting = typeof work !== 'function' && earlier?.taskId !== undefined;
     const attempts = (earlier?.attempts ?? 0) + (isWaiting ? 0 : 1);
     const step: JobStep = { ...(isWaiting && earlier), name, state: 'running', attempts, duration: null, error: null };
-    await journal.saveStep(step);
+    await journal.startStep(step, pausePoint);
     const block = parent.open('step', JSON.stringify(name));
     const startedAt = performance.now();
     const ended = (state: JobStep['state'], error: string | null = null): JobStep => {

@@ -1,6 +1,6 @@
 /** Deletes the stored data of finished jobs immediately, instead of waiting for it to expire. */
 import type { Backend } from '../../../backend/backend.ts';
-import { indexEntry } from './ending.ts';
+import { indexEntry } from './job-index.ts';
 import { readStatus, type JobStatus } from './status.ts';
 import { parseTimestamp, type JobStore, type StoredJob } from './store.ts';
 

@@ -3,9 +3,11 @@
  * status, type, user and task. The index is derived data; the jobs' own keys are the source of truth.
  */
 import type { RedisPort } from '../../../redis/base/port.ts';
+import { textOrNull } from '../../../util/values/text-or-null.ts';
 import type { JobKeys } from './keys.ts';
+import { parseTimestamp, userOf, type JobMeta } from './meta.ts';
 import { FORGET, INDEX, PAGE, type IndexEntry, type IndexCursor, type IndexWalk } from './scripts.ts';
-import { JOB_STATUSES } from './status.ts';
+import { JOB_STATUSES, type JobStatus } from './status.ts';
 
 export type { IndexEntry, IndexCursor as IndexPlace };
 
@@ -73,4 +75,15 @@ export class JobIndex {
   walk(sets: readonly string[], walk: IndexWalk): Promise<IndexPage> {
     return PAGE.run(this.#redis, sets, walk);
   }
+}
+
+export function indexEntry(id: string, meta: JobMeta, status: JobStatus): IndexEntry {
+  return {
+    id,
+    createdMs: parseTimestamp(meta.created_at) ?? Date.now(),
+    status,
+    jobType: textOrNull(meta.job_type ?? meta.metadata?.['job_type']),
+    userId: userOf(meta.user_id ?? meta.metadata?.['user_id']),
+    taskName: textOrNull(meta.task_name),
+  };
 }

@@ -132,12 +132,22 @@ export class JobKeys {
     return this.#own(`jobs:${value === undefined ? by : `${by}:${value}`}`);
   }
 
+  /** The beginning of every key of the index. lua/index-job.lua completes the names of the sets. */
+  get indexPrefix(): string {
+    return this.#own('jobs:');
+  }
+
   #own(name: string): string {
     return this.#ownPrefix + name;
   }
 }
 
 export const STANDARD_KEYS = new JobKeys();
+
+/** Returns the TTL that ends `seconds` after the given time (Unix milliseconds), or after now if that is later. */
+export function ttlAfter(timeMs: number | null, seconds: number): number {
+  return seconds + Math.ceil(Math.max(0, (timeMs ?? 0) - Date.now()) / 1000);
+}
 
 /**
  * Creates the job keys from the settings.

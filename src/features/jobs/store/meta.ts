@@ -103,3 +103,18 @@ function metadataOf(meta: JobMeta | null): Readonly<Record<string, unknown>> {
 export function userOf(value: unknown): string | null {
   return typeof value === 'number' || typeof value === 'bigint' ? String(value) : textOrNull(value);
 }
+
+/** Returns the current time in the format of Python's `datetime.now(timezone.utc).isoformat()`. */
+export function nowIso(): string {
+  return isoformat(Date.now());
+}
+
+let lastParsed: { readonly text: string; readonly epochMs: number | null } = { text: '', epochMs: null };
+
+/** Parses a timestamp from a job's meta to Unix milliseconds. A timestamp without an offset is read as UTC. */
+export function parseTimestamp(text: unknown): number | null {
+  if (typeof text !== 'string') return null;
+  // Each transition parses the job's creation time, and jobs that arrive together share it.
+  if (text !== lastParsed.text) lastParsed = { text, epochMs: parseIso8601(text)?.epochMs ?? null };
+  return lastParsed.epochMs;
+}

@@ -6,7 +6,7 @@ import {
   type StoredProgress,
 } from '../../../backend/progress.ts';
 import { STEP_COUNT } from './journal.ts';
-import type { JobKeys } from './keys.ts';
+import { ttlAfter, type JobKeys } from './keys.ts';
 
 export interface ProgressPorts {
   readonly id: string;
@@ -18,6 +18,10 @@ export interface ProgressPorts {
 }
 
 type Write = Extract<ProgressAction, { kind: 'write' }>;
+
+interface WriteOptions extends Partial<Pick<Write, 'keepsCheckpoint' | 'fields' | 'drop'>> {
+  readonly unlessPaused?: boolean;
+}
 
 export class Progress {
   readonly #ports: ProgressPorts;
@@ -39,18 +43,24 @@ export class Progress {
     return (await this.#apply({ kind: 'read', withFields: true })).fields;
   }
 
+  /**
+   * Returns false if `unlessPaused` has prevented the write. It does so if the job has a pause flag, or the meta of an older
+   * Python manager, which may ask for a pause.
+   */
   async write(
     checkpoint: string,
-    more: Partial<Pick<Write, 'keepsCheckpoint' | 'fields' | 'drop'>> = {},
-  ): Promise<void> {
-    const seconds = this.#ports.keys.settings.checkpointSeconds;
-    await this.#apply({ kind: 'write', checkpoint, keepsCheckpoint: false, fields: {}, drop: [], seconds, ...more });
+    { keepsCheckpoint = false, fields = {}, drop = [], unlessPaused }: WriteOptions = {},
+  ): Promise<boolean> {
+    const { id, keys } = this.#ports;
+    const seconds = keys.settings.checkpointSeconds;
+    const unless = unlessPaused === true ? [keys.pause(id), keys.legacyMeta(id)] : [];
+    const stored = await this.#apply({ kind: 'write', checkpoint, keepsCheckpoint, fields, drop, seconds, unless });
+    return stored.isPrevented !== true;
   }
 
   /** Keeps the progress for its usual lifetime after the given time, in Unix milliseconds. */
   async keepPast(timeMs: number): Promise<void> {
-    const wait = Math.max(0, Math.ceil((timeMs - Date.now()) / 1000));
-    await this.#apply({ kind: 'extend', seconds: wait + this.#ports.keys.settings.checkpointSeconds });
+    await this.#apply({ kind: 'extend', seconds: ttlAfter(timeMs, this.#ports.keys.settings.checkpointSeconds) });
   }
 
   async clear(): Promise<void> {

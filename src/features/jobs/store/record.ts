@@ -78,6 +78,8 @@ export function recordOf(headers: TaskHeaders, body: TaskBody, origin: MessageOr
   };
 }
 
+export type PackedMessage = readonly [field: string, value: string | Buffer];
+
 /** Messages of at least this many characters are compressed. */
 const MIN_COMPRESSED_LENGTH = 2048;
 /** Maximum size of a decompressed message. Matches Redis' size limit for a single value. */
@@ -87,7 +89,7 @@ const MAX_MESSAGE_BYTES = 512 * 1024 * 1024;
  * Serializes a message for the hash `celeriac:job:<id>`, and compresses it if it is large. Returns the hash field and
  * its value. Not used when a job stops for a pause: that message is never compressed.
  */
-export async function packMessage(record: MessageRecord): Promise<readonly [field: string, value: string | Buffer]> {
+export async function packMessage(record: MessageRecord): Promise<PackedMessage> {
   const text = writeMessage(record);
   return text.length < MIN_COMPRESSED_LENGTH ? [FIELD.message, text] : [FIELD.packedMessage, await compress(text)];
 }

@@ -5,15 +5,9 @@
 import type { RedisArgument } from '../../../redis/base/port.ts';
 import * as reply from '../../../redis/scripting/reply.ts';
 import { defineScript } from '../../../redis/scripting/script.ts';
-import type { JobKeys } from './keys.ts';
+import { ttlAfter, type JobKeys } from './keys.ts';
 import { RECORD_FIELDS } from './record.ts';
-import { JOB_STATUSES, type JobStatus } from './status.ts';
-
-/**
- * Result of starting a job. `copy` means that the job was already resumed under another id, so this message is
- * obsolete.
- */
-export type StartResult = 'started' | 'copy' | 'cancelled';
+import type { JobStatus } from './status.ts';
 
 /**
  * Result of storing a paused job's message until it is resumed. `shelved`: stored. `copy`: the job was already resumed
@@ -56,19 +50,9 @@ export const READ = defineScript({
 /** Creates a job. Returns false if the job already exists. */
 export const CREATE = defineScript({
   file: 'features/jobs/store/lua/job-create.lua',
-  call: (keys: JobKeys, id: string, meta: string, seconds: number, fields: readonly RedisArgument[]) => ({
-    keys: [keys.meta(id), keys.record(id)],
-    args: [meta, seconds, ...fields],
-  }),
-  reply: reply.flag,
-});
-
-/** Compare-and-set. Returns false if the key does not have the expected value. */
-export const REPLACE = defineScript({
-  file: 'features/jobs/store/lua/job-replace.lua',
-  call: (key: string, expected: Buffer | null, value: string, seconds: number) => ({
-    keys: [key],
-    args: [expected ?? '', value, seconds],
+  call: (keys: JobKeys, entry: IndexEntry, meta: string, seconds: number, fields: readonly RedisArgument[]) => ({
+    keys: [keys.meta(entry.id), keys.record(entry.id), keys.indexPrefix],
+    args: [meta, seconds, ...indexArguments(entry), ...fields],
   }),
   reply: reply.flag,
 });
@@ -84,20 +68,11 @@ export const SET_FIELDS = defineScript({
 
 export const EXTEND_TTL = defineScript({
   file: 'features/jobs/store/lua/job-extend-ttl.lua',
-  call: (keys: JobKeys, id: string, seconds: number) => ({
-    keys: [keys.meta(id), keys.record(id), keys.pause(id), keys.log(id)],
-    args: [seconds],
+  call: (keys: JobKeys, id: string, timeMs: number) => ({
+    keys: [keys.checkpoint(id), keys.results(id), keys.meta(id), keys.record(id), keys.pause(id), keys.log(id)],
+    args: [ttlAfter(timeMs, keys.settings.metaSeconds), ttlAfter(timeMs, keys.settings.checkpointSeconds)],
   }),
   reply: reply.ignored,
-});
-
-export const START = defineScript({
-  file: 'features/jobs/store/lua/job-start.lua',
-  call: (keys: JobKeys, id: string, fields: readonly string[]) => ({
-    keys: [keys.record(id), keys.meta(id)],
-    args: [keys.settings.metaSeconds, ...fields],
-  }),
-  reply: reply.text as reply.Reader<StartResult>,
 });
 
 export const SHELVE = defineScript({
@@ -178,22 +153,17 @@ export interface IndexEntry {
   readonly isStopping?: boolean;
 }
 
+/** Returns the arguments of lua/index-job.lua. */
+export function indexArguments(entry: IndexEntry): RedisArgument[] {
+  const { id, createdMs, status, jobType, userId, taskName, isStopping } = entry;
+  return [id, createdMs, status, jobType ?? '', userId ?? '', taskName ?? '', isStopping === true ? '1' : ''];
+}
+
 export const INDEX = defineScript({
   file: 'features/jobs/store/lua/job-index.lua',
   call: (keys: JobKeys, entries: readonly IndexEntry[]) => ({
-    keys: [
-      keys.index('all'),
-      ...(['status', 'type', 'user', 'task'] as const).map((by) => keys.index(by, '')),
-      keys.index('stopping'),
-    ],
-    args: [
-      JOB_STATUSES.length,
-      ...JOB_STATUSES,
-      ...entries.flatMap(({ id, createdMs, status, jobType, userId, taskName, isStopping }) => [
-        ...[id, createdMs, status],
-        ...[jobType ?? '', userId ?? '', taskName ?? '', isStopping === true ? '1' : ''],
-      ]),
-    ],
+    keys: [keys.indexPrefix],
+    args: entries.flatMap(indexArguments),
   }),
   reply: reply.ignored,
 });

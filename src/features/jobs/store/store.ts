@@ -2,46 +2,34 @@
  * Reads and writes the stored data of jobs. Writes never overwrite concurrent changes by a Python manager or another
  * worker. These keys are the source of truth, and the job index is derived from them.
  */
-import { ANY_CALL } from '../../../backend/progress.ts';
-import { PROGRESS } from '../../../backend/redis/scripts.ts';
-import type { RedisArgument, RedisPort } from '../../../redis/base/port.ts';
-import { isoformat, parseIso8601 } from '../../../protocol/values/iso8601.ts';
-import { DecodeError, IllegalStateError, RedisReplyError } from '../../../errors.ts';
+import type { RedisPort } from '../../../redis/base/port.ts';
+import { Outbox } from '../../../redis/connection/outbox.ts';
+import { DecodeError, RedisReplyError } from '../../../errors.ts';
 import { writeCheckpoint } from './checkpoint.ts';
 import { JobIndex } from './job-index.ts';
 import { readSteps, waitsForTask } from './journal.ts';
-import type { JobKeys } from './keys.ts';
-import { readMeta, writeMeta, type JobMeta } from './meta.ts';
+import { ttlAfter, type JobKeys } from './keys.ts';
+import { nowIso, parseTimestamp, writeMeta } from './meta.ts';
 import { FIELD, packMessage, readMessage, unpackMessage, writeMessage, type MessageRecord } from './record.ts';
-import {
-  CREATE,
-  EXTEND_TTL,
-  NAME_RERUN,
-  NAME_SUCCESSOR,
-  SET_FIELDS,
-  PAUSE,
-  REPLACE,
-  SHELVE,
-  START,
-  UNPAUSE,
-} from './scripts.ts';
-import type { Candidate, ReadLimits, ShelveResult, StartResult } from './scripts.ts';
-import type { JobStatus } from './status.ts';
-import { readJobs, textOf, type SizedJob, type StoredJob } from './stored-job.ts';
-import { isOutage } from '../../../redis/base/classify-error.ts';
+import { EXTEND_TTL, NAME_RERUN, NAME_SUCCESSOR, SET_FIELDS, PAUSE, SHELVE, UNPAUSE } from './scripts.ts';
+import type { Candidate, ReadLimits, ShelveResult } from './scripts.ts';
+import { readJobs, type SizedJob, type StoredJob } from './stored-job.ts';
+import { JobTransitions } from './transitions.ts';
 
-export type { ShelveResult as Shelving, SizedJob, StartResult as Start, StoredJob };
+export { nowIso, parseTimestamp };
+export type { ShelveResult as Shelving, SizedJob, StoredJob };
 
 type RecordFields = Readonly<Partial<Record<keyof typeof FIELD, string>>>;
 
 /** Number of jobs to read per round trip. */
 const CHUNK = 200;
-const MAX_REPLACE_ATTEMPTS = 20;
 
 export class JobStore {
   readonly keys: JobKeys;
   readonly redis: RedisPort;
   readonly index: JobIndex;
+  readonly transitions: JobTransitions;
+  readonly #outbox: Outbox;
   readonly #revoke: ((ids: string[]) => Promise<unknown>) | undefined;
 
   /** @param revoke - needed to cancel jobs */
@@ -50,6 +38,8 @@ export class JobStore {
     this.redis = redis;
     this.keys = keys;
     this.index = new JobIndex(redis, keys);
+    this.#outbox = new Outbox(redis);
+    this.transitions = new JobTransitions(this.#outbox, keys);
   }
 
   /**
@@ -72,58 +62,16 @@ export class JobStore {
     return (await readJobs(this, [id]))[0] as StoredJob;
   }
 
-  /** Stores a new job before its message is sent. Returns false if a job with this id already exists. */
-  async create(id: string, meta: JobMeta, message: MessageRecord, etaMs: number | null): Promise<boolean> {
-    const fields: RedisArgument[] = [...(await packMessage(message)), FIELD.isSent, '0'];
-    if (etaMs !== null) fields.push(FIELD.eta, String(etaMs));
-    return CREATE.run(this.redis, this.keys, id, writeMeta(meta), this.#ttlAfter(etaMs), fields);
-  }
-
-  /**
-   * Updates a job's meta with compare-and-set, so that concurrent changes are preserved. An unreadable meta is
-   * replaced. Returns the new meta, or null if it was left unchanged.
-   *
-   * @param change - returns the new meta, or undefined to leave it unchanged
-   * @param options.isPersistent - stores the meta without a TTL, which is needed while the job is paused
-   */
-  async changeMeta(
-    id: string,
-    change: (meta: JobMeta) => JobMeta | undefined,
-    options: { readonly isPersistent?: boolean } = {},
-  ): Promise<JobMeta | null> {
-    const key = this.keys.meta(id);
-    const seconds = options.isPersistent === true ? 0 : this.keys.settings.metaSeconds;
-    for (let attempts = 0; attempts < MAX_REPLACE_ATTEMPTS; attempts += 1) {
-      // Read raw bytes, because REPLACE below writes only if Redis still has exactly this value. Decoding invalid UTF-8
-      // to a string would alter it, and the comparison would then fail on every attempt.
-      const found = await this.redis.commandBuffers('MGET', key, this.keys.legacyMeta(id));
-      const [bytes, legacyBytes] = found as (Buffer | null)[];
-      const current = tryReadMeta(key, textOf(bytes));
-      const changed = change(current ?? tryReadMeta(this.keys.legacyMeta(id), textOf(legacyBytes)) ?? {});
-      if (changed === undefined) return null;
-      if (await REPLACE.run(this.redis, key, bytes ?? null, writeMeta(changed), seconds)) return changed;
-    }
-    throw new IllegalStateError(`${key} keeps being changed by other programs`);
-  }
-
   /** Sets fields of the hash `celeriac:job:<id>`, and extends its TTL to at least `celeriac_job_meta_expires`. */
   async setRecord(id: string, fields: RecordFields): Promise<void> {
     const pairs = pairsOf(fields);
     if (pairs.length === 0) return;
-    await SET_FIELDS.run(this.redis, this.keys, id, pairs);
+    await SET_FIELDS.run(this.#outbox, this.keys, id, pairs);
   }
 
   /** Extends the TTL of a waiting job's keys, so that they expire only after the given time (Unix milliseconds). */
   async extendTtl(id: string, timeMs: number): Promise<void> {
-    const { redis, keys } = this;
-    const progress = { key: keys.checkpoint(id), hash: keys.results(id), call: ANY_CALL };
-    await Promise.all([
-      EXTEND_TTL.run(redis, keys, id, this.#ttlAfter(timeMs)),
-      PROGRESS.run(redis, progress, {
-        kind: 'extend',
-        seconds: this.#ttlAfter(timeMs, keys.settings.checkpointSeconds),
-      }),
-    ]);
+    await EXTEND_TTL.run(this.redis, this.keys, id, timeMs);
   }
 
   /** Records that no worker is running the job. */
@@ -165,11 +113,6 @@ export class JobStore {
       ['HSETNX', key, field, value],
       ['EXPIRE', key, this.keys.settings.metaSeconds],
     ]);
-  }
-
-  /** Records which worker is running a job, unless the job was canceled or already resumed under another id. */
-  start(id: string, fields: RecordFields): Promise<StartResult> {
-    return START.run(this.redis, this.keys, id, pairsOf(fields));
   }
 
   /**
@@ -214,7 +157,7 @@ export class JobStore {
    * job stops at the latest when it next checks that flag.
    */
   async cancel(id: string): Promise<void> {
-    await this.changeMeta(id, (meta) => ({ ...meta, status: 'cancelled' }));
+    await this.transitions.changeMeta(id, (meta) => ({ ...meta, status: 'cancelled' }));
     await this.redis.command('SET', this.keys.pause(id), '1', 'EX', this.keys.settings.pauseSeconds);
   }
 
@@ -232,7 +175,7 @@ export class JobStore {
    */
   async writeTombstone(id: string, etaMs: number | null): Promise<void> {
     const meta = writeMeta({ status: 'cancelled', forgotten: true });
-    await this.redis.command('SET', this.keys.meta(id), meta, 'EX', this.#ttlAfter(etaMs));
+    await this.redis.command('SET', this.keys.meta(id), meta, 'EX', ttlAfter(etaMs, this.keys.settings.metaSeconds));
   }
 
   /** Revokes the tasks for which a job's steps wait. */
@@ -241,65 +184,18 @@ export class JobStore {
     if (ids.length > 0) await this.#revoke?.(ids);
   }
 
-  /** Deletes the checkpoint, steps and item results of one call, or else of all calls with this id. */
-  async forgetProgress(id: string, call?: string): Promise<void> {
-    const [key, hash] = [this.keys.checkpoint(id), this.keys.results(id)];
-    await (call === undefined
-      ? this.delete(key, hash)
-      : PROGRESS.run(this.redis, { key, hash, call }, { kind: 'clear' }));
+  /** Deletes the checkpoint, steps and item results of all calls with this id. */
+  forgetProgress(id: string): Promise<void> {
+    return this.delete(this.keys.checkpoint(id), this.keys.results(id));
   }
 
   async delete(...keys: string[]): Promise<void> {
     if (keys.length > 0) await this.redis.command('DEL', ...keys);
   }
-
-  /**
-   * Stores the final status in `celeriac:job:<id>` and deletes the pause flag. Also sets the normal TTL on the job's
-   * keys, which have none while a job is paused.
-   */
-  async release(id: string, end: { readonly status: JobStatus; readonly completedAt: string }): Promise<void> {
-    const { keys } = this;
-    const { checkpointSeconds, metaSeconds, isCheckpointTtlGiven } = keys.settings;
-    // A failed job can be resumed for as long as it is kept.
-    const isExtended = end.status === 'failed' && isCheckpointTtlGiven !== true;
-    const progressSeconds = isExtended ? Math.max(checkpointSeconds, metaSeconds) : checkpointSeconds;
-    const replies = await this.redis.pipeline([
-      ['DEL', keys.pause(id)],
-      ['HSET', keys.record(id), FIELD.hasEnded, '1', FIELD.endedAs, end.status, FIELD.endedAt, end.completedAt],
-      ['HDEL', keys.record(id), FIELD.shelvedAt, FIELD.instance, FIELD.worker, FIELD.acksLate, FIELD.isSucceeding],
-      ['EXPIRE', keys.record(id), keys.settings.metaSeconds],
-      ['EXPIRE', keys.meta(id), keys.settings.metaSeconds],
-      ['EXPIRE', keys.checkpoint(id), progressSeconds],
-      ['EXPIRE', keys.results(id), progressSeconds],
-    ]);
-    const refusal = replies.find(isOutage);
-    if (refusal instanceof Error) throw refusal;
-  }
-
-  #ttlAfter(timeMs: number | null, seconds = this.keys.settings.metaSeconds): number {
-    const restMs = Math.max(0, (timeMs ?? 0) - Date.now());
-    return seconds + Math.ceil(restMs / 1000);
-  }
 }
 
 function pairsOf(fields: RecordFields): string[] {
-  return Object.entries(fields).flatMap(([name, value]) => [FIELD[name as keyof typeof FIELD], value]);
-}
-
-function tryReadMeta(key: string, text: string | null): JobMeta | null {
-  try {
-    return readMeta(key, text);
-  } catch {
-    return null;
-  }
-}
-
-/** Returns the current time in the format of Python's `datetime.now(timezone.utc).isoformat()`. */
-export function nowIso(): string {
-  return isoformat(Date.now());
-}
-
-/** Parses a timestamp from a job's meta to Unix milliseconds. A timestamp without an offset is read as UTC. */
-export function parseTimestamp(text: unknown): number | null {
-  return typeof text === 'string' ? (parseIso8601(text)?.epochMs ?? null) : null;
+  const pairs: string[] = [];
+  for (const [name, value] of Object.entries(fields)) pairs.push(FIELD[name as keyof typeof FIELD], value);
+  return pairs;
 }

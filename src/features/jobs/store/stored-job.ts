@@ -53,16 +53,7 @@ export async function readJobs(
 
 function parseJob(keys: JobKeys, id: string, { strings, record }: Row): SizedJob {
   const { meta, legacyMeta: legacy, flag, further, furtherBytes } = strings;
-  const problems: { key: string; message: string }[] = [];
-  const read = (key: string, text: Buffer | null): JobMeta | null => {
-    try {
-      return readMeta(key, textOf(text));
-    } catch (error) {
-      problems.push({ key, message: errorMessage(error) });
-      return null;
-    }
-  };
-  const [newer, older] = [read(keys.meta(id), meta), read(keys.legacyMeta(id), legacy)];
+  const { newer, older, problems } = readMetas(keys, id, strings);
   if (typeof record === 'string') problems.push({ key: keys.record(id), message: record });
   return {
     id,
@@ -76,6 +67,20 @@ function parseJob(keys: JobKeys, id: string, { strings, record }: Row): SizedJob
   };
 }
 
-export function textOf(bytes: Buffer | null | undefined): string | null {
-  return bytes?.toString() ?? null;
+/** Parses `job:meta:<id>` and the older `job_meta:<id>`. One that is missing or unreadable is null. */
+export function readMetas(
+  keys: JobKeys,
+  id: string,
+  texts: Readonly<Record<'meta' | 'legacyMeta', Buffer | string | null>>,
+): { newer: JobMeta | null; older: JobMeta | null; problems: { key: string; message: string }[] } {
+  const problems: { key: string; message: string }[] = [];
+  const read = (key: string, text: Buffer | string | null): JobMeta | null => {
+    try {
+      return readMeta(key, text?.toString() ?? null);
+    } catch (error) {
+      problems.push({ key, message: errorMessage(error) });
+      return null;
+    }
+  };
+  return { newer: read(keys.meta(id), texts.meta), older: read(keys.legacyMeta(id), texts.legacyMeta), problems };
 }

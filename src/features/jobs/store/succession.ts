@@ -6,7 +6,6 @@
 import { readCheckpoint } from './checkpoint.ts';
 import { continuedJobs, ownerOf, withoutContinuation } from './continuation.ts';
 import { CHECKPOINT_KEYWORDS } from '../../../protocol/job-message.ts';
-import { writeJobStatus } from './status-writer.ts';
 import type { MessageRecord } from './record.ts';
 import type { Candidate } from './scripts.ts';
 import type { JobStore, StoredJob } from './store.ts';
@@ -92,7 +91,7 @@ export async function canvasWarnings(store: JobStore, oldId: string, newId: stri
 /** Sets the old job's status to `resumed`. Call this after the message of the new job that resumes it has been sent. */
 export async function markResumed(store: JobStore, old: Predecessor, task: string, successorId: string): Promise<void> {
   if (old.hasEnded) return;
-  await writeJobStatus(store, old.stored.id, old.message ?? { task, headers: {}, kwargs: {} }, {
+  await store.transitions.setStatus(old.stored.id, old.message ?? { task, headers: {}, kwargs: {} }, {
     status: 'resumed',
     // A fast new job may have finished already, which also marks the old job as finished (`completed_at`). Return
     // undefined in that case, so that `resumed` does not overwrite that final status.

@@ -8,16 +8,16 @@
  */
 import type { Backend } from '../../../backend/backend.ts';
 import type { Delivery } from '../../../broker/holding/delivery.ts';
-import { RedisReplyError, WorkerShutdownError } from '../../../errors.ts';
+import { RedisReplyError } from '../../../errors.ts';
 import { currentJob } from '../store/current-job.ts';
-import { RESUMES_HEADER } from '../../../protocol/job-message.ts';
-import { writeJobStatus } from '../store/status-writer.ts';
+import { isJobMessage, RESUMES_HEADER } from '../../../protocol/job-message.ts';
+import { NEW_JOB, type JobSnapshot, type KnownJob } from '../store/known-job.ts';
 import { recordOf, type MessageRecord } from '../store/record.ts';
 import { readStatus } from '../store/status.ts';
-import type { Shelving, JobStore, Start, StoredJob } from '../store/store.ts';
+import type { Shelving, JobStore, StoredJob } from '../store/store.ts';
+import type { Arrival, StartResult } from '../store/transitions.ts';
 import type { Logger } from '../../../log.ts';
 import { isOutage } from '../../../redis/base/classify-error.ts';
-import { deferred } from '../../../util/async/deferred.ts';
 import type { LimitedSet } from '../../../util/values/limited-set.ts';
 import { sleep } from '../../../util/async/sleep.ts';
 import type { Request } from '../../../worker/request/request.ts';
@@ -27,6 +27,7 @@ import { completeWithOutcome } from './job-already-done.ts';
 import { closeIfFailed, closeSucceededJob } from './job-closing.ts';
 import { liftExpiry, liftExpiryIfStarted } from './job-expiry.ts';
 import type { JobSuccession } from './job-succession.ts';
+import { ReplyWaits } from './reply-waits.ts';
 import { jobStopMessage } from './job-log-messages.ts';
 import { isLaterAttempt } from '../../../protocol/origin.ts';
 
@@ -50,8 +51,8 @@ export interface JobAdmissionPorts {
   readonly logger: Logger;
   /** Aborted when the worker stops, which cancels pending waits. */
   readonly signal: AbortSignal;
-  /** Records the job as running, unless it was cancelled or resumed under another ID. */
-  readonly start: (request: Request, stored: StoredJob) => Promise<Start>;
+  /** Records the job as running, unless it is paused, cancelled or resumed under another ID. */
+  readonly start: (request: Request, known: KnownJob) => Promise<StartResult>;
   readonly shelve: (request: Request) => Promise<Shelving>;
   /** Marks a job that is not running on any worker as cancelled. */
   readonly cancel: (id: string, message: MessageRecord) => Promise<void>;
@@ -74,15 +75,21 @@ const WARNING_INTERVAL_MS = 60_000;
  * time waited so far, within these bounds.
  */
 const POLL_MS = { min: 200, max: 10_000 };
+/** How long a stopping worker waits for the reply to a job's start. A job that is recorded as running should run. */
+const START_GRACE_MS = 2000;
 
 export class JobAdmission {
   readonly #ports: JobAdmissionPorts;
+  readonly #waits: ReplyWaits;
+  /** What the first check has read or written of each job, for its start. */
+  readonly #known = new WeakMap<Request, KnownJob>();
   /** The result of `complete` for the most recently received job. The next job's result waits for it. */
   #lastResult: Promise<unknown> = Promise.resolve();
   #nextWarningMs = 0;
 
   constructor(ports: JobAdmissionPorts) {
     this.#ports = ports;
+    this.#waits = new ReplyWaits(ports.signal);
   }
 
   /**
@@ -91,7 +98,10 @@ export class JobAdmission {
    */
   complete(request: Request): Promise<boolean> {
     const passes = this.#decide(request, () => this.#complete(request));
-    const result = Promise.allSettled([this.#lastResult, passes]).then(() => passes);
+    // A rejection reaches the caller through `result`, but only in its turn.
+    passes.catch(() => undefined);
+    const inTurn = (): Promise<boolean> => passes;
+    const result = this.#lastResult.then(inTurn, inTurn);
     this.#lastResult = result;
     return result;
   }
@@ -138,8 +148,10 @@ export class JobAdmission {
   }
 
   async #complete(request: Request): Promise<Verdict> {
-    const { store, succession, signal } = this.#ports;
-    const stored = await unlessAborted(store.readOne(request.id), signal);
+    const { store, succession } = this.#ports;
+    const { stored, known } = await this.#waits.unlessStopped(() => this.#registerOrRead(request));
+    this.#known.set(request, known);
+    if (stored === null) return 'passes';
     if (stored.record?.resumedAs != null) return this.#drop(request, 'copy');
     if (readStatus(stored.meta?.status) === 'cancelled') {
       // The job was cancelled. Mark it as revoked and let it pass, so that the next check discards it like any revoked
@@ -154,7 +166,7 @@ export class JobAdmission {
       await completeWithOutcome(request, decision, this.#ports);
       return 'over';
     }
-    await this.#register(request, stored, decision.kind === 'starts');
+    await this.#register(request, { stored, known }, decision.kind === 'starts');
     if (decision.kind === 'waits') {
       await this.#parkFor(request, stored);
       return 'away';
@@ -164,6 +176,34 @@ export class JobAdmission {
     // A job that is resumed while it stops for a pause is requeued under its own id, after it has given up its unique key.
     else if (request.deliveryInfo.redelivered && stored.record?.startedAt != null) request.continues = [];
     return 'passes';
+  }
+
+  /**
+   * Registers a job that is probably new in the same exchange as its read, and then returns `stored: null`. A job that a
+   * manager has sent, or that has been here before, is only read, so that its message is not sent to Redis in vain.
+   */
+  #registerOrRead(request: Request): Promise<{ stored: StoredJob | null; known: KnownJob }> {
+    const { transitions } = this.#ports.store;
+    const { id, headers, kwargs, deliveryInfo } = request;
+    const isManaged = isJobMessage(headers.custom, kwargs) || headers.custom[RESUMES_HEADER] !== undefined;
+    const isFirst = !isManaged && !deliveryInfo.redelivered && !isLaterAttempt(headers, headers.custom);
+    const arrival = isFirst ? this.#arrivalOf(request, true) : null;
+    if (arrival === null) return transitions.read(id);
+    return transitions.registerIfNew(id, arrival).catch((error: unknown) => {
+      if (isOutage(error)) throw error;
+      // `#register` meets the error again, and reports it.
+      return transitions.read(id);
+    });
+  }
+
+  /** Returns null if the job's registration is left to its start. */
+  #arrivalOf(request: Request, isComplete: boolean): Arrival | null {
+    const { headers, body, deliveryInfo } = request;
+    const etaMs = request.hasFutureEta && !isLaterAttempt(headers, headers.custom) ? request.etaMs : null;
+    // The records of prefetched jobs would use up the memory that jobs need to start and finish.
+    const canWait = etaMs === null && headers.custom[RESUMES_HEADER] === undefined && isComplete;
+    if (canWait && this.#ports.isRedisFull()) return null;
+    return { message: recordOf(headers, body, deliveryInfo), isComplete, etaMs };
   }
 
   /**
@@ -192,24 +232,15 @@ export class JobAdmission {
    * Registers the job so that it can be listed, paused and cancelled. Its message is stored only if `isComplete`: a job
    * that resumes another may still have to inherit arguments from it.
    */
-  async #register(request: Request, { record, meta }: StoredJob, isComplete: boolean): Promise<void> {
+  async #register(request: Request, { stored: { record }, known }: JobSnapshot, isComplete: boolean): Promise<void> {
     const { store, logger } = this.#ports;
-    const { id, headers, body, deliveryInfo, etaMs } = request;
-    if (record?.startedAt != null) return;
-    const message = recordOf(headers, body, deliveryInfo);
-    const eta = request.hasFutureEta && !isLaterAttempt(headers, headers.custom) ? etaMs : null;
-    // The records of prefetched jobs would use up the memory that jobs need to start and finish. A start writes them too.
-    if (eta === null && headers.custom[RESUMES_HEADER] === undefined && isComplete && this.#ports.isRedisFull()) return;
-    const status = eta === null ? (readStatus(meta?.status) ?? 'pending') : 'scheduled';
+    const { id } = request;
+    const arrival = known.startedAt === null ? this.#arrivalOf(request, isComplete) : null;
+    if (arrival === null) return;
     try {
-      const isNew = record === null || (eta !== null && record.etaMs === null);
-      await Promise.all([
-        isComplete && store.storeMessage(id, message),
-        isNew && writeJobStatus(store, id, message, { status }),
-      ]);
-      if (!isNew) return;
-      await store.setRecord(id, { isSent: '1', ...(eta === null ? {} : { eta: String(eta) }) });
-      if (eta !== null) await store.extendTtl(id, eta);
+      if (record === null || (arrival.etaMs !== null && record.etaMs === null))
+        this.#known.set(request, await store.transitions.register(id, known, arrival));
+      else if (isComplete && !known.hasMessage) await store.storeMessage(id, arrival.message);
     } catch (error) {
       if (isOutage(error)) throw error;
       // Redis is reachable but refused a write, for example because another program has overwritten one of the job's
@@ -219,13 +250,13 @@ export class JobAdmission {
   }
 
   async #start(request: Request): Promise<Verdict> {
-    const { store, logger, signal } = this.#ports;
-    const stored = await unlessAborted(store.readOne(request.id), signal);
-    for (const { message } of stored.problems) logger.warn(`Job ${request.name}[${request.id}]: ${message}`);
-    const { isFlagged, meta, record } = stored;
-    if (!isFlagged && meta?.paused !== true && record?.shelvedAt == null) {
-      const start = await this.#ports.start(request, stored);
-      if (start !== 'started') return this.#drop(request, start);
+    const { store, logger, start } = this.#ports;
+    // A start that waits for the connection would still be sent after a stopping worker has requeued the message.
+    if (!store.redis.isReady) await this.#waits.unlessStopped(() => store.transitions.read(request.id));
+    const known = this.#known.get(request) ?? NEW_JOB;
+    const result = await this.#waits.unlessStopped(() => start(request, known), START_GRACE_MS);
+    if (result === 'copy' || result === 'cancelled') return this.#drop(request, result);
+    if (result === 'started') {
       liftExpiry(request);
       return 'passes';
     }
@@ -254,19 +285,6 @@ export class JobAdmission {
     // Store the message in Redis until the next check, but at least until the job's ETA. When such a message is
     // delivered again, its ETA is taken to have passed, so an earlier time could start the job too soon.
     await this.#ports.park(delivery, Math.max(Date.now() + delayMs, etaMs ?? 0) / 1000);
-  }
-}
-
-/** Waits for the promise, but rejects if the signal is aborted first, since Redis may never reply. */
-async function unlessAborted<T>(promise: Promise<T>, signal: AbortSignal): Promise<T> {
-  const aborted = deferred<never>();
-  const abort = (): void => aborted.reject(new WorkerShutdownError());
-  if (signal.aborted) abort();
-  signal.addEventListener('abort', abort);
-  try {
-    return await Promise.race([promise, aborted.promise]);
-  } finally {
-    signal.removeEventListener('abort', abort);
   }
 }
 

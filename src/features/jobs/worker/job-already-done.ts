@@ -9,7 +9,6 @@ import { nowIso, type JobStore } from '../store/store.ts';
 import type { Logger } from '../../../log.ts';
 import type { Request } from '../../../worker/request/request.ts';
 import type { FollowUps } from '../../../worker/canvas/follow-ups.ts';
-import { writeJobStatus } from '../store/status-writer.ts';
 import type { Succession } from './job-succession.ts';
 import { mirrorOutcome } from '../../../worker/canvas/mirror-outcome.ts';
 import { untilWritten } from './until-written.ts';
@@ -34,7 +33,7 @@ export async function completeWithOutcome(
   const message = recordOf(headers, body, request.deliveryInfo);
   await untilWritten(() => store.storeMessage(id, message), signal);
   await mirrorOutcome(request, outcome, { ...ports, ids: [...continues, id] });
-  await untilWritten(() => writeJobStatus(store, id, message, { status }), signal);
+  await untilWritten(() => store.transitions.setStatus(id, message, { status }), signal);
   const ending = { status, startedAt: null, completedAt: nowIso() };
   for (const one of [...continues, id]) await untilWritten(() => closeJob(store, one, ending), signal);
   logger.info(`Job ${name}[${id}] does not run: it gets the outcome of a job that is ${status}`, request.logFields);

@@ -4,7 +4,9 @@
  */
 import type { Backend } from '../../../backend/backend.ts';
 import { continuedJobs, ownerOf } from '../store/continuation.ts';
-import { closeJob, type JobEnding } from '../store/ending.ts';
+import { closeJob } from '../store/ending.ts';
+import type { KnownJob } from '../store/known-job.ts';
+import type { JobEnding } from '../store/transitions.ts';
 import { resumedIds } from '../../../protocol/job-message.ts';
 import type { JobStatus } from '../store/status.ts';
 import { nowIso, type JobStore } from '../store/store.ts';
@@ -31,11 +33,13 @@ export interface StartedJob {
   readonly continues: readonly string[];
   readonly startedAt: string | null;
   readonly call?: string;
+  /** The job as its start has left it. */
+  readonly known?: KnownJob;
 }
 
 /** Copies a job's outcome to the jobs that it resumed, and records the final status of all of them. Never rejects. */
 export async function closeStartedJob(
-  { id, continues, startedAt, call }: StartedJob,
+  { id, continues, startedAt, call, known }: StartedJob,
   status: JobStatus,
   outcome: Omit<ResultRecord, 'taskId'>,
   { store, backend, logger, signal }: JobClosingPorts,
@@ -49,7 +53,7 @@ export async function closeStartedJob(
       logger.error(`Job ${id}: its outcome could not be stored for ${old}, which it continues`, { error });
     }
   }
-  await untilWritten(() => closeJob(store, id, ending), signal).catch((error: unknown) => {
+  await untilWritten(() => closeJob(store, id, ending, known), signal).catch((error: unknown) => {
     logger.error(`Job ${id}: its final state could not be recorded`, { error });
   });
 }

@@ -5,15 +5,15 @@
  * If the process dies between two steps, the message is redelivered, and the job's state in Redis determines how to
  * continue.
  */
-import { TaskRevokedError } from '../../../errors.ts';
+import { TaskRevokedError, WorkerShutdownError } from '../../../errors.ts';
 import { toWireException } from '../../../protocol/exceptions.ts';
 import type { ResultRecord, TaskMeta } from '../../../protocol/result-meta.ts';
 import { CANCELLED, finishIdleJob, STATUS_OF_STATE, type IdleJobPorts } from '../store/ending.ts';
 import { currentJob, type CurrentJob } from '../store/current-job.ts';
 import { checkpointFromKwargs } from '../../../protocol/job-message.ts';
 import { recordOf, type MessageRecord } from '../store/record.ts';
-import { nowIso, type Shelving, type Start, type StoredJob } from '../store/store.ts';
-import { PAUSED } from '../store/status.ts';
+import { nowIso, type Shelving, type StoredJob } from '../store/store.ts';
+import { PAUSED, readStatus } from '../store/status.ts';
 import type { Delivery } from '../../../broker/holding/delivery.ts';
 import { CALL_HEADER } from '../../../protocol/origin.ts';
 import { REVOKED } from '../../../protocol/states.ts';
@@ -21,7 +21,9 @@ import { isOutage } from '../../../redis/base/classify-error.ts';
 import { JobAdmission, type JobAdmissionPorts } from './job-admission.ts';
 import { completeWithOutcome } from './job-already-done.ts';
 import { closeIfFailed, closeStartedJob, type StartedJob } from './job-closing.ts';
-import { writeJobStatus, type StatusUpdate } from '../store/status-writer.ts';
+import type { KnownJob } from '../store/known-job.ts';
+import type { Runner } from '../store/transition-scripts.ts';
+import type { JobStart, StartResult, StatusUpdate } from '../store/transitions.ts';
 import { jobStopMessage } from './job-log-messages.ts';
 import { decideRevoked } from './job-revoked.ts';
 import { prunePeriodically } from './job-pruning.ts';
@@ -60,7 +62,7 @@ export class JobGate {
     this.#ports = ports;
     this.#admission = new JobAdmission({
       ...ports,
-      start: (request, stored) => this.#start(request, stored),
+      start: (request, known) => this.#start(request, known),
       shelve: (request) => this.shelve(request, null),
       cancel: (id, message) => this.#cancel(id, message),
       forget: (delivery) => this.forget(delivery),
@@ -118,7 +120,7 @@ export class JobGate {
       change: (meta) => ({ paused_at: meta.paused_at ?? nowIso() }),
       isPersistent: true,
     };
-    await untilWritten(() => writeJobStatus(store, id, message, update), signal);
+    await untilWritten(() => store.transitions.setStatus(id, message, update), signal);
     return 'shelved';
   }
 
@@ -265,44 +267,64 @@ export class JobGate {
     );
   }
 
-  async #start(request: Request, stored: StoredJob): Promise<Start> {
-    const { store, nodename, instance, logger } = this.#ports;
-    const { id, headers, body, deliveryInfo, acksLate } = request;
-    const startedAt = stored.record?.startedAt ?? nowIso();
-    // This stores STARTED even without `trackStarted`. Python's job managers recognize a running job by that state.
-    request.isTracked = true;
+  async #start(request: Request, known: KnownJob): Promise<StartResult> {
+    const { id, delivery, acksLate } = request;
     if (!acksLate && !this.#hasAckedEarly) this.#ports.onFirstEarlyAck?.();
     this.#hasAckedEarly ||= !acksLate;
-    this.#running.set(request.delivery, {
-      id,
-      continues: request.continues ?? [],
-      startedAt,
-      acksLate,
-      call: this.#ports.callOf(request),
-    });
-    try {
-      const fields = { instance: instance(), worker: nodename, acksLate: acksLate ? '1' : '0', startedAt };
-      const start = await store.start(id, fields);
-      if (start !== 'started') {
-        this.#running.delete(request.delivery);
-        return start;
-      }
-      const message = recordOf(headers, body, deliveryInfo);
-      await store.storeMessage(id, message);
-      await writeJobStatus(store, id, message, {
-        status: 'running',
-        change: (meta) => ({ created_at: meta.created_at ?? startedAt, started_at: startedAt }),
+    // Tracked before the reply, so that `rejoined` finds the job.
+    const [continues, call] = [request.continues ?? [], this.#ports.callOf(request)];
+    this.#running.set(delivery, { id, continues, startedAt: null, acksLate, call, known });
+    const start = await this.#recordStart(request, known);
+    if (start.result !== 'started') this.#running.delete(delivery);
+    else if (this.#running.has(delivery)) {
+      this.#running.set(delivery, {
+        id,
+        continues,
+        startedAt: start.known.startedAt,
+        acksLate,
+        call,
+        known: start.known,
       });
-    } catch (error) {
-      if (isOutage(error)) throw error;
-      // Redis is reachable but refused a write, for example because another program has overwritten one of the job's
-      // Redis keys. Log the error and start the job anyway, because running it matters more than recording its state.
-      logger.error(`Job ${id} is running, but its state could not be recorded`, { error });
+      // This stores STARTED even without `trackStarted`. Python's job managers recognize a running job by that state.
+      request.isTracked = true;
     }
-    return 'started';
+    return start.result;
+  }
+
+  async #recordStart(request: Request, known: KnownJob): Promise<Omit<JobStart, 'problems'>> {
+    const { store, nodename, instance, logger, signal } = this.#ports;
+    const { id, name, headers, body, deliveryInfo, acksLate } = request;
+    const runnerOf = (): Runner => {
+      if (signal.aborted) throw new WorkerShutdownError();
+      return { instance: instance(), worker: nodename, acksLate };
+    };
+    const warn = ({ problems }: Pick<JobStart, 'problems'>): void => {
+      for (const { message } of problems) logger.warn(`Job ${name}[${id}]: ${message}`);
+    };
+    try {
+      const start = await store.transitions.start(id, known, recordOf(headers, body, deliveryInfo), runnerOf);
+      warn(start);
+      return start;
+    } catch (error) {
+      if (isOutage(error) || signal.aborted) throw error;
+      // Redis is reachable but refused a write, for example because another program has overwritten one of the job's
+      // Redis keys. If the job may start, it does, because running it matters more than recording its state.
+      const { stored, known: current } = await store.transitions.read(id);
+      const result = startResultOf(stored);
+      warn(stored);
+      if (result === 'started') logger.error(`Job ${id} is running, but its state could not be recorded`, { error });
+      return { result, known: { ...current, startedAt: current.startedAt ?? nowIso() } };
+    }
   }
 
   #report(id: string, error: unknown): void {
     this.#ports.logger.error(`Job ${id}: its final state could not be recorded`, { error });
   }
+}
+
+/** Decides as job-start.lua does, for a job whose start cannot be recorded. */
+function startResultOf({ isFlagged, meta, record }: StoredJob): StartResult {
+  if (isFlagged || meta?.paused === true || record?.shelvedAt != null) return 'paused';
+  if (record?.resumedAs != null) return 'copy';
+  return readStatus(meta?.status) === 'cancelled' ? 'cancelled' : 'started';
 }

@@ -280,7 +280,7 @@ export class JobSuccession {
    * have known them.
    */
   async #inherit(id: string, { meta: old }: StoredJob): Promise<void> {
-    await this.#ports.store.changeMeta(id, (meta) => {
+    await this.#ports.store.transitions.changeMeta(id, (meta) => {
       const { user_id: userId, job_type: jobType } = mergeMeta(meta, null);
       return { ...meta, user_id: userId ?? old?.user_id ?? null, job_type: jobType ?? old?.job_type ?? null };
     });

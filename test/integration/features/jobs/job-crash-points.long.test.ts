@@ -5,12 +5,13 @@
 import { beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { PROGRESS, STORE } from '../../../../src/backend/redis/scripts.ts';
+import { STORE } from '../../../../src/backend/redis/scripts.ts';
 import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
 import { ACK } from '../../../../src/broker/holding/scripts.ts';
 import { Celeriac, chain, chord, type AsyncResult } from '../../../../src/index.ts';
 import { STANDARD_KEYS as keys } from '../../../../src/features/jobs/store/keys.ts';
 import { NAME_SUCCESSOR } from '../../../../src/features/jobs/store/scripts.ts';
+import { END } from '../../../../src/features/jobs/store/transition-scripts.ts';
 import type { RedisPort } from '../../../../src/redis/base/port.ts';
 import { testPort } from '../../../support/channel.ts';
 import { autoClose, tempFolder, useRedis } from '../../../support/fixture.ts';
@@ -115,8 +116,7 @@ const stores =
   (state: string, id: string): Matcher =>
   (command) =>
     calls(STORE)(command) && command.includes(`celery-task-meta-${id}`) && command.some((word) => word.includes(state));
-const closes: Matcher = (command) =>
-  calls(PROGRESS)(command) && command.includes(keys.checkpoint('third')) && command.includes('clear');
+const closes: Matcher = (command) => calls(END)(command) && command.includes(keys.record('third'));
 
 test.each<[string, Instant, Matcher]>([
   ['has taken over the checkpoint, but not the arguments', 'reply', calls(NAME_SUCCESSOR)],

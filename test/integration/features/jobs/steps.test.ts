@@ -116,7 +116,11 @@ describe('an interrupted job with checkpointed steps', () => {
   test("a failed job's checkpoint expires after celeriac_checkpoint_expires if that is set", async () => {
     const { config } = new Celeriac('short', { celeriacCheckpointExpires: 600 });
     await port.command('SET', keys.checkpoint('short'), '{}');
-    await new JobStore(port, jobKeys(config)).release('short', { status: 'failed', completedAt: nowIso() });
+    await new JobStore(port, jobKeys(config)).transitions.end('short', {
+      status: 'failed',
+      startedAt: null,
+      completedAt: nowIso(),
+    });
     expect(await port.command('TTL', keys.checkpoint('short'))).toBeCloseTo(600, -2);
   });
 });

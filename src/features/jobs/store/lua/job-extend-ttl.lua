@@ -1,10 +1,8 @@
--- Extends the TTL of the given keys. Keys without a TTL are left unchanged.
+-- Extends the TTL of a waiting job's keys.
 --
--- KEYS   the keys to extend
--- ARGV   1 minimum TTL in seconds
+-- KEYS   1 checkpoint, 2 item results, 3... the other keys
+-- ARGV   minimum TTL in seconds of 1 the other keys and 2 the progress
+--- @include "features/jobs/store/lua/extend-job.lua"
 
-for _, key in ipairs(KEYS) do
-  local rest = redis.call('TTL', key)
-  if rest >= 0 and rest < tonumber(ARGV[1]) then redis.call('EXPIRE', key, ARGV[1]) end
-end
+extend_job({ unpack(KEYS, 3) }, ARGV[1], KEYS[1], KEYS[2], ARGV[2])
 return 1

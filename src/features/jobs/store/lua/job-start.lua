@@ -1,16 +1,33 @@
--- Records that a worker is starting a job, unless the job was canceled or already resumed under another id.
+-- Records that a worker is starting a job, unless the job is paused, canceled or already resumed under another id.
 --
--- KEYS   1 record, 2 meta
--- ARGV   1 TTL in seconds, 2... fields and values of the record
--- Reply  'started', 'copy' or 'cancelled' (see StartResult in scripts.ts)
---- @include "features/jobs/store/lua/is-cancelled.lua"
+-- KEYS   as in transition.lua
+-- ARGV   1 to 11 as in transition.lua, 12 'paused' or 'cancelled' if the known metas say so, 13 the time of the
+--        job's first start, 14 instance, 15 worker, 16 '1' or '0' for a late or early ack, 17 the message's field and
+--        18 value, unless the caller knows that it is stored
+-- Reply  a StartResult (../transitions.ts), or the snapshot
+--- @include "features/jobs/store/lua/transition.lua"
 
-if redis.call('HEXISTS', KEYS[1], 'resumed_as') == 1 then return 'copy' end
-if is_cancelled(KEYS[2]) then return 'cancelled' end
--- This is a new call under the id of one that has ended. A resume must send the new call's message.
-if redis.call('HEXISTS', KEYS[1], 'ended') == 1 then redis.call('HDEL', KEYS[1], 'message', 'message_z') end
-redis.call('HSET', KEYS[1], unpack(ARGV, 2))
-redis.call('HDEL', KEYS[1], 'waits_since', 'succeeding', 'ended', 'ended_as', 'ended_at', 'unpaused', 'restarted_as',
+if not is_known then return snapshot() end
+if stored[3] == '1' or ARGV[12] == 'paused' then return 'paused' end
+local held_at, resumed_as, ended, started_at =
+  unpack(redis.call('HMGET', RECORD, 'held_at', 'resumed_as', 'ended', 'started_at'))
+if held_at then return 'paused' end
+if resumed_as then return 'copy' end
+if ARGV[12] == 'cancelled' then return 'cancelled' end
+
+-- After an end, this is a new call under the same id. A resume must send the new call's message.
+local needs_message = ended or redis.call('HEXISTS', RECORD, 'message') == 0
+  and redis.call('HEXISTS', RECORD, 'message_z') == 0
+if needs_message and not ARGV[17] then return snapshot() end
+if started_at and started_at ~= '' and started_at ~= ARGV[13] then return snapshot() end
+
+redis.call('HSET', RECORD, 'started_at', ARGV[13], 'instance', ARGV[14], 'worker', ARGV[15], 'acks_late', ARGV[16])
+if needs_message then
+  redis.call('HDEL', RECORD, 'message', 'message_z')
+  redis.call('HSET', RECORD, ARGV[17], ARGV[18])
+end
+redis.call('HDEL', RECORD, 'waits_since', 'succeeding', 'ended', 'ended_as', 'ended_at', 'unpaused', 'restarted_as',
   'restart_sent')
-redis.call('EXPIRE', KEYS[1], ARGV[1])
+redis.call('EXPIRE', RECORD, SECONDS)
+write_status()
 return 'started'

@@ -1,21 +1,26 @@
 import { expect, test } from '@jest/globals';
 import { RedisReplyError } from '../../../../../src/errors.ts';
 import type { StoredJob } from '../../../../../src/features/jobs/store/store.ts';
+import { NEW_JOB } from '../../../../../src/features/jobs/store/known-job.ts';
+import type { JobStart, StartResult } from '../../../../../src/features/jobs/store/transitions.ts';
 import { JobGate, type JobGatePorts } from '../../../../../src/features/jobs/worker/job-gate.ts';
 import { keepingLogger } from '../../../../support/quiet-logger.ts';
 import { makeRequest } from '../../../worker/requests.ts';
 
 const NOTHING: StoredJob = { id: '', meta: null, record: null, isFlagged: false, further: null, problems: [] };
 
+const started = (result: StartResult): JobStart => ({ result, known: NEW_JOB, problems: [] });
+
 /** Returns a gate with an empty job store. `store` overrides its methods. */
-function gateOn(store: object, instance = (): string => 'i'): JobGate {
+function gateOn({ transitions, ...store }: Record<string, object>, instance = (): string => 'i'): JobGate {
   const empty = {
-    readOne: async () => NOTHING,
+    redis: { isReady: true },
     setRecord: async () => undefined,
-    start: async () => 'started',
-    storeMessage: async () => undefined,
-    changeMeta: async (_id: string, change: (meta: object) => unknown) => change({}) !== undefined,
-    index: { put: async () => undefined, drop: async () => undefined },
+    transitions: {
+      read: async () => ({ stored: NOTHING, known: NEW_JOB }),
+      start: async () => started('started'),
+      ...transitions,
+    },
   };
   const { signal } = new AbortController();
   const succession = { of: async () => ({ kind: 'starts', continues: [] }) };
@@ -54,18 +59,17 @@ test('a worker that rejoins writes its new instance id to its acknowledged jobs,
 
 test('a job does not start if it was resumed elsewhere between the check and the start', async () => {
   const { request, ends } = makeRequest({ options: { acksLate: true } });
-  expect(await gateOn({ start: async () => 'copy' }).mayStart(request)).toBe(false);
+  expect(await gateOn({ transitions: { start: async () => started('copy') } }).mayStart(request)).toBe(false);
   expect(ends).toEqual(['ack']);
 });
 
-test("a worker retries a job's pre-run read that Redis denies with NOPERM, and then starts the job", async () => {
-  const answers = [new RedisReplyError('NOPERM', 'NOPERM ...')];
-  const gate = gateOn({
-    readOne: async () => {
-      const refusal = answers.pop();
-      if (refusal !== undefined) throw refusal;
-      return NOTHING;
-    },
-  });
-  expect(await gate.mayStart(makeRequest().request)).toBe(true);
+test("a worker retries a job's start that Redis denies with NOPERM, and then starts the job", async () => {
+  const refusal = new RedisReplyError('NOPERM', 'NOPERM ...');
+  let starts = 0;
+  const transitions = {
+    start: () => ((starts += 1) === 1 ? Promise.reject(refusal) : Promise.resolve(started('started'))),
+    read: () => Promise.reject(refusal),
+  };
+  expect(await gateOn({ transitions }).mayStart(makeRequest().request)).toBe(true);
+  expect(starts).toBe(2);
 });

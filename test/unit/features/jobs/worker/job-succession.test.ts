@@ -33,8 +33,7 @@ function successionOf(known: Readonly<Record<string, Known>>) {
     readOne: async (id: string) => stored(id),
     setPause: async (id: string) => void done.push(`asked ${id}`),
     setRecord: async () => undefined,
-    changeMeta: async () => true,
-    index: { put: async () => undefined, drop: async () => undefined },
+    transitions: { changeMeta: async () => undefined, setStatus: async () => undefined },
     messageIfValid: async (id: string) => known[id]?.message ?? null,
     nameSuccessor: async (id: string, { id: newId, seenInstance }: Candidate) => {
       const { resumedAs = null, instance = null } = known[id]?.record ?? {};

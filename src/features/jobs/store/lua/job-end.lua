@@ -1,0 +1,32 @@
+-- Records a job's final status, and deletes the data that is needed only to resume it. The keys get their normal TTL,
+-- because they have none while the job is paused.
+--
+-- KEYS   1 to 5 as in transition.lua, 6 checkpoint, 7 item results
+-- ARGV   1 to 11 as in transition.lua, 12 status, 13 time of the end, 14 TTL in seconds of the remaining progress,
+--        15 the call whose progress a success deletes. There is no index entry for a job that was deleted.
+-- Reply  'done', or the snapshot
+--- @include "features/jobs/store/lua/transition.lua"
+--- @include "backend/redis/lua/progress-of-call.lua"
+
+if not is_known then return snapshot() end
+local checkpoint, results, status = KEYS[6], KEYS[7], ARGV[12]
+
+write_meta(SECONDS)
+if ARGV[5] == '' then
+  redis.call('DEL', FLAG, RECORD, checkpoint, results)
+  return 'done'
+end
+redis.call('DEL', FLAG)
+-- The job ends even if another program has overwritten its record.
+redis.pcall('HSET', RECORD, 'ended', '1', 'ended_as', status, 'ended_at', ARGV[13])
+redis.pcall('HDEL', RECORD, 'held_at', 'instance', 'worker', 'acks_late', 'succeeding')
+redis.call('EXPIRE', RECORD, SECONDS)
+index_job(INDEX, 5)
+
+if redis.call('EXISTS', checkpoint, results) == 0 then return 'done' end
+redis.call('EXPIRE', checkpoint, ARGV[14])
+redis.call('EXPIRE', results, ARGV[14])
+-- A failed job keeps its progress, because it can be resumed from there.
+if status == 'completed' then clear_progress(checkpoint, results, (locate_progress(results, ARGV[15])))
+elseif status ~= 'failed' then redis.call('DEL', checkpoint, results) end
+return 'done'

@@ -1,0 +1,195 @@
+/** Each change of a job's state is one exchange with Redis, and one more after a change by another program. */
+import { beforeEach, expect, test } from '@jest/globals';
+import type { Worker } from '../../../../src/app/worker.ts';
+import { PROGRESS, STORE } from '../../../../src/backend/redis/scripts.ts';
+import { STANDARD_KEYS as keys } from '../../../../src/features/jobs/store/keys.ts';
+import { CREATE, SET_FIELDS, SHELVE } from '../../../../src/features/jobs/store/scripts.ts';
+import { JOB_STATUSES } from '../../../../src/features/jobs/store/status.ts';
+import { JobStore } from '../../../../src/features/jobs/store/store.ts';
+import { END, REGISTER, SET_META, SNAPSHOT, START } from '../../../../src/features/jobs/store/transition-scripts.ts';
+import { Celeriac, JobManager, type TaskContext } from '../../../../src/index.ts';
+import type { RedisPort } from '../../../../src/redis/base/port.ts';
+import { testPort } from '../../../support/channel.ts';
+import { autoClose, useRedis } from '../../../support/fixture.ts';
+import { calls, Proxy } from '../../../support/proxy.ts';
+import { keepingLogger } from '../../../support/quiet-logger.ts';
+import { until } from '../../../support/until.ts';
+import { testWorker } from '../../../support/worker.ts';
+
+const ID = 'the-job';
+const DAY = 86_400;
+const SCRIPTS = [CREATE, REGISTER, SNAPSHOT, START, SET_FIELDS, SET_META, SHELVE, END, PROGRESS];
+const server = useRedis();
+let url: string;
+let redis: RedisPort;
+let proxy: Proxy;
+let client: Celeriac;
+/** The commands that name a key of the job, apart from its result. */
+let sent: string[];
+
+beforeEach(async () => {
+  url = server.freshDb();
+  redis = testPort(url);
+  for (const script of [...SCRIPTS, STORE]) await redis.command('SCRIPT', 'LOAD', script.lua);
+  proxy = await Proxy.start(url);
+  client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
+  sent = [];
+  const own = [keys.meta(ID), keys.record(ID), keys.pause(ID), keys.checkpoint(ID), keys.results(ID), ID];
+  proxy.fail((command) => {
+    if (command.some((word) => own.includes(word)))
+      sent.push(SCRIPTS.find((script) => calls(script)(command))?.name ?? String(command[0]));
+    return false;
+  });
+});
+
+async function start(run: (task: TaskContext) => unknown = () => 1): Promise<Worker> {
+  const app = new Celeriac('test', { brokerUrl: url, resultBackend: proxy.url });
+  app.configure({ logger: keepingLogger() });
+  app.task('work', { bind: true, job: true }, (task) => run(task));
+  const worker = testWorker(app);
+  await worker.start();
+  return worker;
+}
+
+const send = (options = {}) => client.sendTask('work', { taskId: ID, ...options });
+const meta = async () => JSON.parse(String(await redis.command('GET', keys.meta(ID)))) as Record<string, unknown>;
+const field = (name: string) => redis.command('HGET', keys.record(ID), name);
+const reaches = (status: string) =>
+  until(status, async () => (await redis.command('ZSCORE', keys.index('status', status), ID)) !== null);
+const RUN = ['job-start', 'job-set-fields', 'job-end'];
+
+test('a job that is sent as a task is registered, started, marked as succeeding and ended in one call each', async () => {
+  await start();
+  await send();
+  await reaches('completed');
+  expect(sent).toEqual(['job-register', ...RUN]);
+  expect(await meta()).toMatchObject({ task_name: 'work', status: 'completed', started_at: await field('started_at') });
+});
+
+test('createJob makes two calls besides its send, and the worker only reads that job on arrival', async () => {
+  const app = autoClose(new Celeriac('manager', { brokerUrl: url, resultBackend: proxy.url }));
+  await autoClose(new JobManager(app)).createJob('work', { jobId: ID, userId: 'ann' });
+  expect(sent.splice(0)).toEqual(['job-create', 'job-set-fields']);
+  expect(await redis.command('ZRANGE', keys.index('user', 'ann'), 0, -1)).toEqual([ID]);
+  await start();
+  await reaches('completed');
+  expect(sent).toEqual(['job-snapshot', ...RUN]);
+});
+
+test('a job with an ETA is registered in one call, which makes its keys outlast the wait', async () => {
+  await redis.command('SET', keys.checkpoint(ID), '{}', 'EX', 60);
+  await start();
+  await send({ countdown: 30 * DAY });
+  await reaches('scheduled');
+  expect(sent).toEqual(['job-register']);
+  for (const key of [keys.meta(ID), keys.record(ID), keys.checkpoint(ID)])
+    expect(await redis.command('TTL', key)).toBeGreaterThan(30 * DAY);
+});
+
+test('a step takes two calls, after one that reads the journal', async () => {
+  let inRun: string[] = [];
+  await start(async (task) => {
+    for (const name of ['a', 'b', 'c']) await task.step(name, () => name);
+    inRun = [...sent];
+  });
+  await send();
+  await reaches('completed');
+  expect(inRun).toEqual(['job-register', 'job-start', ...Array.from({ length: 7 }, () => 'progress')]);
+  expect(await redis.command('EXISTS', keys.checkpoint(ID), keys.results(ID))).toBe(0);
+});
+
+test.each([
+  ['the pause flag', keys.pause(ID), '1'],
+  ['the meta of an older manager', keys.legacyMeta(ID), '{"paused": true}'],
+])('a step is neither recorded nor run after a pause through %s', async (_how, key, value) => {
+  const ran: string[] = [];
+  await start(async (task) => {
+    await task.step('a', () => redis.command('SET', key, value));
+    await task.step('b', () => ran.push('b'));
+  });
+  await send();
+  await reaches('paused');
+  expect(ran).toEqual([]);
+  expect(await redis.command('HMGET', keys.results(ID), 'celeriac:steps', 'celeriac:step:1')).toEqual(['1', null]);
+});
+
+test("steps run if an older manager's meta asks for no pause", async () => {
+  await redis.command('SET', keys.legacyMeta(ID), '{"paused": false}');
+  await start(async (task) => (await task.step('a', () => 1)) + (await task.step('b', () => 2)));
+  expect(await (await send()).get()).toBe(3);
+});
+
+test("another program's change of the meta costs one more call, and is kept", async () => {
+  await start(async () => redis.command('SET', keys.meta(ID), JSON.stringify({ ...(await meta()), note: 'theirs' })));
+  await send();
+  await reaches('completed');
+  expect(sent).toEqual(['job-register', ...RUN, 'job-end']);
+  expect(await meta()).toMatchObject({ note: 'theirs', status: 'completed' });
+});
+
+test.each([
+  ['paused', keys.pause(ID), '1'],
+  ['paused', keys.legacyMeta(ID), '{"paused": true}'],
+  ['cancelled', keys.meta(ID), '{"status": "cancelled"}'],
+])('a job is %s instead of started if %s is written after its arrival', async (status, key, value) => {
+  let runs = 0;
+  await start(() => (runs += 1));
+  const starting = proxy.hold('command', calls(START));
+  await send();
+  const held = await starting;
+  await redis.command('SET', key, value);
+  held.pass();
+  await reaches(status);
+  expect([runs, await field('started_at')]).toEqual([0, null]);
+});
+
+test.each([REGISTER, START, END])('a job runs once and completes if the reply to $name is lost', async (script) => {
+  let runs = 0;
+  await start(() => (runs += 1));
+  const lost = proxy.lose('reply', calls(script));
+  await send();
+  await lost;
+  await reaches('completed');
+  await until('the ack', async () => (await redis.command('EXISTS', 'unacked')) === 0);
+  expect([runs, await field('ended_as'), await field('instance')]).toEqual([1, 'completed', null]);
+  expect(await meta()).toMatchObject({ status: 'completed', started_at: await field('started_at') });
+});
+
+test('a new call under the id of a job that has ended replaces its stored message', async () => {
+  await start(() => Promise.reject(new Error('no')));
+  for (const queued of ['first', 'second']) {
+    await send({ headers: { queued } });
+    await until('the message', async () => String(await field('message')).includes(queued));
+    await reaches('failed');
+  }
+});
+
+test('a stopping worker runs a job whose start Redis has recorded', async () => {
+  const worker = await start();
+  const starting = proxy.hold('reply', calls(START));
+  await send();
+  const held = await starting;
+  const stopping = worker.stop();
+  held.pass();
+  await stopping;
+  expect(await field('ended_as')).toBe('completed');
+});
+
+test('a stopping worker requeues a job whose start gets no reply', async () => {
+  const worker = await start();
+  const starting = proxy.hold('command', calls(START));
+  await send();
+  const held = await starting;
+  const stopping = worker.stop();
+  await until('the requeue', async () => (await redis.command('LLEN', 'celery')) === 1);
+  held.cut();
+  await stopping;
+});
+
+test('the index moves a job through every status', async () => {
+  const { index } = new JobStore(redis, keys);
+  for (const status of [...JOB_STATUSES, JOB_STATUSES[0]]) {
+    await index.put([{ id: ID, createdMs: 1, status, jobType: null, userId: null, taskName: null }]);
+    expect(await redis.command('KEYS', keys.index('status', '*'))).toEqual([keys.index('status', status)]);
+  }
+});
