@@ -44,7 +44,7 @@ const rooms = {
   worker: [
     'request', 'reporting', 'pool', 'canvas', 'settling', 'gates', 'consumer', 'metrics', 'peers', 'control', 'probes',
   ],
-  features: ['jobs', 'admission', 'history', 'batches'],
+  features: ['continuation', 'jobs', 'admission', 'history', 'batches'],
   'features/jobs': ['store', 'run', 'worker'],
   'worker/pool': ['base', 'loop', 'wire', 'child', 'parent'],
   operations: ['base', 'state', 'workflow', 'health', 'why', 'waiting', 'queues', 'rerun', 'history'],

@@ -94,7 +94,7 @@ async function shownTo(
   return asSignature(keepVerbatim(shown, replacement), app);
 }
 
-/** Describes a replacement for the worker, which decides what it inherits (features/admission/worker/continuation.ts). */
+/** Describes a replacement for the worker, which decides what it inherits (protocol/origin.ts). */
 function describe(id: string, replacement: Signature, { canvas, config }: RunningTaskPorts['app']): Replacement {
   const heir = heirOf(id, replacement);
   const ignoresResult =

@@ -15,6 +15,7 @@ import type { FollowUpApp } from '../canvas/follow-ups/ports.ts';
 import { readLinks } from '../canvas/signature-errors.ts';
 import type { Config } from '../config/config.ts';
 import { EncodeError } from '../errors.ts';
+import { isInterruption } from '../protocol/origin.ts';
 import { toWireException } from '../protocol/exceptions.ts';
 import { acceptSet, decodePayload, encodePayload } from '../protocol/serializers/serializers.ts';
 import { plainForm } from '../protocol/serializers/verbatim.ts';
@@ -108,7 +109,7 @@ class EagerRun {
         await this.#callHooks({ kind: 'retry' });
         const { plan } = outcome;
         // Nothing bounds the number of snoozes, so skipping the delay as for a retry would make a busy loop.
-        if (plan.snooze !== undefined) await pause(Number(plan.countdownSeconds) * 1000);
+        if (isInterruption(plan)) await pause(Number(plan.countdownSeconds) * 1000);
         return {
           ...request,
           ...nextArguments(plan, request, this.#definition.parameters),

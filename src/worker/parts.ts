@@ -287,8 +287,8 @@ export class Parts {
       isAlone: () => this.peers?.isAlone === true,
       limited: () => this.rateLimits.excess,
       started: (request) => {
-        // A resumed job has loaded its arguments since it arrived.
-        if (request.isAdopted) this.memory.count(request);
+        // A gate may have loaded further arguments since the request arrived.
+        if (request.body.isRewritten) this.memory.count(request);
         this.taskEvents.started(request);
         observer?.started(request);
       },

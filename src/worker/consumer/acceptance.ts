@@ -66,7 +66,7 @@ export class Acceptance {
 
   #storeStarted(request: Request): void {
     const { background, settlement } = this.#ports;
-    if (request.type.trackStarted || request.isTracked)
+    if (request.type.trackStarted || settlement.ports.features.trackerOf(request) !== undefined)
       background.run('storing STARTED', settlement.storeStarted(request));
   }
 }

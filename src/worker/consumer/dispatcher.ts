@@ -47,7 +47,7 @@ export interface DispatcherOptions {
     readonly gates: Pick<Gates, 'pending'>;
     readonly acceptance: Pick<Acceptance, 'accept'>;
     readonly settlement: Pick<Settlement, 'settle'>;
-    readonly features: Pick<Features, 'left'>;
+    readonly features: Pick<Features, 'left' | 'hasAborted'>;
   };
   readonly observer?: TaskObserver | undefined;
   /** Called just before the handler starts. */
@@ -353,8 +353,8 @@ export class Dispatcher {
   }
 
   #settle(request: Request, rawOutcome: Outcome): Promise<void> {
-    const { observer, stages, state } = this.#options;
-    const outcome = finalOutcome(request, rawOutcome, state);
+    const { observer, stages } = this.#options;
+    const outcome = finalOutcome(request, rawOutcome, this.#options);
     observer?.ended(request, outcome);
     return stages.settlement.settle(request, outcome);
   }
@@ -389,19 +389,13 @@ export class Dispatcher {
   }
 }
 
-/** Adjusts a run's outcome if, while the handler was running, the task was revoked or this worker was considered dead. */
-function finalOutcome(request: Request, outcome: Outcome, state: WorkerState): Outcome {
+/** Adjusts a run's outcome if, while the handler was running, the task was revoked or a feature aborted it. */
+function finalOutcome(request: Request, outcome: Outcome, { stages, state }: DispatcherOptions): Outcome {
   if (outcome.kind !== 'retry' && outcome.kind !== 'failure') return outcome;
-  // This worker aborted the handler, because other workers had considered the worker dead and let another task use this
-  // task's share of a concurrency limit. The resulting failure or retry is not the task's fault, so requeue the message
-  // instead. The requeue does nothing if another worker already has the message.
-  if (request.hasLostPermit && !request.isAcknowledged)
-    return {
-      kind: 'rejected',
-      reason: 'the worker lost its lease',
-      requeue: true,
-      runtimeSeconds: outcome.runtimeSeconds,
-    };
+  const { runtimeSeconds } = outcome;
+  // The failure or retry is not the task's fault. The requeue does nothing if another worker already has the message.
+  if (!request.isAcknowledged && stages.features.hasAborted(request))
+    return { kind: 'rejected', reason: 'the worker lost its lease', requeue: true, runtimeSeconds };
   // The task was revoked while it ran, and now asks for a retry. Normally the retry is discarded on arrival, because
   // its ID is in the set of revoked IDs. That set is limited in age and size and has dropped this ID, so end the task
   // as revoked here instead.

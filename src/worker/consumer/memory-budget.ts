@@ -106,9 +106,9 @@ export class MemoryBudget implements WorkerFeature {
 
   /** Counts a request with its present message and body. */
   count(request: Request): void {
-    const { delivery, body, isAdopted } = request;
+    const { delivery, body } = request;
     const { length } = delivery.raw;
-    const isSmall = length < SMALL_BYTES && !isAdopted && !delivery.decode().headers['compression'];
+    const isSmall = length < SMALL_BYTES && !body.isRewritten && !delivery.decode().headers['compression'];
     // A delivery keeps its message both raw and as a parsed envelope.
     const bytes = isSmall ? 0 : 2 * length + estimateBytes(body, this.#options.maxBytes * REQUEUE_FACTOR);
     this.#heldBytes += bytes - request.heldBytes;

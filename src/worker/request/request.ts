@@ -19,7 +19,8 @@ export class Request {
   readonly delivery: Delivery;
   envelope: OpenedEnvelope;
   headers: TaskHeaders;
-  body: TaskBody;
+  /** `isRewritten` is set if the body, and perhaps the headers, differ from the raw message. */
+  body: TaskBody & { readonly isRewritten?: true };
   /** The earliest start time in Unix milliseconds, or null if the task has no ETA. */
   readonly etaMs: number | null;
   /** The latest start time in Unix milliseconds, or null if the task does not expire. */
@@ -39,11 +40,6 @@ export class Request {
    * drops out of the worker's revoked set.
    */
   isRevoked = false;
-  /**
-   * True if the handler was aborted because other workers considered this worker dead and gave away the task's share of
-   * a concurrency limit.
-   */
-  hasLostPermit = false;
   /** The request's outcome. Null until the worker begins to store it (`Settlement.settle`). */
   end: RequestOutcome | null = null;
   /** Resolves when the handler returns. Set only by pools that cannot kill a handler. */
@@ -54,23 +50,8 @@ export class Request {
   readonly crashes: Crashes | null;
   /** True if the task has crashed its process too many times. Its message then becomes a dead letter. */
   isPoison = false;
-  /**
-   * True if the headers or body differ from the raw message, because this is a resumed job that inherited them from the
-   * old job.
-   */
-  isAdopted = false;
-  /**
-   * For a resumed job, the IDs of the earlier jobs that also receive its outcome, newest first. Null for other tasks.
-   */
-  continues: readonly string[] | null = null;
-  /** True once the job is paused, and its message is stored until it is resumed. */
-  isShelved = false;
-  /** True if the job is dropped with a permit, because it was resumed as another job that has not finished. */
-  isResumed = false;
   /** The number of the process signal that terminated the task, or null if it was not terminated. */
   signum: number | null = null;
-  /** True if a feature keeps its own record of this run. STARTED is then stored, and each outcome passes `storing`. */
-  isTracked = false;
   /** True if the message is acknowledged after the run. A gate may override the task type's value. */
   acksLate: boolean;
   /** The time in Unix milliseconds at which the request began to wait for a slot. 0 if metrics are disabled. */
@@ -184,7 +165,7 @@ export class Request {
     return maxRetries === null || this.headers.retries < maxRetries;
   }
 
-  /** Carries on with the message of a later debounced call, which has taken over this request's turn. */
+  /** Carries on with another message, which has taken over this request's turn. */
   replaceMessage(message: Pick<Request, 'envelope' | 'headers' | 'body' | 'expiresAtMs'>): void {
     this.envelope = { properties: message.envelope.properties };
     this.headers = message.headers;
@@ -192,10 +173,9 @@ export class Request {
     this.expiresAtMs = message.expiresAtMs;
   }
 
-  /** Replaces the arguments that came with the message. */
-  replaceArguments({ args, kwargs }: Pick<TaskBody, 'args' | 'kwargs'>): void {
-    this.body = { ...this.body, args, kwargs };
-    this.isAdopted = true;
+  /** Replaces parts of the body that came with the message. */
+  rewriteBody(parts: Partial<TaskBody>): void {
+    this.body = { ...this.body, ...parts, isRewritten: true };
   }
 
   get isExpired(): boolean {

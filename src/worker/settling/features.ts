@@ -14,8 +14,13 @@ import type { Failure } from './failure-value.ts';
 
 /** A hook returns undefined instead of a promise if it has nothing to do, so that a plain task awaits nothing. */
 export interface WorkerFeature {
+  /** True while the feature keeps its own record of a run. STARTED is then stored, and each outcome passes `storing`. */
+  tracks?(request: Request): boolean;
+
   // The end of a request, in the order of the calls.
 
+  /** True if the feature has aborted the run because it lost a resource with the lease. The message is then requeued. */
+  hasAborted?(request: Request): boolean;
   /** Called for a request that has not started. Returns false if it must not get an outcome. */
   mayEnd?(request: Request): GateResult;
   /**
@@ -27,7 +32,7 @@ export interface WorkerFeature {
   settle?(request: Request, end: RequestOutcome): Promise<boolean> | undefined;
   /** Called before a final failure is stored, also that of an unregistered task. Must not reject. */
   failing?(delivery: Delivery, taskId: string): Promise<void>;
-  /** Wraps the write of an outcome if `request.isTracked`. `store` is null if the task ignores this result. */
+  /** Wraps the write of an outcome if the feature `tracks` the run. `store` is null if the task ignores this result. */
   storing?(request: Request, record: ResultRecord, store: (() => Promise<void>) | null): Promise<void> | undefined;
   /** Called after SUCCESS is stored, and before the task's hooks and a late ack. Must not reject. */
   succeeded?(request: Request, outcome: SuccessOutcome): Promise<void> | undefined;
@@ -94,11 +99,13 @@ export class Features {
     return settling;
   }
 
-  /** Calls `store`, through the feature that tracks the request if there is one. */
-  storing(request: Request, record: ResultRecord, store: (() => Promise<void>) | null): Promise<void> | undefined {
-    let storing: Promise<void> | undefined;
-    if (request.isTracked) for (const feature of this.all) storing ??= feature.storing?.(request, record, store);
-    return storing ?? store?.();
+  hasAborted(request: Request): boolean {
+    return this.all.some((feature) => feature.hasAborted?.(request) === true);
+  }
+
+  trackerOf(request: Request): WorkerFeature | undefined {
+    for (const feature of this.all) if (feature.tracks?.(request) === true) return feature;
+    return undefined;
   }
 
   succeeded(request: Request, outcome: SuccessOutcome): Promise<unknown> | undefined {

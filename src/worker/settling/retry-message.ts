@@ -20,7 +20,7 @@ import type { RetryOutcome } from '../../tasks/outcome/outcome.ts';
 import { nextArguments } from '../../tasks/retry.ts';
 import type { Request } from '../request/request.ts';
 import type { ReceivedEventHeaders } from '../reporting/task-events.ts';
-import { CALL_HEADER, SNOOZED_HEADER } from '../../protocol/origin.ts';
+import { CALL_HEADER, nextAttempt } from '../../protocol/origin.ts';
 import { verbatimArguments } from '../../protocol/forwarding.ts';
 import { keepVerbatim } from '../../protocol/serializers/verbatim.ts';
 
@@ -37,7 +37,7 @@ export async function sendRetry(
   const received = await verbatimArguments(request.delivery.decode());
   const { args, kwargs } = keepVerbatim(nextArguments(plan, body, type.definition.parameters), received);
   const current = keepVerbatim({ args: body.args, kwargs: body.kwargs }, received);
-  const custom = plan.snooze === undefined ? headers.custom : { ...headers.custom, [SNOOZED_HEADER]: true };
+  const { custom, ...next } = nextAttempt(plan, headers);
   // These stay even if the retry has headers of its own.
   const call =
     custom[CALL_HEADER] === undefined ? {} : { [CALL_HEADER]: custom[CALL_HEADER], [SEND_MARK]: markOf(custom) };
@@ -55,8 +55,7 @@ export async function sendRetry(
     countdown: plan.countdownSeconds,
     eta: plan.eta,
     expires: options.expires ?? expiresHeader(request),
-    // The plan may come from a task that was called directly, which does not know this message's count.
-    retries: plan.snooze === undefined ? plan.retries : headers.retries,
+    retries: next.retries,
     groupId: headers.group,
     groupIndex: headers.groupIndex,
     timeLimit: options.timeLimit === undefined ? headers.timelimit.hard : options.timeLimit,

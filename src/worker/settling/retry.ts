@@ -42,7 +42,7 @@ export async function sendNext(
   const storing = storeState(request, state, ports);
   // A feature's record of the end of this attempt must not erase its record of the start of the next. The
   // retry is sent even if the write fails.
-  if (request.isTracked) await Promise.allSettled([storing]);
+  if (ports.features.trackerOf(request) !== undefined) await Promise.allSettled([storing]);
   // Send the retry while RETRY is still being stored. That write was started first, so it cannot overwrite the next
   // attempt's result. Waiting for it would be risky: during an outage of the result backend, the retry would exist only
   // in this process, and be lost if it died.

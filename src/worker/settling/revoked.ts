@@ -41,14 +41,15 @@ export async function revoke(
     traceback: null,
     children: [],
   };
-  await features.storing(request, record, async () => {
+  const store = async (): Promise<void> => {
     if (shouldStore('REVOKED', { ignoreResult, storeErrorsEvenIfIgnored: type.storeErrorsEvenIfIgnored })) {
       await storeRecord(request, record, ports);
     }
     // Fail the chord or the rest of the chain, which would otherwise keep waiting for this task.
     const { chord, chain } = body.embed;
     await followUps.followCancelled({ id, groupId, groupIndex, chord, chain, headers: headers.custom }, exception);
-  });
+  };
+  await (features.trackerOf(request)?.storing?.(request, record, store) ?? store());
   await endHold(request, 'ack', ports);
   await emitRevoked(headers, reason, signum, logger);
 }

@@ -21,8 +21,8 @@ export function storeState(request: Request, outcome: StateToStore, ports: Settl
   const { type, headers } = request;
   const policy = { ignoreResult: request.ignoresResult, storeErrorsEvenIfIgnored: type.storeErrorsEvenIfIgnored };
   const isStored = shouldStore(outcome.state, policy);
-  const isTracked = request.isTracked && outcome.state !== 'STARTED';
-  if (!isStored && !isTracked) return undefined;
+  const tracker = outcome.state === 'STARTED' ? undefined : ports.features.trackerOf(request);
+  if (!isStored && tracker === undefined) return undefined;
   const record: ResultRecord = {
     taskId: headers.id,
     state: outcome.state,
@@ -33,9 +33,8 @@ export function storeState(request: Request, outcome: StateToStore, ports: Settl
   if (outcome.traceback !== undefined) record.traceback = tracebackToStore(request, outcome.traceback, ports);
   if (outcome.children !== undefined) record.children = outcome.children;
   if (mayEndCanvas(request)) record.endsCanvas = true;
-  if (isTracked)
-    return ports.features.storing(request, record, isStored ? () => storeRecord(request, record, ports) : null);
-  return storeRecord(request, record, ports);
+  if (tracker?.storing === undefined) return storeRecord(request, record, ports);
+  return tracker.storing(request, record, isStored ? () => storeRecord(request, record, ports) : null);
 }
 
 /**

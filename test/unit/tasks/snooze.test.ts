@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { Celeriac } from '../../../src/index.ts';
 import { asFirstAttempt } from '../../../src/protocol/first-attempt.ts';
-import { isLaterAttempt, SNOOZED_HEADER } from '../../../src/protocol/origin.ts';
+import { isLaterAttempt } from '../../../src/protocol/origin.ts';
 import { runTask } from '../../../src/testing/index.ts';
 
 const app = new Celeriac('shop');
@@ -28,7 +28,7 @@ test('an eager task that snoozes lets timers run', async () => {
 });
 
 test('the rerun of a task that has snoozed is a first attempt', () => {
-  const message = { headers: { retries: 0, eta: '2030-01-01T00:00:00Z', [SNOOZED_HEADER]: true } };
+  const message = { headers: { retries: 0, eta: '2030-01-01T00:00:00Z', celeriac_snoozed: true } };
   expect(isLaterAttempt(message.headers)).toBe(true);
   expect(isLaterAttempt((JSON.parse(asFirstAttempt(JSON.stringify(message))) as typeof message).headers)).toBe(false);
 });

@@ -7,7 +7,7 @@ import type { Push } from '../../../broker/routing/producer.ts';
 import { SEND_UNIQUE, type OutgoingMessage } from './scripts.ts';
 import { encodeEnvelope, type Envelope } from '../../../protocol/envelope.ts';
 import { parseIso8601 } from '../../../protocol/values/iso8601.ts';
-import { isLaterAttempt, SAME_KEY_HEADER } from '../../../protocol/origin.ts';
+import { inheritsKey, SAME_KEY_HEADER } from '../../../protocol/origin.ts';
 import { isIntermediatePart } from '../../../protocol/replaced-keys.ts';
 import { SENT_AT } from '../../../protocol/sent-at.ts';
 import { readTaskBody } from '../../../protocol/task-message.ts';
@@ -114,10 +114,6 @@ export function uniqueSending(
     }
     return sending;
   };
-}
-
-function inheritsKey(headers: Headers): boolean {
-  return isLaterAttempt(headers) || headers[SAME_KEY_HEADER] === true;
 }
 
 /** Returns true if the message replaces the running task, and that task has the same key. */

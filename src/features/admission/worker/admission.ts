@@ -50,6 +50,10 @@ export class Admission implements WorkerFeature, Resources {
     return false;
   }
 
+  hasAborted(request: Request): boolean {
+    return this.limits?.aborted.has(request) === true;
+  }
+
   mayEnd(request: Request): GateResult {
     return this.debounce.mayEnd(request);
   }

@@ -5,7 +5,7 @@
  *
  * When the task leaves the worker, this class releases the permit. If the task did not run, its share of the rate limit
  * is refunded too. With `keepOrder`, the task retains its permit as long as it will be delivered again or continues
- * (continuation.ts). limits/README.md has the table of states.
+ * (protocol/origin.ts). limits/README.md has the table of states.
  */
 import type { WaitLists } from '../limits/wait-lists.ts';
 import { PythonError } from '../../../protocol/exceptions.ts';
@@ -15,7 +15,13 @@ import type { LimitOptions } from '../../../tasks/options/feature-types.ts';
 import { limitName, type QueueLimitOptions } from '../limits/options.ts';
 import type { NextCall } from '../../../tasks/outcome/predicates.ts';
 import type { TaskDefinition } from '../../../tasks/task.ts';
-import { continuationOf, continuedIds, originOf } from './continuation.ts';
+import {
+  continuationOf,
+  continuedIds,
+  handedOn,
+  originOf,
+  predecessors,
+} from '../../continuation/worker/continuation.ts';
 import { LATER, type GateResult } from '../../../worker/request/gate-result.ts';
 import type { Request } from '../../../worker/request/request.ts';
 import type { Parts } from '../../../worker/parts.ts';
@@ -45,6 +51,8 @@ type LimitedCall = Pick<Request, 'args' | 'kwargs'> & { readonly definition: Tas
 
 export class LimitGate {
   readonly waitLists: WaitLists;
+  /** The runs that were aborted because their permit is gone. */
+  readonly aborted = new WeakSet<Request>();
   readonly #parts: LimitPorts;
   readonly #queueLimits: ReadonlyMap<string, QueueLimitOptions>;
   readonly #rules = new Map<TaskDefinition, Map<string, readonly Rule[]>>();
@@ -74,7 +82,7 @@ export class LimitGate {
     if (keys instanceof Error) return this.#refuse(request, keys);
     if (keys.limitKeys.length === 0) return true;
     // A restart is a new call, so the job that it ends gives up its position.
-    if (keys.ordered !== null && originOf(request) === 'rerun') this.#releaseRetained(request.continues ?? []);
+    if (keys.ordered !== null && originOf(request) === 'rerun') this.#releaseRetained(predecessors.get(request) ?? []);
     waitLists.admit({
       delivery,
       id,
@@ -143,14 +151,14 @@ export class LimitGate {
   left(request: Request): void {
     const { delivery, end, startedAt } = request;
     const { permit } = delivery;
-    const comesAgain = !delivery.isGone || request.isShelved || request.isResumed;
+    const comesAgain = !delivery.isGone || handedOn.has(request);
     delivery.permit = null;
     if (permit !== null && permit !== '')
       this.waitLists.permits.release(permit, { hasRun: startedAt !== null, comesAgain });
     // A task that was discarded without running, for example because it was revoked, may still have the permit that an
     // earlier attempt retained.
     else if (!comesAgain && startedAt === null && end !== null && end.kind !== 'ignored' && this.#keepsOrder(request))
-      this.#releaseRetained([request.id, ...(request.continues ?? [])]);
+      this.#releaseRetained([request.id, ...(predecessors.get(request) ?? [])]);
   }
 
   /**
@@ -171,7 +179,7 @@ export class LimitGate {
         `Task ${name}[${id}] is asked to stop: its limit permit is gone, because the worker lost its lease or Redis lost writes`,
         logFields,
       );
-      request.hasLostPermit = true;
+      this.aborted.add(request);
       pool.abort(request, new WorkerShutdownError('the worker lost its lease'));
     }
   }

@@ -44,7 +44,7 @@ export function planMapSlice(request: Request, { types, channel, broker, config,
       );
     }
     const task = withProgress(kwargs['task'], map.done, python.length > 0 ? null : { end, queue: delivery.queue });
-    request.replaceArguments({ args: [...args], kwargs: { ...kwargs, task } });
+    request.rewriteBody({ args: [...args], kwargs: { ...kwargs, task } });
     return true;
   });
 }

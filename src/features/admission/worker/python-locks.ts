@@ -20,7 +20,7 @@ import { snakeCase } from '../../../util/values/snake-case.ts';
 import type { RequestOutcome } from '../../../worker/request/end.ts';
 import type { GateResult } from '../../../worker/request/gate-result.ts';
 import type { Request } from '../../../worker/request/request.ts';
-import { isLaterAttempt } from '../../../protocol/origin.ts';
+import { continuationOf, originOf } from '../../continuation/worker/continuation.ts';
 
 export interface PythonLocksApp {
   readonly config: Config;
@@ -72,9 +72,7 @@ export class PythonLocks {
     if (lock === undefined || !isFinal(request, end)) return undefined;
     // With `unlockBeforeRun`, the lock was already deleted when this attempt or an earlier one started. A later call
     // may have acquired it since, so do not delete it again.
-    const wasReleased =
-      lock.unlockBeforeRun === true &&
-      (request.startedAt !== null || isLaterAttempt(request.headers, request.headers.custom));
+    const wasReleased = lock.unlockBeforeRun === true && (request.startedAt !== null || originOf(request) === 'retry');
     return wasReleased ? undefined : this.#release(request, lock);
   }
 
@@ -100,7 +98,7 @@ export class PythonLocks {
     const stars = { positional: '', key: '', rest: '*', varargs: '*', keywords: '**' };
     const params = lock.params ?? parameters.map(({ kind, name }) => stars[kind] + snakeCase(name));
     // Python's keys tell `1.0` from `1`.
-    const received = request.isAdopted ? null : await verbatimArguments(request.delivery.decode());
+    const received = request.body.isRewritten ? null : await verbatimArguments(request.delivery.decode());
     const { args, kwargs } = received ?? request.body;
     const key = pythonLockKey(lock, params, { task, args, kwargs });
     if (key !== null) await this.#redisOf(lock).command('DEL', key);
@@ -116,9 +114,10 @@ export class PythonLocks {
 }
 
 /** Returns true if the task will not run again. An ignored or rejected task keeps its lock, as in Python. */
-function isFinal({ type, headers, isAcknowledged }: Request, { kind }: RequestOutcome): boolean {
+function isFinal(request: Request, { kind }: RequestOutcome): boolean {
+  const { type, isAcknowledged } = request;
+  if (continuationOf(request) !== null) return false;
   if (kind === 'timeout') return isAcknowledged || type.acksOnTimeout;
-  if (kind !== 'lost') return !['retry', 'paused', 'ignored', 'rejected'].includes(kind);
-  if (type.retryOnWorkerLost) return headers.retries >= (type.definition.options.maxRetries ?? Infinity);
-  return isAcknowledged || !type.rejectOnWorkerLost;
+  if (kind === 'lost') return type.retryOnWorkerLost || isAcknowledged || !type.rejectOnWorkerLost;
+  return kind !== 'ignored' && kind !== 'rejected';
 }

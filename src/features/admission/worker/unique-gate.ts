@@ -18,7 +18,7 @@ import { isDueBy } from '../../../broker/holding/position.ts';
 import type { EnteringCall, EnterResult, ParkDelay, ReleasingCall, UniqueCall } from '../unique/scripts.ts';
 import { Uniques } from '../unique/uniques.ts';
 import { PythonError } from '../../../protocol/exceptions.ts';
-import { SAME_KEY_HEADER, type Origin } from '../../../protocol/origin.ts';
+import { inheritsKey, type Origin } from '../../../protocol/origin.ts';
 import { isIntermediatePart, replacesKey } from '../../../protocol/replaced-keys.ts';
 import { SENT_AT } from '../../../protocol/sent-at.ts';
 import { READY_STATES } from '../../../protocol/states.ts';
@@ -26,7 +26,7 @@ import type { BadKey, KeyReader } from '../../../tasks/arguments/argument-key.ts
 import type { TaskDefinition } from '../../../tasks/task.ts';
 import { uniqueReader } from '../unique/key.ts';
 import { periodic } from '../../../util/async/periodic.ts';
-import { continuationOf, originOf } from './continuation.ts';
+import { continuationOf, originOf, predecessors } from '../../continuation/worker/continuation.ts';
 import { HeldKeys } from './held-keys.ts';
 import type { RequestOutcome } from '../../../worker/request/end.ts';
 import type { GateResult } from '../../../worker/request/gate-result.ts';
@@ -335,8 +335,6 @@ function runOf(request: Request): ReleasingCall['run'] {
   if (request.startedAt === null) return null;
   const continuation = continuationOf(request);
   if (continuation !== null) return continuation.kind === 'replace' ? 'replaced' : null;
-  // The key is released before the job is shelved, when it is not yet known whether the job will continue.
-  if (kind === 'paused') return null;
   return kind === 'revoked' ? 'terminated' : 'ended';
 }
 
@@ -350,7 +348,7 @@ function arrivalOf({ delivery: { leftAt, position }, hasFutureEta, etaMs }: Requ
 function originForKey(request: Request, { onDuplicate }: UniqueCall): Origin {
   const origin = originOf(request);
   // A replacement with the same key inherits it exactly as a retry does.
-  if (origin === 'replacement' && request.headers.custom[SAME_KEY_HEADER] === true) return 'retry';
+  if (origin === 'replacement' && inheritsKey(request.headers, request.headers.custom)) return 'retry';
   // A debounced call has the latest arguments, so it waits for the key instead of being a duplicate. With 'after', it
   // yields only to a newer call.
   const isDebounced = origin === 'call' && debounceNameOf(request.envelope) !== null;
@@ -358,7 +356,7 @@ function originForKey(request: Request, { onDuplicate }: UniqueCall): Origin {
 }
 
 function enteringCallOf(request: Request, call: UniqueCall): EnteringCall {
-  const { delivery, deliveryInfo, headers, etaMs, expiresAtMs, continues } = request;
+  const { delivery, deliveryInfo, headers, etaMs, expiresAtMs } = request;
   const sentAt = headers.custom[SENT_AT];
   return {
     ...call,
@@ -366,7 +364,7 @@ function enteringCallOf(request: Request, call: UniqueCall): EnteringCall {
     origin: originForKey(request, call),
     isMarkedPart: replacesKey(headers.custom, call.key),
     isIntermediate: isIntermediatePart(headers.custom, call.id, call.key),
-    predecessor: continues?.[0],
+    predecessor: predecessors.get(request)?.[0],
     parentId: headers.parentId,
     isRedelivered: deliveryInfo.redelivered,
     sentAt: typeof sentAt === 'string' ? sentAt : undefined,

@@ -6,6 +6,7 @@
 import type { AnySignature } from '../../../canvas/signature.ts';
 import { IllegalStateError } from '../../../errors.ts';
 import { warnIfEmptied, warnOnce } from '../../../protocol/values/emptied.ts';
+import { isInterruption } from '../../../protocol/origin.ts';
 import type { TaskContext } from '../../../tasks/context/context.ts';
 import { isInHook, isLate } from '../../../tasks/context/write-guard.ts';
 import { describeReason, isIgnore, isPause, isReject, isRetry } from '../../../tasks/outcome/predicates.ts';
@@ -138,7 +139,7 @@ export class Steps {
     const { signal, logger } = this.#ports.task;
     const isStopped = signal.aborted && !isSoftLimit(signal.reason);
     // These continue the same attempt. Anything else is a retry, or a failure that may be resumed.
-    if (!(isPause(error) || isSnooze(error) || isStopped || (isReject(error) && error.requeue)))
+    if (!(isPause(error) || isInterrupting(error) || isStopped || (isReject(error) && error.requeue)))
       await this.#children.forgetFailures().catch((cause: unknown) => {
         logger.warn('the next run may throw the errors of failed steps again', { error: cause });
       });
@@ -265,12 +266,12 @@ function duplicateError(name: string, block: Block): IllegalStateError {
 
 function endOf(error: unknown): [state: JobStep['state'], error?: string] {
   if (isPause(error)) return ['paused'];
-  if (isSnooze(error)) return ['interrupted'];
+  if (isInterrupting(error)) return ['interrupted'];
   return ['failed', cutText(describeReason(isRetry(error) ? (error.exc ?? error) : error), MAX_ERROR_CHARACTERS)];
 }
 
-function isSnooze(error: unknown): boolean {
-  return isRetry(error) && error.plan.snooze !== undefined;
+function isInterrupting(error: unknown): boolean {
+  return isRetry(error) && isInterruption(error.plan);
 }
 
 /** A step may start again in the same place, after it or a step around it has thrown. */

@@ -3,7 +3,7 @@
  * its sender can put any id there. A reference is therefore trusted only if Redis confirms it: both jobs have the same
  * owner, and the old job's `resumed_as` names the new job.
  */
-import { CALL_HEADER, RERUN_HEADER, SAME_KEY_HEADER, SNOOZED_HEADER } from '../../../protocol/origin.ts';
+import { withoutOriginHeaders } from '../../../protocol/origin.ts';
 import {
   CHECKPOINT_KEYWORDS,
   METADATA_HEADER,
@@ -97,14 +97,7 @@ export async function continuedJobs(
  * checkpoint is kept.
  */
 export function withoutContinuation(message: MessageRecord): MessageRecord {
-  const {
-    [RESUMES_HEADER]: _resumes,
-    [RERUN_HEADER]: _rerun,
-    [SAME_KEY_HEADER]: _sameKey,
-    [SNOOZED_HEADER]: _snoozed,
-    [CALL_HEADER]: _call,
-    ...headers
-  } = message.headers;
+  const { [RESUMES_HEADER]: _resumes, ...headers } = withoutOriginHeaders(message.headers);
   const { [ORIGINAL_KEYWORD]: _original, ...kwargs } = message.kwargs;
   return {
     ...message,

@@ -9,6 +9,7 @@
 import type { Backend } from '../../../backend/backend.ts';
 import type { Delivery } from '../../../broker/holding/delivery.ts';
 import { RedisReplyError } from '../../../errors.ts';
+import { predecessors, handedOn } from '../../continuation/worker/continuation.ts';
 import { currentJob } from '../store/current-job.ts';
 import { isJobMessage, RESUMES_HEADER } from '../../../protocol/job-message.ts';
 import { NEW_JOB, type JobSnapshot, type KnownJob } from '../store/known-job.ts';
@@ -172,9 +173,9 @@ export class JobAdmission {
       return 'away';
     }
     await liftExpiryIfStarted(store, request, stored, decision.continues);
-    if (request.headers.custom[RESUMES_HEADER] !== undefined) request.continues = decision.continues;
+    if (request.headers.custom[RESUMES_HEADER] !== undefined) predecessors.set(request, decision.continues);
     // A job that is resumed while it stops for a pause is requeued under its own id, after it has given up its unique key.
-    else if (request.deliveryInfo.redelivered && stored.record?.startedAt != null) request.continues = [];
+    else if (request.deliveryInfo.redelivered && stored.record?.startedAt != null) predecessors.set(request, []);
     return 'passes';
   }
 
@@ -273,7 +274,7 @@ export class JobAdmission {
     else {
       await closeIfFailed(request, this.#ports);
       // With `keepOrder`, the job that resumes this one inherits its permit, and may not have arrived yet.
-      if (delivery.permit !== null) request.isResumed = (await currentJob(this.#ports.store, id)) !== null;
+      if (delivery.permit !== null && (await currentJob(this.#ports.store, id)) !== null) handedOn.add(request);
     }
     this.#ports.logger.info(jobStopMessage(reason, request), logFields);
     return 'over';

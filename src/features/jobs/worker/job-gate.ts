@@ -18,6 +18,7 @@ import type { Delivery } from '../../../broker/holding/delivery.ts';
 import { CALL_HEADER } from '../../../protocol/origin.ts';
 import { REVOKED } from '../../../protocol/states.ts';
 import { isOutage } from '../../../redis/base/classify-error.ts';
+import { predecessors, handedOn } from '../../continuation/worker/continuation.ts';
 import { JobAdmission, type JobAdmissionPorts } from './job-admission.ts';
 import { completeWithOutcome } from './job-already-done.ts';
 import { closeIfFailed, closeStartedJob, type StartedJob } from './job-closing.ts';
@@ -69,8 +70,9 @@ export class JobGate {
     });
   }
 
+  /** Returns true from the moment at which Redis has confirmed the job's start. */
   isRunning(delivery: Delivery): boolean {
-    return this.#running.has(delivery);
+    return this.#running.get(delivery)?.startedAt != null;
   }
 
   /** Registers a received job, and decides whether it may proceed. */
@@ -102,7 +104,7 @@ export class JobGate {
     const shelving = await untilWritten(() => store.shelve(id, message, checkpoint), signal);
     if (shelving === 'cancelled') await this.#cancel(id, message);
     if (shelving !== 'shelved') return shelving;
-    request.isShelved = true;
+    handedOn.add(request);
     await backend.store(
       {
         taskId: id,
@@ -272,7 +274,7 @@ export class JobGate {
     if (!acksLate && !this.#hasAckedEarly) this.#ports.onFirstEarlyAck?.();
     this.#hasAckedEarly ||= !acksLate;
     // Tracked before the reply, so that `rejoined` finds the job.
-    const [continues, call] = [request.continues ?? [], this.#ports.callOf(request)];
+    const [continues, call] = [predecessors.get(request) ?? [], this.#ports.callOf(request)];
     this.#running.set(delivery, { id, continues, startedAt: null, acksLate, call, known });
     const start = await this.#recordStart(request, known);
     if (start.result !== 'started') this.#running.delete(delivery);
@@ -285,8 +287,6 @@ export class JobGate {
         call,
         known: start.known,
       });
-      // This stores STARTED even without `trackStarted`. Python's job managers recognize a running job by that state.
-      request.isTracked = true;
     }
     return start.result;
   }

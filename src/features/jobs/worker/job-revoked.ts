@@ -4,6 +4,7 @@
  * Older Python job managers pause a job by revoking it and setting `paused` in its metadata, in either order, and
  * resume it later. The job's message is therefore kept, and its chain or chord is failed only after a grace period.
  */
+import { predecessors } from '../../continuation/worker/continuation.ts';
 import { writeCheckpoint } from '../store/checkpoint.ts';
 import { checkpointFromKwargs } from '../../../protocol/job-message.ts';
 import type { MessageRecord } from '../store/record.ts';
@@ -28,10 +29,11 @@ export type RevokeDecision =
 
 export async function decideRevoked(
   store: JobStore,
-  { id, continues }: Request,
+  request: Request,
   message: MessageRecord,
   reason: DiscardReason,
 ): Promise<RevokeDecision> {
+  const { id } = request;
   const { meta, record } = await store.readOne(id);
   if (record?.resumedAs != null) return { kind: 'copy' };
   if (reason !== 'revoked' || readStatus(meta?.status) === 'cancelled') return { kind: 'cancelled' };
@@ -41,7 +43,7 @@ export async function decideRevoked(
   const checkpoint = writeCheckpoint(message.task, checkpointFromKwargs(message.kwargs) ?? null);
   const { checkpointSeconds } = store.keys.settings;
   await store.redis.command('SET', store.keys.checkpoint(id), checkpoint, 'EX', checkpointSeconds, 'NX');
-  const hasPredecessors = (continues?.length ?? 0) > 0;
+  const hasPredecessors = (predecessors.get(request)?.length ?? 0) > 0;
   // Ending the job as revoked also fails its chain or chord, and the earlier jobs that it resumes. That could not be
   // undone if the revoke turned out to be part of a pause, so such a job first waits GRACE_MS for the `paused` flag. A
   // job with none of these needs no wait.

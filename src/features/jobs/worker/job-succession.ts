@@ -245,7 +245,7 @@ export class JobSuccession {
       const { parameters } = request.type.definition;
       const names = parameters.flatMap(({ kind, name }) => (kind === 'positional' ? [name] : []));
       const { args, kwargs } = mergeArguments(request.body, first, names);
-      request.replaceArguments({ args: [...args], kwargs: { ...kwargs } });
+      request.rewriteBody({ args: [...args], kwargs: { ...kwargs } });
     }
     await this.#refreshCheckpoint(request);
     if (first !== null) inherit(request, first);
@@ -294,7 +294,7 @@ export class JobSuccession {
     const saved = await savedCheckpoint(this.#ports.store, request.id);
     if (saved === undefined) return;
     const { args, kwargs } = request.body;
-    request.replaceArguments({ args, kwargs: withCheckpoint(kwargs, saved, request.type.definition.parameters) });
+    request.rewriteBody({ args, kwargs: withCheckpoint(kwargs, saved, request.type.definition.parameters) });
   }
 }
 
@@ -334,10 +334,9 @@ function inherit(request: Request, old: MessageRecord): void {
     chain: body.embed.chain ?? (chain as TaskEmbed['chain']),
     chord: body.embed.chord ?? (chord as TaskEmbed['chord']),
   };
-  request.body = { ...body, embed };
+  request.rewriteBody({ embed });
   const membership = groupId === null ? {} : { group: groupId, groupIndex };
   request.headers = { ...headers, ...membership, rootId: rootId ?? headers.rootId, parentId };
-  request.isAdopted = true;
 }
 
 function concatSignatures(own: WireSignature[] | null, adopted: readonly unknown[] | null): WireSignature[] | null {

@@ -57,6 +57,11 @@ export class Jobs implements WorkerFeature {
     return this.#enter(request)?.mayStart(request) ?? true;
   }
 
+  /** This stores STARTED even without `trackStarted`. Python's job managers recognize a running job by that state. */
+  tracks({ delivery }: Request): boolean {
+    return this.gate?.isRunning(delivery) === true;
+  }
+
   ending(request: Request, end: RequestOutcome): Promise<void> | undefined {
     if (end.kind === 'discarded') return this.#gateIfRunning(request)?.withdraw(request);
     if (end.kind !== 'retry') return undefined;
@@ -76,7 +81,7 @@ export class Jobs implements WorkerFeature {
   }
 
   storing(request: Request, record: ResultRecord, store: (() => Promise<void>) | null): Promise<void> | undefined {
-    return this.#gateIfRunning(request)?.store(request, record, store);
+    return this.gate?.store(request, record, store);
   }
 
   /** A message that is not acknowledged yet may be delivered again, and needs its steps until then. */
@@ -133,8 +138,8 @@ export class Jobs implements WorkerFeature {
     this.#parts.background.run('deleting the steps of a task', clearing);
   }
 
-  #gateIfRunning({ isTracked, delivery }: Request): JobGate | undefined {
-    return isTracked && this.gate?.isRunning(delivery) === true ? this.gate : undefined;
+  #gateIfRunning(request: Request): JobGate | undefined {
+    return this.tracks(request) ? this.gate : undefined;
   }
 
   /** Shelves a job and stores PAUSED. If it was resumed or cancelled while its handler stopped, it is requeued or revoked. */

@@ -5,6 +5,7 @@ import type { RetryOutcome } from '../../../tasks/outcome/outcome.ts';
 import type { RetryPlan } from '../../../tasks/outcome/predicates.ts';
 import type { Parts } from '../../../worker/parts.ts';
 import type { Request } from '../../../worker/request/request.ts';
+import { predecessors } from '../../continuation/worker/continuation.ts';
 import { callOf, inheritedCall, readCall } from '../store/call.ts';
 import { jobKeys } from '../store/keys.ts';
 import { Progress } from '../store/progress.ts';
@@ -19,7 +20,7 @@ type Ports = Pick<Parts, 'backend' | 'config' | 'logger'>;
 export function keepProgress(request: Request, outcome: RetryOutcome, ports: Ports): Promise<void> | undefined {
   const known = outcome.call ?? inheritedCall(request.headers.custom);
   // A run that crashed, or the job that this one resumes, may have stored steps that this run has not reached.
-  if (known === undefined && !request.deliveryInfo.redelivered && request.continues === null) return undefined;
+  if (known === undefined && !request.deliveryInfo.redelivered && !predecessors.has(request)) return undefined;
   return keep(request, known, dueTimeOf(outcome.plan), ports);
 }
 

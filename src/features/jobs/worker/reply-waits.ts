@@ -1,5 +1,6 @@
 /** Ends the waits for Redis when the worker stops, since Redis may never reply. */
 import { WorkerShutdownError } from '../../../errors.ts';
+import { asError } from '../../../redis/base/errors.ts';
 import { setTimeout } from '../../../util/async/timers.ts';
 
 export class ReplyWaits {
@@ -34,7 +35,7 @@ export class ReplyWaits {
         },
         (error: unknown) => {
           end();
-          reject(error);
+          reject(asError(error));
         },
       );
     });

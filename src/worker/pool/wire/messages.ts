@@ -44,10 +44,7 @@ export interface RunHead {
   readonly soft?: number;
   /** Set if the task has post-run hooks. The child then keeps the run's context until it gets a `release` frame. */
   readonly hooks?: true;
-  /**
-   * Headers and body that override those in the raw message, because the task is a resumed job that inherited them from
-   * the old job. See `Request.adopt` and `replaceArguments`.
-   */
+  /** Headers and body that override those in the raw message, after `Request.rewriteBody`. */
   readonly adopted?: Adopted;
 }
 

@@ -18,12 +18,12 @@ export class RunHeads {
    */
   of(request: Request, soft: number | null, hasHooks: boolean): string {
     const { queue } = request.delivery;
-    if (soft !== null || hasHooks || request.isAdopted) {
+    if (soft !== null || hasHooks || request.body.isRewritten) {
       const head: RunHead = {
         queue,
         ...(soft === null ? {} : { soft }),
         ...(hasHooks ? { hooks: true } : {}),
-        ...(request.isAdopted ? { adopted: adoptedOf(request) } : {}),
+        ...(request.body.isRewritten ? { adopted: adoptedOf(request) } : {}),
       };
       return dumps(head);
     }

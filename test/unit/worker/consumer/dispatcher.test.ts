@@ -27,7 +27,12 @@ function stagesWith({
   accept = () => true,
   settle = async () => undefined,
 }: Partial<Stages['acceptance'] & Stages['settlement']> = {}): Stages {
-  return { gates: { pending: 0 }, acceptance: { accept }, settlement: { settle }, features: { left: () => undefined } };
+  return {
+    gates: { pending: 0 },
+    acceptance: { accept },
+    settlement: { settle },
+    features: { left: () => undefined, hasAborted: () => false },
+  };
 }
 
 function rig(concurrency: number, prefetchMultiplier: number, more: Partial<DispatcherOptions> = {}): Rig {

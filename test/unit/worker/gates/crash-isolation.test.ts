@@ -53,7 +53,7 @@ function start(given: Partial<CrashIsolationOptions> = {}): void {
       gates: { pending: 0 },
       acceptance: { accept: (request) => active.add(request).has(request) },
       settlement: { settle: async (request) => void running.delete(request.name) },
-      features: { left: (request) => active.delete(request) },
+      features: { left: (request) => active.delete(request), hasAborted: () => false },
     },
     started: () => undefined,
     failed: (_request, error) => {

@@ -116,7 +116,6 @@ async function settle(
     },
   });
   if (given.jobs !== undefined) features.push(new Jobs({ settlement } as never, given.jobs));
-  request.isTracked = given.jobs !== undefined;
   await settlement.settle(request, outcome);
   const events = told.map(({ hostname: _h, utcoffset: _u, pid: _p, clock: _c, timestamp: _t, uuid, ...own }) => {
     expect(uuid).toBe('id-1');
@@ -417,7 +416,7 @@ test.each([
   ['cancelled', 'Discarding revoked task: t.t[id-1]', ['task-revoked']],
   ['copy', 'Task t.t[id-1] continues under another id', []],
 ])('the worker logs the final state of a job that pauses: %s', async (hold, sentence, types) => {
-  const jobs = { shelve: async () => hold, forget: () => undefined } as unknown as JobGate;
+  const jobs = { isRunning: () => true, shelve: async () => hold, forget: () => undefined } as unknown as JobGate;
   const outcome: Outcome = { kind: 'paused', progress: null, runtimeSeconds: 1 };
   const { steps, lines, events } = await settle(outcome, { options: late, jobs });
   expect([steps, lines]).toEqual([['ack'], [`INFO ${sentence}`]]);
