@@ -1,8 +1,7 @@
 /**
- * The loop that fetches messages while the worker has capacity. It alternates between its sources, so that none starves
- * another: messages that waited for a limit (from-wait-lists.ts), messages from blocking pops (arrivals.ts), due ETA
- * messages (from-parked.ts) and the queues' lists (from-lists.ts). When all are empty, it blocks (blocking-waits.ts).
- * Iterations never overlap.
+ * The loop that fetches messages while the worker has capacity. turns.ts chooses between its sources: messages that
+ * waited for a limit (from-wait-lists.ts), messages from blocking pops (arrivals.ts), due ETA messages (from-parked.ts)
+ * and the queues' lists (from-lists.ts). When all are empty, it blocks (blocking-waits.ts). Rounds never overlap.
  */
 import { RedisReplyError } from '../../errors.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
@@ -24,6 +23,7 @@ import { Inboxes } from './inboxes.ts';
 import { Intake } from './intake.ts';
 import { NO_MEMBER } from './scripts.ts';
 import { ListPoller } from './list-poller.ts';
+import { afterOpening, afterRound, FIRST_TURNS, isCutShort, nextSource, type Round, type Source } from './turns.ts';
 
 export interface FetcherOptions extends FromListsOptions {
   readonly openBlocking: () => RedisPort;
@@ -49,19 +49,13 @@ export class Fetcher {
   readonly #lists: FromLists;
   readonly #parked: FromParked;
   readonly #waitLists: FromWaitLists;
-  #isParkedNext = true;
-  #isRefillNext = true;
-  #areFrontsNext = false;
-  #openings = 0;
-  /** True if a full queue has got room since the last iteration began. */
+  #turns = FIRST_TURNS;
+  /** True if a full queue has got room since the last round began. */
   #hasQueueOpened = false;
-  /**
-   * True if a blocking pop on every queue has just timed out. The queues are then known to be empty, so the next
-   * iteration skips the script call that fetches a chunk.
-   */
+  /** True if a blocking pop on every list has just timed out, so that the next round need not fetch from them. */
   #areListsEmpty = false;
   #mustReconcile = true;
-  /** True if the reply that may have been lost is one from the wait lists. */
+  /** True if a call to the wait lists may have lost its reply. Its messages are then adopted as having had their turn. */
   #isTurnLost = false;
   #isWaitingForDemand = false;
   #done: Promise<void> | undefined;
@@ -223,7 +217,7 @@ export class Fetcher {
       try {
         if (this.#mustReconcile) await this.#reconcile();
         if (this.#hasQueueOpened) this.#offerOpening();
-        await this.#iterate();
+        await this.#runRound();
         failures = 0;
         outageLog.recovered((seconds) => `Messages can be taken again, after ${seconds} s`);
       } catch (error) {
@@ -254,50 +248,35 @@ export class Fetcher {
     this.#isTurnLost = false;
   }
 
-  /** Polls all sources of a queue that has room again. The first one fills that room, so they take turns at being first. */
+  /** Polls all sources of a queue that has room again. */
   #offerOpening(): void {
-    const first = (['waitLists', 'parked', 'lists'] as const)[this.#openings++ % 3];
+    this.#turns = afterOpening(this.#turns);
     this.#hasQueueOpened = this.#areListsEmpty = false;
-    this.#waitLists.setYielding(first !== 'waitLists');
-    this.#isParkedNext = first !== 'lists';
     this.#parked.pollBy(0);
     this.#options.waiting()?.poll();
   }
 
-  async #iterate(): Promise<void> {
-    const { backpressure } = this;
-    const areListsEmpty = this.#areListsEmpty;
-    this.#areListsEmpty = false;
-    if (backpressure.needsCheck) await backpressure.check();
+  async #runRound(): Promise<void> {
+    if (this.backpressure.needsCheck) await this.backpressure.check();
     const waiting = this.#options.waiting();
     const sorted = waiting === undefined ? 0 : await this.#drainFairQueues(waiting);
-    if (waiting !== undefined && backpressure.left(await this.#takeWaiting(waiting, this.#options.demand())) > 0)
-      return;
-    const demand = this.#options.demand();
-    if (demand.free <= 0 && this.#waits.filled.size > 0) return this.#inboxes.requeue();
-    if (demand.free <= 0 && demand.room <= 0) return sorted > 0 ? undefined : this.#waitForDemand(demand);
-
-    const refill = this.#isRefillNext ? this.#options.throttled.next() : undefined;
-    this.#isRefillNext = refill === undefined;
-    if (refill !== undefined) return this.#lists.refill(refill, demand, (queue) => !backpressure.holdsBack(queue));
-
-    let taken = this.#arrivals.receive(this.#intake.unacked, demand.free);
-    if (taken > 0) {
-      if (await this.#arrivals.claiming) return;
-    } else {
-      const limit = demand.free > 0 ? demand.free : demand.room;
-      if (this.#isParkedNext && this.#parked.dueInMs <= 0 && backpressure.left(await this.#parked.take(limit)) > 0) {
-        this.#isParkedNext = false;
-        return;
+    const round: Round = {};
+    let demand = this.#options.demand();
+    try {
+      for (let source; (source = nextSource(this.#turns, round, demand)) !== undefined;) {
+        // A source that fails has had its turn too.
+        round[source] = 0;
+        const taken = this.#ask(source, demand, waiting);
+        round[source] = taken instanceof Promise ? await taken : taken;
+        if (source === 'waitLists' && taken !== null) demand = this.#options.demand();
       }
-      if (!areListsEmpty) taken = await this.#takeFromLists(demand, waiting?.fairQueues);
-      // Decide whether the next iteration takes due ETA messages first. With a free slot, it does. With all slots busy,
-      // it does only if this iteration prefetched from the queues, which happens only when they have a backlog. Without
-      // a backlog, another worker is probably idle and can start those messages sooner.
-      this.#isParkedNext = demand.free > 0 || taken > 0;
-      if (sorted > 0) return;
+    } finally {
+      this.#turns = afterRound(this.#turns, round, demand);
+      this.#areListsEmpty = false;
     }
-    // If this iteration got fewer messages than the worker has free slots, the queues are now empty, so block until a
+    if (round.arrivals ? await this.#arrivals.claiming : sorted > 0 || isCutShort(round)) return;
+    const taken = round.arrivals || (round.lists ?? 0);
+    // If this round got fewer messages than the worker has free slots, the queues are now empty, so block until a
     // message arrives.
     if (taken < demand.free) await this.#waitForMessages(demand.free - taken);
     // All slots are busy and nothing was prefetched (the fetch script leaves short queues to other workers). Fetching
@@ -305,12 +284,31 @@ export class Fetcher {
     else if (taken === 0) await this.#waitForDemand(demand);
   }
 
-  /** Takes from the queues without fair scheduling, and from the fronts of those that are held back. */
-  #takeFromLists(demand: Demand, fairQueues?: ReadonlySet<string>): Promise<number> {
+  /** Returns a promise only if the source calls Redis, so that nothing delays a message from a blocking pop. */
+  #ask(source: Source, demand: Demand, waiting?: WaitListSource): Promise<number | null> | number | null {
     const { backpressure } = this;
-    const isRegular = (queue: string): boolean => fairQueues?.has(queue) !== true && !backpressure.holdsBack(queue);
-    if (backpressure.isActive) return this.#takeUnderBackpressure(isRegular);
-    return this.#lists.take(demand, (fairQueues?.size ?? 0) > 0 ? isRegular : undefined);
+    const isOpen = (queue: string): boolean => !backpressure.holdsBack(queue);
+    switch (source) {
+      case 'waitLists':
+        return waiting === undefined ? null : this.#takeWaiting(waiting);
+      case 'surplus':
+        return this.#waits.filled.size === 0 ? null : this.#inboxes.requeue().then(() => 0);
+      case 'refill': {
+        const refill = this.#options.throttled.next();
+        return refill === undefined ? null : this.#lists.refill(refill, demand, isOpen);
+      }
+      case 'arrivals':
+        return this.#arrivals.receive(this.#intake.unacked, demand.free);
+      case 'parked':
+        if (this.#parked.dueInMs > 0) return null;
+        return this.#parked.take(demand.free > 0 ? demand.free : demand.room).then((taken) => backpressure.left(taken));
+      case 'lists': {
+        if (this.#areListsEmpty) return null;
+        const isRegular = (queue: string): boolean => waiting?.fairQueues.has(queue) !== true && isOpen(queue);
+        if (backpressure.isActive) return this.#takeUnderBackpressure(isRegular);
+        return this.#lists.take(demand, waiting?.fairQueues.size ? isRegular : undefined);
+      }
+    }
   }
 
   async #takeUnderBackpressure(isRegular: (queue: string) => boolean): Promise<number> {
@@ -327,17 +325,16 @@ export class Fetcher {
         const free = Math.min(count, now.free || now.room);
         return this.#lists.take({ ...now, free, room: 0 }, (other) => other === queue);
       });
-    this.#areFrontsNext = !this.#areFrontsNext;
-    const [first, second] = this.#areFrontsNext ? [takeFronts, takeRegular] : [takeRegular, takeFronts];
+    const [first, second] = this.#turns.fronts ? [takeFronts, takeRegular] : [takeRegular, takeFronts];
     return (await first()) + (await second());
   }
 
   /** A call that is resent after a reconnect does not fail, so `#mustReconcile` shows that its reply was lost. */
-  async #takeWaiting(waiting: WaitListSource, demand: Demand): Promise<number> {
+  async #takeWaiting(waiting: WaitListSource): Promise<number | null> {
     this.#isTurnLost = !this.#mustReconcile;
-    const taken = await this.#waitLists.take(waiting, demand);
+    const taken = await this.#waitLists.take(waiting);
     this.#isTurnLost &&= this.#mustReconcile;
-    return taken;
+    return taken && this.backpressure.left(taken);
   }
 
   /**
@@ -357,7 +354,7 @@ export class Fetcher {
   }
 
   async #waitForMessages(free: number): Promise<void> {
-    // `free` was computed before this iteration's messages were delivered, so check again. With no free slot, a
+    // `free` was computed before this round's messages were delivered, so check again. With no free slot, a
     // blocking pop would take a message that this worker cannot start.
     if (this.#options.demand().free <= 0) return;
     const { blocked, polled, takeInMs } = this.backpressure.restrict(this.#lists.idlePlan());
@@ -369,7 +366,7 @@ export class Fetcher {
   /**
    * Waits until the worker has more capacity.
    *
-   * @param before - the capacity at the start of this iteration. If it has grown since, the `demandChanged` notification was
+   * @param before - the capacity at the start of this round. If it has grown since, the `demandChanged` notification was
    * missed, so this returns immediately.
    */
   async #waitForDemand(before: Demand): Promise<void> {

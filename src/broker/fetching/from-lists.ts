@@ -33,6 +33,7 @@ export interface FromListsOptions extends IntakeOptions {
   /** Tasks that this worker skips. Their messages stay in the lists. */
   readonly skippedTasks: SkippedTasks;
   readonly throttled: ThrottledTasks;
+  /** Returns undefined until this worker has encountered a limit. */
   readonly waiting: () => WaitListSource | undefined;
 }
 
@@ -109,7 +110,7 @@ export class FromLists {
    *
    * @param isWanted - filters the queues. Once those have no more messages of the task, it is no longer throttled.
    */
-  async refill(refill: Refill, { free, room }: Demand, isWanted: (queue: string) => boolean): Promise<void> {
+  async refill(refill: Refill, { free, room }: Demand, isWanted: (queue: string) => boolean): Promise<number> {
     const { sources, throttled } = this.#options;
     const wanted = Math.min(refill.wanted(), free + room);
     const lists = sources.of(isWanted);
@@ -118,6 +119,7 @@ export class FromLists {
     const exhausted = lists.keys.filter((list) => refill.anchors.isExhausted(list));
     if (taken < wanted && !refill.anchors.isUnfinished) throttled.end(refill, exhausted);
     else if (taken === 0) refill.pausedUntil = Date.now() + SCAN_PAUSE_MS;
+    return taken;
   }
 
   /** Requests each chunk before it decodes the previous one, so that Redis and the worker do not take turns. */

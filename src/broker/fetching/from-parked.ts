@@ -1,11 +1,8 @@
 /** Takes parked messages, which wait in Redis for their ETA, when they are due. */
 import { unwrapEntry } from '../../protocol/redelivery.ts';
-import type { RedisPort } from '../../redis/base/port.ts';
-import type { BrokerKeys } from '../base/keys.ts';
-import type { Sources } from '../base/sources.ts';
-import { MAX_CHUNK_BYTES, withinRoom, type QueueRoom } from './demand.ts';
+import { MAX_CHUNK_BYTES, withinRoom } from './demand.ts';
+import type { FromListsOptions } from './from-lists.ts';
 import type { Intake } from './intake.ts';
-import type { Numbering } from './numbering.ts';
 import { TAKE_DUE } from './scripts.ts';
 
 /** Polling interval for ETA messages that other processes have stored in Redis. */
@@ -17,13 +14,7 @@ const POLL_MS = 1000;
 const QUIET_POLL_MS = 2000;
 const QUIET_AFTER_MS = 30_000;
 
-export interface FromParkedOptions {
-  readonly redis: RedisPort;
-  readonly keys: BrokerKeys;
-  readonly sources: Sources;
-  readonly queueRoom?: QueueRoom | undefined;
-  readonly numbering?: Numbering | undefined;
-}
+type FromParkedOptions = Pick<FromListsOptions, 'redis' | 'keys' | 'sources' | 'queueRoom' | 'numbering'>;
 
 export class FromParked {
   readonly #options: FromParkedOptions;

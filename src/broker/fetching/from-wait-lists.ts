@@ -1,29 +1,16 @@
 /** Takes messages from the wait lists of concurrency and rate limits, once their limit allows them to start. */
 import { unwrapEntry } from '../../protocol/redelivery.ts';
-import type { Sources } from '../base/sources.ts';
 import type { WaitListSource } from '../base/waiting.ts';
 import { MIN_WAIT_MS } from './blocking-waits.ts';
-import { MAX_CHUNK_BYTES, withinRoom, type Demand, type QueueRoom } from './demand.ts';
+import { MAX_CHUNK_BYTES, withinRoom } from './demand.ts';
+import type { FromListsOptions } from './from-lists.ts';
 import type { Intake } from './intake.ts';
 
-export interface FromWaitListsOptions {
-  readonly sources: Sources;
-  readonly queueRoom?: QueueRoom | undefined;
-  /**
-   * Returns access to the messages that wait for a concurrency or rate limit, or undefined while this worker has not
-   * encountered any limit.
-   */
-  readonly waiting: () => WaitListSource | undefined;
-}
+type FromWaitListsOptions = Pick<FromListsOptions, 'sources' | 'queueRoom' | 'waiting'>;
 
 export class FromWaitLists {
   readonly #options: FromWaitListsOptions;
   readonly #intake: Intake;
-  /**
-   * True after a call that has polled the wait lists. While the worker has a free slot, the next call then leaves the
-   * turn to the queues, so that neither starves the other.
-   */
-  #hadTurn = false;
   #round = 0;
 
   constructor(options: FromWaitListsOptions, intake: Intake) {
@@ -39,22 +26,14 @@ export class FromWaitLists {
     return ms <= 0 ? 0 : Math.max(MIN_WAIT_MS, ms);
   }
 
-  /** Decides whether the next call of `take` leaves the turn to the other sources. */
-  setYielding(yields: boolean): void {
-    this.#hadTurn = yields;
-  }
-
-  /** Takes and delivers the waiting messages that may start now. @returns the number taken */
-  async take(waiting: WaitListSource, demand: Demand): Promise<number> {
-    const yields = this.#hadTurn && demand.free > 0;
-    this.#hadTurn = false;
-    if (yields || Date.now() < waiting.dueAt) return 0;
+  /** Takes and delivers the waiting messages that may start now. @returns their number, or null if it did not poll */
+  async take(waiting: WaitListSource): Promise<number | null> {
+    if (Date.now() < waiting.dueAt) return null;
     // Each message whose limit is being checked may need a slot. While a backlog moves into the wait lists, there are
     // always such messages, so the slots that they leave are known only between two chunks.
     if (waiting.capacity <= 0 && waiting.capacity + waiting.admitting > 0) await waiting.idle();
     const { capacity } = waiting;
-    if (capacity <= 0) return 0;
-    this.#hadTurn = true;
+    if (capacity <= 0) return null;
     const { unacked } = this.#intake;
     const { sources, queueRoom } = this.#options;
     const { queues, count } = withinRoom(queueRoom, sources.rotated((this.#round += 1)), capacity);
