@@ -116,7 +116,7 @@ export class Channel {
       queues: this.consumed,
       reconciler: this.reconciler,
       onRestored: () => this.poll(),
-      afterRecovery: (hasWaiting) => this.#maintainWaitLists(hasWaiting),
+      afterRecovery: (hasWaiting, hasSeenPython) => this.#maintainWaitLists(hasWaiting, hasSeenPython),
     });
     this.#fanout = this.#createFanout();
   }
@@ -390,8 +390,8 @@ export class Channel {
     this.#options.deliver(deliveries);
   }
 
-  async #maintainWaitLists(hasWaiting: boolean): Promise<void> {
-    await this.#numbering?.maintain();
+  async #maintainWaitLists(hasWaiting: boolean, hasSeenPython: boolean): Promise<void> {
+    await this.#numbering?.maintain(hasSeenPython);
     if (this.waiting !== undefined) await this.waiting.maintain();
     else if (hasWaiting) await this.#options.onWaiting?.();
   }

@@ -38,7 +38,7 @@ export interface MaintenanceDeps {
    * Called after each check for dead workers. `hasWaiting` is true if messages of a consumed queue are waiting for a
    * limit.
    */
-  readonly afterRecovery: (hasWaiting: boolean) => Promise<void>;
+  readonly afterRecovery: (hasWaiting: boolean, hasSeenPython: boolean) => Promise<void>;
 }
 
 export class Maintenance {
@@ -68,7 +68,7 @@ export class Maintenance {
 
   async #recover(): Promise<void> {
     const { redis, entries, membership, queues, places, onRestored, afterRecovery } = this.#parts;
-    const { hasExpired, hasPaused, hasWaiting, trimmed, totalTrimmed } = await CHECK_MAINTENANCE.run(
+    const { hasExpired, hasPaused, hasWaiting, trimmed, totalTrimmed, hasSeenPython } = await CHECK_MAINTENANCE.run(
       redis,
       this.#options.keys,
       queues.sources.consumed,
@@ -83,7 +83,7 @@ export class Maintenance {
       requeueParked: (queue) => places.requeue('parked', queue),
     });
     if (hasExpired && (await recovery.run()) > 0) onRestored();
-    if (Leases.of(redis).areTrusted()) await afterRecovery(hasWaiting);
+    if (Leases.of(redis).areTrusted()) await afterRecovery(hasWaiting, hasSeenPython);
   }
 
   #logTrimmed(count: number, total: number): void {

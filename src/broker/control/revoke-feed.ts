@@ -4,6 +4,7 @@
  *
  * Each command that takes messages is followed, on its connection and without waiting for its reply, by a read of what
  * is new in `revoke-log`. Redis runs the two in order, even if the first one blocks, so they share one round trip.
+ * The waits and polls of an idle worker seldom find a message, so they call `catchUp` only when they have.
  */
 import { RedisReplyError } from '../../errors.ts';
 import type { Logger } from '../../log.ts';

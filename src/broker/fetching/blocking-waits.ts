@@ -7,6 +7,9 @@
  * back where it was. A script that is sent right behind it then moves the message to the inbox, unless it needs a
  * position. Both replies arrive together, so for all other messages the pair acts like the usual BLMOVE.
  *
+ * On a quiet list, the BLMOVE is sent alone, because some providers bill per command. That script and the read of new
+ * revokes (control/revoke-feed.ts) then follow only if it finds a message.
+ *
  * Redis serves blocked clients in arrival order, and Python workers reissue their BRPOP every second. While a list has
  * traffic, celeriac reissues its pop about as often. Otherwise it would get nearly every message
  * (docs/contributing/adr/0003).
@@ -27,7 +30,7 @@ export interface BlockingWaitsOptions {
   /** Returns the id under which this process is currently registered in Redis. */
   readonly instance: () => string;
   readonly numbering: Pick<Numbering, 'mustPeek' | 'movePlain'> | undefined;
-  readonly intake: Pick<Intake, 'taking'>;
+  readonly intake: Pick<Intake, 'taking' | 'readRevokes'>;
   /** Returns true if the worker has a free slot for another message. */
   readonly mayPop: () => boolean;
   /** Opens a connection that never resends a command. */
@@ -93,9 +96,16 @@ export class BlockingWaits {
    * in its reply may already be back in the queue.
    */
   #requeueCount = 0;
+  /** The reads of new revokes for which popped messages wait. */
+  readonly #reads = new Set<Promise<unknown>>();
 
   constructor(options: BlockingWaitsOptions) {
     this.#options = options;
+  }
+
+  /** True while a message in `filled` may be revoked without the worker knowing. Only a regular fetch may take it. */
+  get isReadingRevokes(): boolean {
+    return this.#reads.size > 0;
   }
 
   /**
@@ -115,6 +125,7 @@ export class BlockingWaits {
     for (const watch of watches) watch.pending ??= this.#pop(watch);
     const wasWoken = this.filled.size > 0 || (await this.#options.wakeup.wait(ms));
     this.#wanted = [];
+    if (this.isReadingRevokes) await Promise.all(this.#reads);
     // The wait ended early, and the worker has too few free slots for the messages that the remaining BLMOVEs could
     // return, so cancel them. `setImmediate` lets the caller deliver the message that has arrived first. If another
     // BLMOVE returns a message in between and no slot is free, that message is requeued.
@@ -216,11 +227,14 @@ export class BlockingWaits {
       while (this.#wanted.includes(watch) && !watch.isDropped && this.#options.mayPop()) {
         inbox = this.#options.inboxOf(list);
         const requeueCount = this.#requeueCount;
-        watch.blockingMs = this.#popMs(watch);
-        const found = await this.#options.intake.taking(this.#block.bind(this, watch, inbox), port);
+        const isQuiet = performance.now() - watch.usedAt > QUIET_AFTER_MS;
+        const mustPeek = this.#options.numbering?.mustPeek(list) === true;
+        watch.blockingMs = this.#popMs(isQuiet);
+        const found = await (mustPeek ? this.#peek(watch, isQuiet) : this.#block(watch, inbox, isQuiet));
         watch.blockingMs = 0;
         if (found === null || found === false) continue;
         watch.usedAt = performance.now();
+        if (isQuiet && !mustPeek) this.#readRevokes();
         if (found === true) this.#options.wakeup.notify();
         else this.#markFilled(inbox, list, this.#requeueCount === requeueCount ? found : undefined);
         return;
@@ -237,23 +251,39 @@ export class BlockingWaits {
     }
   }
 
-  /** Blocks once. Resolves to the message that is now in the inbox, or to true if one must be taken from the list. */
-  #block(watch: Watch, inbox: string): Promise<Buffer | boolean | null> {
+  /** Blocks once. Resolves to the message that is now in the inbox. */
+  #block(watch: Watch, inbox: string, isQuiet: boolean): Promise<Buffer | null> {
+    const pop = (): Promise<Buffer | null> => blockingMove(watch, inbox, 'LEFT');
+    return isQuiet ? pop() : this.#options.intake.taking(pop, watch.port);
+  }
+
+  /** Like `#block`, but resolves to true if the message must be taken from its list. */
+  async #peek(watch: Watch, isQuiet: boolean): Promise<Buffer | boolean | null> {
     const { list, port } = watch;
-    const { numbering, instance } = this.#options;
-    const seconds = (watch.blockingMs / 1000).toFixed(3);
-    if (numbering?.mustPeek(list) !== true)
-      return port.commandBuffers('BLMOVE', list, inbox, 'RIGHT', 'LEFT', seconds) as Promise<Buffer | null>;
-    const peek = port.commandBuffers('BLMOVE', list, list, 'RIGHT', 'RIGHT', seconds);
-    return Promise.all([peek, numbering.movePlain(port, instance(), list)]).then(([, found]) => found);
+    const { numbering, instance, intake } = this.#options;
+    const peek = blockingMove(watch, list, 'RIGHT');
+    if (isQuiet && (await peek) === null) return null;
+    const [, found] = await intake.taking(
+      () => Promise.all([peek, numbering?.movePlain(port, instance(), list)]),
+      port,
+    );
+    return found ?? true;
+  }
+
+  /** If the read fails, the message is left to a regular fetch, which reads again. */
+  #readRevokes(): void {
+    const read: Promise<unknown> = this.#options.intake
+      .readRevokes()
+      .catch(() => this.invalidate())
+      .then(() => this.#reads.delete(read));
+    this.#reads.add(read);
   }
 
   /**
    * Returns the timeout for the next pop. It is randomized so that workers do not keep a fixed order among Redis'
    * blocked clients.
    */
-  #popMs({ usedAt }: Watch): number {
-    const isQuiet = performance.now() - usedAt > QUIET_AFTER_MS;
+  #popMs(isQuiet: boolean): number {
     const maxMs = isQuiet ? maxPopMs(this.#options.leaseSeconds) : FAIR_POP_MS;
     return maxMs - Math.random() * (FAIR_POP_MS - MIN_POP_MS);
   }
@@ -276,6 +306,11 @@ export class BlockingWaits {
     this.filled.set(inbox, { list, message: this.filled.has(inbox) ? undefined : message });
     this.#options.wakeup.notify();
   }
+}
+
+function blockingMove({ list, port, blockingMs }: Watch, to: string, end: 'LEFT' | 'RIGHT'): Promise<Buffer | null> {
+  const seconds = (blockingMs / 1000).toFixed(3);
+  return port.commandBuffers('BLMOVE', list, to, 'RIGHT', end, seconds) as Promise<Buffer | null>;
 }
 
 /** Returns the connection's client id, or null if the server or a proxy rejects CLIENT ID. */

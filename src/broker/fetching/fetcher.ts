@@ -298,7 +298,7 @@ export class Fetcher {
         return refill === undefined ? null : this.#lists.refill(refill, demand, isOpen);
       }
       case 'arrivals':
-        return this.#arrivals.receive(this.#intake.unacked, demand.free);
+        return this.#waits.isReadingRevokes ? null : this.#arrivals.receive(this.#intake.unacked, demand.free);
       case 'parked':
         if (this.#parked.dueInMs > 0) return null;
         return this.#parked.take(demand.free > 0 ? demand.free : demand.room).then((taken) => backpressure.left(taken));

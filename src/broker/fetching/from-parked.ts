@@ -13,6 +13,8 @@ const POLL_MS = 1000;
  */
 const QUIET_POLL_MS = 2000;
 const QUIET_AFTER_MS = 30_000;
+/** A worker without messages reads new revokes with only every so many quiet polls, in case it has missed a broadcast. */
+const QUIET_POLLS_PER_READ = 5;
 
 type FromParkedOptions = Pick<FromListsOptions, 'redis' | 'keys' | 'sources' | 'queueRoom' | 'numbering'>;
 
@@ -27,6 +29,10 @@ export class FromParked {
   constructor(options: FromParkedOptions, intake: Intake) {
     this.#options = options;
     this.#intake = intake;
+  }
+
+  get #isQuiet(): boolean {
+    return performance.now() - this.#usedAt > QUIET_AFTER_MS;
   }
 
   /** Milliseconds until `take` should be called. */
@@ -52,19 +58,13 @@ export class FromParked {
     // a new ETA message and schedule a poll for it with `pollBy`. Clearing afterwards would erase that poll, and since
     // the reply may not include the new message, it would start late.
     this.#pollAt = Infinity;
-    const { taken, secondsToNext } = await this.#intake.taking(() =>
-      TAKE_DUE.run(
-        redis,
-        keys,
-        unacked.instance,
-        queues,
-        count,
-        MAX_CHUNK_BYTES,
-        numbering?.requestFor(unacked.instance) ?? '',
-      ),
-    );
+    const numbered = numbering?.requestFor(unacked.instance) ?? '';
+    const takeDue = () => TAKE_DUE.run(redis, keys, unacked.instance, queues, count, MAX_CHUNK_BYTES, numbered);
+    const isSentAlone = this.#isQuiet && this.#intake.inFlight.isEmpty && this.#round % QUIET_POLLS_PER_READ !== 0;
+    const { taken, secondsToNext } = await (isSentAlone ? takeDue() : this.#intake.taking(takeDue));
+    if (isSentAlone && taken.length > 0) await this.#intake.readRevokes();
     if (taken.length > 0 || secondsToNext !== null) this.#usedAt = performance.now();
-    const pollMs = performance.now() - this.#usedAt > QUIET_AFTER_MS ? QUIET_POLL_MS : POLL_MS;
+    const pollMs = this.#isQuiet ? QUIET_POLL_MS : POLL_MS;
     this.pollBy(Date.now() + Math.min(pollMs, (secondsToNext ?? Infinity) * 1000));
     const chunk = taken.map(({ queue, field, entry }) => ({
       field,

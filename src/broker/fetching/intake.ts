@@ -71,9 +71,14 @@ export class Intake {
     this.unacked = unacked;
   }
 
-  /** Runs a command that takes messages. Each such command must pass here: see {@link RevokeFeed.taking}. */
+  /** Runs a command that takes messages. Each must pass here, or call `readRevokes`: see {@link RevokeFeed.taking}. */
   taking<T>(take: () => Promise<T>, redis?: RedisPort): Promise<T> {
     return this.#options.revokes?.taking(take, redis) ?? take();
+  }
+
+  /** Replaces `taking` for a command that is expected to find nothing. Call it if one has taken a message after all. */
+  async readRevokes(): Promise<void> {
+    await this.#options.revokes?.catchUp();
   }
 
   /** Parses and validates a message. Returns the error if it is invalid. */

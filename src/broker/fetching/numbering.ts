@@ -95,10 +95,11 @@ export class Numbering {
   }
 
   /** Checks for Python workers, and deletes the records of unsorted messages that no longer exist. */
-  async maintain(): Promise<void> {
+  async maintain(mayHavePython = true): Promise<void> {
+    const { memorySeconds } = this.#rules;
     const shared = new Set<string>();
     for (const queue of this.#sources.consumed) {
-      if ((await pythonConsumers(this.#redis, this.#keys, queue, this.#rules.memorySeconds)).length > 0)
+      if (mayHavePython && (await pythonConsumers(this.#redis, this.#keys, queue, memorySeconds)).length > 0)
         shared.add(queue);
       await this.prune(queue);
     }

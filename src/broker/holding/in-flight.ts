@@ -10,6 +10,10 @@ export class InFlight {
   /** Counts the deliveries that are no longer tracked. */
   ends = 0;
 
+  get isEmpty(): boolean {
+    return this.#deliveries.size === 0;
+  }
+
   has(field: string): boolean {
     return this.#deliveries.has(field);
   }

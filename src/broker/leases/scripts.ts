@@ -125,6 +125,7 @@ export const CHECK_MAINTENANCE = defineScript({
       keys.members,
       keys.paused,
       keys.quarantineTrimmed,
+      keys.pythonQueues,
       ...queues.flatMap((queue) => [keys.waiting(queue), keys.backlog(queue)]),
     ],
   }),
@@ -134,6 +135,7 @@ export const CHECK_MAINTENANCE = defineScript({
     hasWaiting: reply.flag,
     trimmed: reply.integer,
     totalTrimmed: reply.integer,
+    hasSeenPython: reply.flag,
   }),
 });
 

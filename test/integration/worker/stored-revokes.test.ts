@@ -1,7 +1,7 @@
 /** A revoke that Redis has stored stops each message that is taken later. These workers receive no broadcasts. */
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import { READ_NEW_REVOKES } from '../../../src/broker/control/scripts.ts';
-import { TAKE } from '../../../src/broker/fetching/scripts.ts';
+import { TAKE, TAKE_DUE } from '../../../src/broker/fetching/scripts.ts';
 import { Celeriac, type AsyncResult } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { deferred } from '../../../src/util/async/deferred.ts';
@@ -29,13 +29,14 @@ beforeEach(async () => {
   [ran, release] = [[], deferred<undefined>()];
 });
 
-async function start(options = {}): Promise<void> {
+async function start(options = {}, neighborOptions = {}): Promise<void> {
   const app = new Celeriac('test', { brokerUrl: proxy.url, resultBackend: url, workerEnableRemoteControl: false });
   app.configure({ logger: keepingLogger() });
   app.task('note', options, async (name: string) => {
     ran.push(name);
     if (name === 'blocker') await release.promise;
   });
+  app.task('neighbor', neighborOptions, () => null);
   await testWorker(app).start();
 }
 
@@ -66,6 +67,36 @@ describe.each([
       await expectRevoked(await send('doomed'));
     },
   );
+
+  test.each([
+    ['pops', {}],
+    ['peeks', { unique: {} }],
+  ])(
+    'keeps a task from running on a list with traffic, and on a quiet one, if the worker %s',
+    async (_how, options) => {
+      await start({}, options);
+      await (await send('traffic')).get({ timeout: 60 });
+      await revoke();
+      await expectRevoked(await send('doomed'));
+      await client.control.revoke('quiet');
+      await expectRevoked(await send('quiet', { priority: 9 }));
+    },
+  );
+
+  test('keeps a task from running that another worker has parked during a quiet period', async () => {
+    await start();
+    const polling = await proxy.hold('command', calls(TAKE_DUE));
+    const result = await send('doomed', { queue: 'elsewhere' });
+    const [raw, now] = [String(await redis.command('RPOP', 'elsewhere')), Math.floor(Date.now() / 1000) - 1];
+    await redis.transaction([
+      ['HSET', 'unacked', 'tag', `[${raw}, "", "celery"]`],
+      ['ZADD', 'unacked_index', now, 'tag'],
+      ['ZADD', 'celeriac:parked:celery', now, 'tag'],
+    ]);
+    await revoke();
+    polling.pass();
+    await expectRevoked(result);
+  });
 
   test.each(['arrives', 'is lost'])(
     "keeps a task in a starting worker's first fetch from running, if the reply to the fetch %s",
