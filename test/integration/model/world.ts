@@ -21,6 +21,7 @@ import {
   type Setup,
 } from './model.ts';
 import { Relay } from './relay.ts';
+import { watchRetries } from './retries.ts';
 import { admissionKeys } from '../../../src/features/admission/keys.ts';
 
 /** The observable state of a call. */
@@ -74,6 +75,8 @@ export class World {
   readonly #relay: Relay;
   /** Its connection is cut to make it send a call again. */
   readonly #staleSender: Celeriac;
+  /** For each app behind the relay: whether it has retries left for the connections that one action can cut. */
+  readonly #haveRetries: readonly (() => boolean)[];
   #revokedAtMs = 0;
   /** The last process of each worker. */
   readonly #workers = new Map<number, RunningWorker>();
@@ -90,6 +93,7 @@ export class World {
     this.#redis = testPort(url);
     [this.#app, this.#operator] = [appOf(relay.url, setup), appOf(url, setup)];
     this.#staleSender = appOf(relay.url, setup);
+    this.#haveRetries = [this.#app, this.#staleSender].map(({ broker }) => watchRetries(broker));
     this.#manager = new JobManager(this.#app);
     this.#tasks = Object.fromEntries(setup.kinds.map((kind, i) => [`model.kind${i}`, optionsOf(kind)]));
     for (const [name, options] of Object.entries(this.#tasks))
@@ -104,6 +108,7 @@ export class World {
 
   async do(action: Action): Promise<void> {
     const { control, deadLetters } = this.#operator;
+    await until('the senders to have retries left', () => this.#haveRetries.every((hasRetries) => hasRetries()));
     // A worker that has lost a connection recovers no other worker for the time of a lease.
     if (!action.do.startsWith('kill')) this.#relay.arm();
     // A revoke must hold for a waiting message even if it has expired by the time that a worker takes the message.
@@ -382,14 +387,7 @@ function settingsOf({ hasDeadLetters, hasIncidents = false, replies }: Setup): R
 }
 
 function appOf(url: string, setup: Setup): Celeriac {
-  // Losses less than two seconds apart count as one outage, and the relay can cause more of them than the default allows.
-  const taskPublishRetryPolicy = { max_retries: 10, interval_start: 0, interval_step: 0.2, interval_max: 0.2 };
-  const app = new Celeriac('model', {
-    brokerUrl: url,
-    resultBackend: url,
-    taskPublishRetryPolicy,
-    ...settingsOf(setup),
-  });
+  const app = new Celeriac('model', { brokerUrl: url, resultBackend: url, ...settingsOf(setup) });
   app.configure({ logger: keepingLogger() });
   return app;
 }
