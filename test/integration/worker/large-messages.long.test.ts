@@ -8,7 +8,7 @@ import { startWorker, type RunningWorker } from '../../support/processes.ts';
 import { until } from '../../support/until.ts';
 
 const app = join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'large-messages.mjs');
-const COUNT = 30;
+const COUNT = 40;
 const TEXT = 'z'.repeat(3e6);
 const HOLDING_BACK = 'This worker is holding back';
 
