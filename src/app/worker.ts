@@ -15,11 +15,7 @@ export type { WorkerOptions };
 
 export class Worker extends CoreWorker {
   constructor(app: Celeriac, options: WorkerOptions) {
-    super(app, options, FEATURES);
-  }
-
-  protected override compose(parts: Parts): Composition {
-    return composeWorker(parts);
+    super(app, options, FEATURES, composeWorker);
   }
 }
 

@@ -71,6 +71,8 @@ export interface Setup {
   readonly pool: Pool;
   /** Undefined if no queue has its own concurrency. */
   readonly queueRoom: Map<string, number> | undefined;
+  /** Creates the features and lists the gates. */
+  readonly compose: (parts: Parts) => Composition;
 }
 
 /** The worker's start and stop, as its components see them. */
@@ -134,7 +136,7 @@ export class Parts {
   readonly #decodeGuard: DecodeGuard;
   readonly #composition: Composition;
 
-  constructor(setup: Setup, lifecycle: Lifecycle, backend: Backend, compose: (parts: Parts) => Composition) {
+  constructor(setup: Setup, lifecycle: Lifecycle, backend: Backend) {
     const { app, options, state, broker, credit, runtime, pool, queueRoom } = (this.#setup = setup);
     const { signal, isStopping } = (this.#lifecycle = lifecycle);
     const { config, logger } = app;
@@ -171,7 +173,7 @@ export class Parts {
     const receiver = (this.receiver = createReceiver({ ...messages, gates, memory, settlement, otherTasks }));
     const suspects = { signal, receiver, coreGates, crashIsolation, features, dispatcher };
     this.#decodeGuard = new DecodeGuard({ ...messages, ...suspects });
-    this.#composition = compose(this);
+    this.#composition = setup.compose(this);
     this.peers = options.isIsolated === true ? undefined : this.#createPeers(transit);
   }
 

@@ -6,23 +6,16 @@
  * Pauses are not checked per task. The worker reads them at startup, when a control command notifies it, and every
  * `celeriac_recovery_interval` in case it missed the command.
  */
-import type { Channel } from '../broker/channel.ts';
 import { PausedQueues } from '../broker/places/paused-queues.ts';
-import type { PlaceSettings } from '../broker/places/place.ts';
 import { Places } from '../broker/places/places.ts';
-import type { Logger } from '../log.ts';
 import { sleep } from '../util/async/sleep.ts';
 import type { Request } from './request/request.ts';
-import type { WorkerState } from './request/state.ts';
 import type { UnfinishedTasks } from './unfinished-tasks.ts';
+import type { Uses } from './gates/components.ts';
 
-export interface QueuePausesPorts {
-  readonly channel: Channel;
-  readonly broker: PlaceSettings;
-  readonly state: WorkerState;
+export interface QueuePausesPorts extends Uses<'channel' | 'broker' | 'state' | 'logger'> {
   readonly unfinished: UnfinishedTasks;
   readonly isStopping: () => boolean;
-  readonly logger: Logger;
 }
 
 const POLL_MS = 10;

@@ -1,29 +1,17 @@
 /** Requeues the tasks that this worker will not finish, so that other workers can take them immediately. */
-import type { Channel } from '../broker/channel.ts';
 import type { Delivery } from '../broker/holding/delivery.ts';
 import { WorkerShutdownError } from '../errors.ts';
-import { sentences, type Logger } from '../log.ts';
-import type { Pool } from './pool/base/pool.ts';
+import { sentences } from '../log.ts';
 import type { Request } from './request/request.ts';
-import type { WorkerState } from './request/state.ts';
 import type { Dispatcher } from './consumer/dispatcher.ts';
-import type { RateLimits } from './gates/rate-limits.ts';
-import type { TaskEvents } from './reporting/task-events.ts';
 import type { Gates } from './consumer/gates.ts';
-import type { Features } from './settling/features.ts';
-import type { Settlement } from './settling/settle.ts';
+import type { Uses } from './gates/components.ts';
 
-export interface UnfinishedTasksOptions {
-  readonly state: WorkerState;
-  readonly channel: Channel;
+type Shared = Uses<'state' | 'channel' | 'settlement' | 'features' | 'rateLimits' | 'pool' | 'taskEvents' | 'logger'>;
+
+export interface UnfinishedTasksOptions extends Shared {
   readonly dispatcher: Dispatcher;
   readonly gates: Gates;
-  readonly settlement: Settlement;
-  readonly features: Features;
-  readonly rateLimits: RateLimits;
-  readonly pool: Pool;
-  readonly taskEvents: TaskEvents;
-  readonly logger: Logger;
 }
 
 export class UnfinishedTasks {

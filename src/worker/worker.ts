@@ -42,7 +42,7 @@ import { QueueWatch, type QueueStats } from './metrics/queue-watch.ts';
 import { WorkerState } from './request/state.ts';
 import { timeZoneWarning } from './settings-warnings.ts';
 import type { WorkerOptions } from './options.ts';
-import { loopBlockLimitSeconds, Parts, type Composition, type Setup } from './parts.ts';
+import { loopBlockLimitSeconds, Parts, type Setup } from './parts.ts';
 
 /** How long a shutdown waits for an unreachable Redis. Only the wait for storing task results is unlimited. */
 const SHUTDOWN_REDIS_TIMEOUT_MS = 5000;
@@ -55,7 +55,7 @@ const QUEUE_STATS_TIMEOUT_MS = 1000;
  */
 export type StopMode = 'warm' | 'soft' | 'cold';
 
-export abstract class CoreWorker {
+export class CoreWorker {
   readonly nodename: string;
   readonly state: WorkerState;
   readonly #app: CoreApp;
@@ -80,7 +80,7 @@ export abstract class CoreWorker {
   /** Resolves when a shutdown must stop waiting for running tasks: on a cold stop, or when a soft stop times out. */
   readonly #forceStop = deferred<unknown>();
 
-  constructor(app: CoreApp, options: WorkerOptions, features: readonly Feature[]) {
+  constructor(app: CoreApp, options: WorkerOptions, features: readonly Feature[], compose: Setup['compose']) {
     this.#app = app;
     const { nodename, queueConcurrency, queues } = options;
     const [config, logger] = [(this.#config = app.config), (this.#logger = app.logger)];
@@ -91,12 +91,9 @@ export abstract class CoreWorker {
     const ports = { app, features, backend: () => this.#started.backend, events: () => this.#started.events };
     const runtime = { ...workerRuntime(ports), stopping: this.#stopController.signal };
     const pool = createPool({ ...options, name: options.pool, config, logger, runtime, running: () => state.active });
-    this.#setup = { app, options, state, broker, credit: Credit.of(config), runtime, pool, queueRoom };
+    this.#setup = { app, options, state, broker, credit: Credit.of(config), runtime, pool, queueRoom, compose };
     this.#exitReport = new ExitReport(this.state.active, this.#logger);
   }
-
-  /** Creates the features and lists the gates. Called once, when the tasks are loaded and the result backend is open. */
-  protected abstract compose(parts: Parts): Composition;
 
   get #started(): Parts {
     if (this.#parts === undefined) throw new IllegalStateError('the worker is not started');
@@ -223,7 +220,7 @@ export abstract class CoreWorker {
       shutdownRequested: (reason: string) => this.#shutdownRequested(reason),
       gaveUp: (error: Error) => this.#failure.resolve(error),
     };
-    return new Parts(this.#setup, lifecycle, backend, (parts) => this.compose(parts));
+    return new Parts(this.#setup, lifecycle, backend);
   }
 
   /**
@@ -338,9 +335,7 @@ export abstract class CoreWorker {
     await guard.run(Promise.race([this.#joining?.catch(() => undefined), sleep(SHUTDOWN_REDIS_TIMEOUT_MS)]));
   }
 
-  /**
-   * Closes the broker connections immediately, without cleanup. Other workers recover anything that is left in Redis.
-   */
+  /** Closes the broker connections without cleanup. Other workers recover anything that is left in Redis. */
   #abandon(): void {
     if (this.#parts === undefined) return;
     this.#parts.channel.destroy();

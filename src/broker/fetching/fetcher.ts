@@ -29,10 +29,7 @@ export interface FetcherOptions extends FromListsOptions {
   readonly openBlocking: () => RedisPort;
   readonly leaseSeconds: number;
   readonly demand: () => Demand;
-  /**
-   * Called when this worker's registration is gone from Redis. The worker must register again before it can take
-   * messages.
-   */
+  /** Called when this worker's record is gone from Redis. It must join again before it can take messages. */
   readonly onMembershipLost: (instance: string) => void;
 }
 
@@ -61,7 +58,7 @@ export class Fetcher {
   #done: Promise<void> | undefined;
 
   constructor(options: FetcherOptions, unacked: Unacked) {
-    const { redis, keys, sources, logger } = options;
+    const { redis, logger } = options;
     this.#options = options;
     this.backpressure = new Backpressure(options);
     this.#intake = new Intake(options, unacked);
@@ -80,9 +77,7 @@ export class Fetcher {
     this.#poller = new ListPoller({ redis, logger, onFound: () => this.wake() });
     const { filled } = this.#waits;
     this.#inboxes = new Inboxes({
-      redis,
-      keys,
-      sources,
+      ...options,
       filled,
       instance: () => this.#intake.unacked.instance,
       onRequeued: () => this.#waits.invalidate(),
@@ -116,19 +111,13 @@ export class Fetcher {
     this.#done ??= this.#loop();
   }
 
-  /**
-   * Called when the worker's capacity may have changed. Interrupts a blocking wait for messages only if a message that
-   * waits for a limit may start now.
-   */
+  /** Called when the capacity may have changed. Interrupts a blocking wait only if a limited message may start now. */
   demandChanged(): void {
     if (this.#isWaitingForDemand ? this.#hasDemand() : this.#waitLists.dueInMs <= 0) this.#wakeup.notify();
     else if (!this.#isWaitingForDemand) this.#waits.resume();
   }
 
-  /**
-   * Interrupts the loop's wait, so that it fetches from the queues now. Call it when they may contain a message that
-   * the running blocking pops would not return.
-   */
+  /** Fetches from the lists now. Call it when they may contain a message that the blocking pops would not return. */
   wake(): void {
     this.#wakeup.notify();
   }
@@ -148,10 +137,7 @@ export class Fetcher {
     this.#wakeup.notify();
   }
 
-  /**
-   * Switches to the new id after this process has registered again in Redis. Messages taken from now on belong to that
-   * id.
-   */
+  /** Switches to the instance as which this process has joined again. It owns the messages taken from now on. */
   rejoined(unacked: Unacked): void {
     this.#intake.unacked = unacked;
     // Cancel the BLMOVEs that are in progress. They move messages into private lists named after this process's old id,
@@ -183,17 +169,12 @@ export class Fetcher {
     return this.#intake.accept(unacked, chunk, 'early');
   }
 
-  /**
-   * Stops tracking a delivery, after Redis has confirmed that the worker process `instance` no longer owns the message.
-   */
+  /** Stops tracking a delivery, after Redis has confirmed that `instance` no longer owns the message. */
   forget(field: string, instance: string): void {
     if (this.#intake.inFlight.forget(field, instance)) this.backpressure.entered();
   }
 
-  /**
-   * Stops the loop and requeues the messages that were popped but not delivered. Resolves when nothing more can be
-   * delivered.
-   */
+  /** Stops the loop, and requeues what was popped but not delivered. Resolves when nothing more can be delivered. */
   async stop(): Promise<void> {
     this.#stop.abort();
     this.#wakeup.notify();
@@ -337,10 +318,7 @@ export class Fetcher {
     return taken && this.backpressure.left(taken);
   }
 
-  /**
-   * Drains the queues that use fair scheduling, even if the worker is fully busy, because the scheduler must see all
-   * messages to choose the next one.
-   */
+  /** Drains the fair queues even if the worker is busy, because the scheduler must see all messages to choose one. */
   async #drainFairQueues({ fairQueues, fairPending }: WaitListSource): Promise<number> {
     if (fairQueues.size === 0 || fairPending >= MAX_CHUNK) return 0;
     const { backpressure } = this;
@@ -377,10 +355,7 @@ export class Fetcher {
     this.#isWaitingForDemand = false;
   }
 
-  /**
-   * Returns true if the worker could accept a message. This check is cheaper than running the loop on every capacity
-   * change.
-   */
+  /** True if the worker could accept a message. This is cheaper than a round at every change of its capacity. */
   #hasDemand(): boolean {
     if (this.#options.waiting() !== undefined) return true;
     const { free, room } = this.#options.demand();

@@ -2,15 +2,12 @@
  * Polls the lists that have no blocking pop, because there are too many to give each a connection. One EXISTS for all
  * of them, a few times per second, is cheaper for Redis than running the TAKE script on empty lists.
  */
-import type { Logger } from '../../log.ts';
-import type { RedisPort } from '../../redis/base/port.ts';
 import { setInterval } from '../../util/async/timers.ts';
+import type { IntakeOptions } from './intake.ts';
 
 const POLL_MS = 150;
 
-export interface ListPollerOptions {
-  readonly redis: RedisPort;
-  readonly logger: Logger;
+export interface ListPollerOptions extends Pick<IntakeOptions, 'redis' | 'logger'> {
   /** Called when one of the polled lists contains a message. */
   readonly onFound: () => void;
 }

@@ -7,21 +7,14 @@
  * - With early acknowledgement, the task starts once Redis has confirmed the ack.
  * - With late acknowledgement, it starts immediately, and `Settlement.settle` acknowledges it after the run.
  */
-import type { Background } from '../../util/async/background.ts';
 import { checkEarlierSuccess } from '../canvas/dedup.ts';
-import type { Pool } from '../pool/base/pool.ts';
 import type { GateResult } from '../request/gate-result.ts';
 import type { Request } from '../request/request.ts';
-import type { WorkerState } from '../request/state.ts';
-import type { Settlement } from '../settling/settle.ts';
 import type { Gates } from './gates.ts';
+import type { Uses } from '../gates/components.ts';
 
-export interface AcceptancePorts {
+export interface AcceptancePorts extends Uses<'state' | 'pool' | 'settlement' | 'background'> {
   readonly gates: Gates;
-  readonly state: WorkerState;
-  readonly pool: Pool;
-  readonly settlement: Settlement;
-  readonly background: Background;
 }
 
 export class Acceptance {

@@ -4,26 +4,20 @@
  *   DecodeGuard.receive -> Receiver.receive -> strategy -> MemoryBudget.load -> Gates.admit -> Dispatcher.reserve
  *     -> Acceptance.accept -> Gates.mayStart -> Pool.run -> Settlement.settle -> Delivery.ack
  */
-import type { Channel } from '../../broker/channel.ts';
 import type { Delivery } from '../../broker/holding/delivery.ts';
 import { ANY_PYTHON_TASK } from '../../broker/holding/needs.ts';
-import type { Config } from '../../config/config.ts';
 import { zoneOf } from '../../config/zone.ts';
-import type { TaskType } from '../request/task-type.ts';
-import type { Settlement } from '../settling/settle.ts';
 import type { Gates } from './gates.ts';
 import { Receiver, type ReceiverOptions } from './receiver.ts';
 import { createStrategy, type StrategyPorts } from './strategy.ts';
 import { failUnknownTask } from './unknown-task.ts';
+import type { Uses } from '../gates/components.ts';
 
-interface ConsumerPorts extends Pick<ReceiverOptions, 'logger' | 'background' | 'accept' | 'maxBodyBytes'> {
-  readonly config: Config;
-  readonly nodename: string;
-  readonly channel: Channel;
-  readonly types: ReadonlyMap<string, TaskType>;
+type Shared = Uses<'config' | 'nodename' | 'channel' | 'types' | 'settlement'>;
+
+interface ConsumerPorts extends Pick<ReceiverOptions, 'logger' | 'background' | 'accept' | 'maxBodyBytes'>, Shared {
   readonly gates: Gates;
   readonly memory: StrategyPorts['memory'];
-  readonly settlement: Settlement;
   readonly otherTasks: () => Pick<StrategyPorts, 'leave'> | undefined;
 }
 

@@ -13,9 +13,7 @@
  *
  * Failing needs the headers of a registered task. Any other message is decoded once more instead.
  */
-import type { Channel } from '../../broker/channel.ts';
 import type { Delivery } from '../../broker/holding/delivery.ts';
-import type { Config } from '../../config/config.ts';
 import { isCostlyToDecode, readCrashes, type Crashes } from '../../protocol/crashes.ts';
 import type { Envelope } from '../../protocol/envelope.ts';
 import { scanElements, skipSpace } from '../../protocol/serializers/json-scan.ts';
@@ -26,20 +24,17 @@ import type { CoreGates } from '../gates/core-gates.ts';
 import type { CrashIsolation } from '../gates/crash-isolation.ts';
 import { Request } from '../request/request.ts';
 import type { TaskType } from '../request/task-type.ts';
-import type { Features } from '../settling/features.ts';
 import { poisonError } from '../settling/poison.ts';
 import type { Receiver, ReceiverOptions } from './receiver.ts';
+import type { Uses } from '../gates/components.ts';
 
-export interface DecodeGuardPorts extends Pick<ReceiverOptions, 'logger' | 'background' | 'accept' | 'maxBodyBytes'> {
-  readonly config: Config;
-  readonly nodename: string;
-  readonly signal: AbortSignal;
-  readonly channel: Channel;
-  readonly types: ReadonlyMap<string, TaskType>;
+type Shared = Uses<'config' | 'nodename' | 'signal' | 'channel' | 'types' | 'features'>;
+
+export interface DecodeGuardPorts
+  extends Pick<ReceiverOptions, 'logger' | 'background' | 'accept' | 'maxBodyBytes'>, Shared {
   readonly receiver: Receiver;
   readonly coreGates: Pick<CoreGates, 'checkCrashLimit'>;
   readonly crashIsolation: Pick<CrashIsolation, 'isIsolating'>;
-  readonly features: Pick<Features, 'left'>;
   readonly dispatcher: { poolChanged(): void };
 }
 

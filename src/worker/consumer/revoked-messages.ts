@@ -7,30 +7,20 @@
  * slot is also only marked, so monitors see it until its turn, as with a Python worker. The exception is a task that
  * counts against a limit or holds a unique key, which is discarded because it blocks other tasks.
  */
-import type { Channel } from '../../broker/channel.ts';
 import { RevokeSearch } from '../../broker/control/revoke-search.ts';
-import type { DeferredMessage, PlaceSettings } from '../../broker/places/place.ts';
-import type { Logger } from '../../log.ts';
+import type { DeferredMessage } from '../../broker/places/place.ts';
 import { readHeaders } from '../../protocol/task-message.ts';
 import { plainRevoke } from '../../tasks/context/abort-run.ts';
 import { sleep } from '../../util/async/sleep.ts';
-import type { RateLimits } from '../gates/rate-limits.ts';
-import type { Pool } from '../pool/base/pool.ts';
 import type { Request } from '../request/request.ts';
-import type { WorkerState } from '../request/state.ts';
 import type { WorkerFeature } from '../settling/features.ts';
 import type { CoreGates } from '../gates/core-gates.ts';
+import type { Uses } from '../gates/components.ts';
 
-export interface RevokedMessagesPorts {
-  readonly state: WorkerState;
-  readonly rateLimits: RateLimits;
+export interface RevokedMessagesPorts extends Uses<
+  'state' | 'rateLimits' | 'channel' | 'pool' | 'broker' | 'logger' | 'signal'
+> {
   readonly coreGates: CoreGates;
-  readonly channel: Channel;
-  readonly pool: Pick<Pool, 'abort'>;
-  readonly broker: PlaceSettings;
-  readonly logger: Logger;
-  /** Aborted when the worker stops. */
-  readonly signal: AbortSignal;
 }
 
 export class RevokedMessages implements WorkerFeature {

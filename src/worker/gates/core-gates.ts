@@ -1,31 +1,18 @@
 /** The gates that every task has: revokes, expiry, ETA, `rate_limit` and the limit on crashes. */
-import type { Channel } from '../../broker/channel.ts';
 import type { Delivery } from '../../broker/holding/delivery.ts';
-import type { Config } from '../../config/config.ts';
-import type { Logger } from '../../log.ts';
-import type { Background } from '../../util/async/background.ts';
-import type { TaskEvents } from '../reporting/task-events.ts';
 import type { TaskObserver } from '../reporting/task-observer.ts';
 import { ReceivedReporter } from '../reporting/task-received.ts';
 import { LATER, type GateResult } from '../request/gate-result.ts';
 import type { Request } from '../request/request.ts';
-import type { WorkerState } from '../request/state.ts';
-import type { Features } from '../settling/features.ts';
 import { exceedsCrashLimit } from '../settling/poison.ts';
-import type { Settlement } from '../settling/settle.ts';
-import type { RateLimits } from './rate-limits.ts';
+import type { Uses } from './components.ts';
 
-export interface CoreGatesPorts {
-  readonly config: Config;
-  readonly logger: Logger;
-  readonly state: WorkerState;
-  readonly channel: Channel;
-  readonly settlement: Settlement;
-  readonly features: Features;
-  readonly taskEvents: TaskEvents;
+type Shared = Uses<
+  'config' | 'logger' | 'state' | 'channel' | 'settlement' | 'features' | 'taskEvents' | 'background' | 'rateLimits'
+>;
+
+export interface CoreGatesPorts extends Shared {
   readonly observer: TaskObserver | undefined;
-  readonly background: Background;
-  readonly rateLimits: RateLimits;
   readonly park: (delivery: Delivery, etaSeconds: number) => Promise<void>;
 }
 

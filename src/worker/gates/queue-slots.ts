@@ -5,15 +5,13 @@
 import { isBroadcastQueue } from '../../broker/fetching/fanout-consumer.ts';
 import type { QueueDeclaration } from '../../broker/routing/queue.ts';
 import { ConfigError } from '../../errors.ts';
-import type { Background } from '../../util/async/background.ts';
 import { isPlainObject } from '../../util/values/objects.ts';
 import { LATER } from '../request/gate-result.ts';
 import type { Request } from '../request/request.ts';
 import type { WorkerFeature } from '../settling/features.ts';
+import type { Uses } from './components.ts';
 
-interface QueueSlotsPorts {
-  readonly background: Background;
-  readonly channel: { queueOpened(): void; whenDelivered(): Promise<void> };
+interface QueueSlotsPorts extends Uses<'background' | 'channel'> {
   readonly coreGates: { isRevokedOrExpired(request: Request): boolean };
   readonly unfinished: { undoFetch(requests: readonly Request[]): Promise<void> };
 }
