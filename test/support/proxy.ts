@@ -247,7 +247,7 @@ export function named(name: string): Matcher {
 }
 
 /** Returns the end offset of the RESP value at `at`, or -1 if it is incomplete. Commands are RESP values too. */
-function frameEnd(buffer: Buffer, at: number): number {
+export function frameEnd(buffer: Buffer, at: number): number {
   const lineEnd = buffer.indexOf('\r\n', at);
   if (lineEnd === -1) return -1;
   const after = lineEnd + 2;
@@ -264,7 +264,7 @@ function frameEnd(buffer: Buffer, at: number): number {
 }
 
 /** Returns the name and arguments of a complete command frame. */
-function wordsOf(frame: Buffer): string[] {
+export function wordsOf(frame: Buffer): string[] {
   const words: string[] = [];
   for (let at = frame.indexOf('\r\n') + 2; at < frame.length;) {
     const start = frame.indexOf('\r\n', at) + 2;

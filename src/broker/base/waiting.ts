@@ -40,6 +40,11 @@ export interface WaitListSource {
   readonly admitting: number;
   /** True if a message recently joined a wait list for lack of a free slot. Prefetching more is then pointless. */
   readonly isFull: boolean;
+  /**
+   * Number of messages that this worker fetched for its slots, and that joined a wait list although their limits allow a
+   * start. They need the next free slots: a message from the queue would only join the wait list behind them.
+   */
+  readonly displaced: number;
   /** Checks whether waiting messages can start now. */
   poll(): void;
   /** Resolves when Redis has answered all limit checks. */

@@ -180,8 +180,9 @@ export class Dispatcher {
     // Each request that waits for a check in Redis may need a slot shortly.
     const admitting = stages.gates.pending + (channel.waiting?.admitting ?? 0);
     const busy = this.#running + reserved + admitting;
-    if (this.#isOverByteLimit || channel.waiting?.isFull === true)
-      return { free: Math.max(0, pool.capacity - busy), room: 0, ahead: 0 };
+    if (channel.waiting?.isFull === true)
+      return { free: Math.max(0, pool.capacity - busy - channel.waiting.displaced), room: 0, ahead: 0 };
+    if (this.#isOverByteLimit) return { free: Math.max(0, pool.capacity - busy), room: 0, ahead: 0 };
     const prefetchSize = this.#prefetchSize;
     const free = Math.max(0, Math.min(pool.capacity - busy, pool.concurrency + prefetchSize - busy - limited));
     const ahead = Math.max(0, busy - pool.concurrency) + limited;

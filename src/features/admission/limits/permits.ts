@@ -33,6 +33,8 @@ export interface PermitsOptions {
    * Redis keys.
    */
   readonly opened: (escapedQueues: readonly string[]) => void;
+  /** Asks for a poll of the wait lists, which may call `releaseWith`. Returns false if that is not worthwhile. */
+  readonly requestPoll: () => boolean;
   /** Called when other workers considered this worker dead and have released these permits, or Redis has lost them. */
   readonly lost: (permits: ReadonlySet<string>) => void;
 }
@@ -42,7 +44,16 @@ export type PermitUsage = Omit<PermitRelease, 'name'>;
 interface PendingRelease {
   readonly permit: string;
   readonly use: PermitUsage;
-  readonly done: (() => void) | undefined;
+  readonly done?: (() => void) | undefined;
+  readonly mayHandOn?: boolean;
+}
+
+/** Releases that a poll of the wait lists may include in its script call. */
+interface Offer {
+  readonly instance: string;
+  readonly releases: readonly PendingRelease[];
+  /** Set once a poll has included them. Resolves to false if its call has failed. */
+  isReleased?: Promise<boolean>;
 }
 
 const MAX_CHUNK = 200;
@@ -52,6 +63,7 @@ export class Permits implements OwnedResources {
   readonly #releases = new Coalescer<PendingRelease>(MAX_CHUNK, (chunk) => this.#releaseChunk(chunk));
   /** IDs of the permits (shares of a limit) that tasks in this worker currently use. */
   readonly #inUse = new Set<string>();
+  #offer: Offer | undefined;
 
   constructor(options: PermitsOptions) {
     this.#options = options;
@@ -91,6 +103,28 @@ export class Permits implements OwnedResources {
   release(permit: string, use: PermitUsage, done?: () => void): void {
     this.#inUse.delete(permit);
     this.#releases.add({ permit, use, done });
+  }
+
+  /**
+   * Releases the permit of a task that has run and will not be delivered again. If the fetcher can poll the wait lists
+   * at once, one script call releases the permit and takes the next message.
+   */
+  handOn(permit: string): void {
+    this.#inUse.delete(permit);
+    this.#releases.add({ permit, use: { hasRun: true, comesAgain: false }, mayHandOn: true });
+  }
+
+  /** Runs a poll of the wait lists, and passes it the names of the permits that its script must release first. */
+  releaseWith<T>(instance: string, poll: (names: readonly string[] | undefined) => Promise<T>): Promise<T> {
+    const offer = this.#offer;
+    if (offer?.instance !== instance) return poll(undefined);
+    this.#offer = undefined;
+    const polling = poll(offer.releases.map(({ permit }) => permitName(permit)));
+    offer.isReleased = polling.then(
+      () => true,
+      () => false,
+    );
+    return polling;
   }
 
   /** Releases a permit, and resolves when Redis has processed the release. */
@@ -141,7 +175,25 @@ export class Permits implements OwnedResources {
     this.#options.lost(new Set(permits));
   }
 
+  /**
+   * Offers releases to the fetcher for one turn of the event loop. A fetcher that is busy, stopped or failing therefore
+   * never holds up a release.
+   */
   async #releaseChunk(chunk: readonly PendingRelease[]): Promise<void> {
+    const { channel, requestPoll } = this.#options;
+    const { instance } = channel;
+    const isOffered = ({ permit, mayHandOn }: PendingRelease): boolean =>
+      mayHandOn === true && permit.startsWith(`${instance}/`);
+    const offer: Offer = { instance, releases: chunk.filter(isOffered) };
+    this.#offer = offer;
+    if (offer.releases.length > 0 && requestPoll()) await new Promise(setImmediate);
+    this.#offer = undefined;
+    if (offer.isReleased === undefined) return this.#releaseAlone(chunk);
+    await this.#releaseAlone(chunk.filter((release) => !isOffered(release)));
+    if (!(await offer.isReleased)) await this.#releaseAlone(offer.releases);
+  }
+
+  async #releaseAlone(chunk: readonly PendingRelease[]): Promise<void> {
     const byInstance = new Map<string, PermitRelease[]>();
     for (const { permit, use } of chunk) {
       const [instance = '', name = ''] = permit.split('/');

@@ -67,6 +67,8 @@ export interface StartingWorker extends CallingWorker {
   readonly maxBytes: number;
   /** The worker's handling of each task, by name. Tasks that are not listed stay in their wait lists. */
   readonly tasks: Readonly<Record<string, 'runs' | 'rejects'>>;
+  /** The names of permits to release first. Their tasks have run, and will not be delivered again. */
+  readonly finished?: readonly string[] | undefined;
 }
 
 function workerJson(keys: BrokerKeys, { shownQueues, tokens, ...rest }: AdmittingWorker | StartingWorker): string {
@@ -187,6 +189,8 @@ export const START_WAITING = defineScript({
     waitingForToken: reply.list(reply.text),
     hasLeftSome: reply.flag,
     stalled: reply.list(reply.integer),
+    unserved: reply.list(reply.text),
+    hasWaiters: reply.flag,
   }),
 });
 

@@ -2,8 +2,8 @@
  * The worker's side of the limits that apply across all workers. It checks whether received messages may start. Those
  * that may not wait in lists in Redis (scripts.ts), from which it takes them once their limits allow it.
  *
- * When a task frees its share of a limit, its worker first tries to start the next waiting message itself. If it
- * cannot, it notifies the other workers through pub/sub, so that they do not have to poll.
+ * When a task frees its share of a limit, its worker first tries to start the next waiting message itself, in the
+ * script call that releases the permit. If it cannot, it notifies the other workers through pub/sub, so that they do not have to poll.
  */
 import { priorityStep } from '../../../broker/base/priorities.ts';
 import type { Channel } from '../../../broker/channel.ts';
@@ -29,7 +29,7 @@ import { refundUnused, type TokenSource } from './tokens.ts';
 import { admissionKeys } from '../keys.ts';
 import { awaitedMessages } from './retained-permits.ts';
 
-export interface WaitListsOptions extends Omit<PermitsOptions, 'calls' | 'opened'> {
+export interface WaitListsOptions extends Omit<PermitsOptions, 'calls' | 'opened' | 'requestPoll'> {
   readonly subscriber: SubscriberPort;
   readonly logger: Logger;
   readonly channel: Pick<Channel, 'instance' | 'queues' | 'poll' | 'checkUnsorted'>;
@@ -109,12 +109,15 @@ export class WaitLists implements WaitListSource {
   #fairPending = 0;
   #fairQueues: ReadonlySet<string>;
   #fullUntil = 0;
+  #displaced = 0;
   #dueAt = 0;
   /**
    * True if this worker has freed capacity of a limit that messages wait for, and has not notified the other workers.
    */
   #hasUnannouncedOpening = false;
   #isNotifying = false;
+  /** True if the last poll left messages in the wait lists. */
+  #hasWaiters = false;
 
   constructor(options: WaitListsOptions) {
     this.#options = options;
@@ -122,7 +125,16 @@ export class WaitLists implements WaitListSource {
     const { redis, settings, logger, channel } = options;
     const closed = this.#closed.signal;
     this.#calls = new IdempotentCalls({ redis, keys: settings.keys, logger, instance: channel.instance, closed });
-    this.permits = new Permits({ ...options, calls: this.#calls, opened: (names) => this.#opened(names) });
+    this.permits = new Permits({
+      ...options,
+      calls: this.#calls,
+      opened: (names) => this.#opened(names),
+      requestPoll: () => {
+        const isWorthwhile = this.#hasWaiters && this.capacity > 0;
+        if (isWorthwhile) this.poll();
+        return isWorthwhile;
+      },
+    });
   }
 
   get dueAt(): number {
@@ -152,6 +164,10 @@ export class WaitLists implements WaitListSource {
   /** True if the worker recently had no free slot, so a prefetched message would be moved to a wait list in Redis. */
   get isFull(): boolean {
     return Date.now() < this.#fullUntil;
+  }
+
+  get displaced(): number {
+    return this.#displaced;
   }
 
   get limited(): string {
@@ -198,11 +214,12 @@ export class WaitLists implements WaitListSource {
 
   async take(instance: string, queues: readonly string[], maxCount: number, maxBytes: number): Promise<StartedEntry[]> {
     const { redis, settings, free, isUnknownEverywhere, ended, shownQueues, declined, tasks, tokens } = this.#options;
-    const hadUnannouncedOpening = this.#hasUnannouncedOpening;
+    let hadUnannouncedOpening = this.#hasUnannouncedOpening;
     this.#hasUnannouncedOpening = false;
     // Clear the time of the next poll before the script runs, not after it. If another worker announces free capacity
     // meanwhile, `poll` sets the time to 0 (poll now), and clearing it afterwards would lose that request.
     this.#dueAt = Infinity;
+    const displaced = this.#displaced;
     const worker = {
       instance,
       maxCount,
@@ -211,13 +228,20 @@ export class WaitLists implements WaitListSource {
       tasks: this.#taskTable(),
       tokens: tokens.borrow(tasks),
     };
-    const reply = await START_WAITING.run(redis, settings.keys, worker, queues, ended).catch((error: unknown) => {
+    const polling = this.permits.releaseWith(instance, (finished) => {
+      hadUnannouncedOpening ||= finished !== undefined;
+      return START_WAITING.run(redis, settings.keys, { ...worker, finished }, queues, ended);
+    });
+    const reply = await polling.catch((error: unknown) => {
       refundUnused(tokens, worker.tokens, []);
       this.#dueAt = Date.now() + MAX_POLL_MS;
+      this.#displaced = 0;
       declined();
       throw error;
     });
     const { secondsToNext, taken, unknown, waitingForToken, hasLeftSome, stalled } = reply;
+    this.#hasWaiters = reply.hasWaiters;
+    this.#opened(reply.unserved);
     const started = taken.filter(({ permit }) => permit !== null).map(({ task }) => task);
     refundUnused(tokens, worker.tokens, started);
     const queueOf = (number: number): string => queues[number - 1] as string;
@@ -228,7 +252,9 @@ export class WaitLists implements WaitListSource {
     const pauseMs = this.#unknownTasks.length > 0 ? 0 : secondsToNext === null ? MAX_POLL_MS : secondsToNext * 1000;
     if ((pauseMs <= 1 && taken.length >= free()) || (hasLeftSome && hadUnannouncedOpening)) void this.#notifyPeers();
     const nextMs = Math.min(pauseMs, MAX_POLL_MS, ...waitingForToken.map((task) => tokens.msUntilToken(task)));
-    this.#dueAt = Math.min(this.#dueAt, Date.now() + Math.max(nextMs, MIN_POLL_MS));
+    // Messages that were displaced during the call are still there.
+    this.#displaced -= pauseMs <= 1 && taken.length > 0 ? Math.min(taken.length, displaced) : displaced;
+    this.#dueAt = this.#displaced > 0 ? 0 : Math.min(this.#dueAt, Date.now() + Math.max(nextMs, MIN_POLL_MS));
     if (started.length === 0) declined();
     return taken.map(({ number, field, permit, entry }) => ({
       queue: queueOf(number),
@@ -314,8 +340,11 @@ export class WaitLists implements WaitListSource {
       delivery.onSorted = undefined;
       if (this.#fairPending > 0 && this.#fairQueues.has(delivery.queue)) this.#fairPending -= 1;
       else if (this.#admitting > 0) this.#admitting -= 1;
-      if (verdict === 'open') this.#fullUntil = Date.now() + FULL_MS;
-      else if (typeof verdict === 'string') this.#limitedUntil.set(task, Date.now() + LIMITED_MS);
+      if (verdict === 'open') {
+        this.#fullUntil = Date.now() + FULL_MS;
+        // The other messages were fetched regardless of the worker's demand, so there can be any number of them.
+        if (!this.#fairQueues.has(delivery.queue) && !this.#limitedUntil.has(task)) this.#displaced += 1;
+      } else if (typeof verdict === 'string') this.#limitedUntil.set(task, Date.now() + LIMITED_MS);
       else {
         delivery.permit = permitId(instance, verdict.permit);
         this.permits.add(delivery.permit);

@@ -153,8 +153,12 @@ export class LimitGate {
     const { permit } = delivery;
     const comesAgain = !delivery.isGone || handedOn.has(request);
     delivery.permit = null;
-    if (permit !== null && permit !== '')
-      this.waitLists.permits.release(permit, { hasRun: startedAt !== null, comesAgain });
+    if (permit !== null && permit !== '') {
+      const hasRun = startedAt !== null;
+      // The end of a task lets no other start under a limit that has only a rate.
+      if (hasRun && !comesAgain && this.#limitsConcurrency(request)) this.waitLists.permits.handOn(permit);
+      else this.waitLists.permits.release(permit, { hasRun, comesAgain });
+    }
     // A task that was discarded without running, for example because it was revoked, may still have the permit that an
     // earlier attempt retained.
     else if (!comesAgain && startedAt === null && end !== null && end.kind !== 'ignored' && this.#keepsOrder(request))
@@ -168,7 +172,7 @@ export class LimitGate {
   async abortLostPermits(permits: ReadonlySet<string>): Promise<void> {
     const { logger, pool, state, unfinished } = this.#parts;
     const isLost = (request: Request): boolean =>
-      permits.has(request.delivery.permit ?? '') && this.#rulesOf(request).some((rule) => rule.limitsConcurrency);
+      permits.has(request.delivery.permit ?? '') && this.#limitsConcurrency(request);
     const running = [...state.active].filter((each) => each.isRunning && isLost(each));
     const restoring = running.map((request) => this.#restorePermit(request));
     const requeuing = unfinished.requeue(unfinished.removeWaiting(isLost));
@@ -190,6 +194,10 @@ export class LimitGate {
     if (keys instanceof Error) return false;
     const lost = { id, field: isAcknowledged ? null : delivery.field, limitKeys: keys.limitKeys };
     return this.waitLists.permits.restore(delivery.permit ?? '', lost).catch(() => false);
+  }
+
+  #limitsConcurrency(request: Request): boolean {
+    return this.#rulesOf(request).some(({ limitsConcurrency }) => limitsConcurrency);
   }
 
   #keepsOrder(request: Request): boolean {

@@ -1,18 +1,21 @@
 -- Hands messages that waited for a limit to the calling worker process. Serves the open wait lists (those whose limit
--- allows a start now) round-robin.
+-- allows a start now) round-robin. First releases the permits of the worker's finished tasks, so that they are handed on
+-- in the same call.
 --
 -- KEYS  1 unacked, 2 unacked_index, 3 held:<instance>, 4 member:<instance>, 5 slots:<instance>, 6 slot-owners
 -- ARGV  1 prefix, 2 JSON: limits to ignore, 3 JSON: the worker (StartingWorker in scripts.ts), 4... queues
 -- Returns { seconds until the next wait list opens or nil, { queue number, field, task, permit name, `unacked` value,
 --           ... }, { queue number, name of a task that the worker did not list, ... }, { task in a token list, ... },
---           1 if an open list was left to other workers, { number of a queue that an unsorted message stalls, ... } }.
+--           1 if an open list was left to other workers, { number of a queue that an unsorted message stalls, ... },
+--           { queue in which the releases have unblocked a wait list that this call has not served, ... },
+--           1 if messages are still waiting }.
 -- The permit name is nil for a message that will not run and therefore does not count against any limit.
 
 --- @include "broker/lua/backlog.lua"
 --- @include "broker/lua/fence.lua"
 --- @include "broker/lua/membership.lua"
 --- @include "broker/lua/scores.lua"
---- @include "features/admission/limits/lua/permits.lua"
+--- @include "features/admission/limits/lua/releasing.lua"
 --- @include "redis/lua/full-memory.lua"
 
 local unacked_key, index_key, held_key, member_key, permits_key, owners_key = unpack(KEYS, 1, 6)
@@ -180,14 +183,36 @@ local function serve_queue(number, queue)
   return passed
 end
 
-local nearest
+local FINISHED = { has_run = true, comes_again = false }
+
+-- Releases the permits of the finished tasks, and returns the unblocked queues that the caller must see to. If a message
+-- of another worker's queue waits for one of these permits, the call takes nothing. That worker would otherwise never
+-- find the permit free.
+local function release_finished()
+  local releases, is_served = open_ledger(ledger.prefix), {}
+  local opened, freed = release_permits(releases, permits_key, worker.finished, function() return FINISHED end)
+  ledger.turns = releases.turns
+  for i = 4, #ARGV do is_served[ARGV[i]] = true end
+  for queue in pairs(freed) do
+    if not is_served[queue] then
+      worker.maxCount = 0
+      return opened
+    end
+  end
+  return {}
+end
+
+local unserved = worker.finished and release_finished() or {}
+local nearest, has_waiters = nil, 0
 for number = 1, #ARGV - 3 do
   local queue = ARGV[3 + number]
   local passed = serve_queue(number, queue)
   local first = redis.call('ZRANGE', key_wait_lists(ledger.prefix, queue), passed, passed, 'WITHSCORES')[2]
+  if first then has_waiters = 1 end
   if first and first ~= 'inf' then nearest = math.min(nearest or math.huge, tonumber(first) - ledger.now) end
   if worker.backlogs[queue] then sync_backlog(worker.backlogs[queue], key_waiting(ledger.prefix, queue), true) end
 end
 commit(ledger)
 write_permits(ledger, permits_key)
-return { nearest and string.format('%.6f', nearest) or false, taken, unknown, for_token, has_left_some, stalled }
+local seconds = nearest and string.format('%.6f', nearest) or false
+return { seconds, taken, unknown, for_token, has_left_some, stalled, unserved, has_waiters }

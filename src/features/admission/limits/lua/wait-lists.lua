@@ -164,7 +164,8 @@ local function reopen(ledger, queue, limit_keys)
 end
 
 -- Writes the changed counters, and reschedules the wait lists of limits that have gained capacity. Call this at the end
--- of a script. Returns the queues in which a waiting message may now start earlier.
+-- of a script. Returns the queues in which a waiting message may now start earlier, and for each queue the limit
+-- keys that have gained capacity and have a wait list there.
 local function commit(ledger)
   local opened, freed = {}, {}
   for _, limit_key in ipairs(write_counters(ledger)) do
@@ -176,5 +177,5 @@ local function commit(ledger)
   for queue, limit_keys in pairs(freed) do
     if reopen(ledger, queue, limit_keys) then opened[#opened + 1] = queue end
   end
-  return opened
+  return opened, freed
 end
