@@ -15,17 +15,19 @@ import { findPython } from './python.mjs';
 import { describeLightness, describePoint, describeReads, describeTurn, markdown } from './report.mjs';
 import { flatness } from './scenarios/flatness.mjs';
 import { measureIdleCommands } from './scenarios/idle-commands.mjs';
+import { COMPARED, entriesOf, jobKinds, JOBS, takeJobsTurn } from './scenarios/jobs.mjs';
 import { kinds as taskKinds, measureKinds } from './scenarios/kinds.mjs';
 import { measureLightness } from './scenarios/lightness.mjs';
+import { distantEntriesOf, takeDistantTurn } from './scenarios/round-trips.mjs';
 import { SENDING, sendersOf, takeSendingTurn } from './scenarios/sending.mjs';
 import { measureStatusReads } from './scenarios/status-reads.mjs';
 import { startServer } from './server.mjs';
-import { judge, summarise } from './summary.mjs';
+import { judge, judgeRoundTrips, summarise } from './summary.mjs';
 import { add } from './traffic/add.mjs';
 import { realistic } from './traffic/realistic.mjs';
 import { takeTurn } from './turn.mjs';
 
-const knownKinds = [...taskKinds, SENDING];
+const knownKinds = [...taskKinds, SENDING, JOBS];
 
 const say = (text) => log.step('bench', `${performance.now().toFixed(0).slice(0, -3).padStart(4)} s  ${text}`);
 
@@ -85,9 +87,12 @@ async function run(options) {
     throw new UsageError(`--kind: unknown kind "${unknown}" (known: ${knownKinds.map(({ id }) => id).join(', ')})`);
   const traffic = [realistic, add].find(({ id }) => id === options.traffic);
   if (traffic === undefined) throw new UsageError(`--traffic must be realistic or add, not "${options.traffic}"`);
-  const { chosen, python, versions } = await prepare(pick(options.only));
+  const isDistant = options.latency !== undefined;
+  const isComparison = options.kind?.every((name) => name === JOBS.id) === true;
+  const asked = pick(options.only).filter(({ id }) => !isComparison || COMPARED.includes(id));
+  const { chosen, python, versions } = await prepare(asked);
   if (chosen.length === 0) throw new UsageError('none of the selected contenders can run here');
-  const server = await startServer(log);
+  const server = await startServer(log, options.latency);
   try {
     const environment = { server, python };
     const machine = [
@@ -105,9 +110,14 @@ async function run(options) {
     const wide = chosen.some(({ id }) => id === 'celeriac') ? [celeriacWide] : [];
     const kinds =
       options.kinds || !hasMainTable ? await collect(measureKinds([...chosen, ...wide], environment, options)) : [];
-    const isSending = options.kind?.includes(SENDING.id) ?? !options.tableOnly;
-    const senders = isSending ? sendersOf(chosen) : [];
-    for (const [id, played] of await playRounds(takeSendingTurn, senders, environment, options)) turns.set(id, played);
+    const includes = ({ id }) => options.kind?.includes(id) ?? !options.tableOnly;
+    const measure = async (play, entries) => {
+      for (const [id, played] of await playRounds(play, entries, environment, options)) turns.set(id, played);
+      return summarise(entries, turns);
+    };
+    const sending = await measure(takeSendingTurn, includes(SENDING) ? sendersOf(chosen) : []);
+    const jobs = await measure(takeJobsTurn, includes(JOBS) ? entriesOf(jobKinds, chosen) : []);
+    const distant = await measure(takeDistantTurn, isDistant ? distantEntriesOf(chosen) : []);
 
     const reads = ours ? await measureStatusReads(ours, environment, options) : undefined;
     if (reads) say(describeReads(reads));
@@ -117,7 +127,6 @@ async function run(options) {
     const idle = options.idle ? await measureIdleCommands(chosen, environment) : {};
 
     const rows = hasMainTable ? summarise(chosen, turns) : [];
-    const sending = summarise(senders, turns);
     const report = {
       date: new Date().toISOString(),
       machine,
@@ -127,17 +136,21 @@ async function run(options) {
       flat,
       kinds,
       sending,
+      jobs,
+      distant,
       reads,
       light,
       idle,
-      goals: judge(hasMainTable ? traffic.id : undefined, turns, flat, kinds, idle),
+      goals: isDistant
+        ? judgeRoundTrips(distant)
+        : judge(hasMainTable ? traffic.id : undefined, turns, flat, kinds, idle),
     };
     const file = resolve(projectRoot, options.json);
     mkdirSync(dirname(file), { recursive: true });
     writeFileSync(file, `${JSON.stringify({ ...report, turns: Object.fromEntries(turns) }, undefined, 2)}\n`);
     console.log(markdown(report));
     const isCorrect =
-      [...rows, ...sending].every(({ wrong }) => wrong.length === 0) &&
+      [...rows, ...sending, ...jobs, ...distant].every(({ wrong }) => wrong.length === 0) &&
       [...flat, ...kinds, reads, light].every((point) => !point?.wrong);
     return isCorrect ? 0 : 1;
   } finally {

@@ -17,11 +17,16 @@ const flags = {
   quick: { type: 'boolean', help: 'smoke test: one round with small backlogs, too short for reliable figures' },
   'table-only': {
     type: 'boolean',
-    help: 'skip the measurements of sending, queue length, status reads and idle memory',
+    help: 'skip the measurements of jobs, sending, queue length, status reads and idle memory',
   },
   full: { type: 'boolean', help: 'measure queue lengths of up to one million tasks (needs 3 GB)' },
   kinds: { type: 'boolean', help: 'also measure ETA tasks, retries, limits and sleeping tasks' },
-  kind: { type: 'string', value: 'A,B', help: 'measure only these kinds of task, in this order, or `sending`' },
+  kind: {
+    type: 'string',
+    value: 'A,B',
+    help: 'measure only these kinds of task, in this order, or `sending` or `jobs`',
+  },
+  latency: { type: 'string', value: 'MS', help: 'put Redis this far away, and measure only the round trips per task' },
   idle: { type: 'boolean', help: 'count the commands of idle celeriac and Celery workers (three minutes)' },
   list: { type: 'boolean', help: 'list the contenders and the kinds of task' },
   json: { type: 'string', value: 'FILE', help: 'file for the raw figures (default .cache/bench-results.json)' },
@@ -47,6 +52,8 @@ export const help = () =>
     '  npm run bench -- --table-only --traffic add',
     '  npm run bench -- --only celeriac --full',
     '  npm run bench -- --kind plain-many,unique',
+    '  npm run bench -- --kind jobs',
+    '  npm run bench -- --latency 10',
   ].join('\n');
 
 /** Invalid usage. Printed without a stack trace, with exit code 2. */
@@ -71,6 +78,9 @@ export function readOptions(argv) {
   } catch (error) {
     throw new UsageError(error.message, { cause: error });
   }
+  const ignored = ['kind', 'kinds', 'tasks', 'traffic', 'table-only', 'full', 'idle'].find((name) => name in values);
+  if (values.latency !== undefined && ignored !== undefined)
+    throw new UsageError(`--latency has its own tasks, so it cannot be combined with --${ignored}`);
   const quick = values.quick === true;
   const names = (text) => text?.split(',').map((name) => name.trim());
   return {
@@ -82,6 +92,9 @@ export function readOptions(argv) {
     tableOnly: values['table-only'] === true,
     rounds: positive('rounds', values.rounds, quick ? 1 : 3),
     tasks: positive('tasks', values.tasks, quick ? 4000 : 20000),
+    latency: positive('latency', values.latency),
+    // How often each slot or permit is used with --latency.
+    cycles: quick ? 12 : 120,
     trips: quick ? 60 : 300,
     warmUp: quick ? 500 : 10_000,
     warmUpTrips: quick ? 60 : 2000,
@@ -89,7 +102,7 @@ export function readOptions(argv) {
     flatness: values.full === true || !quick,
     kinds: values.kinds === true,
     idle: values.idle === true,
-    kind: names(values.kind),
+    kind: values.latency === undefined ? names(values.kind) : [],
     // A smoke test must not overwrite the figures of a real run.
     json: values.json ?? `.cache/bench-${quick ? 'quick' : 'results'}.json`,
   };

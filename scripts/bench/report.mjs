@@ -37,6 +37,8 @@ const number = (value, digits = 0) =>
     ? value.toLocaleString('en-US', { minimumFractionDigits: digits, maximumFractionDigits: digits })
     : '-';
 
+const labelOf = ({ label, wrong }) => [label, ...wrong].join(' (!) ').replaceAll('\n', ' ');
+
 function table(head, lines) {
   const all = [head, ...lines];
   const widths = head.map((_, column) => Math.max(...all.map((line) => line[column].length), 3));
@@ -47,7 +49,8 @@ function table(head, lines) {
 }
 
 /** @returns {string} markdown */
-export function markdown({ machine, options, traffic, rows, flat, kinds, sending, reads, light, idle, goals }) {
+export function markdown(report) {
+  const { machine, options, traffic, rows, flat, kinds, sending, jobs, distant, reads, light, idle, goals } = report;
   const parts = [`${machine}.`];
   const contenders = [
     `Medians of ${options.rounds} round(s) of ${traffic}:`,
@@ -96,11 +99,35 @@ export function markdown({ machine, options, traffic, rows, flat, kinds, sending
       table(
         ['sender', 'tasks/s', 'CPU us/task', '± %'],
         sending.map((row) => [
-          [row.label, ...row.wrong].join(' (!) '),
+          labelOf(row),
           number(row.tasksPerSecond),
           number(row.cpuMicroseconds),
           number(row.cpuSpreadPercent),
         ]),
+      ),
+    );
+  }
+  if (jobs.length > 0) {
+    parts.push(
+      `Jobs that do nothing, medians of ${options.rounds} round(s):`,
+      table(
+        ['kind, contender', 'jobs/s', 'CPU us/job', '± %', 'Redis us/job'],
+        jobs.map((row) => [
+          labelOf(row),
+          number(row.tasksPerSecond),
+          number(row.cpuMicroseconds),
+          number(row.cpuSpreadPercent),
+          number(row.redisMicroseconds),
+        ]),
+      ),
+    );
+  }
+  if (distant.length > 0) {
+    parts.push(
+      `With Redis ${options.latency} ms away, medians of ${options.rounds} round(s):`,
+      table(
+        ['kind, contender', 'tasks/s', 'round trips'],
+        distant.map((row) => [labelOf(row), number(row.tasksPerSecond), number(row.roundTrips, 1)]),
       ),
     );
   }

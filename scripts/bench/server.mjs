@@ -5,18 +5,26 @@
  */
 import { Redis } from 'ioredis';
 import { startRedis } from '../bootstrap/redis/redis.mjs';
+import { startRelay } from './relay.mjs';
 
-/** @param {import('../bootstrap/log.mjs').Log} log */
-export async function startServer(log) {
+/**
+ * @param {import('../bootstrap/log.mjs').Log} log
+ * @param {number} [latencyMs] added to each round trip through `port` and the URLs, but not to the benchmark's own
+ */
+export async function startServer(log, latencyMs) {
   // Every turn flushes the server, so never use an existing one from the environment.
   const redis = await startRedis({ log, urlFrom: null });
   const admin = new Redis({ host: redis.host, port: redis.port, maxRetriesPerRequest: null });
+  const relay = latencyMs === undefined ? undefined : await startRelay(redis, latencyMs);
+  const { port } = relay ?? redis;
+  const urlOf = (db) => redis.urlOf(db).replace(`:${redis.port}/`, `:${port}/`);
 
   return {
     host: redis.host,
-    port: redis.port,
-    brokerUrl: redis.urlOf(0),
-    backendUrl: redis.urlOf(1),
+    port,
+    directPort: redis.port,
+    brokerUrl: urlOf(0),
+    backendUrl: urlOf(1),
     version: redis.version,
 
     /** Opens a connection for the benchmark itself. */
@@ -33,6 +41,7 @@ export async function startServer(log) {
     flush: () => admin.flushall('SYNC'),
 
     async stop() {
+      relay?.stop();
       admin.disconnect();
       await redis.stop();
     },

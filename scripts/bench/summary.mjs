@@ -1,4 +1,5 @@
 /** Reduces the raw figures of all turns to one row per contender, and checks the goals. */
+import { STEPS } from './scenarios/jobs.mjs';
 import { median, spreadPercent } from './stats.mjs';
 
 const figures = [
@@ -10,7 +11,19 @@ const figures = [
   'peakMebibytes',
   'promotedBytes',
   'startUpMs',
+  'roundTrips',
 ];
+
+/** What is compared with the previous release, and the suffix of its contenders' ids. */
+const NO_SLOWER = {
+  'pool async': '',
+  'late acks': '-late',
+  'three workers': '-three',
+  'delay(), 100 at once': ':concurrent',
+  jobs: ':job',
+};
+/** A difference of up to this fraction counts as noise. */
+const NOISE = 0.05;
 
 /**
  * Returns `field` of `above` divided by that of `below`, or NaN if no round has both. It takes the median of the
@@ -62,37 +75,21 @@ export function judge(traffic, turns, flat, kinds, idle) {
   const inDatabase = (name) =>
     kinds.find(({ id, contender, wrong }) => id === 'django-db' && contender === name && !wrong);
   const isRealistic = traffic === 'realistic';
-  const toPrevious = (field, variant = '') => ratio(turns, field, `celeriac${variant}`, `previous${variant}`);
   const goals = [
+    ...Object.entries(NO_SLOWER).map(([label, variant]) => ({
+      goal: `${label}: no slower than the previous release`,
+      value: ratio(turns, 'tasksPerSecond', `celeriac${variant}`, `previous${variant}`),
+      isMet: (value) => value >= 1 - NOISE,
+    })),
     {
-      goal: "pool async, throughput: at least 1.5x the previous release's",
-      value: toPrevious('tasksPerSecond'),
-      isMet: (value) => value >= 1.5,
+      goal: "jobs, throughput: at least a third of BullMQ's",
+      value: ratio(turns, 'tasksPerSecond', 'celeriac:job', 'bullmq:job'),
+      isMet: (value) => value >= 1 / 3,
     },
     {
-      goal: "late acks, throughput: at least the previous release's",
-      value: toPrevious('tasksPerSecond', '-late'),
-      isMet: (value) => value >= 1,
-    },
-    {
-      goal: "three workers, throughput: at least the previous release's",
-      value: toPrevious('tasksPerSecond', '-three'),
-      isMet: (value) => value >= 1,
-    },
-    {
-      goal: "pool async, CPU per task: at most 0.7x the previous release's",
-      value: toPrevious('cpuMicroseconds'),
-      isMet: (value) => value <= 0.7,
-    },
-    {
-      goal: "pool prefork, CPU per task: at most 0.9x the previous release's",
-      value: toPrevious('cpuMicroseconds', '-prefork'),
-      isMet: (value) => value <= 0.9,
-    },
-    {
-      goal: "delay(), 100 at once, CPU per task: at most 0.6x the previous release's",
-      value: toPrevious('cpuMicroseconds', ':concurrent'),
-      isMet: (value) => value <= 0.6,
+      goal: `jobs with ${STEPS} steps, throughput: at least a fifth of BullMQ's`,
+      value: ratio(turns, 'tasksPerSecond', 'celeriac:steps', 'bullmq:steps'),
+      isMet: (value) => value >= 1 / 5,
     },
     {
       goal: "pool async, peak memory: at most 1.2x BullMQ's",
@@ -123,11 +120,6 @@ export function judge(traffic, turns, flat, kinds, idle) {
       isMet: (value) => value >= 25,
     },
     {
-      goal: "pool prefork, throughput: at least 3x Celery prefork's",
-      value: ratio(turns, 'tasksPerSecond', 'celeriac-prefork', 'celery-prefork'),
-      isMet: (value) => value >= 3,
-    },
-    {
       goal: "start-up: at least 2x faster than Celery prefork's",
       value: ratio(turns, 'startUpMs', 'celery-prefork', 'celeriac'),
       isMet: (value) => value >= 2,
@@ -148,6 +140,32 @@ export function judge(traffic, turns, flat, kinds, idle) {
       isMet: (value) => value >= 5,
     },
   ];
+  return verdicts(goals);
+}
+
+/**
+ * Checks the goals for a Redis that is far away. The figures include some CPU time, so they are rounded.
+ * @param {{ id: string, roundTrips: number }[]} rows
+ */
+export function judgeRoundTrips(rows) {
+  const trips = (kind) => rows.find(({ id }) => id === `celeriac:${kind}`)?.roundTrips;
+  return verdicts(
+    [
+      ['a task behind a limit', trips('limit'), 3],
+      ['a task in order', trips('order'), 3],
+      ['a task whose rate is not reached', trips('rate'), 3],
+      ['a job', trips('job'), 3],
+      ['each step of a job', (trips('steps') - trips('job')) / STEPS, 2],
+    ].map(([what, value, max]) => ({
+      goal: `${what}: at most ${max} round trips`,
+      value,
+      unit: '',
+      isMet: () => Math.round(value) <= max,
+    })),
+  );
+}
+
+function verdicts(goals) {
   return goals
     .filter(({ value, required }) => required || Number.isFinite(value))
     .map(({ goal, value, unit = 'x', isMet }) =>

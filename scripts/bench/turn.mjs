@@ -11,8 +11,9 @@ import { DeadlineError, until } from './until.mjs';
 import { BullmqWorkload } from './workloads/bullmq.mjs';
 import { CeleryWorkload } from './workloads/celery.mjs';
 import { DjangoDbWorkload } from './workloads/django-db.mjs';
+import { JobsWorkload } from './workloads/jobs.mjs';
 
-const workloads = { celery: CeleryWorkload, bullmq: BullmqWorkload, 'django-db': DjangoDbWorkload };
+const workloads = { celery: CeleryWorkload, bullmq: BullmqWorkload, 'django-db': DjangoDbWorkload, jobs: JobsWorkload };
 
 export const deadlines = { startMs: 40_000, tripsMs: 15_000, drainMs: 120_000, stallMs: 20_000 };
 

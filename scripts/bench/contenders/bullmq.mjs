@@ -4,15 +4,18 @@ import { workers } from '../places.mjs';
 import { TRACE_GC } from '../process-tree.mjs';
 import { QUEUE } from '../workloads/bullmq.mjs';
 
-export const bullmq = {
+const withConcurrency = (concurrency) => ({
   id: 'bullmq',
-  label: 'BullMQ 6.9.0 -c 100',
+  label: `BullMQ 6.9.0 -c ${concurrency}`,
   workload: 'bullmq',
   pace: 1,
   resultsAreReal: true,
   command: ({ server }) => ({
     file: process.execPath,
-    args: [TRACE_GC, join(workers, 'bullmq-worker.mjs'), server.host, String(server.port), QUEUE, '100'],
+    args: [TRACE_GC, join(workers, 'bullmq-worker.mjs'), server.host, String(server.port), QUEUE, String(concurrency)],
     cwd: workers,
   }),
-};
+  withConcurrency,
+});
+
+export const bullmq = withConcurrency(100);

@@ -18,6 +18,7 @@ const withPool = (id, pool, concurrency, { flags = [], isLate = false, release =
   pace: pool === 'async' ? 1 : 0.5,
   resultsAreReal: true,
   build: release.build,
+  withConcurrency: (other) => withPool(id, pool, other, { flags, isLate, release }),
   command: ({ server }) => ({
     file: process.execPath,
     args: [

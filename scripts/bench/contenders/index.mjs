@@ -6,6 +6,7 @@
  * - `resultsAreReal`: whether its results are compared with the expected values
  * - `needsPython`, and `build()` if it must be built first
  * - `command()`: returns the command that starts its worker
+ * - `withConcurrency(n)`, if --latency measures it: returns the same contender with n slots
  */
 import { bullmq } from './bullmq.mjs';
 import { celeriac, previous } from './celeriac.mjs';

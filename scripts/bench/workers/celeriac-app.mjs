@@ -28,6 +28,10 @@ app.task('bench.shared_limit', { limits: { concurrency: 1000 } }, (x, y) => x + 
 /** The limit is below the worker's concurrency, so most tasks wait in Redis. */
 app.task('bench.scarce', { limits: { concurrency: 50 } }, (x, y) => x + y);
 
+app.task('bench.serial', { limits: { concurrency: 1 } }, (x, y) => x + y);
+
+app.task('bench.high_rate', { limits: { rate: '100000/s' } }, (x, y) => x + y);
+
 app.task('bench.unique', { unique: { by: 'x' } }, (x, y) => x + y);
 
 /** The limit per key is high enough that no task waits. */
@@ -39,6 +43,13 @@ app.task('bench.ordered', { limits: { concurrency: 1, by: 'key', keepOrder: true
 
 /** Each task has its own key, whose rate Redis stores for a minute. */
 app.task('bench.paced_by_key', { limits: { concurrency: 1000, rate: '1/m', by: 'key' } }, addForKey);
+
+app.task('bench.add_job', { job: true }, (x, y) => x + y);
+
+app.task('bench.add_in_steps', { bind: true, job: true }, async (task, x, y) => {
+  for (let step = 0; step < 5; step += 1) await task.step(`step ${step}`, () => step);
+  return x + y;
+});
 
 /** A job that outlasts the measurement. */
 app.task('bench.job', { bind: true, job: true }, (task) =>

@@ -20,7 +20,7 @@ export class BullmqWorkload {
 
   constructor(server, traffic) {
     this.#traffic = traffic;
-    this.#connection = { host: server.host, port: server.port, db: 0 };
+    this.#connection = { host: server.host, port: server.directPort, db: 0 };
     this.#queue = new Queue(QUEUE, { connection: this.#connection });
     this.#redis = server.connect(0);
   }
@@ -29,11 +29,14 @@ export class BullmqWorkload {
     await this.#queue.clean(0, 0, 'completed');
   }
 
-  async stage(count) {
+  async stage(count, { steps, concurrency, perSecond } = {}) {
     await this.#queue.pause();
+    if (concurrency !== undefined) await this.#queue.setGlobalConcurrency(concurrency);
+    if (perSecond !== undefined) await this.#queue.setGlobalRateLimit(perSecond, 1000);
+    const jobAt = (index) => ({ ...this.#traffic.job(index), ...(steps && { name: 'add_in_steps' }) });
     for (let at = 0; at < count; at += CHUNK) {
       const length = Math.min(CHUNK, count - at);
-      const jobs = await this.#queue.addBulk(Array.from({ length }, (_, offset) => this.#traffic.job(at + offset)));
+      const jobs = await this.#queue.addBulk(Array.from({ length }, (_, offset) => jobAt(at + offset)));
       if (at === 0) this.#firstId = Number(jobs[0].id);
     }
   }

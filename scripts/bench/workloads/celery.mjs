@@ -60,10 +60,14 @@ export class CeleryWorkload {
     return this.#broker.rename(STAGED, QUEUE);
   }
 
+  countCompleted(backend) {
+    return backend.dbsize();
+  }
+
   /** Returns the number of results, and whether no message is still queued or held. */
   async progress() {
     const [results, [[, queued], [, held]]] = await Promise.all([
-      this.#backend.dbsize(),
+      this.countCompleted(this.#backend),
       this.#broker.pipeline().llen(QUEUE).hlen('unacked').exec(),
     ]);
     return { completed: results, idle: queued === 0 && held === 0 };
