@@ -41,7 +41,8 @@ function tooLarge(limit: number): Error {
 function decodedStream(request: Request): Readable {
   const name = request.headers['content-encoding']?.toLowerCase() ?? 'identity';
   if (name === 'identity') return request;
-  if (!Object.hasOwn(DECODERS, name)) throw httpError(415, `the content encoding ${name} is not known`);
+  if (!Object.hasOwn(DECODERS, name))
+    throw httpError(415, `the content encoding ${name} is not known; use gzip, deflate or br`);
   return request.pipe(DECODERS[name as keyof typeof DECODERS]());
 }
 
@@ -66,10 +67,14 @@ async function readAll(request: Request, source: Readable, limit: number): Promi
       else chunks.push(chunk);
     });
     source.on('end', () => resolve(Buffer.concat(chunks)));
-    source.on('error', (cause) =>
-      stop(Object.assign(new Error('the body cannot be read', { cause }), { status: 400 })),
-    );
-    request.on('close', () => stop(httpError(400, 'the connection closed before the body was complete')));
+    source.on('error', (cause) => {
+      const advice = source === request ? '' : `: it is not compressed as its Content-Encoding says (${cause.message})`;
+      stop(Object.assign(new Error(`the body cannot be read${advice}`, { cause }), { status: 400 }));
+    });
+    // A request also closes once it has been read completely, which is before a decoder has finished.
+    request.on('close', () => {
+      if (!request.readableEnded) stop(httpError(400, 'the connection closed before the body was complete'));
+    });
   });
 }
 

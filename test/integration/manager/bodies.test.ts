@@ -1,5 +1,6 @@
 /** A job runs with exactly the values in the HTTP request body, or the request is rejected. */
-import { beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, describe, expect, test } from '@jest/globals';
+import { brotliCompressSync, deflateSync, gzipSync } from 'node:zlib';
 import type { Celeriac } from '../../../src/index.ts';
 import { startTestWorker } from '../../../src/testing/index.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
@@ -63,6 +64,36 @@ test('the API ignores a byte order mark, CRLF line endings and spaces around nam
   const { status, body: job } = await api.ask(alice, 'POST', '/jobs', body);
   expect([status, job['task_name'], job['job_type'], job['warnings']]).toEqual([201, 't.one', 'report', []]);
   expect(await resultOf(job['job_id'] as string)).toBe(' 1 ');
+});
+
+describe.each([
+  ['gzip', gzipSync],
+  ['deflate', deflateSync],
+  ['br', brotliCompressSync],
+])('a body that is compressed with %s', (encoding, compress: (text: string) => Buffer) => {
+  const post = (body: Buffer) => api.ask({ ...alice, 'content-encoding': encoding }, 'POST', '/jobs', body);
+  const jobOf = (text: string): string => JSON.stringify({ task_name: 't.one', args: [text] });
+
+  test('creates its job', async () => {
+    const text = 'grüße '.repeat(5000);
+    const { status, body } = await post(compress(jobOf(text)));
+    expect(status).toBe(201);
+    expect(await resultOf(body['job_id'] as string)).toBe(text);
+  });
+
+  test('is rejected if it exceeds the limit after decompression', async () => {
+    expect((await post(compress(jobOf('x'.repeat(3_000_000))))).status).toBe(413);
+  });
+
+  test('is rejected with the reason if it is cut off or not compressed', async () => {
+    for (const bytes of [compress(jobOf('x')).subarray(0, -5), Buffer.from(jobOf('x'))]) {
+      const { status, body } = await post(bytes);
+      expect([status, body['detail']]).toEqual([
+        400,
+        expect.stringContaining('not compressed as its Content-Encoding'),
+      ]);
+    }
+  });
 });
 
 test.each([
