@@ -6,6 +6,7 @@ import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import type { Config } from '../config/config.ts';
+import { normalizePem } from '../config/read-text.ts';
 import { ConfigError } from '../errors.ts';
 import { addSerializer } from '../protocol/serializers/own-serializers.ts';
 import { signingSerializer } from '../protocol/serializers/signed.ts';
@@ -52,7 +53,7 @@ export function setupSecurity(config: Config, options: SecurityOptions): void {
 
 function read<Value>(file: string, setting: string, parse: (pem: Buffer) => Value): Value {
   try {
-    return parse(readFileSync(file));
+    return parse(normalizePem(readFileSync(file)));
   } catch (cause) {
     throw new ConfigError(`${setting}: ${file} cannot be used: ${(cause as Error).message}`, { cause });
   }

@@ -28,6 +28,23 @@ export function decodeText(bytes: Buffer): string | { readonly invalidLine: numb
   return zero === -1 ? text.replace(/\r\n?/gu, '\n') : { invalidLine: lineOf(text, zero) };
 }
 
+/**
+ * Decodes a file with secrets. Unlike `decodeText` it rejects nothing, because a comment in another encoding does not
+ * make the secret wrong.
+ */
+export function decodeSecret(bytes: Buffer): string {
+  return new TextDecoder(encodingOf(bytes)).decode(bytes).replace(/\r\n?/gu, '\n');
+}
+
+/**
+ * Converts a PEM file to the form that OpenSSL reads: UTF-8, without indentation, and without the byte order marks that
+ * joined files have in the middle. Other content, such as DER, is returned unchanged.
+ */
+export function normalizePem(bytes: Buffer): Buffer {
+  const text = decodeSecret(bytes);
+  return text.includes('-----BEGIN ') ? Buffer.from(text.replace(/^[^\S\n]+|[^\S\n]+$/gmu, '')) : bytes;
+}
+
 /** Returns the encoding that the byte order mark names, or UTF-8 if there is none. */
 export function encodingOf([first, second]: Buffer): 'utf-8' | 'utf-16le' | 'utf-16be' {
   if (first === 0xff && second === 0xfe) return 'utf-16le';

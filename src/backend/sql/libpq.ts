@@ -5,6 +5,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { homedir, userInfo } from 'node:os';
 import { join } from 'node:path';
+import { decodeSecret } from '../../config/read-text.ts';
 
 type Parameters = Readonly<Record<string, string | undefined>>;
 
@@ -74,8 +75,8 @@ export function defaultSocketFolder(port = DEFAULT_PORT): string | undefined {
 function linesOf(file: string | undefined): string[] {
   if (file === undefined) return [];
   try {
-    return readFileSync(file, 'utf8')
-      .split(/\r?\n/u)
+    return decodeSecret(readFileSync(file))
+      .split('\n')
       .filter((line) => !line.startsWith('#'));
   } catch {
     return [];

@@ -5,6 +5,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { ConnectionOptions } from 'node:tls';
+import { normalizePem } from '../../config/read-text.ts';
 import { ConfigError } from '../../errors.ts';
 import { maskUrl } from '../../util/values/masked-url.ts';
 import { defaultSocketFolder, homeFile, libpqEnvironment, passwordIn, readService, systemUser } from './libpq.ts';
@@ -182,7 +183,7 @@ function tlsOf(
 ): Pick<ServerTarget, 'tls' | 'isTlsOptional'> {
   const read = (path: string | undefined): Buffer | undefined => {
     try {
-      return path === undefined ? undefined : readFileSync(path);
+      return path === undefined ? undefined : normalizePem(readFileSync(path));
     } catch (error) {
       return fail(`a file for TLS cannot be read: ${(error as Error).message}`);
     }

@@ -5,6 +5,7 @@
 import { readdir, readFile } from 'node:fs/promises';
 import { delimiter, join } from 'node:path';
 import tls from 'node:tls';
+import { normalizePem } from '../../config/read-text.ts';
 
 /** Paths of the system CA bundle on Debian, Red Hat, SUSE, and Alpine or macOS. */
 const SYSTEM_FILES = [
@@ -53,8 +54,8 @@ async function readKnown(): Promise<readonly string[]> {
  */
 async function readFirst(paths: readonly string[]): Promise<string> {
   for (const path of paths) {
-    const text = await readFile(path, 'utf8').catch(() => null);
-    if (text !== null) return text;
+    const bytes = await readFile(path).catch(() => null);
+    if (bytes !== null) return normalizePem(bytes).toString();
   }
   return '';
 }

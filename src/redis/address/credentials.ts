@@ -11,11 +11,13 @@ import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { BroadcastChannel, getEnvironmentData, isMainThread, setEnvironmentData } from 'node:worker_threads';
 import type { CredentialProvider } from '../../config/kinds.ts';
+import { parseLenientJson } from '../../config/lenient-json.ts';
+import { decodeSecret } from '../../config/read-text.ts';
 import { BrokerConnectionError, ConfigError } from '../../errors.ts';
 import { setTimeout } from '../../util/async/timers.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import { reportBackgroundError } from '../base/background-errors.ts';
-import { asError } from '../base/errors.ts';
+import { asError, isReplyError, replyCode } from '../base/errors.ts';
 
 export interface CredentialSource {
   /** Name of the setting, for error messages. */
@@ -32,6 +34,11 @@ export interface Credentials {
   readonly password: string;
   /** Expiry time of the credentials in Unix milliseconds, or null if it is unknown. */
   readonly expiresAtMs: number | null;
+  /**
+   * A file's content up to its last line ending, if that differs from `password`. Spaces or a byte order mark can be
+   * part of a password, and only Redis knows if they are.
+   */
+  readonly untrimmed?: string;
 }
 
 /** Default interval for rereading a credentials file. Matches kombu's `reauth_check_interval`. */
@@ -127,8 +134,18 @@ function checkExpiry(source: CredentialSource, { expiresAtMs }: Credentials): vo
   if (!isLogged && isMainThread) process.emitWarning(text, 'CeleriacWarning');
 }
 
-export function authArguments({ username, password }: Pick<Credentials, 'username' | 'password'>): string[] {
-  return username === null ? [password] : [username, password];
+/** Calls `send` with the arguments of AUTH, and once more with the untrimmed password if Redis rejects the first. */
+export async function authenticate<Reply>(
+  { username, password, untrimmed }: Omit<Credentials, 'expiresAtMs'>,
+  send: (args: readonly string[]) => Promise<Reply>,
+): Promise<Reply> {
+  const user = username === null ? [] : [username];
+  try {
+    return await send([...user, password]);
+  } catch (error) {
+    if (untrimmed === undefined || !isReplyError(error) || replyCode(error) !== 'WRONGPASS') throw error;
+    return send([...user, untrimmed]);
+  }
 }
 
 /**
@@ -136,18 +153,27 @@ export function authArguments({ username, password }: Pick<Credentials, 'usernam
  * returns.
  */
 async function fromFile(path: string): Promise<Credentials> {
-  const text = await readFile(path, 'utf8').catch((cause: unknown) => {
+  const bytes = await readFile(path).catch((cause: unknown) => {
     throw new ConfigError(`cannot read "${path}" (${String((cause as NodeJS.ErrnoException).code)})`, { cause });
   });
-  if (!/^\s*\{\s*"/u.test(text)) return validateCredentials(text.replace(/\r?\n$/u, ''));
-  let value: unknown;
-  try {
-    value = JSON.parse(text);
-  } catch {
-    // Do not pass on the error from JSON.parse, because it quotes the file's content, which is secret.
-    throw new Error(`"${path}" starts like JSON but is not valid JSON`);
+  const text = decodeSecret(bytes).trim();
+  const value = text.startsWith('{') ? parseObject(text) : undefined;
+  if (/^\{\s*"/u.test(text)) {
+    if (value === undefined) throw new Error(`"${path}" starts like JSON but is not valid JSON`);
+    return validateCredentials(value);
   }
-  return validateCredentials(value);
+  const found = validateCredentials(isObjectNotArray(value) && 'password' in value ? value : text);
+  const untrimmed = bytes.toString().replace(/\r?\n$/u, '');
+  return untrimmed === found.password ? found : { ...found, untrimmed };
+}
+
+/** Returns undefined for invalid text. The error of JSON.parse is dropped, because it quotes the secret. */
+function parseObject(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return parseLenientJson(text);
+  }
 }
 
 function validateCredentials(given: unknown): Credentials {

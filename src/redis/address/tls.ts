@@ -9,6 +9,7 @@
 
 import { readFile } from 'node:fs/promises';
 import { createSecureContext, type ConnectionOptions, type SecureContext, type SecureVersion } from 'node:tls';
+import { normalizePem } from '../../config/read-text.ts';
 import { ConfigError } from '../../errors.ts';
 import { nearestName } from '../../util/values/nearest.ts';
 import { authoritiesIn, knownAuthorities } from './authorities.ts';
@@ -135,7 +136,7 @@ const contexts = new Map<string, { readonly material: string; readonly context: 
  * @throws ConfigError if a file cannot be read or used.
  */
 export async function tlsOptions(tls: TlsSettings): Promise<ConnectionOptions> {
-  const text = (path: string): Promise<string> => readFile(path, 'utf8');
+  const text = (path: string): Promise<string> => readFile(path).then((bytes) => normalizePem(bytes).toString());
   const [inFile, inFolder, cert, ownKey] = await Promise.all([
     readGiven(tls.caFile, 'ssl_ca_certs', text),
     readGiven(tls.caFolder, 'ssl_ca_path', authoritiesIn),

@@ -7,7 +7,7 @@ import { type Socket } from 'node:net';
 import { type Visit } from './cluster-node.ts';
 import { type HashSlot } from './cluster.ts';
 import { isReplyError, replyCode } from '../base/errors.ts';
-import { authArguments, currentCredentials } from '../address/credentials.ts';
+import { authenticate, currentCredentials } from '../address/credentials.ts';
 import { handshake } from './handshake.ts';
 import { type Login } from './login-renewal.ts';
 import { discoverMaster } from './sentinel.ts';
@@ -31,10 +31,13 @@ export async function dial(
 ): Promise<DialResult> {
   const { credentialSource: source, username, password, tls } = server;
   const login = source ? { source, credentials: await unlessAborted(currentCredentials(source), signal) } : null;
-  const visit: Visit = async (address, commands) => {
+  const visit: Visit = (address, commands) => {
     const credentials =
       login?.credentials ?? (password === null || commands.length === 0 ? null : { username, password });
-    const auth = credentials === null ? [] : [['AUTH', ...authArguments(credentials)]];
+    if (credentials === null) return open([], address, commands);
+    return authenticate(credentials, (args) => open([['AUTH', ...args]], address, commands));
+  };
+  const open = async (auth: readonly string[][], ...[address, commands]: Parameters<Visit>): ReturnType<Visit> => {
     const socketPath = address === server.address ? server.socketPath : null;
     const seedHost = slot === null ? undefined : server.address.host;
     const socket = await openSocket({ address, socketPath, tls, seedHost }, timeoutMs, signal);

@@ -1,7 +1,7 @@
 /** Reauthenticates an open connection when its credentials change, before the old credentials expire. */
 import { setTimeout } from '../../util/async/timers.ts';
 import {
-  authArguments,
+  authenticate,
   currentCredentials,
   expiredForMs,
   type Credentials,
@@ -46,7 +46,8 @@ export function renewLogin(
     try {
       const next = await currentCredentials(source);
       if (ended.signal.aborted) return;
-      if (next.password !== used.password || next.username !== used.username) await logIn(authArguments(next));
+      const hasChanged = (['username', 'password', 'untrimmed'] as const).some((key) => next[key] !== used[key]);
+      if (hasChanged) await authenticate(next, logIn);
       used = next;
       schedule(source.checkMs);
     } catch (error) {

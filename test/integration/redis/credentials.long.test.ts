@@ -32,7 +32,7 @@ beforeEach(async () => {
     await admin.command('ACL', 'SETUSER', user, 'reset', 'on', `>${user}-secret`, '~*', '&*', '+@all');
 });
 
-function write(text: string): void {
+function write(text: string | Buffer): void {
   writeFileSync(`${file}.new`, text);
   renameSync(`${file}.new`, file);
 }
@@ -66,6 +66,34 @@ test('when the credentials file changes, a connection authenticates again and a 
   expect(await port.command('CLIENT', 'ID')).toBe(id);
   await until('the subscriber', async () => / sub=1 .*user=two/.test(String(await admin.command('CLIENT', 'LIST'))));
 });
+
+test.each<[string, string | Buffer]>([
+  ['a byte order mark', '\uFEFFone-secret\r\n'],
+  ['blank lines', '\none-secret\n\n'],
+  ["the space that Windows' echo adds", 'one-secret \r\n'],
+  ['UTF-16', Buffer.from('\uFEFFone-secret\r\n', 'utf16le')],
+  ['JSON and a byte order mark', '\uFEFF{"password": "one-secret"}'],
+  ['JSON in big-endian UTF-16', Buffer.from('\uFEFF{"password": "one-secret"}', 'utf16le').swap16()],
+  ['JSON and a trailing comma', '{"password": "one-secret",}'],
+  ["Python's quotes", "{'username': 'one', 'password': 'one-secret', 'expiresAt': None}"],
+  ['JSON with a note in Latin-1', Buffer.from('{"password": "one-secret", "note": "für uns"}', 'latin1')],
+])('a credentials file with %s gives its password', async (_name, content) => {
+  write(content);
+  expect(await open(targetWith(file)).command('ACL', 'WHOAMI')).toBe('one');
+});
+
+test.each([' spaced ', '\uFEFFmarked', 'ends\n', '{password: 1x}', "{'password': 'x'}"])(
+  'the password %j is read from a file as it is, by a new connection and by an open one',
+  async (password) => {
+    write('{"username": "two", "password": "two-secret"}');
+    const earlier = open(targetWith(file, { reauth_check_interval: 0.05 }));
+    await earlier.connect();
+    await admin.command('ACL', 'SETUSER', 'one', `>${password}`);
+    write(`${password}\n`);
+    expect(await open(targetWith(file)).command('ACL', 'WHOAMI')).toBe('one');
+    await until('the new login', async () => (await earlier.command('ACL', 'WHOAMI')) === 'one');
+  },
+);
 
 test('a credential provider is called again before its token expires, and a rejected token keeps the old login', async () => {
   let token = { username: 'one', password: 'one-secret' };

@@ -226,6 +226,19 @@ describe('TLS', () => {
     expect(await open(`redis://localhost:${tlsPort}`, { useSsl }).command('PING')).toBe('PONG');
   });
 
+  test.each<[string, (pem: string) => string | Buffer]>([
+    ['in UTF-16', (pem) => Buffer.from(`\uFEFF${pem.replaceAll('\n', '\r\n')}`, 'utf16le')],
+    ['with a byte order mark in the middle', (pem) => `\uFEFF# shop\n\uFEFF${pem}`],
+    ['with indentation', (pem) => pem.replace(/^/gm, '    ')],
+    ['with a comment in Latin-1', (pem) => Buffer.from(`# für uns\n${pem}`, 'latin1')],
+  ])('certificates and keys are read from files that are saved %s', async (_name, save) => {
+    const files = { ssl_ca_certs: 'ca.pem', ssl_certfile: 'node.pem', ssl_keyfile: 'node.key' };
+    for (const name of Object.values(files))
+      await writeFile(file(`saved-${name}`), save(await readFile(file(name), 'utf8')));
+    const query = Object.entries(files).map(([option, name]) => `${option}=${file(`saved-${name}`)}`);
+    expect(await open(`rediss://localhost:${tlsPort}/0?${query.join('&')}`).command('PING')).toBe('PONG');
+  });
+
   test('ssl_ca_path accepts a folder of CAs, and ssl_certfile may contain the key', async () => {
     const at = `rediss://localhost:${tlsPort}/0?ssl_ca_path=${file('authorities')}&ssl_certfile=`;
     expect(await open(at + file('both.pem')).command('PING')).toBe('PONG');

@@ -1,7 +1,8 @@
 /** Python and celeriac accept each other's signed messages, and reject all others. */
 import { beforeAll, expect, test } from '@jest/globals';
 import { execFile } from 'node:child_process';
-import { mkdirSync } from 'node:fs';
+import { X509Certificate } from 'node:crypto';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { Celeriac, ConfigError } from '../../../src/index.ts';
@@ -79,6 +80,13 @@ test('a Python worker runs a message that a celeriac client signed', async () =>
   client.setupSecurity();
   const sum = await client.sendTask('tasks.add', { args: [2, 3] });
   expect(await sum.get({ timeout: 60 })).toBe(5);
+});
+
+test('setupSecurity reads a key in UTF-16 and a certificate in DER', () => {
+  const [key, cert] = [join(folder, 'saved.key'), join(folder, 'saved.der')];
+  writeFileSync(key, `\uFEFF${readFileSync(join(folder, 'node.key'), 'utf8')}`, 'utf16le');
+  writeFileSync(cert, new X509Certificate(readFileSync(join(store, 'node.pem'))).raw);
+  expect(() => new Celeriac('client', settingsOf('node')).setupSecurity({ key, cert })).not.toThrow();
 });
 
 test.each([

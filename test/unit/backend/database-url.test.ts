@@ -74,6 +74,19 @@ test('fields missing from a database URL come from the service file, then from t
   }
 });
 
+test("a database's password file and certificates may be saved as UTF-16", () => {
+  const folder = mkdtempSync(join(tmpdir(), 'celeriac-libpq-'));
+  const pem = '-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n';
+  for (const [name, text] of Object.entries({ passwords: 'db:5432:app:ann:grüße\r\n', ca: pem }))
+    writeFileSync(join(folder, name), `\uFEFF${text}`, 'utf16le');
+  try {
+    const target = parse(`postgres://ann@db/app?passfile=${folder}/passwords&sslrootcert=${folder}/ca`) as ServerTarget;
+    expect([target.password, target.tls?.ca]).toEqual(['grüße', Buffer.from(pem)]);
+  } finally {
+    rmSync(folder, { recursive: true });
+  }
+});
+
 test('certificates and .pgpass are read from the home directory, as in libpq', () => {
   const home = mkdtempSync(join(tmpdir(), 'celeriac-libpq-'));
   mkdirSync(join(home, '.postgresql'));
