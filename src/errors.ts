@@ -42,12 +42,14 @@ function sharedNameOf(errorClass: unknown): unknown {
   return Reflect.get(errorClass, SHARED_NAME);
 }
 
-/**
- * Makes `instanceof` work for these classes across copies of celeriac.
- *
- * @param classes - the classes keyed by name, because a bundler may change `class.name`.
- */
+/** Sets each class's `name` to its key. A minifier renames classes, but not keys. */
+export function keepClassNames(classes: Readonly<Record<string, unknown>>): void {
+  for (const [name, each] of Object.entries(classes)) Object.defineProperty(each, 'name', { value: name });
+}
+
+/** Makes `instanceof` work for these classes across copies of celeriac, and keeps their names in minified code. */
 export function shareErrorClasses(classes: Readonly<Record<string, unknown>>): void {
+  keepClassNames(classes);
   for (const [name, errorClass] of Object.entries(classes)) {
     Object.defineProperty(errorClass, SHARED_NAME, { value: name });
   }

@@ -4,7 +4,7 @@
  * Counterpart: prepare_exception and exception_to_python in celery/backends/base.py, 5.6.3.
  * Differs from Celery: a class named in a message is never imported or called. Only registered classes are constructed.
  */
-import { DecodeError } from '../errors.ts';
+import { DecodeError, keepClassNames } from '../errors.ts';
 import { identifyError, isErrorLike, moduleOfPythonClass } from './values/error-identity.ts';
 import { dumps } from './serializers/json.ts';
 import { callRepr, pyRepr, Tuple } from './values/python-repr.ts';
@@ -101,6 +101,8 @@ export class TaskError extends Error {
     return Function.prototype[Symbol.hasInstance].call(this, value);
   }
 }
+
+keepClassNames({ PythonError, TaskError });
 
 /** A subclass of `Error`, with any constructor. */
 export type ErrorClass = abstract new (...args: never[]) => Error;

@@ -5,7 +5,7 @@
  * the app.
  */
 import { ConfigError } from '../errors.ts';
-import { checkKeyNames } from './arguments/argument-key.ts';
+import { checkKeyNames, lostNamesHint } from './arguments/argument-key.ts';
 import { compileBinding, type Args, type Kwargs } from './arguments/binding.ts';
 import { type TaskContext } from './context/context.ts';
 import { type Middleware } from './context/middleware.ts';
@@ -144,7 +144,8 @@ export function defineTask(
   // parameter gets an array of all remaining values.
   const read = (bound: Args): Kwargs =>
     Object.fromEntries(parameters.map(({ name: key, kind }, i) => [key, kind === 'rest' ? bound.slice(i) : bound[i]]));
-  return Object.freeze({ ...shared, kind: 'function', parameters, bind, ...runs({ names, read }) });
+  const hint = lostNamesHint({ kind: 'function', parameters, options: resolved });
+  return Object.freeze({ ...shared, kind: 'function', parameters, bind, ...runs({ names, hint, read }) });
 }
 
 /** @throws ConfigError if an option's `by` names an argument that the task does not have. */

@@ -1,5 +1,5 @@
 /** Retries Redis commands during an outage, within the limits of the retry policy. */
-import { BrokerConnectionError } from '../../errors.ts';
+import { BrokerConnectionError, keepClassNames } from '../../errors.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import { isRetryable } from '../../redis/base/classify-error.ts';
 import { errorMessage } from '../../util/values/error-message.ts';
@@ -23,6 +23,8 @@ export function withRetries<T>(what: string, retryContext: RetryContext, operati
 }
 
 class OutageTimeoutError extends BrokerConnectionError {}
+
+keepClassNames({ OutageTimeoutError });
 
 const classify: RetryOptions['classify'] = (error) => ({
   reason: errorMessage(error),

@@ -1,4 +1,5 @@
 /** The error that explains why the body of a chord does not run. */
+import { keepClassNames } from '../../errors.ts';
 import { exceptionRepr, pyStr, type WireException } from '../../protocol/exceptions.ts';
 import { pyRepr } from '../../protocol/values/python-repr.ts';
 
@@ -31,3 +32,5 @@ export class ChordError extends Error {
     return `ChordError(${pyRepr(this.message)})`;
   }
 }
+
+keepClassNames({ ChordError });

@@ -11,7 +11,7 @@
  */
 import { type Socket } from 'node:net';
 import { getEnvironmentData, setEnvironmentData } from 'node:worker_threads';
-import { BrokerConnectionError } from '../../errors.ts';
+import { BrokerConnectionError, keepClassNames } from '../../errors.ts';
 import { asError, explain, isReplyError, replyCode, withoutScript } from '../base/errors.ts';
 import { hashTagOf, hashSlotOf } from '../base/hash-tag.ts';
 import { type RedisAddress, type RedisTarget } from '../address/url.ts';
@@ -29,6 +29,8 @@ class ForeignNodeError extends BrokerConnectionError {
     super('the server at that address is not a node of this cluster');
   }
 }
+
+keepClassNames({ SlotNotServedError, ForeignNodeError });
 
 /** The addresses and node ids learned from the Redis Cluster. Threads that start later inherit them. */
 interface KnownCluster {

@@ -13,7 +13,7 @@ import { nearestName } from '../../util/values/nearest.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import { snakeCase } from '../../util/values/snake-case.ts';
 import type { Args, Kwargs } from './binding.ts';
-import { orderedNames, type Parameter } from './parameters.ts';
+import { mayBeMinified, minifiedHint, orderedNames, type Parameter } from './parameters.ts';
 import { headerValue } from '../../protocol/scope.ts';
 
 export type KeyNames = string | number | readonly (string | number)[];
@@ -40,6 +40,13 @@ export type KeyReader = (args: Args, kwargs: Kwargs, headers?: Kwargs) => string
 interface Signature {
   readonly kind: 'function' | 'schema';
   readonly parameters: readonly Parameter[];
+  readonly options?: { readonly params?: readonly string[] | undefined };
+}
+
+/** Returns advice for a name that matches no parameter, or '' if a minifier cannot be the cause. */
+export function lostNamesHint({ kind, parameters, options }: Signature): string {
+  const names = parameters.map(({ name }) => name);
+  return kind === 'function' && options?.params === undefined && mayBeMinified(names) ? minifiedHint(names) : '';
 }
 
 /**
@@ -72,10 +79,11 @@ export function keyReader(by: KeyNames, definition?: Signature): KeyReader {
     // caller sends `tenant_id` for the parameter `tenantId`.
     const spellings = [...new Set([first, snakeCase(first), order[position] ?? first])];
     const literal = definition?.parameters.find((parameter) => parameter.name === order[position])?.literal;
-    return { name, spellings, place: position, rest, literal };
+    const hint = position === -1 && definition !== undefined ? lostNamesHint(definition) : '';
+    return { name, spellings, place: position, rest, literal, hint };
   });
   const read = (
-    { name, spellings, place: position, rest, literal }: (typeof paths)[number],
+    { name, spellings, place: position, rest, literal, hint }: (typeof paths)[number],
     args: Args,
     kwargs: Kwargs,
     headers: Kwargs | undefined,
@@ -88,6 +96,7 @@ export function keyReader(by: KeyNames, definition?: Signature): KeyReader {
     const spelling = spellings.find((each) => Object.hasOwn(given, each));
     let value = spelling === undefined ? args[position] : given[spelling];
     if (value === undefined) value = literal;
+    if (value === undefined && hint !== '') return new BadKey(`has no argument ${name}${hint}`);
     for (const part of rest) {
       value =
         typeof value === 'object' && value !== null && Object.hasOwn(value, part)
@@ -116,7 +125,8 @@ export function keyReader(by: KeyNames, definition?: Signature): KeyReader {
  * @throws ConfigError if `by` names an argument that the task does not have. `where` names the option, such as
  * `limits.by`.
  */
-export function checkKeyNames(taskName: string, where: string, by: KeyNames, { parameters }: Signature): void {
+export function checkKeyNames(taskName: string, where: string, by: KeyNames, signature: Signature): void {
+  const { parameters } = signature;
   const known = orderedNames(parameters);
   if (known.length < parameters.length) return;
   for (const name of namesOf(by)) {
@@ -126,7 +136,8 @@ export function checkKeyNames(taskName: string, where: string, by: KeyNames, { p
     if (position !== -1 && position < known.length) continue;
     const nearest = nearestName(first, known);
     const hint = nearest === null ? `its arguments are ${known.join(', ') || 'none'}` : `did you mean "${nearest}"?`;
-    throw new ConfigError(`task "${taskName}": ${where} names "${first}", which is not one of its arguments (${hint})`);
+    const advice = (position === -1 && lostNamesHint(signature)) || ` (${hint})`;
+    throw new ConfigError(`task "${taskName}": ${where} names "${first}", which is not one of its arguments${advice}`);
   }
 }
 

@@ -6,7 +6,7 @@
  */
 import { setOwn } from '../../protocol/values/own-property.ts';
 import { snakeCase } from '../../util/values/snake-case.ts';
-import { type HandlerParameters } from './parameters.ts';
+import { minifiedHint, type HandlerParameters } from './parameters.ts';
 
 export type Args = readonly unknown[];
 export type Kwargs = Readonly<Record<string, unknown>>;
@@ -93,10 +93,6 @@ function addPythonNames(indexOf: Map<string, number>): void {
     const pythonName = snakeCase(name);
     if (!indexOf.has(pythonName)) indexOf.set(pythonName, index);
   }
-}
-
-function minifiedHint(names: readonly string[]): string {
-  return ` (its parameters are called ${names.join(', ')}; if the code was minified, name them with the option params)`;
 }
 
 /**

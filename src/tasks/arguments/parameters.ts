@@ -77,7 +77,10 @@ export function readParameters(
     if (names.has(name)) throw new ConfigError(`task "${taskName}" has two parameters named "${name}"`);
     names.add(name);
   }
-  const isMinified = options.params === undefined && minified.test(Function.prototype.toString.call(handler));
+  const isMinified =
+    options.params === undefined &&
+    mayBeMinified((source ?? []).flatMap(({ name }) => name ?? [])) &&
+    compactHead.test(Function.prototype.toString.call(handler));
   return {
     context: context?.isRest === true ? null : (context?.name ?? null),
     parameters,
@@ -112,11 +115,19 @@ export function acceptsJobKeyword(keyword: string, parameters: readonly Paramete
   return parameters.some(({ name }) => name === keyword || (name === '' && keyword === 'resume_from'));
 }
 
-/**
- * Matches minified parameter lists, which have names of one or two characters and no spaces: `(o,a=2)=>`,
- * `function(t,e){`.
- */
-const minified = /^(async\b ?)?(function\b ?[\w$]*)?\(?[\w$]{1,2}(=[^,()\s]+)?(,[\w$]{1,2}(=[^,()\s]+)?)*\)?(=>|\{)/u;
+/** Matches a function whose head has no optional spaces: `(o,a=2)=>`, `function(t,...e){`, `async run({id:t},e){`. */
+const compactHead = /^(?:(?!, |\s=>|\)\s+\{).)*?(?:=>|\)\{)/u;
+
+/** Returns true if there are names, and a minifier could have chosen all of them. `arg0` stands for a pattern. */
+export function mayBeMinified(names: readonly string[]): boolean {
+  const own = names.filter((name) => !/^arg\d+$/u.test(name));
+  return own.length > 0 && own.every((name) => name.length <= 2);
+}
+
+/** Returns the end of an error message about a name that a minifier may have replaced with one of `names`. */
+export function minifiedHint(names: readonly string[]): string {
+  return ` (its parameters are called ${names.join(', ')}; if the code was minified, name them with the option params)`;
+}
 
 function fromSource(parameter: SourceParameter, index: number): Parameter {
   return {

@@ -5,9 +5,13 @@
  * Each schema is created on first access, so zod is only loaded by apps that use it.
  */
 import type { z } from 'zod';
+import { keepClassNames } from '../../errors.ts';
 import { DateTime, Decimal, PlainDate, PlainTime, Uuid } from '../../protocol/values/typed-values.ts';
 import { zod } from '../../util/packages.cjs';
 import { errorMessage } from '../../util/values/error-message.ts';
+
+// The schemas' messages name these classes.
+keepClassNames({ DateTime, Decimal, PlainDate, PlainTime, Uuid });
 
 /** Schemas for Python's typed values, for use in the schema of a task's arguments. */
 export const valueSchemas = lazily({

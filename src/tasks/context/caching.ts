@@ -27,6 +27,8 @@ export type Run = (context: TaskContext, bound: Args) => unknown;
 export interface NamedArguments {
   /** The argument names, or null if they are unknown. */
   readonly names: readonly string[] | null;
+  /** Ends the error for a name that is not among them. */
+  readonly hint?: string;
   /** Converts the bound arguments of a run to an object keyed by name. */
   readonly read: (bound: Args) => Readonly<Record<string, unknown>>;
 }
@@ -34,13 +36,15 @@ export interface NamedArguments {
 export function cachedRun(
   taskName: string,
   { key, ttl = DEFAULT_TTL }: CacheOptions,
-  { names, read }: NamedArguments,
+  { names, hint = '', read }: NamedArguments,
   run: Run,
 ): Run {
   const fields = [...key.matchAll(/\{(\w+)\}/gu)].map(([, field = '']) => field);
   const unknown = names === null ? undefined : fields.find((field) => !names.includes(field));
   if (unknown !== undefined)
-    throw new ConfigError(`task "${taskName}": the cache's key names {${unknown}}, which is not one of its arguments`);
+    throw new ConfigError(
+      `task "${taskName}": the cache's key names {${unknown}}, which is not one of its arguments${hint}`,
+    );
   return async (context, bound) => {
     const values = read(bound);
     const filled = key.replace(/\{(\w+)\}/gu, (_match, field: string) => toKeyPart(values[field]));

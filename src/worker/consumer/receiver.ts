@@ -8,7 +8,13 @@
  * (no ID, or a malformed body) is rejected like any other invalid message. See docs/reference/compat.md.
  */
 import type { Delivery } from '../../broker/holding/delivery.ts';
-import { ContentDisallowedError, DecodeError, InvalidTaskError, NotRegisteredError } from '../../errors.ts';
+import {
+  ContentDisallowedError,
+  DecodeError,
+  InvalidTaskError,
+  NotRegisteredError,
+  keepClassNames,
+} from '../../errors.ts';
 import { HIDDEN, JSON_ONLY, sentences, type Logger } from '../../log.ts';
 import type { Envelope } from '../../protocol/envelope.ts';
 import { isAccepted } from '../../protocol/serializers/serializers.ts';
@@ -40,6 +46,8 @@ export interface TaskIdentity extends Pick<TaskHeaders, 'id' | 'task' | 'group' 
 
 /** Thrown for a message that is not a task message. Celery logs a warning and drops such messages. */
 class UnknownMessage extends DecodeError {}
+
+keepClassNames({ UnknownMessage });
 
 export interface ReceiverOptions {
   readonly logger: Logger;

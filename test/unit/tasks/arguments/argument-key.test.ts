@@ -1,4 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
+import { runInThisContext } from 'node:vm';
 import { z } from 'zod';
 import { ConfigError } from '../../../../src/errors.ts';
 import { DateTime, Uuid } from '../../../../src/protocol/values/typed-values.ts';
@@ -134,4 +135,27 @@ test.each([
   [['a', null], false],
 ])('isKeyNames(%j) returns %s', (value, is) => {
   expect(isKeyNames(value)).toBe(is);
+});
+
+describe('a name that a minifier may have replaced', () => {
+  const define = (source: string, options = {}) => defineTask('imports.run', options, runInThisContext(source));
+  const advice = 'if the code was minified, name them with the option params';
+
+  test.each(['async e=>e', '(d,t=Date.now())=>d', '({id:e},t)=>e', '(e, t) => e'])('is explained for %s', (source) => {
+    expect(() => checkKeyNames('imports.run', 'unique.by', 'id', define(source))).toThrow(advice);
+    expect(() => define(source, { cache: { key: 'shop:{id}' } })).toThrow(advice);
+  });
+
+  test('is explained at the call if the handler has a rest parameter', () => {
+    expect(keyReader('shopId', define('(e,...t)=>e'))(['s1'], {})).toMatchObject({
+      reason: expect.stringContaining(advice),
+    });
+  });
+
+  test('is not suspected if the task has params, or the name is an index', () => {
+    expect(() => checkKeyNames('t', 'by', 'shop', define('e=>e', { params: ['id'] }))).toThrow(
+      '(its arguments are id)',
+    );
+    expect(() => checkKeyNames('t', 'by', 3, define('e=>e'))).toThrow(/arguments \((?!its parameters)/);
+  });
 });

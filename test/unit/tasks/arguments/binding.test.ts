@@ -164,7 +164,14 @@ describe('argument binding', () => {
 
 test('an unknown keyword for a minified handler throws an error that suggests the params option', () => {
   const advice = ' (its parameters are called o, t; if the code was minified, name them with the option params)';
-  for (const source of ['(o,t)=>o+t', 'async(o,t=1e3)=>o+t', '(function(o,t){return o+t})']) {
+  for (const source of [
+    '(o,t)=>o+t',
+    'async(o,t=1e3)=>o+t',
+    '(function(o,t){return o+t})',
+    '(o,t=Date.now())=>o+t',
+    '(o,t=[1,2])=>{\nreturn o}',
+    '({async run(o,t){return o}}).run',
+  ]) {
     const handler = runInThisContext(source) as (...args: never[]) => unknown;
     expect(() => binder('pay', handler)([], { amount: 3 })).toThrow(
       new TypeError(`pay() got an unexpected keyword argument 'amount'${advice}`),
