@@ -114,6 +114,27 @@ test.each([
   },
 );
 
+test("a client's positional call of a task with a schema gives one error, which names applyAsync", () => {
+  writeFileSync(join(project, 'package.json'), JSON.stringify({ type: 'module' }));
+  writeFileSync(
+    join(project, 'client.ts'),
+    `import { Celeriac, taskClient } from 'celeriac';
+     import { z } from 'zod';
+     const app = new Celeriac('shop');
+     const catalog = { invite: app.task('invite', { args: z.object({ to: z.string() }) }, ({ to }) => to) };
+     export const invite = taskClient<typeof catalog>(app)('invite');
+     await invite.applyAsync({ kwargs: { to: 'ada' } });
+     await (await invite.delay({ to: 'ada' })).get();
+     await invite.delay();
+     invite.s({ to: 'ada' });
+     invite.si({ to: 'ada' });`,
+  );
+  const options = settings(ts.ModuleKind.NodeNext, ts.ModuleResolutionKind.NodeNext);
+  expect(problems([join(project, 'client.ts')], options)).toEqual(
+    Array.from({ length: 4 }, () => expect.stringContaining('is sent with applyAsync({ kwargs })')),
+  );
+});
+
 test('a project can export the type of every public member and method result', () => {
   writeFileSync(join(project, 'package.json'), JSON.stringify({ type: 'module' }));
   writeFileSync(join(project, 'all.ts'), allThatIsGiven());

@@ -93,6 +93,8 @@ export async function byTypeAlone(): Promise<void> {
   await task('resize').delay('a.png', 'wide');
   // @ts-expect-error -- a required argument would be omitted
   await task('resize').delay(undefined);
+  // @ts-expect-error -- a task with a schema takes kwargs
+  await task('invite').delay({ to: 'ada' });
   // @ts-expect-error -- a required key is missing
   await task('invite').applyAsync({ kwargs: { days: 1 } });
 }
