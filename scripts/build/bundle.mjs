@@ -191,7 +191,9 @@ function keepPlace(code, id) {
 /** @param {string} code @param {{ fileName: string }} chunk @param {{ format: string }} options */
 function renderChunk(code, { fileName }, { format }) {
   const up = posix.relative(posix.dirname(fileName), '.') || '.';
-  const finished = code.replaceAll(`"${PACKAGES}"`, `"${up}/${PACKAGES}"`);
+  // The file prepares users' ES bundles for ioredis, so it must run before it.
+  const ordered = code.replace(/^import .* from "ioredis";$/mu, `import "${PACKAGES}";\n$&`);
+  const finished = ordered.replaceAll(`"${PACKAGES}"`, `"${up}/${PACKAGES}"`);
   if (!finished.includes('placeInDist(')) return finished;
   // Avoids `new URL(..., import.meta.url)`, which makes bundlers include all of dist, and the global `URL`, which makes
   // Next.js try to resolve the path as a module.

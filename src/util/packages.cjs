@@ -19,3 +19,12 @@ exports.suncalc = once(() => require('suncalc'));
 exports.winston = once(() => require('winston'));
 exports.yaml = once(() => require('yaml'));
 exports.zod = once(() => require('zod'));
+
+// In an ES module, esbuild replaces `require` with a stub that throws "Dynamic require" unless there is a global one.
+// ioredis needs it as it loads, so the build imports this file first. Any other program keeps its globals.
+try {
+  require('node:events');
+} catch {
+  const main = process.getBuiltinModule('path').resolve(process.argv[1] ?? 'main');
+  globalThis.require = process.getBuiltinModule('module').createRequire(main);
+}

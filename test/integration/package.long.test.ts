@@ -127,6 +127,27 @@ test('a bundled client works, and a bundled worker fails with advice on how to f
   expect((await run(process.execPath, [works])).stdout).toMatch(/^celeriac was bundled, .*--packages=external/);
 });
 
+test.each(['esm', 'cjs'] as const)('in a minified %s bundle, errors keep their names', async (format) => {
+  const contents = `import * as celeriac from 'celeriac';
+    const classes = Object.entries(celeriac).filter(([, value]) => value?.prototype instanceof Error);
+    const Own = { Own: class extends celeriac.TimeoutError {} }.Own;
+    console.log(JSON.stringify({
+      count: classes.length,
+      renamed: classes.filter(([name, value]) => value.name !== name).map(([name]) => name),
+      names: [new celeriac.TimeoutError('late').name, new celeriac.Ignore().name, new Own('late').name],
+    }));`;
+  const outfile = join(tempFolder(), `names.${format === 'esm' ? 'mjs' : 'cjs'}`);
+  const options = { bundle: true, minify: true, platform: 'node', logLevel: 'silent' } as const;
+  await build({ ...options, stdin: { contents, resolveDir: project }, outfile, format });
+  const { count, ...found } = JSON.parse((await run(process.execPath, [outfile])).stdout) as { count: number };
+  expect(count).toBeGreaterThan(25);
+  expect(found).toEqual({ renamed: [], names: ['TimeoutError', 'Ignore', 'Own'] });
+});
+
+test('outside a bundle, importing celeriac defines no global require', async () => {
+  expect(await node('globals.mjs', `import 'celeriac'; console.log('require' in globalThis);`)).toBe(false);
+});
+
 test('the built code has no asset URLs or dynamic imports that webpack, Vite or Next.js would try to resolve', () => {
   const files = readdirSync(join(root, 'dist'), { recursive: true, encoding: 'utf8' });
   const code = files.filter((file) => /\.js$/.test(file) && !file.includes('swagger-ui'));
