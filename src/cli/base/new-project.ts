@@ -2,6 +2,7 @@
  * Templates for the starter project that `celeriac init` creates. This module does no I/O: the caller passes in the
  * content of existing files.
  */
+import { NPM, type PackageManager } from './package-manager.ts';
 
 export interface ProjectInfo {
   /** The app's name. */
@@ -9,6 +10,10 @@ export interface ProjectInfo {
   readonly isTypeScript: boolean;
   /** True if package.json makes `.ts` files CommonJS, which has no `import.meta`. */
   readonly isCommonJs?: boolean;
+  /** True if the folder has files whose meaning depends on the `type` in package.json. @defaultValue true */
+  readonly hasModules?: boolean;
+  /** @defaultValue npm */
+  readonly packageManager?: PackageManager;
 }
 
 /** The names under which Docker Compose finds its file, in order of precedence. */
@@ -22,7 +27,7 @@ export function projectFiles(project: ProjectInfo): ReadonlyMap<string, string> 
     [tasks, tasksModule(project)],
     [isTypeScript ? 'tasks.test.ts' : 'tasks.test.mjs', testModule(isTypeScript)],
     ['settings.yaml', SETTINGS],
-    ['Dockerfile', DOCKERFILE],
+    ['Dockerfile', dockerfile(project)],
     ['compose.yaml', COMPOSE],
     ['.dockerignore', DOCKERIGNORE],
     ['.gitignore', GITIGNORE],
@@ -70,12 +75,13 @@ result_backend: redis://localhost:6379/1
 task_acks_late: true
 `;
 
-const DOCKERFILE = `# The base is celeriac's own image. Build it once, in your checkout of celeriac: docker build -t celeriac .
+const dockerfile = ({
+  packageManager = NPM,
+}: ProjectInfo): string => `# The base is celeriac's own image. Build it once, in your checkout of celeriac: docker build -t celeriac .
 FROM celeriac
 # Keeps the heap small. In a container of 256 MiB or less, add the options that "celeriac doctor" suggests.
 ENV NODE_OPTIONS=--max-semi-space-size=8
-COPY package*.json ./
-RUN npm ci && npm cache clean --force
+${packageManager.docker}
 COPY . .
 `;
 
@@ -114,11 +120,17 @@ const TSCONFIG = `{
 }
 `;
 
+export const testScript = (isTypeScript: boolean): string =>
+  isTypeScript ? 'node --import tsx --test tasks.test.ts' : 'node --test tasks.test.mjs';
+
 /** Returns the npm scripts. They use `exec`, so that the worker receives the signals sent to npm. */
-const scripts = (isTypeScript: boolean): Readonly<Record<string, string>> => ({
-  worker: 'exec celeriac worker -l info',
-  dev: 'exec celeriac dev',
-  test: isTypeScript ? 'node --import tsx --test tasks.test.ts' : 'node --test tasks.test.mjs',
+const scripts = ({
+  isTypeScript,
+  packageManager: { hasExec } = NPM,
+}: ProjectInfo): Readonly<Record<string, string>> => ({
+  worker: `${hasExec ? 'exec ' : ''}celeriac worker -l info`,
+  dev: `${hasExec ? 'exec ' : ''}celeriac dev`,
+  test: testScript(isTypeScript),
 });
 
 export interface Manifest {
@@ -130,27 +142,30 @@ export interface Manifest {
 /** Matches the placeholder test script that `npm init` writes. */
 const NO_TEST = /no test specified/u;
 
-/** Returns true if package.json lists only dependencies, as it does after `npm install` in an empty folder. */
-function hasOnlyDependencies(manifest: Manifest): boolean {
-  return Object.keys(manifest).every((field) => /dependencies$/iu.test(field));
+/**
+ * Returns true if the project has no code and no scripts yet, as after `npm install` or `npm init -y` in an empty
+ * folder. The latter writes `"type": "commonjs"` without asking.
+ */
+function isNew({ scripts: own = {} }: Manifest, { hasModules = true }: ProjectInfo): boolean {
+  return !hasModules && Object.values(own).every((script) => NO_TEST.test(script));
 }
 
 /**
  * Adds the missing scripts to package.json, and returns the result with the names of the added scripts. A new project
- * also gets `"type": "module"`.
+ * also gets `"type": "module"`, which the manual's examples need for their top-level `await`.
  */
 export function withScripts(
   manifest: Manifest,
-  { isTypeScript }: ProjectInfo,
+  project: ProjectInfo,
 ): { readonly manifest: Manifest; readonly added: readonly string[] } {
   const own = manifest.scripts ?? {};
-  const missing = Object.entries(scripts(isTypeScript)).filter(
+  const missing = Object.entries(scripts(project)).filter(
     ([name]) => own[name] === undefined || NO_TEST.test(own[name]),
   );
   return {
     manifest: {
-      ...(hasOnlyDependencies(manifest) ? { type: 'module' } : {}),
       ...manifest,
+      ...(isNew(manifest, project) && { type: 'module' }),
       scripts: { ...own, ...Object.fromEntries(missing) },
     },
     added: missing.map(([name]) => name),

@@ -1,7 +1,7 @@
 /**
  * `celeriac init`: creates a starter project. It never prompts and never overwrites files. Celery has no such command.
  */
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { basename, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -14,10 +14,12 @@ import {
   COMPOSE_FILES,
   serializeManifest,
   projectFiles,
+  testScript,
   withScripts,
   type Manifest,
   type ProjectInfo,
 } from '../base/new-project.ts';
+import { findPackageManager, type PackageManager } from '../base/package-manager.ts';
 import { print } from '../base/printing.ts';
 
 interface InitFlags {
@@ -38,14 +40,20 @@ export function initCommand(): Command {
         mkdirSync(projectDir, { recursive: true });
         const text = readManifestFile(projectDir);
         const manifest = readManifest(projectDir, text);
+        const packageManager = findPackageManager(projectDir, process.env['npm_config_user_agent']);
         const project: ProjectInfo = {
           name: manifest?.name ?? (basename(projectDir) || 'app'),
           isTypeScript: js !== true && usesTypeScript(projectDir, manifest),
+          hasModules: hasModules(projectDir),
+          packageManager,
         };
-        const isCommonJs = withScripts(manifest ?? {}, project).manifest['type'] !== 'module';
+        const fresh: Manifest = { name: packageName(project.name), private: true, type: 'module' };
+        const update = withScripts(manifest ?? fresh, project);
+        const isCommonJs = update.manifest['type'] !== 'module';
         writeFiles(projectDir, { ...project, isCommonJs });
-        addScripts(projectDir, { text, manifest }, project);
-        print(nextSteps(folder, projectDir, project));
+        writeManifest(projectDir, { text, manifest }, update);
+        if (isCommonJs) print('\nThis project is CommonJS. For top-level await, name a script *.mts or *.mjs.');
+        print(nextSteps(folder, project, packageManager, update.manifest));
       } catch (cause) {
         if (cause instanceof CommandError || cause instanceof ConfigError) throw cause;
         const { path = projectDir } = cause as NodeJS.ErrnoException;
@@ -81,6 +89,20 @@ function usesTypeScript(projectDir: string, manifest: Manifest | undefined): boo
   return !hasPackages || 'typescript' in packages || 'tsx' in packages || existsSync(join(projectDir, 'tsconfig.json'));
 }
 
+/** Returns true if the folder has JavaScript or TypeScript files, apart from those of installed packages. */
+function hasModules(folder: string): boolean {
+  try {
+    return readdirSync(folder, { withFileTypes: true }).some((entry) =>
+      entry.isDirectory()
+        ? !/^(?:\..*|node_modules|venv)$/u.test(entry.name) && hasModules(join(folder, entry.name))
+        : /\.[jt]sx?$/u.test(entry.name),
+    );
+  } catch {
+    // A folder that cannot be read may have some.
+    return true;
+  }
+}
+
 function writeFiles(projectDir: string, project: ProjectInfo): void {
   for (const [name, text] of projectFiles(project)) {
     // Docker Compose accepts several file names and prefers compose.yaml. Do not create that file if the project has a
@@ -99,12 +121,18 @@ interface ExistingManifest {
   readonly manifest: Manifest | undefined;
 }
 
-function addScripts(projectDir: string, { text, manifest }: ExistingManifest, project: ProjectInfo): void {
-  const fresh: Manifest = { name: packageName(project.name), private: true, type: 'module' };
-  const { manifest: changed, added } = withScripts(manifest ?? fresh, project);
-  if (added.length > 0) writeFileSync(join(projectDir, 'package.json'), serializeManifest(changed, text));
-  const how = manifest === undefined ? 'written' : added.length === 0 ? 'kept   ' : 'changed';
-  print(`${how} package.json${manifest !== undefined && added.length > 0 ? `: scripts ${added.join(', ')}` : ''}`);
+function writeManifest(
+  projectDir: string,
+  { text, manifest }: ExistingManifest,
+  { manifest: changed, added }: ReturnType<typeof withScripts>,
+): void {
+  if (added.length === 0) {
+    print('kept    package.json');
+    return;
+  }
+  writeFileSync(join(projectDir, 'package.json'), serializeManifest(changed, text));
+  const type = changed['type'] === manifest?.['type'] ? '' : '; type module';
+  print(manifest === undefined ? 'written package.json' : `changed package.json: scripts ${added.join(', ')}${type}`);
 }
 
 /** Converts a name to a valid npm package name, which allows only lowercase letters, digits, `.`, `_` and `-`. */
@@ -114,7 +142,13 @@ const packageName = (name: string): string =>
     .replace(/[^a-z\d._-]+/gu, '-')
     .replace(/^[._-]+/u, '') || 'app';
 
-function nextSteps(folder: string, projectDir: string, { isTypeScript }: ProjectInfo): string {
+function nextSteps(
+  folder: string,
+  { isTypeScript }: ProjectInfo,
+  { name: tool, add, run }: PackageManager,
+  { scripts = {} }: Manifest,
+): string {
+  const projectDir = resolve(folder);
   const lacks = (name: string) => {
     try {
       createRequire(join(projectDir, 'package.json')).resolve(name);
@@ -130,12 +164,15 @@ function nextSteps(folder: string, projectDir: string, { isTypeScript }: Project
   // loads the `.ts` files through tsx in production too.
   if (isTypeScript && lacks('tsx')) missing.push('tsx');
   const steps = [
-    ...(resolve(folder) === process.cwd() ? [] : [`cd ${folder}`]),
-    ...(missing.length === 0 ? [] : [`npm install ${missing.join(' ')}`]),
-    'npm test',
+    ...(projectDir === process.cwd() ? [] : [`cd ${folder}`]),
+    ...(missing.length === 0 ? [] : [`${add} ${missing.join(' ')}`]),
+    // The project may have had its own scripts of these names.
+    scripts['test']?.includes('tasks.test.') === true
+      ? `${tool} ${tool === 'bun' ? 'run ' : ''}test`
+      : testScript(isTypeScript),
     'docker compose up -d redis     # or any Redis at the address in settings.yaml',
-    'npm run dev',
-    "npx celeriac call tasks.add -a '[2, 2]' --wait",
+    scripts['dev']?.includes('celeriac') === true ? `${tool} run dev` : `${run} celeriac dev`,
+    `${run} celeriac call tasks.add -a '[2, 2]' --wait`,
   ];
   return `\nNext:\n${steps.map((step) => `  ${step}`).join('\n')}`;
 }

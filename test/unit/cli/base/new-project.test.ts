@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { serializeManifest, projectFiles, withScripts } from '../../../../src/cli/base/new-project.ts';
+import { serializeManifest, projectFiles, withScripts, type Manifest } from '../../../../src/cli/base/new-project.ts';
 
 test('a generated JavaScript project has no types and needs no compiler', () => {
   const files = projectFiles({ name: "Ada's shop", isTypeScript: false });
@@ -28,10 +28,19 @@ test('existing npm scripts are kept, except for the placeholder test script of n
   expect(withScripts(manifest, facts).added).toEqual([]);
 });
 
-test('a package.json that has only dependencies gets "type": "module"', () => {
-  const facts = { name: 'shop', isTypeScript: true };
-  expect(withScripts({ dependencies: { celeriac: '1' } }, facts).manifest['type']).toBe('module');
-  expect(withScripts({ name: 'shop', dependencies: {} }, facts).manifest['type']).toBeUndefined();
+test('only a project without code and scripts gets "type": "module"', () => {
+  const typeOf = (manifest: Manifest, hasModules: boolean): unknown =>
+    withScripts(manifest, { name: 'shop', isTypeScript: true, hasModules }).manifest['type'];
+  const fromNpmInit = {
+    name: 'shop',
+    type: 'commonjs',
+    scripts: { test: 'echo "Error: no test specified" && exit 1' },
+  };
+  expect(typeOf({ dependencies: { celeriac: '1' } }, false)).toBe('module');
+  expect(typeOf(fromNpmInit, false)).toBe('module');
+  expect(typeOf(fromNpmInit, true)).toBe('commonjs');
+  expect(typeOf({ dependencies: { celeriac: '1' } }, true)).toBeUndefined();
+  expect(typeOf({ scripts: { start: 'node bin/www' } }, false)).toBeUndefined();
 });
 
 test('an existing package.json keeps its indentation and line endings when project setup edits it', () => {
