@@ -129,19 +129,32 @@ function inNamespace(settings: readonly (readonly [string, unknown])[], namespac
 function folderOf(spec: string, cwd: string | undefined): string {
   if (cwd === undefined) return process.cwd();
   if (locate(spec, cwd) !== null) return cwd;
+  // Next.js replaces `__dirname` with a made-up folder or with one of its build, and runs in the project's folder.
+  if (process.env.NEXT_RUNTIME !== undefined && locate(spec, process.cwd()) !== null) return process.cwd();
   for (let folder = resolve(cwd); folder !== dirname(folder); folder = dirname(folder))
     if (existsSync(join(folder, 'package.json'))) return locate(spec, folder) === null ? cwd : folder;
   return cwd;
 }
 
+/**
+ * Spells out the path of the file that `celeriac init` writes. Next.js copies a file into its standalone output only if
+ * the code has such an expression for it.
+ */
+function traceable(spec: string, cwd: string): string {
+  return spec === './settings.yaml' && cwd === process.cwd() ? join(process.cwd(), 'settings.yaml') : spec;
+}
+
 function load(spec: string, cwd: string, warnings: string[]): unknown {
-  const whole = locate(spec, cwd);
+  const whole = locate(traceable(spec, cwd), cwd);
   if (whole !== null) return read(whole, warnings);
   const [, module = spec, attribute = ''] = /^(.{2,}):([\w$.]+)$/su.exec(spec) ?? [];
   const file = attribute === '' ? null : locate(module, cwd);
   if (file === null) {
+    const advice = /\.(?:ya?ml|json)$/u.test(spec)
+      ? '. If this program is a bundle, the file is not in it: copy it beside the bundle (docs/write/web-apps.md)'
+      : '';
     throw new ConfigError(
-      `there is no settings module "${spec}" in ${cwd} (a path, also without its extension, or a package)`,
+      `there is no settings module "${spec}" in ${cwd} (a path, also without its extension, or a package)${advice}`,
     );
   }
   const found = attribute.split('.').reduce<unknown>(property, read(file, warnings));

@@ -171,3 +171,14 @@ test("a file that is not in a build's folder is found beside the nearest package
   writeFileSync(join(dist, 'settings.yaml'), 'timezone: CET');
   expect(loadSettings('./settings.yaml', { cwd: dist })).toEqual({ timezone: 'CET' });
 });
+
+test('in Next.js, which replaces __dirname, settings are also looked for in the working directory', () => {
+  const load = (): unknown => loadSettings('./.oxfmtrc.json', { cwd: '/ROOT' });
+  expect(load).toThrow('copy it beside the bundle');
+  process.env['NEXT_RUNTIME'] = 'nodejs';
+  try {
+    expect(load()).toHaveProperty('printWidth');
+  } finally {
+    delete process.env['NEXT_RUNTIME'];
+  }
+});
