@@ -13,7 +13,7 @@ import { ConfigError } from '../errors.ts';
 import { yaml } from '../util/packages.cjs';
 import { recordFile } from '../util/system/loaded-files.ts';
 import { prepareRequire, TYPESCRIPT_ADVICE } from '../util/system/typescript.ts';
-import { readText, rejectUtf16 } from './read-text.ts';
+import { readText, rejectUtf16, stripCodeFence } from './read-text.ts';
 import { camelCase, SETTING_NAMES } from './table.ts';
 import { jsonHint } from './env-values.ts';
 import { parseLenientJson } from './lenient-json.ts';
@@ -222,11 +222,6 @@ function read(file: string, warnings: string[]): unknown {
     if (cause instanceof ConfigError) throw cause;
     throw new ConfigError(`cannot read the settings in ${file}: ${describeLoadError(cause)}`, { cause });
   }
-}
-
-/** Removes a Markdown code fence that was copied along with the content. */
-function stripCodeFence(text: string): string {
-  return /^\s*```\w*\n(.*)\n```\s*$/su.exec(text)?.[1] ?? text;
 }
 
 /**

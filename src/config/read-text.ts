@@ -45,6 +45,11 @@ export function normalizePem(bytes: Buffer): Buffer {
   return text.includes('-----BEGIN ') ? Buffer.from(text.replace(/^[^\S\n]+|[^\S\n]+$/gmu, '')) : bytes;
 }
 
+/** Removes a Markdown code fence that was copied along with the content. */
+export function stripCodeFence(text: string): string {
+  return /^\s*```\w*\n(.*)\n```\s*$/su.exec(text)?.[1] ?? text;
+}
+
 /** Returns the encoding that the byte order mark names, or UTF-8 if there is none. */
 export function encodingOf([first, second]: Buffer): 'utf-8' | 'utf-16le' | 'utf-16be' {
   if (first === 0xff && second === 0xfe) return 'utf-16le';

@@ -12,7 +12,7 @@ import { resolve } from 'node:path';
 import { BroadcastChannel, getEnvironmentData, isMainThread, setEnvironmentData } from 'node:worker_threads';
 import type { CredentialProvider } from '../../config/kinds.ts';
 import { parseLenientJson } from '../../config/lenient-json.ts';
-import { decodeSecret } from '../../config/read-text.ts';
+import { decodeSecret, stripCodeFence } from '../../config/read-text.ts';
 import { BrokerConnectionError, ConfigError } from '../../errors.ts';
 import { setTimeout } from '../../util/async/timers.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
@@ -156,8 +156,8 @@ async function fromFile(path: string): Promise<Credentials> {
   const bytes = await readFile(path).catch((cause: unknown) => {
     throw new ConfigError(`cannot read "${path}" (${String((cause as NodeJS.ErrnoException).code)})`, { cause });
   });
-  const text = decodeSecret(bytes).trim();
-  const value = text.startsWith('{') ? parseObject(text) : undefined;
+  const text = stripCodeFence(decodeSecret(bytes)).trim();
+  const value = text.includes('{') ? parseObject(text) : undefined;
   if (/^\{\s*"/u.test(text)) {
     if (value === undefined) throw new Error(`"${path}" starts like JSON but is not valid JSON`);
     return validateCredentials(value);

@@ -74,6 +74,8 @@ test.each<[string, string | Buffer]>([
   ['UTF-16', Buffer.from('\uFEFFone-secret\r\n', 'utf16le')],
   ['JSON and a byte order mark', '\uFEFF{"password": "one-secret"}'],
   ['JSON in big-endian UTF-16', Buffer.from('\uFEFF{"password": "one-secret"}', 'utf16le').swap16()],
+  ['JSON after a comment', '// rotated daily\n{"password": "one-secret"}'],
+  ['JSON in a Markdown fence', '```json\n{"password": "one-secret"}\n```\n'],
   ['JSON and a trailing comma', '{"password": "one-secret",}'],
   ["Python's quotes", "{'username': 'one', 'password': 'one-secret', 'expiresAt': None}"],
   ['JSON with a note in Latin-1', Buffer.from('{"password": "one-secret", "note": "für uns"}', 'latin1')],
