@@ -108,10 +108,12 @@ const GITIGNORE = `${[...IGNORED, '!.env.example'].join('\n')}\n`;
 /** Unlike Git, Docker matches a pattern in subfolders only if it begins with `**`. */
 const DOCKERIGNORE = `${['.git', ...IGNORED.map((pattern) => `**/${pattern}`)].join('\n')}\n`;
 
+/** `moduleResolution` repeats what `module` implies, because Next.js resolves `./tasks.js` to `tasks.ts` only then. */
 const TSCONFIG = `{
   "compilerOptions": {
     "target": "es2023",
     "module": "nodenext",
+    "moduleResolution": "nodenext",
     "strict": true,
     "noEmit": true,
     "skipLibCheck": true,
