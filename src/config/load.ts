@@ -136,22 +136,14 @@ function folderOf(spec: string, cwd: string | undefined): string {
   return cwd;
 }
 
-/**
- * Spells out the path of the file that `celeriac init` writes. Next.js copies a file into its standalone output only if
- * the code has such an expression for it.
- */
-function traceable(spec: string, cwd: string): string {
-  return spec === './settings.yaml' && cwd === process.cwd() ? join(process.cwd(), 'settings.yaml') : spec;
-}
-
 function load(spec: string, cwd: string, warnings: string[]): unknown {
-  const whole = locate(traceable(spec, cwd), cwd);
+  const whole = locate(spec, cwd);
   if (whole !== null) return read(whole, warnings);
   const [, module = spec, attribute = ''] = /^(.{2,}):([\w$.]+)$/su.exec(spec) ?? [];
   const file = attribute === '' ? null : locate(module, cwd);
   if (file === null) {
     const advice = /\.(?:ya?ml|json)$/u.test(spec)
-      ? '. If this program is a bundle, the file is not in it: copy it beside the bundle (docs/write/web-apps.md)'
+      ? '. If this program is a bundle, the file is not in it: copy it beside the bundle, or list it in outputFileTracingIncludes of Next.js (docs/write/web-apps.md)'
       : '';
     throw new ConfigError(
       `there is no settings module "${spec}" in ${cwd} (a path, also without its extension, or a package)${advice}`,

@@ -36,10 +36,13 @@ export function projectFiles(project: ProjectInfo): ReadonlyMap<string, string> 
   return new Map(files);
 }
 
-const tasksModule = ({ name, isTypeScript, isCommonJs }: ProjectInfo): string => `import { Celeriac } from 'celeriac';
+const tasksModule = ({ name, isTypeScript, isCommonJs }: ProjectInfo): string => `import { join } from 'node:path';
+import { Celeriac } from 'celeriac';
 
 export const app = new Celeriac(${quoted(name)});
 app.configFromObject('./settings.yaml', { cwd: ${isTypeScript && isCommonJs === true ? '__dirname' : 'import.meta.dirname'} });
+// Only for Next.js, which copies a file into its standalone output if it finds such a path.
+join(process.cwd(), 'settings.yaml');
 
 // From Python: app.send_task('tasks.add', args=[2, 2]).get()
 export const add = app.task('tasks.add', ${isTypeScript ? '(x: number, y: number)' : '(x, y)'} => x + y);
