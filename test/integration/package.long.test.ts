@@ -130,7 +130,7 @@ test('a bundled client works, and a bundled worker fails with advice on how to f
 test.each(['esm', 'cjs'] as const)('in a minified %s bundle, errors keep their names', async (format) => {
   const contents = `import * as celeriac from 'celeriac';
     const classes = Object.entries(celeriac).filter(([, value]) => value?.prototype instanceof Error);
-    const Own = { Own: class extends celeriac.TimeoutError {} }.Own;
+    class Own extends celeriac.TimeoutError { static name = 'Own'; }
     console.log(JSON.stringify({
       count: classes.length,
       renamed: classes.filter(([name, value]) => value.name !== name).map(([name]) => name),
