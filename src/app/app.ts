@@ -54,8 +54,8 @@ export class Celeriac extends CoreApp {
   });
 
   /**
-   * @param settings - Celery settings, with names in snake_case or camelCase. An unknown name throws ConfigError when
-   * the settings are first used.
+   * @param settings - Celery settings, with names in snake_case or camelCase. An unknown name logs a warning at once,
+   * and throws ConfigError when the settings are first used.
    */
   constructor(name: string, settings: Settings = {}) {
     super(name, settings, FEATURES);

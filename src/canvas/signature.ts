@@ -213,8 +213,11 @@ export class Signature<in Accepts extends Args = Args, out Result = unknown> {
   async dispatch(args: Args, kwargs: Kwargs, options: WireOptions): Promise<ResultBase> {
     const call = this.call(args, kwargs, options);
     // A group returns the results that `freeze` made, and passes its own options only now.
-    if (this.#origin !== null) this.#origin.ignoreResult = ignoreResultOf(call.options);
-    return this.port().send(call);
+    const origin = this.#origin;
+    if (origin === null) return this.port().send(call);
+    origin.ignoreResult = ignoreResultOf(call.options);
+    origin.sent = await this.port().send(call);
+    return origin.sent;
   }
 
   /** Like `apply`, but the options use their wire names. @internal */

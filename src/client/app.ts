@@ -12,7 +12,7 @@ import { revokedStore } from '../broker/control/revoked-store.ts';
 import { brokerSettings } from '../broker/base/settings.ts';
 import { DecodeError } from '../errors.ts';
 import type { PeriodicSchedule } from '../config/entries.ts';
-import { resolveConfig, type Config, type Settings } from '../config/config.ts';
+import { resolveConfig, unknownNamesIn, type Config, type Settings } from '../config/config.ts';
 import { loadSettings, type LoadOptions } from '../config/load.ts';
 import type { PinoLogger } from '../log/pino.ts';
 import { adaptLogger, type CustomLogger } from '../log/custom-logger.ts';
@@ -134,6 +134,8 @@ export abstract class CoreApp {
         await this.control.revoke(ids, options);
       },
       whyPending: (result) => this.#unserved.reasonFor(result),
+      whyNotDue: (result) => this.#unserved.dueTimeOf(result),
+      onLongWait: (result, isWaiting) => this.#unserved.onLongWait(result, isWaiting),
       ignored: new IgnoredResults(
         this,
         (task) => (this.#ownOptionsOf(task) ?? this.#sender.routed(task, {})).ignoreResult,
@@ -192,6 +194,12 @@ export abstract class CoreApp {
       hooks,
     );
     registerBuiltins(this, features);
+    this.#warnOfUnknown(unknownNamesIn(settings, 'explicit'));
+  }
+
+  /** Only warns, because a program that never uses the settings works in spite of the mistake. */
+  #warnOfUnknown(problem: string | undefined): void {
+    if (problem !== undefined) this.logger.warn(`The first use of the settings will fail: ${problem}`);
   }
 
   /** The effective settings. They are resolved on first access and then cached. */
@@ -336,11 +344,13 @@ export abstract class CoreApp {
    * or TypeScript if a loader is installed. Settings passed to the constructor take precedence. Call it before the
    * settings are first used; a second call replaces the first. Celery: config_from_object.
    *
-   * @throws ConfigError if the source cannot be read. Unknown settings throw when the settings are first used.
+   * @throws ConfigError if the source cannot be read. An unknown setting logs a warning, and throws when the
+   * settings are first used.
    */
   configFromObject(source: object | string | URL, options: LoadOptions = {}): void {
     this.#moduleSettings = loadSettings(source, options);
     this.#resetConfig();
+    this.#warnOfUnknown(unknownNamesIn(this.#moduleSettings, 'module'));
   }
 
   /** Overrides settings, for programs that embed a worker. Call it before the settings are first used. */

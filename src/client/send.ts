@@ -33,7 +33,7 @@ import { pythonTasks } from '../tasks/python-tasks.ts';
 import { definedOnly } from '../util/values/defined-only.ts';
 import { destinationOf, type Destination } from './destination.ts';
 import { withPassedHeaders } from '../tasks/context/passed-headers.ts';
-import { replaceMessage } from './replace-message.ts';
+import { replaceMessage } from '../util/values/replace-message.ts';
 import type { Routes } from './routes.ts';
 import type { Connection } from './connection.ts';
 

@@ -23,7 +23,7 @@ import type { EagerResult } from './eager-result.ts';
 import type { AsyncResult } from '../results/async-result.ts';
 import type { SendOptions } from './send.ts';
 import { isPlainObject } from '../util/values/objects.ts';
-import { replaceMessage } from './replace-message.ts';
+import { replaceMessage } from '../util/values/replace-message.ts';
 import { currentHeaders, withPassedHeaders } from '../tasks/context/passed-headers.ts';
 import { warnIfEmptied } from '../protocol/values/emptied.ts';
 
@@ -243,14 +243,12 @@ interface Call {
   readonly kwargs?: Readonly<Record<string, unknown>> | null;
 }
 
-const CONTEXT_PARAM_NAMES = /^(?:task|self|ctx|context)$/u;
-
 /**
  * Calls `use` with the call's arguments. If it throws a TypeError and required arguments are missing, appends the
  * likely cause to the message.
  */
 async function withCallHints<T>(
-  { parameters, options }: TaskDefinition,
+  { parameters }: TaskDefinition,
   call: Call,
   use: (args: readonly unknown[], kwargs: Readonly<Record<string, unknown>>) => T | Promise<T>,
 ): Promise<T> {
@@ -260,13 +258,11 @@ async function withCallHints<T>(
   try {
     return await use(args, kwargs);
   } catch (error) {
-    const [first] = parameters;
     const needed = parameters.filter(({ required }) => required).length;
     if (!(error instanceof TypeError) || args.length + Object.keys(kwargs).length >= needed) throw error;
-    const takesContext = !options.bind && first !== undefined && CONTEXT_PARAM_NAMES.test(first.name);
-    const advice = takesContext
-      ? `only with the option bind: true is "${first.name}" the running task`
-      : `if it is optional, give it a default, at least "= undefined": TypeScript's "?" is gone at run time`;
+    // The binder has added a hint already.
+    if (error.message.endsWith(')')) throw error;
+    const advice = `if it is optional, give it a default, at least "= undefined": TypeScript's "?" is gone at run time`;
     replaceMessage(error, `${error.message} (${advice})`);
     throw error;
   }

@@ -1,10 +1,11 @@
-/** Detects tasks that were sent to a queue that no worker consumes, to explain why they do not start. Not in Celery. */
+/** Explains why a sent task does not start: no worker consumes its queue, or it is not due. Not in Celery. */
 import type { Queues } from '../broker/routing/queues.ts';
 import type { Logger } from '../log.ts';
 import { setTimeout } from '../util/async/timers.ts';
 import type { CoreControl } from './control/control.ts';
 import type { QueueInfo } from './control/replies.ts';
 import { destinationOf, type Destination, type Route } from './destination.ts';
+import { describeDue, dueOf, type Due } from './due-time.ts';
 import type { Connection } from './connection.ts';
 import type { Sender, SendOptions } from './send.ts';
 import { definedOnly } from '../util/values/defined-only.ts';
@@ -13,11 +14,15 @@ interface App {
   readonly queues: Queues;
   readonly control: CoreControl;
   readonly sender: Sender;
+  readonly logger: Logger;
 }
 
 interface Sent {
   readonly task: string;
   readonly route: Route;
+  readonly due: Due | undefined;
+  /** True once a caller was told that the queue has no worker. */
+  isExplained: boolean;
 }
 
 /** Timeout for the workers' replies to `active_queues`. */
@@ -28,6 +33,9 @@ const REPLY_TIMEOUT_SECONDS = 1;
  * then, so most checks need not query the workers.
  */
 const CHECK_DELAY_MS = 2_000;
+
+/** Minimum time between two checks of a queue for callers that wait long, so that a backlog causes few broadcasts. */
+const RECHECK_MS = 10_000;
 
 /** Maximum number of tracked queues, so that dynamically generated queue names cannot exhaust memory. */
 const MAX_WATCHED = 1_000;
@@ -43,6 +51,10 @@ export class UnservedQueues {
    * checked for a consumer only once. Undefined outside a worker.
    */
   #watch: { readonly queues: Set<string>; readonly logger: Logger } | undefined;
+  /** When each queue may next be checked for a caller that waits long. Infinity after its warning. */
+  readonly #nextCheckAt = new Map<string, number>();
+  /** Counts how often the app was closed, so that a check notices a close during its awaits. */
+  #closings = 0;
 
   constructor(app: App, broker: () => Connection) {
     this.#app = app;
@@ -50,8 +62,42 @@ export class UnservedQueues {
   }
 
   /** Records a sent task's name and route. The entry is garbage collected with the task's result object. */
-  record(result: object, task: string, { queue, exchange, routingKey }: Route): void {
-    this.#sent.set(result, { task, route: { queue, exchange, routingKey } });
+  record(result: object, task: string, options: SendOptions): void {
+    const { queue, exchange, routingKey } = options;
+    this.#sent.set(result, { task, route: { queue, exchange, routingKey }, due: dueOf(options), isExplained: false });
+  }
+
+  /** Says when the task is due, if that is in the future. */
+  dueTimeOf(result: object): string | undefined {
+    const sent = this.#sent.get(result);
+    return sent?.due && describeDue(sent.task, sent.due);
+  }
+
+  /** Warns, once for each queue, if the task that a caller still waits for went to a queue without a worker. */
+  onLongWait(result: object, isWaiting: () => boolean): void {
+    const sent = this.#sent.get(result);
+    // The caller's own wait reports an unreachable Redis.
+    if (sent?.isExplained === false) this.#warnOfLongWait(sent, isWaiting).catch(() => undefined);
+  }
+
+  async #warnOfLongWait(sent: Sent, isWaiting: () => boolean): Promise<void> {
+    const { exchange, routingKey: queue } = this.#destinationOf(sent);
+    if (exchange !== '' || queue === undefined) return;
+    const nextCheckAt = this.#nextCheckAt.get(queue) ?? (this.#nextCheckAt.size < MAX_WATCHED ? 0 : Infinity);
+    if (performance.now() < nextCheckAt) return;
+    this.#nextCheckAt.set(queue, performance.now() + RECHECK_MS);
+    // A query after the app has closed would reopen its connections.
+    const closings = this.#closings;
+    const isWanted = (): boolean => isWaiting() && closings === this.#closings;
+    if (!(await this.#hasMessages(queue)) || !isWanted()) return;
+    const served = await (this.#pendingQuery ??= this.#queryConsumedQueues());
+    if (served?.has(queue) === true || !isWanted() || !(await this.#hasMessages(queue))) return;
+    if (this.#nextCheckAt.get(queue) === Infinity) return;
+    this.#nextCheckAt.set(queue, Infinity);
+    this.#app.logger.warn(
+      `get() is still waiting: task ${sent.task} was sent to queue "${queue}", which no responding worker consumes. ` +
+        `If none is running, start one: celeriac worker -Q ${queue}`,
+    );
   }
 
   /**
@@ -68,6 +114,7 @@ export class UnservedQueues {
     // No worker that replied consumes the queue. If the queue is empty nevertheless, a worker has taken the task and is
     // just too busy to reply (as with Python's solo pool), so give no hint.
     if (!(await this.#hasMessages(queue))) return undefined;
+    sent.isExplained = true;
     return `it waits in queue ${queue}, which no responding worker consumes`;
   }
 
@@ -80,6 +127,7 @@ export class UnservedQueues {
   }
 
   stopWatching(): void {
+    this.#closings += 1;
     this.#watch = undefined;
   }
 

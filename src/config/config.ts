@@ -11,6 +11,7 @@ import { ConfigError } from '../errors.ts';
 import { withCommand } from '../util/values/command-advice.ts';
 import { cutText } from '../util/values/cut-text.ts';
 import { isSecretName, maskSecrets } from '../util/values/masked-url.ts';
+import { isObjectNotArray } from '../util/values/objects.ts';
 import { checkSetting, isDefault, type Values } from './check.ts';
 import { readEnvironment, withTrimmedNames } from './environment.ts';
 import { fallbackBackend, fallbackBroker } from './fallbacks.ts';
@@ -108,6 +109,25 @@ export function resolveConfig(sources: ConfigSources = {}): Config {
             : 'REDIS_URL, REDIS_HOST or their like';
   origins.set(config, new Map([...chosen.keys()].map((name) => [name, originOfChosen(name)])));
   return config;
+}
+
+/**
+ * Returns the message with which {@link resolveConfig} will reject the unknown names of a source, or undefined if it
+ * will reject none. It does not read the values of known settings, which may be getters that are not ready yet.
+ */
+export function unknownNamesIn(source: unknown, kind: 'explicit' | 'module'): string | undefined {
+  if (!isObjectNotArray(source)) return undefined;
+  const origin = kind === 'explicit' ? 'the app' : (sourceOf(source)?.name ?? 'the settings module');
+  try {
+    const unknown = Object.keys(source)
+      .filter((key) => !BY_ANY_NAME.has(key.trim()) && !BY_FALLBACK_NAME.has(key.trim()))
+      .map((key): [string, unknown] => [key, Object.getOwnPropertyDescriptor(source, key)?.value])
+      .filter(([, value]) => value !== undefined);
+    reportUnknown(unknown, origin, [], kind === 'module');
+    return undefined;
+  } catch (error) {
+    return error instanceof ConfigError ? error.message : undefined;
+  }
 }
 
 /**

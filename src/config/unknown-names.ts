@@ -21,13 +21,19 @@ export const BY_ANY_NAME: ReadonlyMap<string, SettingName> = new Map(
 export const UNSUPPORTED_SETTING =
   /^(cache|cassandra|s3|azureblockblob|gcs|couchbase|couchdb|arangodb|mongodb|cosmosdbsql|elasticsearch|database|riak|filesystem|dynamodb|consul|sqlalchemy)_|^broker_(transport|host|port|user|password|vhost)$|^result_(db|engine)/;
 
+/** Names from `Celery(broker=...)` and from other Redis libraries, whose spelling does not lead to the setting. */
+const FOREIGN_NAMES: readonly (readonly [RegExp, SettingName])[] = [
+  [/^(?:broker|redis|connection|ur[il]|(?:redis|connection)_(?:ur[il]|string)|redis_connection)$/u, 'broker_url'],
+  [/^(?:backend|results?|result_backend|redis_backend)_ur[il]$/u, 'result_backend'],
+];
+
 /**
  * Returns the setting that is closest to `name`, which must be in snake_case. The name may lack its prefix, as in
  * `acks_late`.
  */
 export function nearestSetting(name: string): SettingName | undefined {
-  // Python users know `broker` from `Celery(broker=...)`. The setting behind that argument is `broker_url`.
-  if (name === 'broker') return 'broker_url';
+  const foreign = FOREIGN_NAMES.find(([pattern]) => pattern.test(name));
+  if (foreign !== undefined) return foreign[1];
   const [shortest] = SETTING_NAMES.filter((known) => known.endsWith(`_${name}`)).sort((a, b) => a.length - b.length);
   const nearest = shortest ?? nearestName(name, SETTING_NAMES);
   return (nearest ?? undefined) as SettingName | undefined;

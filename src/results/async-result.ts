@@ -18,12 +18,15 @@ import {
   type ResultPorts,
   type RevokeOptions,
 } from './result-base.ts';
+import { ResultSet } from './result-set.ts';
 import { isResultTuple, tupleOf } from './result-tuple.ts';
 import { valueOf } from './value.ts';
 
 /** How many seconds before a timeout `get()` starts checking why the task is still pending. */
 const DIAGNOSIS_LEAD_S = 1.5;
 const DIAGNOSIS_WAIT_MS = 500;
+/** After how many seconds `get()` checks whether the task's queue has a worker. */
+const LONG_WAIT_S = 10;
 
 /**
  * The state and result of one task, read from the result backend.
@@ -72,7 +75,7 @@ export class AsyncResult<Result = unknown> implements ResultBase<Result> {
         ...(until === undefined ? {} : { signal: until }),
         ...(onUpdate === undefined ? {} : { onUpdate }),
       });
-      const meta = await this.#withTimeoutReason(waiting, timeout);
+      const meta = await this.#withTimeoutReason(this.#withLongWaitCheck(waiting, timeout), timeout);
       const value = valueOf(meta, this.#ports.errors);
       if (propagate && PROPAGATE_STATES.has(meta.status)) throw value;
       return value as Result;
@@ -82,18 +85,46 @@ export class AsyncResult<Result = unknown> implements ResultBase<Result> {
     return unlessParentFails(this, { backend, signal, own, errorOf });
   }
 
+  /** Returns the result object that sending this task returned, by which the app knows the call. */
+  #asSent(): ResultBase {
+    const sent = this.#origin?.sent;
+    return sent?.id === this.id ? sent : this;
+  }
+
+  /** Returns the sent results of the tasks that start this result's canvas, or of the task itself if it has none. */
+  static #firstSent(result: ResultBase): ResultBase[] {
+    const first = Array.from(lineageOf(result)).at(-1) ?? result;
+    if (first instanceof ResultSet) return first.results.flatMap((member) => AsyncResult.#firstSent(member));
+    return #origin in first ? [first.#asSent()] : [];
+  }
+
+  #withLongWaitCheck<T>(waiting: Promise<T>, timeout: number): Promise<T> {
+    const { onLongWait } = this.#ports;
+    if (onLongWait === undefined || timeout <= LONG_WAIT_S) return waiting;
+    let isWaiting = true;
+    const timer = setTimeout(() => {
+      for (const sent of AsyncResult.#firstSent(this)) onLongWait(sent, () => isWaiting);
+    }, LONG_WAIT_S * 1000);
+    const stop = (): void => {
+      isWaiting = false;
+      clearTimeout(timer);
+    };
+    waiting.then(stop, stop);
+    return waiting;
+  }
+
   /**
-   * Adds the known reasons to a TimeoutError: why the task is still pending, and that its result is ignored. Finding
-   * the first takes a second, so it starts shortly before the timeout.
+   * Adds the known reasons to a TimeoutError: why the task is still pending, that it is not due, and that its result is
+   * ignored. Finding the first takes a second, so it starts shortly before the timeout.
    */
   async #withTimeoutReason<T>(waiting: Promise<T>, timeout: number): Promise<T> {
     if (timeout === Infinity) return waiting;
-    const { whyPending, ignored } = this.#ports;
+    const { whyPending, whyNotDue, ignored } = this.#ports;
     let pending: Promise<string | undefined> | undefined;
     const diagnose = (): void => {
       // `pending` is awaited only after a timeout, or never if the result arrives first. Catch its error now, or it
       // would be an unhandled rejection.
-      pending = whyPending?.(this).catch(() => undefined);
+      pending = whyPending?.(this.#asSent()).catch(() => undefined);
     };
     const timer = timeout > DIAGNOSIS_LEAD_S ? setTimeout(diagnose, (timeout - DIAGNOSIS_LEAD_S) * 1000) : undefined;
     try {
@@ -102,6 +133,9 @@ export class AsyncResult<Result = unknown> implements ResultBase<Result> {
       if (!(error instanceof TimeoutError)) throw error;
       const reasons = [
         pending && (await Promise.race([pending, sleep(DIAGNOSIS_WAIT_MS)])),
+        AsyncResult.#firstSent(this)
+          .map((sent) => whyNotDue?.(sent))
+          .find((reason) => reason !== undefined),
         this.#origin === null ? undefined : ignored?.reasonFor(this.#origin),
       ].filter((reason) => reason !== undefined);
       throw reasons.length === 0 ? error : new TimeoutError(`${error.message}: ${reasons.join('. Also, ')}`);

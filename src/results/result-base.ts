@@ -92,6 +92,8 @@ export interface ResultOrigin {
   readonly task: string;
   /** The call's own `ignoreResult` option. */
   ignoreResult: boolean | undefined;
+  /** For a result that a canvas made in advance: the result object that sending the task returned. */
+  sent?: ResultBase;
 }
 
 export interface IgnoredResultsPort {
@@ -111,6 +113,10 @@ export interface ResultPorts {
    * second.
    */
   readonly whyPending?: (result: object) => Promise<string | undefined>;
+  /** Says when a task sent by this app is due, or returns undefined unless that is known to be in the future. */
+  readonly whyNotDue?: (result: object) => string | undefined;
+  /** Called when `get()` has waited long for a task sent by this app, to warn if its queue has no worker. */
+  readonly onLongWait?: (result: object, isWaiting: () => boolean) => void;
   readonly ignored?: IgnoredResultsPort;
   /** Restores a result object of the same app from its tuple. */
   readonly read: (tuple: ResultTuple) => ResultBase;

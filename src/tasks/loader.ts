@@ -103,7 +103,7 @@ export async function loadApp(spec: string, cwd: string): Promise<LoadedApp> {
   const [owner] = owners;
   if (owner !== undefined && owners.size === 1) return { app: owner, file };
   throw new ConfigError(
-    `-A ${spec}: ${file} exports no Celeriac app named "app" or as default (${describeExports(exports)}). Name the module that does, and let the worker load this one too, with -I ${module}`,
+    `-A ${spec}: ${file} exports no Celeriac app named "app" or as default (${describeExports(exports)}). If it creates the app, export it: export const app = new Celeriac(...). Otherwise name the module that does, and let the worker load this one too, with -I ${module}`,
   );
 }
 

@@ -11,11 +11,12 @@ import { type TaskContext } from './context/context.ts';
 import { type Middleware } from './context/middleware.ts';
 import type { TaskHooks } from './options/options.ts';
 import { resolveTaskOptions, type OptionTable, type ResolvedTaskOptions } from './options/table.ts';
-import { instanceOf } from './context/handler.ts';
+import { hasRun, instanceOf } from './context/handler.ts';
 import { circuitBreaker } from './context/breaker.ts';
 import { cachedRun, type NamedArguments } from './context/caching.ts';
 import { collectHooks, hasEndHooks } from './hooks.ts';
 import { acceptsJobKeyword, keyParameters, readParameters, type Parameter } from './arguments/parameters.ts';
+import { bindHint, withBindHint } from './arguments/missing-bind.ts';
 import { compileSchema } from './arguments/schema.ts';
 import { schemaKeys } from './arguments/standard-schema.ts';
 import { argumentsWithoutJob } from '../protocol/job-message.ts';
@@ -75,6 +76,8 @@ export function defineTask(
   if (typeof name !== 'string' || name === '') throw new ConfigError('a task needs a name, such as "tasks.add"');
   const instance = instanceOf(name, handler);
   if (instance === null && typeof handler !== 'function') {
+    if (typeof options === 'function' || hasRun(options))
+      throw new ConfigError(`task "${name}": the options come before the handler: app.task(name, options, handler)`);
     throw new ConfigError(
       `task "${name}" needs a function, a class with a method run, or such an object as its handler, not ${handler === null ? 'null' : typeof handler}`,
     );
@@ -100,10 +103,10 @@ export function defineTask(
     appMiddleware,
     hasEndHooks: hasEndHooks(hooks),
   };
-  const run: TaskDefinition['run'] = isBound
-    ? (context, bound) => call(context, ...bound)
-    : (_context, bound) => call(...bound);
-  const runs = (named: NamedArguments): Pick<TaskDefinition, 'run' | 'runWith'> => {
+  const runs = (named: NamedArguments, unbound = call): Pick<TaskDefinition, 'run' | 'runWith'> => {
+    const run: TaskDefinition['run'] = isBound
+      ? (context, bound) => call(context, ...bound)
+      : (_context, bound) => unbound(...bound);
     const runWith = ({ cache, circuitBreaker: breakerOptions }: ResolvedTaskOptions): TaskDefinition['run'] => {
       const cached = cache === undefined ? run : cachedRun(name, cache, named, run);
       if (breakerOptions === undefined) return cached;
@@ -135,7 +138,9 @@ export function defineTask(
       : readParameters(name, method, { bind: isBound, params });
   const { parameters } = signature;
   checkKeyArguments({ ...shared, kind: 'function', parameters });
-  const bindAll = compileBinding(functionName, signature, isBound || instance !== null);
+  const missingHint = isBound ? undefined : bindHint(method, parameters);
+  const bindAll = compileBinding(functionName, signature, isBound || instance !== null, missingHint);
+  const unbound = missingHint === undefined ? call : withBindHint(call, method, parameters);
   const names = parameters.map((parameter) => parameter.name);
   const acceptsKeyword = (key: string): boolean => acceptsJobKeyword(key, parameters);
   const bind = (args: Args, kwargs: Kwargs, headers?: Kwargs): Args =>
@@ -145,7 +150,7 @@ export function defineTask(
   const read = (bound: Args): Kwargs =>
     Object.fromEntries(parameters.map(({ name: key, kind }, i) => [key, kind === 'rest' ? bound.slice(i) : bound[i]]));
   const hint = lostNamesHint({ kind: 'function', parameters, options: resolved });
-  return Object.freeze({ ...shared, kind: 'function', parameters, bind, ...runs({ names, hint, read }) });
+  return Object.freeze({ ...shared, kind: 'function', parameters, bind, ...runs({ names, hint, read }, unbound) });
 }
 
 /** @throws ConfigError if an option's `by` names an argument that the task does not have. */

@@ -44,6 +44,8 @@ export class CommandRegistry<App = unknown> {
       if (COMMANDS.some((known) => known.name === each || known.alias === each))
         throw new ConfigError(`"${each}" is a built-in remote control command; choose another name`);
     }
+    if (typeof handler !== 'function' && typeof options === 'function')
+      throw new ConfigError(`remote control command "${name}": the options come before the handler`);
     if (typeof handler !== 'function') throw new ConfigError(`remote control command "${name}" has no handler`);
     const command = { info: { help: '', ...options, name, kind }, handler };
     for (const each of names) this.#custom.set(each, command);

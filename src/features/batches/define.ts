@@ -39,7 +39,9 @@ export function defineBatch(
   middleware: readonly Middleware[],
 ): TaskDefinition {
   if (!isObjectNotArray(options) || typeof handler !== 'function')
-    throw new ConfigError('app.batch() needs a name, options such as { size: 100, wait: 1 }, and a function');
+    throw new ConfigError(
+      'app.batch() needs a name, options such as { size: 100, wait: 1 }, and a function, in this order',
+    );
   const { size, wait, by, ...taskOptions } = readOptions(name, options);
   const task: BatchTask = {
     name,

@@ -21,11 +21,13 @@ export type Binder = (args: Args, kwargs: Kwargs) => Args;
  * @param functionName - the name shown before `()` in error messages.
  * @param bind - true if the handler's first parameter is the task context. Error messages count it as an argument, like
  * Python's `self`.
+ * @param missingHint - appended to the error about missing arguments.
  */
 export function compileBinding(
   functionName: string,
   { context, parameters, isMinified = false }: HandlerParameters,
   bind = false,
+  missingHint = '',
 ): Binder {
   const positional = parameters.filter(({ kind }) => kind === 'positional');
   const count = positional.length;
@@ -70,7 +72,7 @@ export function compileBinding(
       throw fail(tooMany(minArgs, maxPositional, args.length + implicit));
     }
     const missing = requiredNames.filter(({ index }) => index >= args.length && !given.has(index));
-    if (missing.length > 0) throw fail(missingArguments(missing.map(({ name }) => name)));
+    if (missing.length > 0) throw fail(missingArguments(missing.map(({ name }) => name)) + missingHint);
     if (restParameter?.kind === 'varargs') values.push(args.slice(count));
     if (restParameter?.kind === 'rest')
       for (let index = count; index < args.length; index += 1) values.push(args[index]);
@@ -107,7 +109,7 @@ export function tooMany(minArgs: number, maxArgs: number, given: number): string
 
 /** Returns true if a binder threw this error because of surplus positional arguments. See {@link tooMany}. */
 export function isTooManyArguments({ message }: TypeError): boolean {
-  return / positional arguments? but \d+ (?:was|were) given$/u.test(message);
+  return / positional arguments? but \d+ (?:was|were) given(?: \(|$)/u.test(message);
 }
 
 function missingArguments(names: readonly string[]): string {

@@ -15,6 +15,9 @@ import { snakeCase } from '../../util/values/snake-case.ts';
  */
 export type SchemaBinder = (args: Args, kwargs: Kwargs) => unknown;
 
+const HIDDEN_FIELDS_HINT =
+  " (its schema does not list its fields: pass the arguments by name, or give their order with the task's option params)";
+
 /**
  * Creates the binder for a schema. Positional arguments map to the schema's keys in order, and keywords map by name.
  *
@@ -41,7 +44,8 @@ export function compileSchema(
 
   const byName = (args: Args, kwargs: Kwargs): Kwargs => {
     if (args.length > (names?.length ?? 0)) {
-      throw new TypeError(`${functionName}() ${tooMany(0, names?.length ?? 0, args.length)}`);
+      const hint = names === null ? HIDDEN_FIELDS_HINT : '';
+      throw new TypeError(`${functionName}() ${tooMany(0, names?.length ?? 0, args.length)}${hint}`);
     }
     const input: Record<string, unknown> = {};
     for (const [index, value] of args.entries()) setOwn(input, names?.[index] ?? '', value);

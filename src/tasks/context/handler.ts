@@ -41,6 +41,6 @@ function isClass(handler: Function): boolean {
   return hasRun(handler.prototype) || /^class\b/u.test(Function.prototype.toString.call(handler));
 }
 
-function hasRun(value: unknown): value is Runnable {
+export function hasRun(value: unknown): value is Runnable {
   return typeof value === 'object' && value !== null && typeof Reflect.get(value, 'run') === 'function';
 }

@@ -3,7 +3,7 @@
  * task.
  */
 import { expect, test } from '@jest/globals';
-import { Celeriac } from '../../../src/index.ts';
+import { Celeriac, chain, group } from '../../../src/index.ts';
 import { startTestWorker } from '../../../src/testing/index.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
@@ -33,4 +33,20 @@ test("a timeout error names the task's queue only if no worker consumes it", asy
   await expect(running.get({ timeout: 2 })).rejects.toThrow(/not ready after 2 s$/);
   await expect(alone.get({ timeout: 2 })).rejects.toThrow(/queue images/);
   await running.revoke({ terminate: true });
+});
+
+test('a timeout error says when the task is due, if that is in the future', async () => {
+  const url = server.freshDb();
+  const app = autoClose(new Celeriac('shop', { brokerUrl: url, resultBackend: url }));
+  const errorOf = async (sent: Promise<{ get(options: object): Promise<unknown> }>): Promise<string> =>
+    String(await (await sent).get({ timeout: 0.05 }).catch((error: unknown) => error));
+  const late = app.signature('remind', { countdown: 60_000 });
+  const countdown = /: remind is not due until 20\S+Z, because its countdown is 60000 seconds\. Wait longer, or /u;
+  expect(await errorOf(app.sendTask('remind', { countdown: 60_000 }))).toMatch(countdown);
+  expect(await errorOf(group(late, late).delay())).toMatch(countdown);
+  expect(await errorOf(chain(late, app.signature('next')).delay())).toMatch(countdown);
+  for (const eta of [new Date('2100-01-01T00:00:00Z'), '2100-01-01T09:00:00+09:00'])
+    expect(await errorOf(app.sendTask('remind', { eta }))).toContain('not due until 2100-01-01T00:00:00.000Z, its eta');
+  for (const options of [{ eta: new Date(0) }, { countdown: 0.01 }, { eta: '2100-01-01T00:00:00' }])
+    expect(await errorOf(app.sendTask('remind', options))).toMatch(/not ready after 0.05 s$/u);
 });

@@ -1,6 +1,6 @@
 /** A call with too few arguments fails with Python's error message, plus a hint on why TypeScript did not catch it. */
 import { expect, test } from '@jest/globals';
-import { Celeriac, group } from '../../../src/index.ts';
+import { Celeriac, group, type TaskContext } from '../../../src/index.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 
 const app = new Celeriac('advice', { brokerUrl: 'redis://localhost:1/0' });
@@ -17,6 +17,40 @@ test('omitting an optional parameter that has no default throws a TypeError with
 test('a handler with a task parameter but no bind option throws an error that suggests bind: true', async () => {
   const send = app.task('mails.send', (task: unknown, to: string) => [task, to]);
   await expect(send.applyAsync({ args: ['a'] })).rejects.toThrow('only with the option bind: true is "task"');
+});
+
+test('the hint about bind also reaches a caller whose call fails in the worker', () => {
+  const { definition } = app.task('mails.sendLater', (task: unknown, to: string) => [task, to]);
+  expect(() => definition.bind(['a'], {})).toThrow(
+    new TypeError(
+      `sendLater() missing 1 required positional argument: 'to' (only with the option bind: true is "task" the running task)`,
+    ),
+  );
+});
+
+test('a handler that uses its first argument as the running task fails with the hint about bind', async () => {
+  const reports = app.task('reports', async (t: TaskContext, total = 5) => t.progress(1, total));
+  await expect(reports.run(3 as never)).rejects.toThrow(
+    new TypeError('t.progress is not a function (only with the option bind: true is "t" the running task)'),
+  );
+  const reads = app.task('reads', (task: TaskContext) => task.request.id);
+  await expect(reads.run(3 as never)).rejects.toThrow(/reading 'id'\) \(only with the option bind: true is "task"/u);
+});
+
+test('a first parameter that is only named like the running task receives its argument, and no hint', async () => {
+  const visits = app.task('visits', (ctx: { request: { url: string } }) => ctx.request.url);
+  expect(await visits.run({ request: { url: '/' } })).toBe('/');
+  const titles = app.task('titles', (task: { list?: { title: string } }) => task.list!.title);
+  await expect(titles.run({})).rejects.toThrow(/reading 'title'\)$/u);
+});
+
+test('options after the handler get the right order', () => {
+  const define = app.task as (...args: unknown[]) => unknown;
+  for (const handler of [() => 1, { run: () => 1 }])
+    expect(() => define('t', handler, { maxRetries: 1 })).toThrow(
+      'task "t": the options come before the handler: app.task(name, options, handler)',
+    );
+  expect(() => app.controlCommand('c', (() => 1) as never, {} as never)).toThrow('the options come before the handler');
 });
 
 test('a TypeError that is unrelated to missing arguments or the bind option gets no hint', async () => {

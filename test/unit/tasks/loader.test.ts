@@ -198,10 +198,10 @@ describe('the app loader throws a ConfigError', () => {
   test('that lists the exports if the module has no app', () => {
     const file = (name: string) => join(directory, 'cwd', name);
     expect(message('empty')).toBe(
-      `-A empty: ${file('empty.mjs')} exports no Celeriac app named "app" or as default (it exports nothing). Name the module that does, and let the worker load this one too, with -I empty`,
+      `-A empty: ${file('empty.mjs')} exports no Celeriac app named "app" or as default (it exports nothing). If it creates the app, export it: export const app = new Celeriac(...). Otherwise name the module that does, and let the worker load this one too, with -I empty`,
     );
     expect(message('no-app')).toBe(
-      `-A no-app: ${file('no-app.mjs')} exports no Celeriac app named "app" or as default (its exports: add, x). Name the module that does, and let the worker load this one too, with -I no-app`,
+      `-A no-app: ${file('no-app.mjs')} exports no Celeriac app named "app" or as default (its exports: add, x). If it creates the app, export it: export const app = new Celeriac(...). Otherwise name the module that does, and let the worker load this one too, with -I no-app`,
     );
     expect(message('no-app:add')).toBe(
       `-A no-app:add: the export "add" of ${file('no-app.mjs')} is not a Celeriac app (its exports: add, x)`,

@@ -44,7 +44,9 @@ describe('a schema builds one input object from the arguments', () => {
     expect(compileSchema('t', 't', union, ['x'])([1], {})).toEqual({ x: 1 });
     expect(compileSchema('t', 't', union)([{ y: 1 }], {})).toEqual({ y: 1 });
     expect(() => compileSchema('t', 't', union)([1], {})).toThrow(
-      new TypeError('t() takes 0 positional arguments but 1 was given'),
+      new TypeError(
+        "t() takes 0 positional arguments but 1 was given (its schema does not list its fields: pass the arguments by name, or give their order with the task's option params)",
+      ),
     );
   });
 

@@ -1,0 +1,51 @@
+/** Adds a hint to the errors of a handler that seems to expect the running task, but lacks the option `bind`. */
+import { replaceMessage } from '../../util/values/replace-message.ts';
+import type { Parameter } from './parameters.ts';
+
+const CONTEXT_NAMES = /^(?:task|self|ctx|context)$/u;
+/** Matches a call of one of the context's methods. The arguments in a message have no such methods. */
+const CONTEXT_CALL = /([\w$]+)\.(?:retry|updateState|progress|step|snooze|sendEvent)\(/gu;
+const CONTEXT_MEMBER = /([\w$]+)\.(?:request|logger|signal|checkpoint|app)\./gu;
+
+/** Returns the hint if the first parameter of an unbound handler is named or used like the context. */
+export function bindHint(handler: object, [first]: readonly Parameter[]): string | undefined {
+  if (first?.kind !== 'positional') return undefined;
+  if (!CONTEXT_NAMES.test(first.name) && !isUsed(first.name, handler, CONTEXT_CALL)) return undefined;
+  return ` (only with the option bind: true is "${first.name}" the running task)`;
+}
+
+/**
+ * Returns `call`, wrapped so that a failed use of the first argument as the context gets the hint. A handler without
+ * such a use is not wrapped.
+ */
+export function withBindHint(
+  call: (...args: unknown[]) => unknown,
+  handler: object,
+  parameters: readonly Parameter[],
+): typeof call {
+  const hint = bindHint(handler, parameters);
+  const name = parameters[0]?.name ?? '';
+  if (hint === undefined || ![CONTEXT_CALL, CONTEXT_MEMBER].some((use) => isUsed(name, handler, use))) return call;
+  const explain = (error: unknown): never => {
+    if (isFailedUse(error, name) && !error.message.endsWith(hint)) replaceMessage(error, error.message + hint);
+    throw error;
+  };
+  return (...args) => {
+    try {
+      const value = call(...args);
+      return value instanceof Promise ? value.catch(explain) : value;
+    } catch (error) {
+      return explain(error);
+    }
+  };
+}
+
+function isUsed(name: string, handler: object, use: RegExp): boolean {
+  return Array.from(Function.prototype.toString.call(handler).matchAll(use)).some((match) => match[1] === name);
+}
+
+function isFailedUse(error: unknown, name: string): error is TypeError {
+  if (!(error instanceof TypeError) || Object.isFrozen(error)) return false;
+  const { message } = error;
+  return message.startsWith(`${name}.`) || message.startsWith('Cannot read properties of undefined');
+}
