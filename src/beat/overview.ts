@@ -58,6 +58,36 @@ export async function describeSchedule(app: CoreApp, overdueMs: number): Promise
   return { entries: [...entries, ...pythonEntries(app, overdueMs).filter(({ name }) => !listed.has(name))], beat };
 }
 
+/**
+ * Lists a page of all periodic tasks whose name contains `search`. If they need several pages, the overdue ones come
+ * first and the rest is sorted by name, so that an entry does not change its page with each run.
+ */
+export async function describeSchedulePage(
+  app: CoreApp,
+  overdueMs: number,
+  {
+    offset,
+    limit,
+    search = '',
+  }: { readonly offset: number; readonly limit: number; readonly search?: string | undefined },
+): Promise<ScheduleOverview & { readonly total: number }> {
+  const { entries, beat } = await describeSchedule(app, overdueMs);
+  const known = new Map(entries.map((entry) => [entry.name, entry]));
+  const stored = (await usesRedBeat(app)) ? await withRedBeat(app, (redbeat) => redbeat.dueTimes(0)) : [];
+  const unread = new Map(stored.length > MAX_ENTRIES ? stored.map((due) => [due.name, due]) : []);
+  const wanted = search.toLowerCase();
+  const names = [...new Set([...known.keys(), ...unread.keys()])].filter((name) => name.toLowerCase().includes(wanted));
+  const rankOf = (name: string): number => ((known.get(name)?.overdueSeconds ?? null) === null ? 1 : 0);
+  if (names.length > limit) names.sort((a, b) => rankOf(a) - rankOf(b) || a.localeCompare(b));
+  const page = names.slice(offset, offset + limit);
+  const missing = page.flatMap((name) => (known.has(name) ? [] : (unread.get(name) ?? [])));
+  if (missing.length > 0) {
+    const loaded = await withRedBeat(app, (redbeat) => loadEntries(redbeat, missing, overdueMs));
+    for (const entry of loaded.entries) known.set(entry.name, entry);
+  }
+  return { entries: page.flatMap((name) => known.get(name) ?? []), beat, total: names.length };
+}
+
 /** During a migration, Python's beat may use redbeat while a celeriac beat sends the entries of its settings. */
 async function fromSchedulers(app: CoreApp, overdueMs: number): Promise<ScheduleOverview> {
   if (!(await usesRedBeat(app))) return fromSettings(app, overdueMs);
@@ -82,9 +112,14 @@ function merge(sources: readonly [ScheduleOverview, ScheduleOverview]): Schedule
   return { entries: [...byName.values()], beat: { state, detail: beats.map(({ detail }) => detail).join(' ') } };
 }
 
-async function fromRedBeat(app: CoreApp, redbeat: CoreRedBeat, overdueMs: number): Promise<ScheduleOverview> {
+/** Also returns the names of the late entries that Python's redbeat cannot send. */
+async function loadEntries(
+  redbeat: CoreRedBeat,
+  dueTimes: readonly { readonly name: string; readonly dueAt: Date | null }[],
+  overdueMs: number,
+): Promise<{ entries: EntryOverview[]; lateExtended: string[] }> {
   const lateExtended: string[] = [];
-  const overviews = (await redbeat.dueTimes(MAX_ENTRIES)).map(async ({ name, dueAt }): Promise<EntryOverview[]> => {
+  const overviews = dueTimes.map(async ({ name, dueAt }): Promise<EntryOverview[]> => {
     const entry = await redbeat.load(name).catch(() => undefined);
     if (entry === null) return [];
     const { task = null, schedule = 'only Python can read it', enabled = true } = entry ?? {};
@@ -96,6 +131,11 @@ async function fromRedBeat(app: CoreApp, redbeat: CoreRedBeat, overdueMs: number
     return [{ name, task, schedule: schedule.toString(), source: 'redbeat', isEnabled: enabled, canRun, ...times }];
   });
   const entries = (await Promise.all(overviews)).flat().sort((a, b) => a.name.localeCompare(b.name));
+  return { entries, lateExtended };
+}
+
+async function fromRedBeat(app: CoreApp, redbeat: CoreRedBeat, overdueMs: number): Promise<ScheduleOverview> {
+  const { entries, lateExtended } = await loadEntries(redbeat, await redbeat.dueTimes(MAX_ENTRIES), overdueMs);
   const beat = statusOfLock(app, await redbeat.isLocked(), entries);
   const [late] = lateExtended;
   if (late === undefined || beat.state === 'stopped') return { entries, beat };

@@ -721,7 +721,10 @@ const Schedule = z.object({
 });
 
 export const ScheduleList = z.object({
-  schedules: z.array(Schedule),
+  schedules: z
+    .array(Schedule)
+    .describe('If there are several pages, overdue entries come first, and then the rest by name'),
+  total: z.number().int().describe('The number of entries on all pages'),
   beat: z.object({
     state: z.enum(['running', 'stopped', 'unknown']),
     detail: z.string().describe('How the state is known, or why it is not'),

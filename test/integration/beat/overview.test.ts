@@ -173,3 +173,20 @@ test("a manager lists a schedule that Python's beat runs, but never marks its en
   expect((await api.ask(root, 'POST', '/schedules/often/run')).status).toBe(400);
   expect(readEntries(api.app)).toEqual([]);
 });
+
+test('the pages of the schedules reach every entry of redbeat, also beyond the first 1,000', async () => {
+  const url = redis.freshDb();
+  const settings = { beatScheduler: 'redbeat.RedBeatScheduler' };
+  api = await startJobApi(url, settings);
+  const redbeat = autoClose(new RedBeat(beatApp(url, settings)));
+  const names = Array.from({ length: 1003 }, (_, at) => `tenant-${String(at).padStart(4, '0')}`);
+  await Promise.all(names.map((name, at) => redbeat.save({ name, task: 'bill', schedule: 86_400 - at * 10 })));
+  const page = async (query: string): Promise<[unknown, string[]]> => {
+    const { body } = await api.ask(root, 'GET', `/schedules${query}`);
+    return [body['total'], (body['schedules'] as { name: string }[]).map(({ name }) => name)];
+  };
+  expect(await page('')).toEqual([1003, names.slice(0, 1000)]);
+  expect(await page('?offset=1000&limit=2')).toEqual([1003, names.slice(1000, 1002)]);
+  expect(await page('?offset=2000')).toEqual([1003, []]);
+  expect(await page('?search=T-0000')).toEqual([1, ['tenant-0000']]);
+});

@@ -4,7 +4,7 @@
  */
 import { z } from 'zod';
 import { runEntryNow, setEntryEnabled } from '../../../beat/manage.ts';
-import { describeSchedule } from '../../../beat/overview.ts';
+import { describeSchedulePage } from '../../../beat/overview.ts';
 import { latestOutcomes, mayBeOutdated } from '../../../operations/health/latest-outcomes.ts';
 import { THRESHOLDS } from '../../../operations/health/thresholds.ts';
 import * as documents from '../documents.ts';
@@ -16,10 +16,14 @@ export const SCHEDULE_OPERATIONS = [
     method: 'get',
     path: '/schedules',
     summary: 'List periodic tasks, with their last and next run, and tell whether a beat is running',
-    input: NoInput,
+    input: z.strictObject({
+      search: z.string().optional().describe("A part of the entry's name"),
+      offset: z.coerce.number().int().min(0).default(0),
+      limit: z.coerce.number().int().min(1).max(1000).default(1000),
+    }),
     output: documents.ScheduleList,
-    async handle({ app }) {
-      const { entries, beat } = await describeSchedule(app, THRESHOLDS.overdueMs);
+    async handle({ app, input }) {
+      const { entries, beat, total } = await describeSchedulePage(app, THRESHOLDS.overdueMs, input);
       const past = await app.history.past();
       const outcomes = latestOutcomes(past.tasks(), past.coverage?.sinceMs ?? Infinity);
       const outcomeOf = (task: string | null, sentMs: number | null) => {
@@ -40,7 +44,7 @@ export const SCHEDULE_OPERATIONS = [
         overdue_seconds: entry.overdueSeconds,
         latest_outcome: outcomeOf(task, lastRunAt),
       }));
-      return { schedules, beat };
+      return { schedules, total, beat };
     },
   }),
   operation({
