@@ -8,8 +8,9 @@ import { hasKey, outage, setKey, useApi, type ApiError } from './api.ts';
 import type { Me } from './documents.ts';
 import { Caller, Notices, ConfirmDialog } from './parts/action.tsx';
 import { Health, RedisAlert, useHealth } from './parts/conditions.tsx';
+import { Navigation, type Tab } from './parts/navigation.tsx';
 import { SettingLink } from './parts/sentence.tsx';
-import { link, route, type Route } from './route.ts';
+import { route, type Route } from './route.ts';
 import { DeadLetters } from './views/dead-letters.tsx';
 import { DepartedWorkerView } from './views/departed-workers.tsx';
 import { Errors } from './views/errors.tsx';
@@ -29,32 +30,30 @@ import { Tasks } from './views/tasks.tsx';
 import { Waiting } from './views/waiting.tsx';
 import { Workers } from './views/workers.tsx';
 
-interface View {
-  readonly name: string;
-  readonly title: string;
+interface View extends Tab {
   readonly list: ComponentType<Route>;
   readonly item?: ComponentType<Route>;
   /** For a view without an entry in the navigation, the view that it belongs to. */
   readonly under?: string;
 }
 
-const JOBS: View = { name: 'jobs', title: 'Jobs', list: Jobs, item: JobView };
+const JOBS: View = { name: 'jobs', title: 'Jobs', group: 'Work', list: Jobs, item: JobView };
 /** It shows nothing of the app, so it needs no login. */
 const SETTING: View = { name: 'settings', title: 'Setting', list: SettingView };
 const VIEWS: readonly View[] = [
-  { name: '', title: 'Overview', list: Overview },
-  { name: 'tasks', title: 'Tasks', list: Tasks, item: TaskView },
+  { name: '', title: 'Overview', group: 'Health', list: Overview },
+  { name: 'errors', title: 'Errors', group: 'Health', list: Errors },
+  { name: 'statistics', title: 'Statistics', group: 'Health', list: Statistics, item: TaskTypeView },
+  { name: 'tasks', title: 'Tasks', group: 'Work', list: Tasks, item: TaskView },
   { name: 'selection', title: 'Counted tasks', list: Selection, under: 'tasks' },
-  { name: 'waiting', title: 'Waiting', list: Waiting },
-  { name: 'errors', title: 'Errors', list: Errors },
-  { name: 'statistics', title: 'Statistics', list: Statistics, item: TaskTypeView },
-  { name: 'queues', title: 'Queues', list: Queues, item: QueueView },
-  { name: 'permits', title: 'Permits', list: Queues, item: Permits, under: 'queues' },
-  { name: 'workers', title: 'Workers', list: Workers, item: DepartedWorkerView },
-  { name: 'running', title: 'Running tasks', list: Running, under: 'workers' },
-  { name: 'schedules', title: 'Schedules', list: Schedules },
+  { name: 'waiting', title: 'Waiting', group: 'Work', list: Waiting },
   JOBS,
-  { name: 'dead-letters', title: 'Dead letters', list: DeadLetters },
+  { name: 'dead-letters', title: 'Dead letters', group: 'Work', list: DeadLetters },
+  { name: 'queues', title: 'Queues', group: 'System', list: Queues, item: QueueView },
+  { name: 'permits', title: 'Permits', list: Queues, item: Permits, under: 'queues' },
+  { name: 'workers', title: 'Workers', group: 'System', list: Workers, item: DepartedWorkerView },
+  { name: 'running', title: 'Running tasks', list: Running, under: 'workers' },
+  { name: 'schedules', title: 'Schedules', group: 'System', list: Schedules },
 ];
 
 const OUTAGES = {
@@ -78,15 +77,7 @@ function Console() {
         <span class="brand">
           <img src="console/icon.svg" alt="" width={22} height={22} /> celeriac
         </span>
-        <nav aria-label="Views">
-          {views
-            .filter(({ under }) => under === undefined)
-            .map(({ name, title }) => (
-              <a href={link(name)} aria-current={name === (view?.under ?? view?.name) ? 'page' : undefined}>
-                {title}
-              </a>
-            ))}
-        </nav>
+        <Navigation views={views} current={view?.under ?? view?.name} />
         {me !== undefined && (
           <span class="actions quiet">
             {me.user} · {me.role} {hasKey() && <button onClick={() => setKey(null)}>Log out</button>}

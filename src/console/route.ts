@@ -12,9 +12,23 @@ export interface Route {
   readonly params: Readonly<Record<string, string | undefined>>;
 }
 
+/** The period on which every view opens. */
+export const DEFAULT_PERIOD = '1h';
+
+/**
+ * A list of the history opens on the default period if its address has no filter, and otherwise covers any time. This
+ * value of `since` asks for any time without another filter.
+ */
+export const ANY_TIME = 'any';
+
+const isHistory = (view: string, id: string): boolean => id === '' && (view === 'tasks' || view === 'errors');
+
 function read(): Route {
   const [, view = '', id = '', search = ''] = /^#\/([^/?]*)\/?([^?]*)(.*)$/u.exec(location.hash) ?? [];
-  return { view, id: safeDecode(id), params: Object.fromEntries(new URLSearchParams(search)) };
+  const params: Record<string, string | undefined> = Object.fromEntries(new URLSearchParams(search));
+  if (isHistory(view, id) && search === '') params['since'] = DEFAULT_PERIOD;
+  if (params['since'] === ANY_TIME) params['since'] = undefined;
+  return { view, id: safeDecode(id), params };
 }
 
 function safeDecode(text: string): string {
@@ -38,6 +52,16 @@ export function link(view: string, target: string | Route['params'] = {}, params
 /** Updates the given filters of the current view and resets pagination to the first page. */
 export function setParams(changes: Route['params']): void {
   const { view, id, params } = route.value;
-  const next = { ...params, cursor: undefined, ...(!('cursor' in changes) && { counted: undefined }), ...changes };
+  const next: Record<string, string | undefined> = {
+    ...params,
+    cursor: undefined,
+    ...(!('cursor' in changes) && { counted: undefined }),
+    ...changes,
+  };
+  if (isHistory(view, id)) {
+    // A search must not miss a task because of a period that the user has not chosen.
+    if ('search' in changes && !location.hash.includes('?')) next['since'] = undefined;
+    if (query(next) === '') next['since'] = ANY_TIME;
+  }
   location.hash = id === '' ? link(view, next) : link(view, id, next);
 }

@@ -11,8 +11,9 @@ import { EnableEvents } from './coverage.tsx';
 import { Advice, Sentence, type Phrase } from './sentence.tsx';
 
 const EVERY_MS = 15_000;
-/** More rows would push the queues and workers off the first screen. */
-const ROWS_SHOWN = 5;
+/** More lines of incidents would push the queues and the throughput off a screen of 1280 by 720 pixels. */
+const LINES_SHOWN = 9;
+const CHARACTERS_PER_LINE = 130;
 
 export const Health = createContext<Resource<Api<'WarningList'>>>({ data: undefined, error: undefined });
 
@@ -57,7 +58,8 @@ export function Verdict() {
   const { data, error } = useContext(Health);
   const all = useConditions();
   const incidents = all.filter((condition) => !blocksWrites(condition));
-  const further = incidents.slice(ROWS_SHOWN);
+  const first = firstLines(incidents);
+  const further = incidents.slice(first.length);
   // Findings about Redis, settings and the machine stay for weeks, and would hide an incident.
   const notes = data?.warnings.filter(({ severity }) => severity === 'info') ?? [];
   const noun = all.length > incidents.length ? 'other problem' : 'problem';
@@ -68,7 +70,7 @@ export function Verdict() {
       <div class={`verdict ${incidents[0]?.severity ?? (isKnown && all.length === 0 ? 'healthy' : '')}`}>
         <Card title={incidents.length > 0 ? found : isKnown ? `No ${noun}s found` : 'Health is not known'}>
           {!isKnown && <p class={error ? 'prose quiet' : 'prose quiet loading'}>{error?.message ?? 'Checking…'}</p>}
-          <Rows conditions={incidents.slice(0, ROWS_SHOWN)} />
+          <Rows conditions={first} />
           <div class="folds">
             <Fold title={pluralize(further.length, 'more problem')} conditions={further} />
             <Fold title={`Findings that are not incidents (${notes.length})`} conditions={notes} />
@@ -77,6 +79,16 @@ export function Verdict() {
       </div>
     </Steady>
   );
+}
+
+/** Returns the conditions that fit into `LINES_SHOWN`, and at least the worst one. */
+function firstLines(conditions: readonly Condition[]): Condition[] {
+  const linesOf = (text: string | null): number => Math.ceil((text?.length || 1) / CHARACTERS_PER_LINE);
+  let lines = 0;
+  return conditions.filter(({ summary, next }, at) => {
+    lines += linesOf(summary) + linesOf(next);
+    return at === 0 || lines <= LINES_SHOWN;
+  });
 }
 
 /** Lists the conditions of one queue or task type on its page. */

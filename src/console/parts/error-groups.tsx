@@ -1,4 +1,5 @@
 /** Lists failures, grouped by the type of the error and the line that raised it. */
+import type { ComponentChildren } from 'preact';
 import type { ErrorGroup } from '../documents.ts';
 import { count } from '../format.ts';
 import { link, type Route } from '../route.ts';
@@ -22,7 +23,7 @@ function Origin({ group: { origin } }: { group: ErrorGroup }) {
 export function ErrorGroups(props: {
   groups: readonly ErrorGroup[];
   filter: Route['params'];
-  empty: string;
+  empty: ComponentChildren;
   /** If true, only the error, its count and its last time are shown. */
   isBrief?: boolean;
 }) {

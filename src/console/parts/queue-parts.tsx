@@ -52,6 +52,20 @@ export function WaitingCount({ queue, state }: { queue: Queue; state: WaitingSta
   return <Count of={countOf(queue, state)} href={waitingLink(queue.name, state)} />;
 }
 
+/** The age of a queue's oldest message. Python's messages have no send time, so theirs counts from when they were first seen. */
+export function LongestWait({ queue }: { queue: Queue }) {
+  const { name, oldest_seconds: seconds, oldest_is_exact: isExact, queued } = queue;
+  if (seconds !== null && (isExact || seconds > 0))
+    return (
+      <a href={waitingLink(name, 'due')}>
+        {!isExact && '> '}
+        {duration(seconds)}
+      </a>
+    );
+  if (queued > 0 || seconds !== null) return <Unknown why="The message does not say when it was sent" />;
+  return <span class="quiet">–</span>;
+}
+
 /** Returns the address of the tasks behind a rate: those that have come and still wait, or that started lately. */
 export const rateLink = (queue: string, direction: 'in' | 'out'): string =>
   direction === 'in' ? waitingLink(queue, 'due') : link('tasks', { step: 'STARTED', queue, since: '5m' });

@@ -9,7 +9,7 @@ import { Menu } from '../parts/menu.tsx';
 import { Scope } from '../parts/scope.tsx';
 import { Advice } from '../parts/sentence.tsx';
 import { Table } from '../parts/table.tsx';
-import { link, type Route } from '../route.ts';
+import { ANY_TIME, link, type Route } from '../route.ts';
 
 export function DeadLetters({ params: { queue, cursor } }: Route) {
   const page = useApi<Api<'DeadLetterList'>>(`dead-letters${query({ queue, cursor, limit: '20' })}`, 10_000);
@@ -46,7 +46,8 @@ function LetterTable({ letters }: { letters: readonly DeadLetter[] }) {
       keyOf={({ id }) => id}
       empty={
         <>
-          There are no dead letters. For tasks that ran and failed, see <a href={link('errors')}>errors</a>.
+          There are no dead letters. For tasks that ran and failed, see{' '}
+          <a href={link('errors', { since: ANY_TIME })}>errors</a>.
         </>
       }
       selection={{

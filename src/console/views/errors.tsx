@@ -5,12 +5,20 @@ import { Card, Loaded, Page } from '../parts/basics.tsx';
 import { CoverageNotes, reachOf } from '../parts/coverage.tsx';
 import { ErrorGroups } from '../parts/error-groups.tsx';
 import { HistoryFilters, IntervalFilter, TextFilter } from '../parts/filters.tsx';
-import { link, type Route } from '../route.ts';
+import { ANY_TIME, link, type Route } from '../route.ts';
 
 export function Errors({ params }: Route) {
   const { search, name, queue, worker, since, until } = params;
   const filter = { search, name, queue, worker, since, until };
   const list = useApi<Api<'ErrorGroupList'>>(`history/error-groups${query(filter)}`, 5000);
+  const empty = (
+    <>
+      No failure matches.{' '}
+      {since !== undefined && (
+        <a href={link('errors', { ...filter, since: ANY_TIME, until: undefined })}>Search the whole history</a>
+      )}
+    </>
+  );
   return (
     <Page title="Errors">
       <div class="filters" role="search">
@@ -26,7 +34,7 @@ export function Errors({ params }: Route) {
               title={pluralize(total, 'distinct error')}
               aside={<a href={link('tasks', { ...filter, state: 'FAILURE' })}>All failed tasks</a>}
             >
-              <ErrorGroups groups={groups} filter={filter} empty="No failure matches." />
+              <ErrorGroups groups={groups} filter={filter} empty={empty} />
               <p class="prose quiet">
                 {total > groups.length && `These are the first ${count(groups.length)}. `}
                 {reachOf(coverage.failures_since ?? coverage.since)} An error may be older than that.

@@ -2,7 +2,7 @@ import { useContext, useRef } from 'preact/hooks';
 import { query, useApi } from '../api.ts';
 import type { Api, Counts, Queue, Worker } from '../documents.ts';
 import { bytes, count, pluralize, duration } from '../format.ts';
-import { Card, Loaded, Page, RelativeTime, State } from '../parts/basics.tsx';
+import { Card, Empty, Loaded, Page, RelativeTime, State } from '../parts/basics.tsx';
 import { Health, useConditions, Verdict } from '../parts/conditions.tsx';
 import { Count, CountFigure, counting, Figure } from '../parts/count.tsx';
 import { Chart, type Series } from '../parts/chart.tsx';
@@ -11,6 +11,7 @@ import { ErrorGroups } from '../parts/error-groups.tsx';
 import { SelectFilter } from '../parts/filters.tsx';
 import {
   DepthSparkline,
+  LongestWait,
   QueueStatus,
   TimeUntilEmpty,
   waitingIn,
@@ -21,6 +22,7 @@ import { Table } from '../parts/table.tsx';
 import { figureColumns } from '../parts/task-figures.tsx';
 import { AcceptedCount, RunningCount, SilentWorkers, WorkerLink } from '../parts/worker-parts.tsx';
 import { link, type Route } from '../route.ts';
+import { useSteady } from '../steady.ts';
 import { runningColumns, runningIn } from './running.tsx';
 
 const SPANS = [
@@ -30,6 +32,7 @@ const SPANS = [
   ['1440', '24 hours'],
 ] as const;
 const ROWS_SHOWN = 5;
+const QUEUES_SHOWN = 10;
 
 export function Overview({ params }: Route) {
   const minutes = params['minutes'] ?? '60';
@@ -51,43 +54,52 @@ export function Overview({ params }: Route) {
       }
     >
       <Verdict />
-      <div class="columns">
-        {' '}
-        <Card title="Queues" aside={<All what="queues" total={queues.data?.queues.length} href={link('queues')} />}>
-          <Loaded from={queues}>{(data) => <QueueDepths queues={data.queues} period={period} />}</Loaded>
-        </Card>
-        <Card
-          title="Workers"
-          aside={<All what="workers" total={workers.data?.workers.length} href={link('workers')} />}
-        >
-          <Loaded from={workers}>
-            {(data) => (
-              <>
-                <WorkerLoads workers={data.workers} />
-                <SilentWorkers names={data.silent_workers} />
-              </>
-            )}
-          </Loaded>
-        </Card>
-      </div>
-      <Totals counts={counts.data} queues={queues.data?.queues} workers={workers.data?.workers} />
-      {workers.data && <LongestRunning workers={workers.data.workers} />}
-      <Loaded from={counts}>{(data) => <Throughput counts={data} />}</Loaded>
-      <div class="columns">
-        <RecentErrors key={minutes} since={since} />
-        <RunTimes period={period} />
+      <div class="columns overview">
+        <div class="column">
+          <Card
+            title="Queues"
+            aside={<All what="queues" shown={QUEUES_SHOWN} total={queues.data?.queues.length} href={link('queues')} />}
+          >
+            <Loaded from={queues}>{(data) => <QueueDepths queues={data.queues} period={period} />}</Loaded>
+          </Card>
+          <Card
+            title="Workers"
+            aside={<All what="workers" total={workers.data?.workers.length} href={link('workers')} />}
+          >
+            <Loaded from={workers}>
+              {(data) => (
+                <>
+                  <WorkerLoads workers={data.workers} />
+                  <SilentWorkers names={data.silent_workers} />
+                </>
+              )}
+            </Loaded>
+          </Card>
+          <RecentErrors key={minutes} since={since} />
+          <LongestRunning workers={workers.data?.workers ?? []} />
+        </div>
+        <div class="column">
+          <Card title="Tasks per minute" aside={counts.data && <Totals counts={counts.data} />}>
+            <Loaded from={counts}>{(data) => <Throughput counts={data} />}</Loaded>
+          </Card>
+          <Present queues={queues.data?.queues} workers={workers.data?.workers} />
+          {counts.data && <CoverageNotes of={counts.data.coverage} filter={{ since }} />}
+          {counts.data && <MeanTimes counts={counts.data} />}
+          <RunTimes period={period} />
+        </div>
       </div>
     </Page>
   );
 }
 
 /** Links from a card to its whole list, and says if the card has only the first rows. */
-function All({ what, total = 0, href }: { what: string; total: number | undefined; href: string }) {
+function All(props: { what: string; shown?: number; total: number | undefined; href: string }) {
+  const { what, shown = ROWS_SHOWN, total = 0, href } = props;
   return (
     <>
-      {total > ROWS_SHOWN && (
+      {total > shown && (
         <span class="quiet">
-          {ROWS_SHOWN} of <a href={href}>{count(total)}</a>
+          {shown} of <a href={href}>{count(total)}</a>
         </span>
       )}
       <a href={href}>All {what}</a>
@@ -118,17 +130,25 @@ const sum = (values: readonly number[]): number => values.reduce((total, value) 
 const totalOf = ({ minutes }: Counts, name: 'succeeded' | 'failed' | 'retried'): number =>
   sum(minutes.map((minute) => minute[name]));
 
-function Totals(props: { counts: Counts | undefined; queues: Queue[] | undefined; workers: Worker[] | undefined }) {
-  const { counts, queues, workers } = props;
+function Totals({ counts }: { counts: Counts }) {
   const runs = (name: 'succeeded' | 'failed' | 'retried', step: string) => ({
-    of: counts && totalOf(counts, name),
-    href: link('tasks', { step, since: counts?.minutes[0]?.time }),
+    of: totalOf(counts, name),
+    href: link('tasks', { step, since: counts.minutes[0]?.time }),
   });
+  if (counts.minutes.every(({ succeeded, failed, retried }) => succeeded + failed + retried === 0)) return null;
   return (
-    <div class="figures">
+    <div class="totals">
+      <span class="quiet">In all:</span>
       <CountFigure label="Succeeded" {...runs('succeeded', 'SUCCESS')} />
       <CountFigure label="Failed" {...runs('failed', 'FAILURE')} isBad />
       <CountFigure label="Retried" {...runs('retried', 'RETRY')} />
+    </div>
+  );
+}
+
+function Present({ queues, workers }: { queues: Queue[] | undefined; workers: Worker[] | undefined }) {
+  return (
+    <div class="figures">
       <CountFigure label="Waiting now" of={queues && sum(queues.map(waitingIn))} href={waitingLink(undefined, 'due')} />
       <CountFigure
         label="Running now"
@@ -157,6 +177,7 @@ function Memory() {
 
 function LongestRunning({ workers }: { workers: readonly Worker[] }) {
   const rows = runningIn(workers).sort((a, b) => (a.started ?? Infinity) - (b.started ?? Infinity));
+  if (useSteady(rows.length === 0)) return null;
   return (
     <Card title="Running longest" aside={<a href={link('running')}>All running tasks</a>}>
       <Table
@@ -170,57 +191,70 @@ function LongestRunning({ workers }: { workers: readonly Worker[] }) {
   );
 }
 
-function Throughput({ counts }: { counts: Counts }) {
+/** Returns a figure for each minute, or null for a minute that the manager has not seen. */
+function valuesOf(counts: Counts, name: 'succeeded' | 'retried' | 'failed' | 'wait' | 'runtime'): (number | null)[] {
   const isKnown = ({ time, succeeded, failed, retried, wait }: Counts['minutes'][number]): boolean =>
     succeeded + failed + retried > 0 || wait !== null || wasWatched(Date.parse(time) / 1000, 60, counts);
-  const column = (name: 'succeeded' | 'retried' | 'failed' | 'wait' | 'runtime'): (number | null)[] =>
-    counts.minutes.map((minute) => (isKnown(minute) ? minute[name] : null));
-  const latest = (name: 'wait' | 'runtime'): string => {
-    const seconds = column(name).findLast((value) => value !== null);
+  return counts.minutes.map((minute) => (isKnown(minute) ? minute[name] : null));
+}
+
+const timesOf = ({ minutes }: Counts): number[] => minutes.map(({ time }) => Date.parse(time) / 1000);
+
+function Throughput({ counts }: { counts: Counts }) {
+  const [succeeded, failed, retried] = [
+    totalOf(counts, 'succeeded'),
+    totalOf(counts, 'failed'),
+    totalOf(counts, 'retried'),
+  ];
+  const runs = (label: 'succeeded' | 'retried' | 'failed', tone: string, step: string): Series => ({
+    label,
+    tone,
+    values: valuesOf(counts, label),
+    linkTo: (interval, value) => counting(link('tasks', { step, ...interval }), value ?? 0),
+  });
+  if (useSteady(succeeded + failed + retried === 0))
+    return <Empty>No finished task is recorded for this period.</Empty>;
+  return (
+    <Chart
+      summary={`${pluralize(succeeded, 'task')} succeeded, ${count(failed)} failed, ${count(retried)} were retried`}
+      times={timesOf(counts)}
+      step={60}
+      format={count}
+      isWhole
+      isSum
+      series={[
+        runs('succeeded', 'good', 'SUCCESS'),
+        runs('retried', 'warn', 'RETRY'),
+        runs('failed', 'bad', 'FAILURE'),
+      ]}
+    />
+  );
+}
+
+function MeanTimes({ counts }: { counts: Counts }) {
+  const [waits, runTimes] = [valuesOf(counts, 'wait'), valuesOf(counts, 'runtime')];
+  const latest = (values: readonly (number | null)[]): string => {
+    const seconds = values.findLast((value) => value !== null);
     return seconds === undefined ? 'unknown' : duration(seconds);
   };
   const runs =
     (step: string): Series['linkTo'] =>
     (interval) =>
       link('tasks', { step, ...interval });
-  const counted =
-    (step: string): Series['linkTo'] =>
-    (interval, value) =>
-      counting(link('tasks', { step, ...interval }), value ?? 0);
-  const times = counts.minutes.map(({ time }) => Date.parse(time) / 1000);
+  if (useSteady([...waits, ...runTimes].every((value) => value === null))) return null;
   return (
-    <>
-      <div class="columns">
-        <Card title="Tasks per minute">
-          <Chart
-            summary={`${pluralize(totalOf(counts, 'succeeded'), 'task')} succeeded, ${count(totalOf(counts, 'failed'))} failed, ${count(totalOf(counts, 'retried'))} were retried`}
-            times={times}
-            step={60}
-            format={count}
-            isWhole
-            isSum
-            series={[
-              { label: 'succeeded', tone: 'good', values: column('succeeded'), linkTo: counted('SUCCESS') },
-              { label: 'retried', tone: 'warn', values: column('retried'), linkTo: counted('RETRY') },
-              { label: 'failed', tone: 'bad', values: column('failed'), linkTo: counted('FAILURE') },
-            ]}
-          />
-        </Card>
-        <Card title="Mean wait and run time">
-          <Chart
-            summary={`Latest wait ${latest('wait')}, latest run time ${latest('runtime')}`}
-            times={times}
-            step={60}
-            format={duration}
-            series={[
-              { label: 'wait', tone: 'warn', values: column('wait'), linkTo: runs('STARTED') },
-              { label: 'run', tone: 'busy', values: column('runtime'), linkTo: runs('SUCCESS') },
-            ]}
-          />
-        </Card>
-      </div>
-      <CoverageNotes of={counts.coverage} filter={{ since: counts.minutes[0]?.time }} />
-    </>
+    <Card title="Mean wait and run time">
+      <Chart
+        summary={`Latest wait ${latest(waits)}, latest run time ${latest(runTimes)}`}
+        times={timesOf(counts)}
+        step={60}
+        format={duration}
+        series={[
+          { label: 'wait', tone: 'warn', values: waits, linkTo: runs('STARTED') },
+          { label: 'run', tone: 'busy', values: runTimes, linkTo: runs('SUCCESS') },
+        ]}
+      />
+    </Card>
   );
 }
 
@@ -233,6 +267,7 @@ function RecentErrors({ since }: { since: string | undefined }) {
   const shown = useRef({ errors: latest, filter: { since } });
   if ((latest.data ?? latest.error) !== undefined) shown.current = { errors: latest, filter: { since } };
   const { errors, filter } = shown.current;
+  if (useSteady(errors.error === undefined && !errors.data?.total)) return null;
   return (
     <Card title="Errors" aside={<All what="errors" total={errors.data?.total} href={link('errors', filter)} />}>
       <Loaded from={errors}>
@@ -257,6 +292,7 @@ function RunTimes({ period }: { period: string }) {
     10_000,
   );
   const { name, p95, trend } = figureColumns('name', figures.data?.from, period);
+  if (useSteady(figures.error === undefined && !figures.data?.total)) return null;
   return (
     <Card
       title="Run times"
@@ -284,22 +320,28 @@ function QueueDepths({ queues, period }: { queues: readonly Queue[]; period: str
   return (
     <Table
       label="Queues"
-      rows={worstFirst(queues, conditions).slice(0, ROWS_SHOWN)}
+      rows={worstFirst(queues, conditions).slice(0, QUEUES_SHOWN)}
       keyOf={({ name }) => name}
       empty="There is no queue yet. A queue appears when a task is sent to it, or a worker consumes it."
       columns={[
         {
           title: 'Queue',
           kind: 'wide',
-          cell: (queue) => <QueueStatus queue={queue} conditions={conditions} />,
+          cell: (queue) => (
+            <div class="lines">
+              <QueueStatus queue={queue} conditions={conditions} />
+            </div>
+          ),
         },
         {
           title: 'Waiting',
           kind: 'number',
           cell: (queue) => <Count of={waitingIn(queue)} href={waitingLink(queue.name, 'due')} />,
         },
+        { title: 'Longest wait', kind: 'number', cell: (queue) => <LongestWait queue={queue} /> },
         {
           title: 'Trend',
+          kind: 'number',
           cell: (queue) => <DepthSparkline name={queue.name} trend={trendOf(queue)} />,
         },
         {

@@ -18,12 +18,12 @@ import {
 } from '../parts/queue-parts.tsx';
 import { SendTask } from '../parts/send-task.tsx';
 import { Table } from '../parts/table.tsx';
-import { link, type Route } from '../route.ts';
+import { DEFAULT_PERIOD, link, type Route } from '../route.ts';
 import { FilteredWaitingTasks } from './waiting.tsx';
 
 const PERIODS = [
   ['15m', '15 minutes'],
-  ['', '1 hour'],
+  ['1h', '1 hour'],
   ['6h', '6 hours'],
   ['24h', '24 hours'],
   ['7d', '7 days'],
@@ -31,14 +31,14 @@ const PERIODS = [
 ] as const;
 
 export function QueueView({ id: name, params }: Route) {
-  const { period = '1h' } = params;
+  const { period = DEFAULT_PERIOD } = params;
   const queues = useApi<Api<'QueueList'>>('cluster/queues', 5000);
   const statistics = useApi<Api<'QueueStatistics'>>(`statistics/queues${query({ queue: name, period })}`, 5000);
   const queue = queues.data?.queues.find((each) => each.name === name);
   const trend = statistics.data?.queues[0];
   const actions = (
     <>
-      <SelectFilter name="period" label="Last" value={params['period']} options={PERIODS} />
+      <SelectFilter name="period" label="Last" value={period} options={PERIODS} />
       <SendTask queue={name} />
       {queue && <QueueActions queues={[queue]} on={name} />}
     </>

@@ -1,28 +1,29 @@
 import { useApi } from '../api.ts';
 import type { Api, Queue, QueueTrend } from '../documents.ts';
-import { duration, pluralize } from '../format.ts';
-import { Card, Loaded, Page, Unknown } from '../parts/basics.tsx';
+import { pluralize } from '../format.ts';
+import { Card, Loaded, Page } from '../parts/basics.tsx';
 import { useConditions } from '../parts/conditions.tsx';
 import { Count } from '../parts/count.tsx';
 import {
   countOf,
   DepthSparkline,
+  LongestWait,
   QueueActions,
   QueueStatus,
   Rate,
   rateLink,
   TimeUntilEmpty,
   WaitingCount,
-  waitingLink,
   worstFirst,
 } from '../parts/queue-parts.tsx';
 import { Table, type Column } from '../parts/table.tsx';
-import { link } from '../route.ts';
+import { DEFAULT_PERIOD, link } from '../route.ts';
 import { Limits } from './limits.tsx';
 
 export function Queues() {
   const queues = useApi<Api<'QueueList'>>('cluster/queues');
-  const trends = useApi<Api<'QueueStatistics'>>('statistics/queues?period=1h&limit=200', 5000).data?.queues ?? [];
+  const trends =
+    useApi<Api<'QueueStatistics'>>(`statistics/queues?period=${DEFAULT_PERIOD}&limit=200`, 5000).data?.queues ?? [];
   return (
     <Page title="Queues and limits">
       <Card title="Queues" aside={<a href={link('waiting')}>All waiting tasks</a>}>
@@ -84,19 +85,9 @@ function QueueTable({ queues, trends }: { queues: readonly Queue[]; trends: read
           sortBy: ({ dead_letters }) => dead_letters,
         },
         {
-          title: 'Oldest',
+          title: 'Longest wait',
           kind: 'number',
-          cell({ name, oldest_seconds: seconds, oldest_is_exact: isExact, queued }) {
-            // Python's messages have no send time. Their age counts from when they were first seen.
-            if (seconds !== null && (isExact || seconds > 0))
-              return (
-                <a href={waitingLink(name, 'due')}>
-                  {!isExact && '> '}
-                  {duration(seconds)}
-                </a>
-              );
-            return queued > 0 || seconds !== null ? <Unknown why="The message does not say when it was sent" /> : '–';
-          },
+          cell: (queue) => <LongestWait queue={queue} />,
           sortBy: ({ oldest_seconds }) => oldest_seconds,
         },
         {

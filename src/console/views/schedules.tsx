@@ -1,12 +1,13 @@
-import { path, post, useApi } from '../api.ts';
+import { path, post, query, useApi } from '../api.ts';
 import type { ActionResult, Api, Schedule } from '../documents.ts';
-import { duration, pluralize } from '../format.ts';
+import { count, duration, pluralize } from '../format.ts';
 import { Action, forEach } from '../parts/action.tsx';
-import { Card, Loaded, Page, RelativeTime, State, Unknown } from '../parts/basics.tsx';
+import { Card, Empty, Loaded, Page, RelativeTime, State, Unknown } from '../parts/basics.tsx';
+import { TextFilter } from '../parts/filters.tsx';
 import { Menu } from '../parts/menu.tsx';
 import { Advice, SettingLink } from '../parts/sentence.tsx';
 import { Table } from '../parts/table.tsx';
-import { link } from '../route.ts';
+import { link, setParams, type Route } from '../route.ts';
 
 const BEAT = {
   running: 'A beat is running',
@@ -14,21 +15,49 @@ const BEAT = {
   unknown: 'It is unknown if a beat is running',
 };
 
-export function Schedules() {
-  const entries = useApi<Api<'ScheduleList'>>('schedules', 5000);
+const PAGE_SIZE = 200;
+
+export function Schedules({ params: { search, cursor } }: Route) {
+  const offset = Number(cursor) || 0;
+  const entries = useApi<Api<'ScheduleList'>>(
+    `schedules${query({ search, offset: String(offset), limit: String(PAGE_SIZE) })}`,
+    5000,
+  );
   return (
-    <Page title="Schedules">
+    <Page title="Schedules" actions={<TextFilter name="search" label="Search" value={search} hint="part of a name" />}>
       <Loaded from={entries}>
-        {({ schedules, beat }) => (
-          <Card title={titleOf(beat.state, schedules)}>
+        {({ schedules, total, beat }) => (
+          <Card
+            title={titleOf(beat.state, schedules)}
+            aside={<Pages offset={offset} shown={schedules.length} total={total} />}
+          >
             <p class={beat.state === 'stopped' ? 'prose bad' : 'prose quiet'}>
               <Advice>{beat.detail}</Advice>
             </p>
-            <ScheduleTable schedules={schedules} />
+            {schedules.length === 0 && (search !== undefined || total > 0) ? (
+              <Empty>{total > 0 ? 'This page has no entries.' : 'No entry has such a name.'}</Empty>
+            ) : (
+              <ScheduleTable key={`${offset} ${search}`} schedules={schedules} />
+            )}
           </Card>
         )}
       </Loaded>
     </Page>
+  );
+}
+
+function Pages({ offset, shown, total }: { offset: number; shown: number; total: number }) {
+  const turnTo = (to: number) => () => setParams({ cursor: to > 0 ? String(to) : undefined });
+  const isPart = shown > 0 && (offset > 0 || total > PAGE_SIZE);
+  return (
+    <>
+      <span class="quiet">
+        {isPart && `${count(offset + 1)}–${count(offset + shown)} of `}
+        {pluralize(total, 'schedule')}
+      </span>
+      {offset > 0 && <button onClick={turnTo(Math.min(offset, total) - PAGE_SIZE)}>Previous</button>}
+      {offset + PAGE_SIZE < total && <button onClick={turnTo(offset + PAGE_SIZE)}>Next</button>}
+    </>
   );
 }
 
@@ -47,7 +76,6 @@ function ScheduleTable({ schedules }: { schedules: readonly Schedule[] }) {
       label="Schedules"
       rows={schedules.toSorted((a, b) => (b.overdue_seconds ?? 0) - (a.overdue_seconds ?? 0))}
       keyOf={({ name }) => name}
-      pageSize={100}
       empty={
         <>
           The manager knows no periodic tasks. It reads them from redbeat, or from the settings{' '}

@@ -6,12 +6,12 @@ import { CoverageNotes } from '../parts/coverage.tsx';
 import { SelectFilter, TextFilter, useSuggestions } from '../parts/filters.tsx';
 import { Table } from '../parts/table.tsx';
 import { figureColumns } from '../parts/task-figures.tsx';
-import { setParams, type Route } from '../route.ts';
+import { DEFAULT_PERIOD, setParams, type Route } from '../route.ts';
 
 const PERIODS = [
   ['1h', '1 hour'],
   ['6h', '6 hours'],
-  ['', '24 hours'],
+  ['24h', '24 hours'],
   ['7d', '7 days'],
   ['30d', '30 days'],
 ] as const;
@@ -21,7 +21,7 @@ const GROUPINGS = [
 ] as const;
 
 export function Statistics({ params }: Route) {
-  const { period, search, sort = 'count', order = sort === 'name' ? 'asc' : 'desc' } = params;
+  const { period = DEFAULT_PERIOD, search, sort = 'count', order = sort === 'name' ? 'asc' : 'desc' } = params;
   const by = params['by'] === 'queue' ? 'queue' : 'name';
   const figures = useApi<Api<'TaskStatistics'>>(
     `statistics/tasks${query({ period, by, search, sort, order })}`,
@@ -29,7 +29,7 @@ export function Statistics({ params }: Route) {
   );
   const suggestions = useSuggestions()[by === 'name' ? 'names' : 'queues'];
   // The manager sorts, because it returns only the first rows of what may be thousands.
-  const columns = Object.entries(figureColumns(by, figures.data?.from, period));
+  const columns = Object.entries(figureColumns(by, figures.data?.from, params['period']));
   const sorting = {
     title: columns.find(([field]) => field === sort)?.[1].title ?? '',
     isDescending: order === 'desc',

@@ -12,7 +12,7 @@ import { SelectFilter } from '../parts/filters.tsx';
 import { SendTask } from '../parts/send-task.tsx';
 import { atLeast } from '../parts/task-figures.tsx';
 import { TaskTable } from '../parts/task-table.tsx';
-import { link, type Route } from '../route.ts';
+import { DEFAULT_PERIOD, link, type Route } from '../route.ts';
 import { lastingRise } from '../series.ts';
 
 type Statistics = Api<'TaskStatistics'>;
@@ -26,20 +26,18 @@ const PERIODS = [
 ] as const;
 
 export function TaskTypeView({ id: name, params }: Route) {
-  const routeOf = (period: string): string => `statistics/tasks${query({ name, period })}`;
-  const asked = useApi<Statistics>(routeOf(params['period'] ?? '24h'), 10_000);
-  const shorter = params['period'] === undefined && asked.data ? shorterPeriod(asked.data) : null;
-  const fitted = useApi<Statistics>(shorter && routeOf(shorter), 10_000);
+  const { period = DEFAULT_PERIOD } = params;
+  const response = useApi<Statistics>(`statistics/tasks${query({ name, period })}`, 10_000);
   const actions = (
     <>
-      <SelectFilter name="period" label="Last" value={params['period'] ?? shorter ?? '24h'} options={PERIODS} />
+      <SelectFilter name="period" label="Last" value={period} options={PERIODS} />
       <SendTask name={name} />
     </>
   );
   return (
     <Page title={`Task type ${name}`} actions={actions}>
       <ConditionsOf type="task" name={name} />
-      <Loaded from={shorter === null ? asked : fitted}>
+      <Loaded from={response}>
         {(statistics) => {
           const {
             rows: [row],
@@ -68,15 +66,6 @@ export function TaskTypeView({ id: name, params }: Route) {
       </Loaded>
     </Page>
   );
-}
-
-/** Returns a period with finer steps if it covers all runs of the last 24 hours. */
-function shorterPeriod({ rows: [row], from, to, step, coverage }: Statistics): string | null {
-  const first = row?.steps?.findIndex((figures) => figures.count + figures.retried > 0) ?? -1;
-  if (first === -1) return null;
-  const startMs = Math.max(Date.parse(from) + first * step * 1000, Date.parse(coverage.since ?? from));
-  const hours = (Date.parse(to) - startMs) / 3_600_000;
-  return hours <= 1 ? '1h' : hours <= 6 ? '6h' : null;
 }
 
 function Totals({ row, since }: { row: TaskFigures; since: string }) {

@@ -20,7 +20,7 @@ import { SettingLink } from '../parts/sentence.tsx';
 import { isRevocable, Revoke } from '../parts/task-actions.tsx';
 import { TaskTable } from '../parts/task-table.tsx';
 import { WaitingTasks } from '../parts/waiting-tasks.tsx';
-import { link, type Route } from '../route.ts';
+import { ANY_TIME, link, type Route } from '../route.ts';
 
 // prettier-ignore
 const STATES = optionsOf([
@@ -87,7 +87,11 @@ export function Tasks({ params }: Route) {
           const failed = (state ?? step) === 'FAILURE' ? (byState['FAILURE'] ?? 0) : 0;
           const aside = total > 0 && (
             <>
-              {failed > 0 && <a href={link('errors', { search, name, queue, worker, since, until })}>Group by error</a>}
+              {failed > 0 && (
+                <a href={link('errors', { search, name, queue, worker, since: since ?? ANY_TIME, until })}>
+                  Group by error
+                </a>
+              )}
               {failed > 0 && <RerunAll total={failed} choice={choice} />}
               {isRevocable(state ?? '') && (
                 <Menu on={all}>
@@ -166,9 +170,17 @@ function Outcomes(props: { runs: number; byState: Readonly<Record<string, number
 
 function NoTasks({ filter }: { filter: Route['params'] }) {
   const { search = '' } = filter;
+  const all = link('tasks', { since: ANY_TIME });
+  if (filter['since'] !== undefined && !Object.values({ ...filter, since: undefined }).some(Boolean))
+    return (
+      <>
+        No task is recorded for this period. See <a href={all}>the whole history</a>, or{' '}
+        <a href={link('waiting')}>the waiting tasks</a>.
+      </>
+    );
   return Object.values(filter).some(Boolean) ? (
     <>
-      No task matches in the history. <a href={link('tasks')}>Clear the filters</a>
+      No task matches in the history. <a href={all}>Clear the filters</a>
       {/^\S+$/u.test(search) && (
         <>
           , or <a href={link('tasks', search)}>look up this text as a task id</a>

@@ -126,7 +126,7 @@ async function listedIn(page: Page): Promise<number> {
   }
 
   test.each<[view: string, numbers: number[]]>([
-    ['', [55, 4, 1, 3, 17, 2, 5, 7, 6, 3, 60, 5, 2, 1, 1]],
+    ['', [55, 4, 1, 3, 17, 2, 5, 2, 1, 1, 7, 6, 3, 60, 5]],
     ['queues', [55, 4, 2, 1, 1, 1, 2, 1, 1, 1, 3, 1, 1]],
     ['queues/archive', [55, 53, 2, 55]],
     ['queues/legacy', [0, 1, 2]],

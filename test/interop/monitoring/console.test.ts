@@ -555,7 +555,7 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     await page.route(/cluster\/warnings/u, (request) => request.fulfill({ json }));
     await operator.open();
     await operator.sees('7 problems need attention');
-    await operator.sees('2 more problems');
+    await operator.sees('3 more problems');
     expect(await page.locator('.conditions li').first().innerText()).toMatch(
       /^critical\s+Queue spare has stalled\.\s+Restart its workers\.\s+Open the queue\s+141 affected for 10 min$/u,
     );
@@ -563,15 +563,55 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
       const { y = Infinity, height = 0 } = (await part.boundingBox()) ?? {};
       expect(y + height).toBeLessThan(800);
     }
+    const throughput = page.locator('.card', { hasText: 'Tasks per minute' }).locator('.plot');
+    for (const part of [throughput, operator.table('Queues')]) {
+      const { y = Infinity, height = 0 } = (await part.boundingBox()) ?? {};
+      expect(y + height).toBeLessThan(720);
+    }
+    await operator.row('Queues', 'archive').locator('[data-title="Longest wait"] a').waitFor();
+    const tabs = page.getByRole('navigation');
+    expect(await tabs.locator('a:has(.badge)').allTextContents()).toEqual(['Overview7', 'Queues7']);
+    await tabs.getByRole('group', { name: 'System' }).getByRole('link', { name: 'Queues 7 problems' }).waitFor();
     const order = /spare stalled.*legacy stalled.*archive no consumer.*celery/su;
     expect(await operator.table('Queues').innerText()).toMatch(order);
     await operator.follow('All queues');
-    await operator.button('Oldest').waitFor();
+    await operator.button('Longest wait').waitFor();
     expect(await operator.table('Queues').innerText()).toMatch(order);
     warnings.length = 0;
     await operator.open();
     await operator.sees('No problems found');
+    expect(await tabs.locator('.badge').count()).toBe(0);
     await page.unrouteAll({ behavior: 'wait' });
+  });
+
+  test('the overview has no card for errors while there are none, and an empty card is one line', async () => {
+    await operator.open();
+    await operator.table('Errors').waitFor();
+    await page.route(/error-groups/u, (request) => request.fulfill({ json: { groups: [], total: 0 } }));
+    await page.getByRole('link', { name: 'All errors' }).waitFor({ state: 'detached' });
+    await page.unrouteAll({ behavior: 'wait' });
+    await operator.open('queues/spare');
+    const card = page.locator('.card', { hasText: 'The queue is empty.' });
+    expect((await card.boundingBox())?.height).toBeLessThan(50);
+  });
+
+  test('all views open on the last hour, but a search and a link with a filter cover any time', async () => {
+    const shows = (period: string): Promise<void> =>
+      page.locator('select option:checked').filter({ hasText: period }).waitFor({ state: 'attached' });
+    for (const view of ['', 'errors', 'statistics', 'statistics/mails.send', 'queues/archive', 'tasks']) {
+      await operator.open('tasks?state=FAILURE');
+      await shows('any time');
+      await operator.open(view);
+      await shows('1 hour');
+    }
+    await operator.type('Search', 'user1@');
+    await shows('any time');
+    await operator.open('errors');
+    await page.getByRole('heading', { name: 'Errors', level: 1 }).waitFor();
+    await page.getByLabel('Last').selectOption('any time');
+    await page.waitForURL(/errors\?since=any$/u);
+    await operator.row('Errors', 'TimeoutError').waitFor();
+    await shows('any time');
   });
 
   test('an admin pauses, resumes and purges a queue, and Escape cancels a confirmation dialog', async () => {
@@ -610,6 +650,20 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     expect((await redbeat.load('morning-digest'))?.enabled).toBe(false);
     await operator.act('Enable: morning-digest', 'is enabled.');
     expect((await redbeat.load('morning-digest'))?.enabled).toBe(true);
+  });
+
+  test('the schedules have a total, pages and a search', async () => {
+    const names = Array.from({ length: 201 }, (_, at) => `tenant-${String(at).padStart(3, '0')}`);
+    for (const name of names) await redbeat.save({ name, task: 'mails.send', schedule: 86_400 });
+    await operator.open('schedules');
+    await operator.sees('1–200 of 203 schedules');
+    await operator.button('Next').click();
+    await operator.sees('201–203 of 203 schedules');
+    await operator.row('Schedules', 'tenant-200').waitFor();
+    await operator.inspect();
+    await operator.type('Search', 'Tenant-01');
+    await operator.sees('10 schedules');
+    for (const name of names) await redbeat.delete(name);
   });
 
   test('an admin removes a queue from a Python worker, and shuts that worker down', async () => {

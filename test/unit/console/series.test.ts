@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { axisStart, lastingRise } from '../../../src/console/series.ts';
+import { axisStart, fitted, lastingRise } from '../../../src/console/series.ts';
 
 const after = (unknown: number) => Array.from({ length: 60 }, (_, at) => (at < unknown ? null : 0));
 
@@ -15,4 +15,13 @@ test.each([
   [[null, 5], null],
 ])('the lasting rise of %j is %j', (values, rise) => {
   expect(lastingRise(values)).toEqual(rise);
+});
+
+test.each([
+  [[null, null, 10, null, 50, null], { values: [10, null, 50], low: 10, high: 50 }],
+  [[100, 99], { values: [100, 99], low: 79.5, high: 119.5 }],
+  [[0, 0], { values: [0, 0], low: 0, high: 1 }],
+  [[null, null], { values: [], low: 0, high: 1 }],
+])('a sparkline fits %j as %j', (values, fit) => {
+  expect(fitted(values)).toEqual(fit);
 });
