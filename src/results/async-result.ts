@@ -27,6 +27,8 @@ const DIAGNOSIS_LEAD_S = 1.5;
 const DIAGNOSIS_WAIT_MS = 500;
 /** After how many seconds `get()` checks whether the task's queue has a worker. */
 const LONG_WAIT_S = 10;
+/** Maximum number of results of a canvas that one wait examines, because each member of a large group has a wait. */
+const MAX_EXAMINED = 100;
 
 /**
  * The state and result of one task, read from the result backend.
@@ -92,10 +94,14 @@ export class AsyncResult<Result = unknown> implements ResultBase<Result> {
   }
 
   /** Returns the sent results of the tasks that start this result's canvas, or of the task itself if it has none. */
-  static #firstSent(result: ResultBase): ResultBase[] {
-    const first = Array.from(lineageOf(result)).at(-1) ?? result;
-    if (first instanceof ResultSet) return first.results.flatMap((member) => AsyncResult.#firstSent(member));
-    return #origin in first ? [first.#asSent()] : [];
+  #firstSent(): ResultBase[] {
+    const [found, open]: [ResultBase[], ResultBase[]] = [[], [this]];
+    for (const result of open) {
+      const first = Array.from(lineageOf(result)).at(-1) ?? result;
+      if (first instanceof ResultSet) open.push(...first.results.slice(0, MAX_EXAMINED - open.length));
+      else if (#origin in first) found.push(first.#asSent());
+    }
+    return found;
   }
 
   #withLongWaitCheck<T>(waiting: Promise<T>, timeout: number): Promise<T> {
@@ -103,7 +109,7 @@ export class AsyncResult<Result = unknown> implements ResultBase<Result> {
     if (onLongWait === undefined || timeout <= LONG_WAIT_S) return waiting;
     let isWaiting = true;
     const timer = setTimeout(() => {
-      for (const sent of AsyncResult.#firstSent(this)) onLongWait(sent, () => isWaiting);
+      for (const sent of this.#firstSent()) onLongWait(sent, () => isWaiting);
     }, LONG_WAIT_S * 1000);
     const stop = (): void => {
       isWaiting = false;
@@ -133,7 +139,7 @@ export class AsyncResult<Result = unknown> implements ResultBase<Result> {
       if (!(error instanceof TimeoutError)) throw error;
       const reasons = [
         pending && (await Promise.race([pending, sleep(DIAGNOSIS_WAIT_MS)])),
-        AsyncResult.#firstSent(this)
+        this.#firstSent()
           .map((sent) => whyNotDue?.(sent))
           .find((reason) => reason !== undefined),
         this.#origin === null ? undefined : ignored?.reasonFor(this.#origin),
