@@ -82,7 +82,7 @@ export class UnservedQueues {
 
   async #warnOfLongWait(sent: Sent, isWaiting: () => boolean): Promise<void> {
     const { exchange, routingKey: queue } = this.#destinationOf(sent);
-    if (exchange !== '' || queue === undefined) return;
+    if (exchange !== '') return;
     const nextCheckAt = this.#nextCheckAt.get(queue) ?? (this.#nextCheckAt.size < MAX_WATCHED ? 0 : Infinity);
     if (performance.now() < nextCheckAt) return;
     this.#nextCheckAt.set(queue, performance.now() + RECHECK_MS);

@@ -40,8 +40,8 @@ test('a handler that uses its first argument as the running task fails with the 
 test('a first parameter that is only named like the running task receives its argument, and no hint', async () => {
   const visits = app.task('visits', (ctx: { request: { url: string } }) => ctx.request.url);
   expect(await visits.run({ request: { url: '/' } })).toBe('/');
-  const titles = app.task('titles', (task: { list?: { title: string } }) => task.list!.title);
-  await expect(titles.run({})).rejects.toThrow(/reading 'title'\)$/u);
+  const titles = app.task('titles', (task: { list: { title: string } }) => task.list.title);
+  await expect(titles.run({} as never)).rejects.toThrow(/reading 'title'\)$/u);
 });
 
 test('options after the handler get the right order', () => {
@@ -50,7 +50,7 @@ test('options after the handler get the right order', () => {
     expect(() => define('t', handler, { maxRetries: 1 })).toThrow(
       'task "t": the options come before the handler: app.task(name, options, handler)',
     );
-  expect(() => app.controlCommand('c', (() => 1) as never, {} as never)).toThrow('the options come before the handler');
+  expect(() => app.controlCommand('c', () => 1, {} as never)).toThrow('the options come before the handler');
 });
 
 test('a TypeError that is unrelated to missing arguments or the bind option gets no hint', async () => {
